@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 // backup is a further attempt of a [race].
@@ -69,6 +70,11 @@ func (h *race) send(b *backup) (err error) {
 		b.start = h.p.now()
 	}
 	if c := h.p.contract(&b.req, pin); c.Repeat() != h.contract.Repeat() || h.contract.MayHedge() && !c.MayHedge() {
+		if m, err := b.by.endpoint.Metadata(h.ctx); err != nil {
+			return err
+		} else if b.req.isMissingFrom(m) { // no reason to give up the open attempts
+			return &core.LocalError{Err: python.AttributeError.New("%s lacks %s", b.by.uri, b.req.name)}
+		}
 		return &core.LocalError{Err: core.ErrContractChanged}
 	}
 	b.sent = true

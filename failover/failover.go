@@ -142,6 +142,7 @@ type Proxy struct {
 	view            atomic.Pointer[view]    // nil before the first fetch and after Close; replaced under mu
 	fetched         atomic.Int64            // when the last fetch began
 	due             atomic.Int64            // when a call should start the next fetch
+	freshBy         atomic.Int64            // until when calls wait for the fetch in progress, see awaitFresh
 	methodLatencies methodLatencies         // p95 of each repeatable method
 	races           sync.Pool               // of *race
 	last            atomic.Pointer[Receipt] // see LastCall
@@ -150,6 +151,7 @@ type Proxy struct {
 	mu      sync.Mutex // guards what follows
 	closed  bool
 	fetch   *fetch                // the fetch in progress
+	settled int64                 // when the last fetch ended
 	retired map[*replica]struct{} // members that left the group with calls in flight
 	lost    error                 // why oneway calls to a member that left may be lost
 }

@@ -22,6 +22,11 @@ const (
 	// If the newer version does not reappear within this time, the registry was restored from a
 	// backup.
 	staleLimit = 30 * time.Second
+	// idleAfter is how long a fetch must be overdue, for lack of calls, for the list to be outdated.
+	idleAfter = time.Second
+	// freshWait is how long calls wait for an outdated list to be replaced.  Then they use it, since
+	// the resolver may be down.
+	freshWait = 500 * time.Millisecond
 )
 
 // ErrNoMembers is wrapped by the [CallError] of a call to a group that has no members.
@@ -111,6 +116,23 @@ func (p *Proxy) refresh(now int64) {
 	}
 }
 
+// awaitFresh waits for the fetch that replaces an outdated list, whose members may have left or
+// become standbys.  It leaves the call most of its time.
+func (c *call) awaitFresh(ctx context.Context, now int64) {
+	p := c.p
+	p.mu.Lock()
+	f, wait := p.fetch, time.Duration(p.freshBy.Load()-now)
+	p.mu.Unlock()
+	if f == nil {
+		return
+	}
+	select {
+	case <-f.done:
+	case <-ctx.Done():
+	case <-time.After(c.bound(4*wait) / 4):
+	}
+}
+
 // firstMembers waits until there is a list of members.
 func (p *Proxy) firstMembers(ctx context.Context) error {
 	f := p.startFetch()
@@ -151,14 +173,21 @@ func (p *Proxy) startFetch() *fetch {
 	}
 	f := &fetch{done: make(chan struct{})}
 	now := p.now()
+	outdated := p.view.Load() != nil && now-max(p.due.Load(), p.settled) > int64(idleAfter)
+	if outdated {
+		p.freshBy.Store(now + int64(freshWait)) // before due, so that no concurrent call misses both
+	}
 	p.fetched.Store(now)
 	p.due.Store(now + int64(p.opts.Refresh))
 	started := p.backgroundLocked(fetchTimeout, func(ctx context.Context) {
-		g, err := p.members(ctx)
+		g, err := p.members(ctx, outdated)
 		if f.err = err; err != nil && p.life.Err() == nil {
 			p.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "members not renewed", slog.String("group", p.group), slog.Any("error", err))
 		}
 		p.finishFetch(f, g)
+		if outdated && err == nil && p.follower != nil {
+			p.startFetch() // a long poll, which spares the next calls the wait
+		}
 	})
 	if !started {
 		return nil
@@ -167,9 +196,9 @@ func (p *Proxy) startFetch() *fetch {
 	return f
 }
 
-// members asks the resolver.  When there is a list already, it may wait for a change.
-func (p *Proxy) members(ctx context.Context) (Group, error) {
-	if v := p.view.Load(); v != nil && p.follower != nil {
+// members asks the resolver.  When there is a current list, it may wait for a change.
+func (p *Proxy) members(ctx context.Context, outdated bool) (Group, error) {
+	if v := p.view.Load(); v != nil && p.follower != nil && !outdated {
 		return p.follower.GroupAfter(ctx, p.group, v.version)
 	}
 	return p.resolver.Group(ctx, p.group)
@@ -177,13 +206,14 @@ func (p *Proxy) members(ctx context.Context) (Group, error) {
 
 func (p *Proxy) finishFetch(f *fetch, g Group) {
 	p.mu.Lock()
-	p.fetch = nil
+	p.fetch, p.settled = nil, p.now()
 	if p.follower != nil && f.err == nil {
 		p.due.Store(p.fetched.Load() + int64(refetchDelay))
 	}
 	if f.err == nil && !p.closed {
 		p.installLocked(g)
 	}
+	p.freshBy.Store(0)
 	p.mu.Unlock()
 	close(f.done)
 }

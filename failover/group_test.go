@@ -333,3 +333,32 @@ func TestFollower(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleProxyAwaitsFreshList(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		g := newFakeGroup("old")
+		p := g.proxy(t, Options{})
+		mustCall(t, p, "work")
+		g.remove("old")
+		g.add("new")
+		expect := func(wait time.Duration) {
+			t.Helper()
+			var by string
+			start := time.Now()
+			if err := p.Call(t.Context(), "work", &by); by != "new" || time.Since(start) != wait {
+				t.Errorf("got %q, %v after %v, want new after %v", by, err, time.Since(start), wait)
+			}
+		}
+		time.Sleep(time.Minute)
+		expect(0)
+
+		g.set(func(g *fakeGroup) { g.block = make(chan struct{}) })
+		time.Sleep(time.Minute)
+		expect(500 * time.Millisecond)
+		for range 100 {
+			expect(0)
+			time.Sleep(300 * time.Millisecond)
+		}
+	})
+}

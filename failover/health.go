@@ -83,7 +83,10 @@ func (p *Proxy) suspect(r *replica) {
 // PING.  Unless r has answered recently, guard pings it over the proxy's own connection, and
 // cancels the returned context if that gets no response.  A refusal is a response: the member may
 // be draining, or admit only the credentials of the router's clients.
-func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop func()) {
+//
+// A oneway call that blocks gets more time, because the earlier ones would be lost with the
+// connection.
+func (p *Proxy) guard(ctx context.Context, r *replica, oneway bool) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	pause := p.opts.SilenceTimeout / 2
 	var look func()
@@ -108,7 +111,11 @@ func (p *Proxy) guard(ctx context.Context, r *replica) (_ context.Context, stop 
 		}
 		time.AfterFunc(pause, look)
 	}
-	timer := time.AfterFunc(pause, look)
+	first := pause
+	if oneway {
+		first += stuckAfter
+	}
+	timer := time.AfterFunc(first, look)
 	return ctx, func() {
 		timer.Stop()
 		cancel(nil)

@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -71,3 +72,12 @@ func (r *request) send(ctx context.Context, to *replica, pin pinned) (err error)
 
 // onlyConnects reports whether the request is that of a router's client that has called nothing yet.
 func (r *request) onlyConnects() bool { return r.kind == forward && r.forwarded == nil }
+
+// isMissingFrom reports whether the request calls a method that is not among those that m lists.
+func (r *request) isMissingFrom(m core.Metadata) bool {
+	lacks := func(method string) bool { return len(m.Methods) > 0 && !slices.Contains(m.Methods, method) }
+	if r.kind == batch {
+		return slices.ContainsFunc(r.calls.Methods(), lacks)
+	}
+	return (r.kind == callMethod || r.kind == invoke) && lacks(r.name)
+}

@@ -118,6 +118,10 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 	if err := c.begin(ctx, now); err != nil {
 		return err
 	}
+	if now < p.freshBy.Load() {
+		c.awaitFresh(ctx, now)
+		now = p.now()
+	}
 	for {
 		v := p.view.Load()
 		if v == nil {
@@ -129,7 +133,7 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 			return c.fail(c.last)
 		case r == nil && c.shed != nil && !c.mayHaveRun: // another round would only add to the load
 			return c.fail(c.shed)
-		case c.missing != nil && !c.mayHaveRun && (r == nil || r.ejected.Load() > untilPinged):
+		case r == nil && c.missing != nil && !c.mayHaveRun:
 			return c.missing
 		case r == nil:
 			c.rounds++

@@ -141,7 +141,7 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 		return python.ConnectionClosedError.New("the server has gone")
 	}
 	start := s.group.now()
-	err := s.proxy.Forward(ctx, r)
+	err := s.send(ctx, r)
 	if s.group.observer != nil {
 		s.group.observeCall(start, err)
 	}
@@ -261,8 +261,11 @@ func (s *session) connect(ctx context.Context, to *replica, timeout time.Duratio
 func (s *session) send(ctx context.Context, r *core.Forwarded) error {
 	if s.visitor.AnswersPing() {
 		var stop func()
-		ctx, stop = s.group.guard(ctx, s.member)
+		ctx, stop = s.group.guard(ctx, s.member, r.IsOneway())
 		defer stop()
+	}
+	if r.IsBound() { // never retried, so no contract applies
+		return s.proxy.Forward(ctx, r)
 	}
 	return s.pin.Forward(ctx, r)
 }

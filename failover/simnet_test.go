@@ -249,3 +249,62 @@ func TestOverloadOfMaxConns(t *testing.T) {
 		}
 	})
 }
+
+func TestSilentMemberAloneHasMethod(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		g.join("10.0.0.1", &expose.Servant{Class: "Worker", Methods: []expose.Method{{
+			Name: "added", Contract: expose.ReadOnly, Func: func(context.Context, []any) (any, error) {
+				time.AfterFunc(2*time.Second, g.Cut(simnet.Path{From: "10.0.0.1", To: "10.0.1.1"})) // as if it held the GIL
+				return "", nil
+			},
+		}}}, core.DaemonOptions{})
+		g.join("10.0.0.2", new(simWorker), core.DaemonOptions{})
+		p := g.proxy(true)
+		for range 5 {
+			g.must(p.Call(t.Context(), "added", nil))
+		}
+	})
+}
+
+// routedClient starts a router, and returns a client of it.
+func (g *simGroup) routedClient() *core.Proxy {
+	dial := g.Start("10.0.1.1").Dial
+	r := NewRouter(g, Options{Proxy: core.ProxyOptions{Dial: dial}})
+	p := core.NewProxy(g.serve("10.0.1.2", core.DaemonOptions{Forward: r.Forward}).URI("workers"), core.ProxyOptions{Dial: dial, Plain: true})
+	g.t.Cleanup(func() { p.Close() })
+	return p
+}
+
+func TestRoutedStreamOfFrozenMember(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		g.join("10.0.0.1", new(simWorker), core.DaemonOptions{})
+		var s *core.Stream
+		g.must(g.routedClient().Call(t.Context(), "count", &s, 10))
+		time.AfterFunc(time.Minute, g.Cut(simnet.Path{From: "10.0.1.1", To: "10.0.0.1"}))
+		start := time.Now()
+		var err error
+		for _, err = range s.All(t.Context()) {
+		}
+		if !errors.Is(err, python.ConnectionClosedError) || time.Since(start) > 20*time.Second {
+			t.Errorf("got %v after %v, want a ConnectionClosedError soon", err, time.Since(start))
+		}
+		time.Sleep(2 * time.Minute)
+	})
+}
+
+func TestRoutedOnewayCallsInPause(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		const calls = 300
+		w := new(simWorker)
+		g.join("10.0.0.1", w, core.DaemonOptions{})
+		p := g.routedClient()
+		g.must(p.Call(t.Context(), "work", nil, 0))
+		time.AfterFunc(9*time.Second, g.Cut(simnet.Path{From: "10.0.1.1", To: "10.0.0.1"}))
+		for range calls {
+			g.must(p.CallOneway(t.Context(), "work", 0))
+		}
+		if time.Sleep(time.Minute); w.runs.Load()-1 != calls {
+			t.Errorf("%d of %d calls ran", w.runs.Load()-1, calls)
+		}
+	})
+}
