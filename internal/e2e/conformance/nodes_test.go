@@ -19,8 +19,8 @@ import (
 type nodes struct{ spawn.Cluster }
 
 func startNodes(t *testing.T) *nodes {
-	// The profile lan would take a busy machine for a failed one.
-	n := &nodes{spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir(), Profile: "default", Flags: []string{"--gateway-expose", ""}}}
+	// With a quicker profile, a busy machine causes elections, after which calls may run again.
+	n := &nodes{spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir(), Profile: "wan", Flags: []string{"--gateway-expose", ""}}}
 	t.Cleanup(func() {
 		for i := 0; t.Failed() && i < n.Size(); i++ {
 			t.Logf("node %d:\n%s", i, lastLines(n.Tail(i)))

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-var worlds = flag.Int("conformance.worlds", 6*runtime.NumCPU(), "how many worlds run side by side")
+var worlds = flag.Int("conformance.worlds", 5*runtime.GOMAXPROCS(0), "how many worlds run side by side")
 
 // A row is a situation that shows a rule.
 type row struct {
