@@ -43,6 +43,8 @@ class Config:
     """The context for a server of objects. It requires client certificates."""
     timeout: float | None = None
     """Seconds for a call, if a variable or a context sets them."""
+    mutual_tls: bool = False
+    """Whether the settings name a certificate, its key and a CA."""
 
 
 def load(
@@ -76,13 +78,15 @@ def load(
             else:
                 settings["ns"] = "localhost"
 
-    files = None if tls is not None else _tls_files(settings)
+    mutual_tls = all(settings[name] for name in ("tls-ca", "tls-cert", "tls-key"))
+    files = _tls_files(settings) if tls is None or mutual_tls else None
     secret_file = None if secret is not None else _path(settings["secret-file"])
     config = Config(
         nodes=tuple(dict.fromkeys(map(parse_address, _split(settings["ns"])))),
         timeout=_timeout(settings["timeout"]),
         secret=Reloading(lambda: read_secret(secret_file), lambda: [secret_file]) if secret_file else lambda: secret,
-        client_tls=Reloading(files.client, files.paths) if files else lambda: tls,
+        client_tls=Reloading(files.client, files.paths) if files and tls is None else lambda: tls,
+        mutual_tls=mutual_tls,
         server_tls=Reloading(files.server, files.paths) if files else lambda: None,
     )
     # Report bad files now, and not as a failure of the first call.

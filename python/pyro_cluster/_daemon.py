@@ -110,8 +110,6 @@ class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
             connection.sock.close()  # no shutdown: the parent goes on using it
 
     def start(self) -> None:
-        if isinstance(self._listener, ssl.SSLSocket):  # PYRO_SSL: a silent client must not block accept
-            self._listener.do_handshake_on_connect = False  # type: ignore[attr-defined]
         self._listener.settimeout(1.0)  # closing a listener does not wake accept on every system
         self._listener.listen(socket.SOMAXCONN)
         self._acceptor.start()
@@ -154,7 +152,7 @@ class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
     def _accept(self) -> None:
         while not self._draining:
             try:
-                sock, peer = self._listener.accept()
+                sock, peer = socket.socket.accept(self._listener)  # without the TLS of PYRO_SSL
                 threading.Thread(
                     target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True
                 ).start()
@@ -183,7 +181,7 @@ class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)  # nodes send several requests at once
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, True)
         sock.settimeout(_HANDSHAKE_TIMEOUT)
-        if not isinstance(sock, ssl.SSLSocket) and (context := self._tls()):
+        if context := self._tls():
             sock = context.wrap_socket(sock, server_side=True)
         return Connection(sock)
 

@@ -36,7 +36,7 @@ class Interface:
         methods, properties = {}, {}
         for name in dir(served):
             member = getattr(served, name, None)
-            if Pyro5.server.is_private_attribute(name):
+            if Pyro5.server.is_private_attribute(name) or _is_pydantic_class_method(served, name):
                 continue
             if isinstance(member, property | functools.cached_property):
                 properties[name] = member
@@ -64,6 +64,13 @@ class Interface:
         members |= {name: _property(name, run) for name in self.properties}
         members |= {name: _delegate(function) for name, function in extra.items()}
         return Pyro5.server.expose(type("Servant", (), members))()
+
+
+def _is_pydantic_class_method(served: type, name: str) -> bool:
+    """These are no part of a service, and ``parse_file`` would let callers read files."""
+    owner = next((base for base in served.__mro__ if name in vars(base)), object)
+    package = owner.__module__.partition(".")[0]
+    return package in ("pydantic", "pydantic_settings") and isinstance(vars(owner)[name], classmethod)
 
 
 def _is_exposed(member: Any) -> bool:

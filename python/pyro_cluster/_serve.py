@@ -6,6 +6,7 @@ import contextlib
 import logging
 import os
 import signal
+import ssl
 import threading
 import time
 from collections.abc import Iterable
@@ -21,6 +22,7 @@ from ._membership import GroupMember, Membership, ReplicaMember, Role
 from ._probes import Probes
 from ._replica import Replica
 from ._runtime import reset_after_fork
+from ._server_tls import choose_tls
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -39,6 +41,7 @@ def serve(
     drain_timeout: float = 20.0,
     allow: Iterable[Allowed] = (),
     new_contract: bool = False,
+    tls: ssl.SSLContext | None = None,
 ) -> None:
     """Serve the public methods and properties of ``obj`` until SIGTERM or SIGINT, then drain and return.
 
@@ -58,6 +61,7 @@ def serve(
         drain_timeout=drain_timeout,
         allow=allow,
         new_contract=new_contract,
+        tls=tls,
     )
     # The handler is restored before the drain, so that a second signal ends the process at once.
     with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _SigtermInterrupts():
@@ -75,6 +79,7 @@ class Server:
     and ``/readyz``. A server that dies is removed after ``ttl`` seconds. Calls get ``drain_timeout`` seconds
     to end at shutdown. ``allow`` adds classes, functions and packages that a replicated state may contain.
     ``new_contract`` joins a group whose members have other ``read_only`` and ``idempotent`` marks.
+    ``tls`` is a server-side context to listen with, in place of the ``PCLUSTER_TLS`` files.
     """
 
     uri: str
@@ -95,6 +100,7 @@ class Server:
         drain_timeout: float = 20.0,
         allow: Iterable[Allowed] = (),
         new_contract: bool = False,
+        tls: ssl.SSLContext | None = None,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -108,6 +114,11 @@ class Server:
             raise ValueError("allow is for the state of a replicated object: add replicated=True")
         if new_contract and replicated:
             raise ValueError("new_contract is for groups that are not replicated")
+        if tls is not None and (not isinstance(tls, ssl.SSLContext) or tls.protocol == ssl.PROTOCOL_TLS_CLIENT):
+            raise TypeError(
+                "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
+            )
+        self._tls = tls
         self.name = name
         self.ready = threading.Event()
         """Set while the server is a member that can take calls. ``/readyz`` reports the same."""
@@ -138,13 +149,12 @@ class Server:
             )
             config = cluster._client.config
             address = choose_address(self._host, self._advertise, config.nodes)
-            config.server_tls()  # report bad files now
             daemon = Daemon(
                 address.listen,
                 self._port,
                 activity=self._activity,
                 contracts=announce(type(self._object)),
-                tls=config.server_tls,
+                tls=choose_tls(self.name, self._tls, config),
                 validate=self._replica.admit if self._replica else lambda _: None,
             )
             stack.callback(daemon.close)

@@ -1,3 +1,4 @@
+import contextlib
 import json
 import os
 import random
@@ -246,3 +247,61 @@ def test_oneway_call_over_tls_survives_close(connect, monkeypatch):
         with connect(local.address, timeout=60) as cluster:
             cluster.proxy("sink", serializer="msgpack").put(bytes(16_000_000))
         until(lambda: sizes == [16_000_000])
+
+
+NODE_TLS = ["--tls-cert=pki/n1.pem", "--tls-key=pki/n1.key", "--tls-client-ca=pki/ca.pem"]
+
+
+class Vault:
+    def open(self):
+        return "gold"
+
+
+@pytest.mark.faults
+def test_a_server_enforces_configured_tls(monkeypatch, caplog):
+    def assert_enforced(**options):
+        with pc.Server("vault", Vault(), cluster=cluster, drain_timeout=0, **options) as server:
+            assert cluster.proxy("vault").open() == "gold"
+            with Pyro5.api.Proxy(server.uri) as stranger, pytest.raises(Pyro5.errors.CommunicationError):
+                stranger.open()
+
+    use_certificate(monkeypatch)
+    config = _config.load()
+    with LocalCluster(1, NODE_TLS) as local:
+        with pc.connect(local.address, tls=config.client_tls(), timeout=60) as cluster:
+            assert_enforced()
+            with pytest.raises(ValueError, match="require mTLS"):
+                assert_enforced(tls=ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER))
+        with pc.connect(local.address, timeout=60) as cluster, monkeypatch.context() as stock:
+            stock.setattr(Pyro5.config, "SSL", True)
+            for name, value in {"CACERTS": "ca.pem", "SERVERCERT": "n1.pem", "SERVERKEY": "n1.key"}.items():
+                stock.setattr(Pyro5.config, "SSL_" + name, "pki/" + value)
+            assert_enforced()
+        for name in "CA", "CERT", "KEY":
+            monkeypatch.delenv("PCLUSTER_TLS_" + name)
+        with pc.connect(local.address, tls=config.client_tls(), timeout=60) as cluster:
+            assert_enforced(tls=config.server_tls())
+            assert "plain text" not in caplog.text
+            with pc.Server("vault", Vault(), cluster=cluster, drain_timeout=0):
+                assert "plain text" in caplog.text
+
+
+@pytest.mark.faults
+def test_turning_tls_on_fails_no_call(monkeypatch):
+    def serve():
+        return stack.enter_context(pc.Server("vault", Vault(), cluster=local.address, drain_timeout=0))
+
+    def client():
+        return stack.enter_context(pc.connect(local.address, timeout=60)).proxy("vault")
+
+    with monkeypatch.context() as files_only:
+        use_certificate(files_only)
+    with LocalCluster(1, [*NODE_TLS, "--tls=optional"]) as local, contextlib.ExitStack() as stack:
+        old_server, old_client = serve(), client()
+        for name, value in {"CA": "pki/ca.pem", "CERT": "pki/n1.pem", "KEY": "pki/n1.key"}.items():
+            monkeypatch.setenv("PCLUSTER_TLS_" + name, value)
+        serve()
+        new_client = client()
+        assert {each.open() for each in [old_client, new_client] * 20} == {"gold"}
+        old_server.close()
+        assert {new_client.open() for _ in range(20)} == {"gold"}

@@ -14,6 +14,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pydantic
 import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
@@ -108,6 +109,15 @@ def test_class_with_expose_keeps_its_other_methods_local():
     assert list(Interface.of(Guarded).methods) == ["public"]
 
 
+def test_class_methods_of_pydantic_are_not_exposed():
+    class Model(pydantic.BaseModel):
+        @classmethod
+        def own(cls):
+            pass
+
+    assert Interface.of(Model).methods.keys() & {"own", "parse_file", "parse_raw", "model_rebuild"} == {"own"}
+
+
 @pytest.mark.parametrize(
     ("args", "options", "error"),
     [
@@ -116,6 +126,7 @@ def test_class_with_expose_keeps_its_other_methods_local():
         (("shop", Shop), {}, "want an instance"),
         (("shop", object()), {}, "no public methods"),
         (("shop", Shop()), {"ttl": 0}, "ttl is 0"),
+        (("shop", Shop()), {"tls": True}, "a server's context"),
         (("shop", Shop()), {"allow": [Shop]}, "add replicated=True"),
         (("shop", Shop()), {"replicated": True}, "cannot save Shop.entered, Shop.release"),
     ],
