@@ -35,6 +35,14 @@ _NODE_PORTS = 4  # Pyro, UDP, raft, HTTP
 _BLOCK_PORTS = _MAX_NODES * _NODE_PORTS + 1
 _BLOCKS = range(17000, 20000, _BLOCK_PORTS)
 
+# Each line of its input lists the running nodes. The input ends when the owner of the cluster does, however that ends.
+_WATCHDOG = """
+import contextlib, os, signal, sys
+for pid in ["", *sys.stdin][-1].split():
+    with contextlib.suppress(OSError):
+        os.kill(int(pid), getattr(signal, "SIGKILL", signal.SIGTERM))
+"""
+
 
 class LocalCluster:
     """Nodes that run as processes on free loopback ports, from ``with`` or `open` until `close`.
@@ -70,6 +78,12 @@ class LocalCluster:
             raise RuntimeError("the cluster is open already")
         try:
             self._dir = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="pyro-cluster-")))
+            self._watchdog = self._cleanup.enter_context(
+                subprocess.Popen(
+                    [sys.executable, "-ISc", _WATCHDOG], stdin=subprocess.PIPE, bufsize=0, start_new_session=True
+                )
+            )
+            self._cleanup.callback(self._watchdog.kill)  # a forked child may keep its input open
             first, claim = _claim_ports()
             self._cleanup.enter_context(claim)
             self._ports = [first + node * _NODE_PORTS for node in range(self._size)]
@@ -122,6 +136,7 @@ class LocalCluster:
         process.kill()
         process.wait()
         del self._running[node]
+        self._update_watchdog()
         self._paused.discard(node)
 
     def start(self, *nodes: int) -> None:
@@ -186,6 +201,13 @@ class LocalCluster:
             self._running[node] = subprocess.Popen(
                 command, env=self._env, stdin=subprocess.DEVNULL, stdout=out, stderr=log
             )
+        self._update_watchdog()
+
+    def _update_watchdog(self) -> None:
+        assert self._watchdog.stdin is not None
+        pids = " ".join(str(process.pid) for process in self._running.values())
+        with contextlib.suppress(BrokenPipeError):
+            self._watchdog.stdin.write(f"{pids}\n".encode())
 
     def _await_ready(self, node: int) -> None:
         deadline = time.monotonic() + _TIMEOUT

@@ -1,8 +1,11 @@
 import os
 import socket
+import subprocess
+import sys
 
 import pytest
 from pyro_cluster.testing import LocalCluster, _claim_ports
+from things import until
 
 
 @pytest.mark.faults
@@ -51,3 +54,28 @@ def test_a_node_that_cannot_start_says_why():
 def test_a_failed_command_says_why(shared_cluster):
     with pytest.raises(RuntimeError, match="nobody-has-this"):
         shared_cluster.run("ns", "lookup", "nobody-has-this")
+
+
+OWNER = """
+from pyro_cluster.testing import LocalCluster
+with LocalCluster(1) as cluster:
+    print(cluster.address, flush=True)
+    input()
+"""
+
+
+@pytest.mark.faults
+def test_nodes_end_with_a_terminated_owner(tmp_path):
+    def listens():
+        with socket.socket() as probe:
+            return probe.connect_ex((host, int(port))) == 0
+
+    env = os.environ | {"TMPDIR": str(tmp_path)}
+    with subprocess.Popen(
+        [sys.executable, "-c", OWNER], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as owner:
+        host, port = owner.stdout.readline().split(":")
+        assert listens()
+        owner.terminate()
+        owner.wait()
+    until(lambda: not listens())
