@@ -31,7 +31,8 @@ type clientConn struct {
 	serializer python.Serializer
 	members    *members
 	native     bool              // the server is of this project, and reports calls that it did not run
-	goServer   bool              // the server heeds deadlines, and has no thread per connection, unlike a Python one
+	deadlines  bool              // the server heeds deadlines
+	goServer   bool              // the server has no thread per connection, unlike a Python one
 	mux        bool              // the server multiplexes
 	packs      bool              // the server accepts packed messages
 	peerLimit  int               // largest message body that the server accepts
@@ -163,6 +164,7 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
 	c.goServer = m.HasAnnotation(wire.AnnotationMaxBytes)
+	c.deadlines = c.goServer || m.HasAnnotation(wire.AnnotationDeadline)
 	if v := c.proxy.visitor; v != nil {
 		v.answersPing = c.goServer
 	}
@@ -262,7 +264,7 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	c.seq++
 	h := wire.Header{Type: wire.MsgInvoke, Serializer: s.ID(), Flags: flags, Seq: c.seq}
 	var deadline time.Time
-	if c.goServer && !c.streaming.Load() && flags&wire.FlagOneway == 0 {
+	if c.deadlines && !c.streaming.Load() && flags&wire.FlagOneway == 0 {
 		deadline, _ = ctx.Deadline()
 	}
 	err = c.encode(h, o, deadline, func(dst []byte) ([]byte, error) {

@@ -2,6 +2,7 @@
 
 from . import aio
 from ._cluster import Cluster, connect
+from ._context import CallInfo, current_call
 from ._contract import idempotent, read_only
 from ._errors import NotExecuted, OutcomeUnknown, RemoteError
 from ._lease import Lease
@@ -13,6 +14,7 @@ from ._stream import Stream
 from ._subscribe import Event
 
 __all__ = [
+    "CallInfo",
     "Change",
     "Cluster",
     "Event",
@@ -27,6 +29,7 @@ __all__ = [
     "Stream",
     "aio",
     "connect",
+    "current_call",
     "idempotent",
     "read_only",
     "serve",

@@ -95,7 +95,7 @@ class Call:
             self._payloads[object_id] = payload
         annotations = self.annotations
         limit = min(limit, self.deadline)
-        if connection.metadata.max_request and not oneway and limit != math.inf:
+        if connection.metadata.heeds_deadlines and not oneway and limit != math.inf:
             milliseconds = math.ceil(1000 * (limit - time.monotonic()))
             annotations = {**annotations, "PCDL": min(max(milliseconds, 1), 0xFFFFFFFF).to_bytes(4, "big")}
         return connection.request(payload, oneway, annotations, self.correlation_id)

@@ -38,7 +38,8 @@ class Metadata:
         self.sessionless = "PCNS" in annotations
         """Whether the server says that it keeps no instance per connection."""
         self.max_request = int.from_bytes(annotations.get("PCMX", b""), "big")
-        """The size of the largest request that the server takes. Only servers in Go have one, and heed deadlines."""
+        """The size of the largest request that the server takes. Only servers in Go have one."""
+        self.heeds_deadlines = bool(self.max_request) or "PCDL" in annotations
 
 
 class Connection:

@@ -1,100 +1,65 @@
-"""A Pyro daemon that shuts down gracefully.
-
-Pyro5 handles the handshakes and requests. This subclass owns the connections, because Pyro5's thread
-pool takes its size, TLS and TCP_NODELAY from process-wide settings, and cannot drain.
-"""
+"""The listener of a server: accepts connections, reads their requests, and shuts down gracefully."""
 
 from __future__ import annotations
 
 import contextlib
+import errno
 import logging
 import socket
 import ssl
+import sys
 import threading
 import time
 from collections.abc import Callable
 from typing import Any
 
-import Pyro5.errors
-import Pyro5.protocol
-import Pyro5.serializers
-import Pyro5.server
-import Pyro5.socketutil
-from Pyro5.callcontext import current_context
+from Pyro5 import config, errors, protocol, serializers, socketutil
 
+from ._dispatch import Dispatcher, refusal, serializer_of
 from ._runtime import reset_after_fork
+from ._server_connection import Connection, reply_to
+
+if sys.platform != "win32":
+    import resource
 
 log = logging.getLogger("pyro_cluster.serve")
 
-_HEADER_SIZE = 40
+MAX_CONNECTIONS = 10_000
+MAX_HANDSHAKE_BYTES = 64 << 10
 _HANDSHAKE_TIMEOUT = 10.0
 _POLL_INTERVAL = 0.05  # while draining
 _QUIET = 0.3  # seconds without a request, after which no more are taken to be on their way
 _GRACE = 1.0  # the longest that clients get to notice that the server has left
 
 
-class Connection(Pyro5.socketutil.SocketConnection):  # type: ignore[misc]
-    """A client's connection, on which the daemon can look at a request before Pyro5 reads it."""
+class Daemon:
+    """Serves each connection in a thread of its own, from ``start`` until ``close``.
 
-    def __init__(self, sock: socket.socket) -> None:
-        super().__init__(sock)
-        self.credentials: object = None  # what the validator made of the handshake
-        self._unread = b""
-
-    def wait_for_request(self) -> Any:
-        """Return the header of the next message, and leave the message to be read."""
-        self._unread = bytes(super().recv(_HEADER_SIZE))
-        return Pyro5.protocol.ReceivingMessage(self._unread)
-
-    def recv(self, size: int) -> Any:
-        data, self._unread = self._unread[:size], self._unread[size:]
-        return data if len(data) == size else data + super().recv(size - len(data))
-
-    def hang_up(self) -> None:
-        """End the connection from any thread."""
-        with contextlib.suppress(OSError):
-            socket.socket.shutdown(self.sock, socket.SHUT_RDWR)  # SSLSocket's own would switch off encryption
-
-
-class Activity:
-    """A context manager that counts the calls in progress."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._running = 0
-        self._ended = 0.0
-
-    def __enter__(self) -> None:
-        with self._lock:
-            self._running += 1
-
-    def __exit__(self, *_: object) -> None:
-        with self._lock:
-            self._running -= 1
-            self._ended = time.monotonic()
-
-    def is_quiet(self, since: float) -> bool:
-        with self._lock:
-            return not self._running and time.monotonic() - max(since, self._ended) >= _QUIET
-
-
-class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
-    """Serves each connection in a thread of its own, from ``start`` until ``close``."""
+    A connection to which ``validate`` gives credentials is exempt from ``max_request_bytes``, and never closed as idle.
+    """
 
     def __init__(
         self,
         host: str,
         port: int,
         *,
-        activity: Activity,
+        dispatcher: Dispatcher,
         contracts: bytes,
         tls: Callable[[], ssl.SSLContext | None] = lambda: None,
         validate: Callable[[Any], object] = lambda _: None,
+        deadlines: bool = True,
+        max_connections: int = MAX_CONNECTIONS,
+        max_request_bytes: int | None = None,
     ) -> None:
-        super().__init__(host, port)
-        self._listener: socket.socket = self.sock
+        self._listener: socket.socket = socketutil.create_socket(
+            bind=(host, port), reuseaddr=config.SOCK_REUSE, noinherit=True
+        )
         self.port: int = self._listener.getsockname()[1]
-        self._activity = activity
+        self._dispatcher = dispatcher
+        self._activity, self._iterators = dispatcher.activity, dispatcher.iterators
+        self._deadlines = deadlines
+        self._max_connections, self._max_request_bytes = max_connections, max_request_bytes
+        self._admitting = threading.Lock()
         self._contracts = contracts
         self._tls = tls
         self._validate = validate
@@ -124,12 +89,6 @@ class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
         self._stop_accepting()
         for connection in self._connections.copy():
             connection.hang_up()
-        super().close()
-
-    def validateHandshake(self, conn: Connection, data: Any) -> str:
-        conn.credentials = self._validate(data)
-        current_context.response_annotations = {"PCCT": self._contracts, "PCNS": b""}
-        return "hello"
 
     def _stop_accepting(self) -> None:
         self._draining = True
@@ -139,82 +98,130 @@ class Daemon(Pyro5.server.Daemon):  # type: ignore[misc]
 
     def _wait_until_quiet(self, deadline: float) -> bool:
         began = time.monotonic()
-        while self._streaming() or not self._activity.is_quiet(began):
+        while self._iterators.readers() or self._activity.quiet_for(began) < _QUIET:
             if time.monotonic() >= deadline:
                 return False
             time.sleep(_POLL_INTERVAL)
         return True
 
-    def _streaming(self) -> set[Connection]:
-        """Return the connections whose clients are in the middle of an iterator."""
-        return {connection for connection, *_ in self.streaming_responses.copy().values() if connection}
-
     def _accept(self) -> None:
         while not self._draining:
             try:
-                sock, peer = socket.socket.accept(self._listener)  # without the TLS of PYRO_SSL
+                sock, peer = self._listener.accept()
                 threading.Thread(
                     target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True
                 ).start()
             except TimeoutError:
-                pass
+                self._iterators.expire()
             except (OSError, RuntimeError) as error:  # out of files or threads, for now
-                if not self._draining:
-                    log.warning("cannot accept a connection: %s", error)
-                    time.sleep(0.1)
+                out_of_files = isinstance(error, OSError) and error.errno == errno.EMFILE
+                if self._draining or (out_of_files and _raise_file_limit()):
+                    continue
+                log.warning("cannot accept a connection: %s", error)
+                if out_of_files or isinstance(error, RuntimeError):
+                    self._close_idlest()
+                time.sleep(0.1)
+
+    def _close_idlest(self) -> bool:
+        """Make room for a connection. Idle ones stay until then, because stock proxies do not reconnect."""
+        idle = {
+            connection: since
+            for connection in self._connections.copy() - self._iterators.readers()
+            if connection.credentials is None and (since := connection.idle_since) is not None
+        }
+        if idle:
+            idlest = min(idle, key=idle.__getitem__)
+            self._connections.discard(idlest)
+            idlest.hang_up()
+        return bool(idle)
+
+    def _admit(self, connection: Connection) -> bool:
+        with self._admitting:
+            if len(self._connections) >= self._max_connections and not self._close_idlest():
+                return False
+            self._connections.add(connection)
+            return True
 
     def _serve(self, sock: socket.socket, peer: object) -> None:
         try:
-            with sock, self._open(sock) as connection:
-                self._connections.add(connection)
+            with sock, self._open(sock, peer) as connection:
                 try:
-                    self._converse(connection)
+                    if self._admit(connection) and self._handshake(connection):
+                        connection.settimeout(None)
+                        while self._answer(connection):
+                            pass
                 finally:
                     self._connections.discard(connection)
-                    self._clientDisconnect(connection)
+                    self._iterators.detach(connection)
         except ssl.SSLError as error:
             log.warning("TLS with %s: %s", peer, error)
-        except (OSError, Pyro5.errors.CommunicationError) as error:
+        except (OSError, errors.CommunicationError) as error:
             log.debug("connection from %s ended: %s", peer, error)
 
-    def _open(self, sock: socket.socket) -> Connection:
+    def _open(self, sock: socket.socket, peer: object) -> Connection:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)  # nodes send several requests at once
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, True)
         sock.settimeout(_HANDSHAKE_TIMEOUT)
         if context := self._tls():
             sock = context.wrap_socket(sock, server_side=True)
-        return Connection(sock)
+        return Connection(sock, peer)
 
-    def _converse(self, connection: Connection) -> None:
-        if not self._handshake(connection):
-            return
-        current_context.response_annotations = {}
-        connection.settimeout(None)
-        while True:
-            header = connection.wait_for_request()
-            with self._activity:
-                if self._draining and self._can_refuse(connection, header):
-                    return _refuse(connection)
-                # Pyro5 has answered these, and would hang up although the connection is in order.
-                with contextlib.suppress(Pyro5.errors.SerializeError, Pyro5.errors.SecurityError):
-                    self.handleRequest(connection)
+    def _handshake(self, connection: Connection) -> bool:
+        request = connection.read_header(protocol.MSG_CONNECT)
+        try:
+            connection.read_body(request, MAX_HANDSHAKE_BYTES)
+            serializer = serializer_of(request)
+            hello = serializer.loads(request.data)
+            connection.credentials = self._validate(hello["handshake"])
+            payload = serializer.dumps({"handshake": "hello", "meta": self._dispatcher.metadata(hello["object"])})
+        except Exception as error:  # noqa: BLE001 - the client gets the reason
+            if request.serializer_id not in serializers.serializers_by_id:
+                request.serializer_id = serializers.MarshalSerializer.serializer_id
+            connection.send(reply_to(request, serializer_of(request).dumps(str(error)), kind=protocol.MSG_CONNECTFAIL))
+            return False
+        annotations = {"PCCT": self._contracts, "PCNS": b""}
+        if self._deadlines and "PCAB" in request.annotations:
+            annotations["PCDL"] = b""
+        connection.send(reply_to(request, payload, annotations, kind=protocol.MSG_CONNECTOK))
+        return True
 
-    def _can_refuse(self, connection: Connection, header: Any) -> bool:
-        answered = header.type == Pyro5.protocol.MSG_INVOKE and not header.flags & Pyro5.protocol.FLAGS_ONEWAY
-        return bool(answered) and connection not in self._streaming()
+    def _answer(self, connection: Connection) -> bool:
+        """Serve the next request, and report whether the connection stays open."""
+        request = connection.read_header(protocol.MSG_INVOKE, protocol.MSG_PING)
+        oneway = request.flags & protocol.FLAGS_ONEWAY
+        connection.idle_since = None
+        self._activity.begin()
+        try:
+            connection.read_body(request, self._max_request_bytes if connection.credentials is None else None)
+            if request.type == protocol.MSG_PING:
+                connection.send(reply_to(request, b"pong", kind=protocol.MSG_PING))
+            elif oneway:
+                self._dispatcher.dispatch(connection, request)
+            elif self._draining and connection not in self._iterators.readers():
+                reason = errors.ConnectionClosedError("the server is shutting down, and did not run the call")
+                connection.send(refusal(request, reason))
+                return False
+            else:
+                connection.send(self._dispatcher.dispatch(connection, request))
+        except errors.MessageTooLargeError as error:
+            if oneway:
+                log.warning("dropped a one-way call from %s: %s", connection.peer, error)
+            else:
+                connection.send(refusal(request, error))
+        finally:
+            self._activity.end()
+            connection.idle_since = time.monotonic()
+        return True
 
 
-def _refuse(connection: Connection) -> None:
-    """Answer the next request with ``PCNX``: it did not run, and may be sent to another server."""
-    request = Pyro5.protocol.recv_stub(connection)
-    error = Pyro5.errors.ConnectionClosedError("the server is shutting down, and did not run the call")
-    payload = Pyro5.serializers.serializers_by_id[request.serializer_id].dumps(error)
-    reply = Pyro5.protocol.SendingMessage(
-        Pyro5.protocol.MSG_RESULT,
-        Pyro5.protocol.FLAGS_EXCEPTION,
-        request.seq,
-        request.serializer_id,
-        payload,
-        {"PCNX": b""},
-    )
-    connection.send(reply.data)
+def _raise_file_limit() -> bool:
+    """Double the soft limit on open files, within the hard one. Report whether it grew."""
+    if sys.platform == "win32":
+        return False
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = 2 * soft if hard == resource.RLIM_INFINITY else min(2 * soft, hard)
+    try:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+    except (OSError, ValueError):
+        return False
+    return wanted > soft

@@ -1,4 +1,4 @@
-"""Presents a plain object to a Pyro daemon, without changing the object or its class."""
+"""Finds and runs the members of a plain object, without changing the object or its class."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import functools
 import inspect
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from concurrent.futures import Future
 from dataclasses import dataclass
 from typing import Any, TypeAlias
 
@@ -15,11 +16,11 @@ import Pyro5.errors
 import Pyro5.server
 from Pyro5.callcontext import current_context
 
+from ._context import with_pyro_context
+
 Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
 
-# Stock proxies would send these on with each call that a method makes.
-_HOP_BY_HOP = ("PCSQ", "PCDL", "PCID")
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
 
 
@@ -56,14 +57,22 @@ class Interface:
             raise TypeError(f"{served.__qualname__} has no public methods")
         return public
 
-    def servant(self, run: Callable[[Operation], Any], **extra: Callable[..., Any]) -> object:
-        """Return the object to register with a daemon. It hands each call to ``run``, and has the ``extra`` methods too."""
-        if clash := extra.keys() & (self.methods.keys() | self.properties.keys()):
-            raise TypeError(f"the name {min(clash)} is reserved for replication")
-        members: dict[str, Any] = {name: _method(name, method, run) for name, method in self.methods.items()}
-        members |= {name: _property(name, run) for name in self.properties}
-        members |= {name: _delegate(function) for name, function in extra.items()}
-        return Pyro5.server.expose(type("Servant", (), members))()
+    @property
+    def oneway(self) -> set[str]:
+        return {name for name, method in self.methods.items() if getattr(method, "_pyroOneway", False)}
+
+    def operation(self, method: str, args: Any, kwargs: Any) -> tuple[str, Operation]:
+        """Return the member that a request names, and what to do with it."""
+        name = args[0] if method in ("__getattr__", "__setattr__") else method
+        if method == "__getattr__" and name in self.properties:
+            return name, lambda obj: getattr(obj, name)
+        if method == "__setattr__" and name in self.properties:
+            return name, lambda obj: setattr(obj, name, args[1])
+        if method in self.methods:
+            return name, lambda obj: getattr(obj, name)(*args, **kwargs)
+        if Pyro5.server.is_private_attribute(name):
+            raise AttributeError(f"attempt to access private attribute {name!r}")
+        raise AttributeError(f"the object has no attribute {name!r}")
 
 
 def _is_pydantic_class_method(served: type, name: str) -> bool:
@@ -78,25 +87,15 @@ def _is_exposed(member: Any) -> bool:
     return getattr(function, "_pyroExposed", False)
 
 
-def _method(name: str, original: Any, run: Callable[[Operation], Any]) -> Callable[..., Any]:
-    def method(_: object, /, *args: Any, **kwargs: Any) -> Any:
-        return run(lambda obj: getattr(obj, name)(*args, **kwargs))
-
-    method.__name__ = method.__qualname__ = name
-    if getattr(original, "_pyroOneway", False):
-        Pyro5.server.oneway(method)
-    return method
-
-
-def _property(name: str, run: Callable[[Operation], Any]) -> property:
-    return property(
-        lambda _: run(lambda obj: getattr(obj, name)),
-        lambda _, value: run(lambda obj: setattr(obj, name, value)),
-    )
-
-
-def _delegate(function: Callable[..., Any]) -> Callable[..., Any]:
-    return lambda _, *args: function(*args)
+def contain(function: Callable[[Any], Any], argument: object) -> Any:
+    """Call the application's code, and replace the exceptions that would fail more than this call."""
+    try:
+        return function(argument)
+    except Pyro5.errors.CommunicationError as error:
+        # The method could not reach another service. The caller would believe that this server had failed.
+        raise Pyro5.errors.PyroError(f"{type(error).__name__} in the remote method: {error}") from error
+    except (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError) as error:
+        raise _as_exception(error) from error
 
 
 class Runner:
@@ -105,20 +104,17 @@ class Runner:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._loop: asyncio.AbstractEventLoop | None = None
+        self._borrowed: asyncio.AbstractEventLoop | None = None
+        self._pending: set[Future[Any]] = set()
+
+    def borrow(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Use the application's loop."""
+        self._borrowed = loop
 
     def run(self, operation: Operation, obj: object) -> Any:
-        for annotation in _HOP_BY_HOP:
-            current_context.annotations.pop(annotation, None)
-        try:
-            result = operation(obj)
-            if inspect.isawaitable(result):
-                result = self._wait(result)
-        except Pyro5.errors.CommunicationError as error:
-            # The method could not reach another service. A daemon takes that for a failure of its own
-            # connection and hangs up, so the caller would believe that this server had died.
-            raise Pyro5.errors.PyroError(f"{type(error).__name__} in the remote method: {error}") from error
-        except (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError) as error:
-            raise _as_exception(error) from error
+        result = contain(operation, obj)
+        if inspect.isawaitable(result):
+            result = contain(self._wait, result)
         return self._iterate(result) if isinstance(result, AsyncIterator) else result
 
     def close(self) -> None:
@@ -126,6 +122,9 @@ class Runner:
             loop, self._loop = self._loop, None
         if loop is not None:
             loop.call_soon_threadsafe(loop.stop)
+        elif self._borrowed is not None and not self._borrowed.is_closed():
+            for future in self._pending.copy():
+                future.cancel()
 
     def _wait(self, awaitable: Awaitable[Any]) -> Any:
         async def wait() -> Any:
@@ -134,12 +133,20 @@ class Runner:
             except (SystemExit, KeyboardInterrupt) as error:
                 raise _as_exception(error) from error
 
+        async def in_context() -> Any:
+            return await with_pyro_context(wait(), values)
+
+        values = current_context.to_global()
         with self._lock:
-            if self._loop is None:
-                self._loop = asyncio.new_event_loop()
+            if (loop := self._borrowed or self._loop) is None:
+                loop = self._loop = asyncio.new_event_loop()
                 threading.Thread(target=_run_loop, args=[self._loop], name="pyro-cluster methods", daemon=True).start()
-            future = asyncio.run_coroutine_threadsafe(wait(), self._loop)
-        return future.result()
+            future = asyncio.run_coroutine_threadsafe(in_context(), loop)
+            self._pending.add(future)
+        future.add_done_callback(self._pending.discard)
+        result = future.result()
+        current_context.from_global(values)
+        return result
 
     def _iterate(self, items: AsyncIterator[Any]) -> Iterator[Any]:
         end = object()

@@ -16,7 +16,8 @@ from ._address import choose_address
 from ._allowlist import Allowed
 from ._cluster import Cluster, connect
 from ._contract import announce, contract_of
-from ._daemon import Activity, Daemon
+from ._daemon import MAX_CONNECTIONS, MAX_HANDSHAKE_BYTES, Daemon
+from ._dispatch import Dispatcher
 from ._expose import Interface, Operation, Runner
 from ._membership import GroupMember, Membership, ReplicaMember, Role
 from ._probes import Probes
@@ -42,6 +43,9 @@ def serve(
     allow: Iterable[Allowed] = (),
     new_contract: bool = False,
     tls: ssl.SSLContext | None = None,
+    max_concurrency: int | None = None,
+    max_connections: int = MAX_CONNECTIONS,
+    max_request_bytes: int | None = None,
 ) -> None:
     """Serve the public methods and properties of ``obj`` until SIGTERM or SIGINT, then drain and return.
 
@@ -62,6 +66,9 @@ def serve(
         allow=allow,
         new_contract=new_contract,
         tls=tls,
+        max_concurrency=max_concurrency,
+        max_connections=max_connections,
+        max_request_bytes=max_request_bytes,
     )
     # The handler is restored before the drain, so that a second signal ends the process at once.
     with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _SigtermInterrupts():
@@ -80,6 +87,8 @@ class Server:
     to end at shutdown. ``allow`` adds classes, functions and packages that a replicated state may contain.
     ``new_contract`` joins a group whose members have other ``read_only`` and ``idempotent`` marks.
     ``tls`` is a server-side context to listen with, in place of the ``PCLUSTER_TLS`` files.
+    ``max_concurrency`` calls run at a time; others wait, or are refused if they would miss their deadline.
+    At ``max_connections`` a new connection replaces the idlest. Requests above ``max_request_bytes`` are refused.
     """
 
     uri: str
@@ -101,6 +110,9 @@ class Server:
         allow: Iterable[Allowed] = (),
         new_contract: bool = False,
         tls: ssl.SSLContext | None = None,
+        max_concurrency: int | None = None,
+        max_connections: int = MAX_CONNECTIONS,
+        max_request_bytes: int | None = None,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -118,13 +130,21 @@ class Server:
             raise TypeError(
                 "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
             )
+        _check_limit("max_connections", max_connections)
+        for option, limit in ("max_concurrency", max_concurrency), ("max_request_bytes", max_request_bytes):
+            if limit is not None:
+                _check_limit(option, limit)
+                if replicated:
+                    raise ValueError(f"{option} is for groups: the nodes limit the calls of a replicated object")
+        self._max_concurrency, self._max_connections = max_concurrency, max_connections
+        # Only the leader has anything to send to a replica, and it is exempt.
+        self._max_request_bytes = MAX_HANDSHAKE_BYTES if replicated else max_request_bytes
         self._tls = tls
         self.name = name
         self.ready = threading.Event()
         """Set while the server is a member that can take calls. ``/readyz`` reports the same."""
         self._object = obj
         self._interface = Interface.of(type(obj))
-        self._activity = Activity()
         self._runner = Runner()
         self._replica = Replica(name, obj, self._runner, allow) if replicated else None
         self._cluster, self._host, self._port, self._advertise, self._http_port = (
@@ -152,13 +172,15 @@ class Server:
             daemon = Daemon(
                 address.listen,
                 self._port,
-                activity=self._activity,
+                dispatcher=self._dispatcher(),
+                deadlines=self._replica is None,  # the leader decides which calls run
+                max_connections=self._max_connections,
+                max_request_bytes=self._max_request_bytes,
                 contracts=announce(type(self._object)),
                 tls=choose_tls(self.name, self._tls, config),
                 validate=self._replica.admit if self._replica else lambda _: None,
             )
             stack.callback(daemon.close)
-            daemon.register(self._servant(), self.name)
             self.uri = f"PYRO:{self.name}@{address.location(daemon.port)}"
             membership = Membership(
                 self.name, self._role(cluster), lambda: cluster.lease(ttl=self._ttl), self._ttl / 3, self.ready
@@ -187,16 +209,18 @@ class Server:
     def __exit__(self, *exc_info: object) -> None:
         self.close()
 
-    def _servant(self) -> object:
+    def _dispatcher(self) -> Dispatcher:
         if self._replica is None:
-            return self._interface.servant(self._run)
-        return self._interface.servant(
-            self._replica.run, pc_get_state=self._replica.get_state, pc_set_state=self._replica.set_state
+            return Dispatcher(self.name, self._interface, self._run, max_concurrency=self._max_concurrency)
+        return Dispatcher(
+            self.name,
+            self._interface,
+            self._replica.run,
+            {"pc_get_state": self._replica.get_state, "pc_set_state": self._replica.set_state},
         )
 
     def _run(self, operation: Operation) -> Any:
-        with self._activity:  # a one-way call outlasts its request
-            return self._runner.run(operation, self._object)
+        return self._runner.run(operation, self._object)
 
     def _role(self, cluster: Cluster) -> Role:
         if self._replica is not None:
@@ -216,6 +240,11 @@ class Server:
                 self.name,
                 self._drain_timeout,
             )
+
+
+def _check_limit(option: str, limit: object) -> None:
+    if not isinstance(limit, int) or limit < 1:
+        raise ValueError(f"{option} is {limit!r}: want a positive integer")
 
 
 class _SigtermInterrupts:

@@ -1,6 +1,7 @@
-"""The client for asyncio: ``async with await pyro_cluster.aio.connect() as cluster``."""
+"""The client and server for asyncio: ``async with await pyro_cluster.aio.connect() as cluster``."""
 
 from ._aio_cluster import Cluster, connect
+from ._aio_server import Server
 from ._lease import AsyncLease
 from ._lock import AsyncLock
 from ._proxy import AsyncProxy
@@ -14,5 +15,6 @@ __all__ = [
     "AsyncProxy",
     "AsyncStream",
     "Cluster",
+    "Server",
     "connect",
 ]

@@ -256,12 +256,15 @@ class Vault:
     def open(self):
         return "gold"
 
+    def caller(self):
+        return pc.current_call().caller
+
 
 @pytest.mark.faults
 def test_a_server_enforces_configured_tls(monkeypatch, caplog):
     def assert_enforced(**options):
         with pc.Server("vault", Vault(), cluster=cluster, drain_timeout=0, **options) as server:
-            assert cluster.proxy("vault").open() == "gold"
+            assert cluster.proxy("vault").caller() == "n1"
             with Pyro5.api.Proxy(server.uri) as stranger, pytest.raises(Pyro5.errors.CommunicationError):
                 stranger.open()
 

@@ -7,7 +7,8 @@ import sys
 import Pyro5.api
 import Pyro5.errors
 import pytest
-from pyro_cluster._daemon import Activity, Daemon
+from pyro_cluster._daemon import Daemon
+from pyro_cluster._dispatch import Dispatcher
 from pyro_cluster._expose import Interface, Runner
 from pyro_cluster._replica import Replica
 
@@ -30,11 +31,12 @@ class Counter:
 @pytest.fixture(scope="module")
 def member():
     replica = Replica("counter", Counter(), Runner())
-    servant = Interface.of(Counter).servant(replica.run, pc_get_state=replica.get_state, pc_set_state=replica.set_state)
-    with Daemon("127.0.0.1", 0, activity=Activity(), contracts=b"", validate=replica.admit) as daemon:
-        uri = daemon.register(servant)
+    extra = {"pc_get_state": replica.get_state, "pc_set_state": replica.set_state}
+    dispatcher = Dispatcher("counter", Interface.of(Counter), replica.run, extra)
+    daemon = Daemon("127.0.0.1", 0, dispatcher=dispatcher, contracts=b"", validate=replica.admit)
+    with contextlib.closing(daemon):
         daemon.start()
-        yield replica, uri
+        yield replica, f"PYRO:counter@127.0.0.1:{daemon.port}"
 
 
 @pytest.fixture
@@ -109,11 +111,6 @@ def test_exit_fails_only_its_call(method):
         with pytest.raises(RuntimeError, match=r"SystemExit\(2\)"):
             runner.run(method, None)
         assert runner.run(lambda _: asyncio.sleep(0, "alive"), None) == "alive"
-
-
-def test_method_sees_no_idempotency_key(monkeypatch):
-    monkeypatch.setattr(Pyro5.api.current_context, "annotations", {"PCSQ": bytes(32), "USER": b"ann"})
-    assert Runner().run(lambda _: list(Pyro5.api.current_context.annotations), None) == ["USER"]
 
 
 def test_iterator_is_refused(dial, token):

@@ -139,6 +139,8 @@ def serve():
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     options = {"replicated": True} if flags.kind == "python-replicated" else {"new_contract": True}
+    if (flags.dir / "serial").exists():
+        options["max_concurrency"] = 1
     with pc.Server(flags.name, Service(), host="127.0.0.1", port=flags.port, **options) as server:
         server.ready.wait()
         print("ready", flush=True)

@@ -1,0 +1,213 @@
+"""What a server does around each call: the protocol, contexts, limits and the log."""
+
+import asyncio
+import contextlib
+import contextvars
+import math
+import queue
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import Pyro5.api
+import Pyro5.errors
+import pyro_cluster as pc
+import pytest
+from Pyro5.api import current_context
+from pyro_cluster._capacity import MAX_ABANDONED, Capacity, Overloaded
+from pyro_cluster._codes import code_of
+from pyro_cluster._daemon import Daemon
+from pyro_cluster._dispatch import Dispatcher
+from pyro_cluster._expose import Interface, Runner
+
+USER = contextvars.ContextVar("user", default=None)
+
+
+class Service:
+    def __init__(self):
+        self.seen, self.release, self.arrived = queue.Queue(), threading.Event(), 0
+
+    def echo(self, value):
+        return value
+
+    def fail(self):
+        raise ValueError("no stock")
+
+    def unpack(self, blob):
+        return blob.info, blob.deserialized()
+
+    def log_in(self, user):
+        before = USER.get()
+        USER.set(user)
+        return before
+
+    def items(self):
+        token = USER.set("ann")
+        yield 1
+        yield USER.get()
+        USER.reset(token)
+
+    def annotations(self):
+        return {key: bytes(value).decode() for key, value in current_context.annotations.items()}
+
+    async def meet(self):
+        self.arrived += 1
+        while self.arrived < 2:
+            await asyncio.sleep(0.001)
+        current_context.response_annotations = {"BACK": current_context.annotations["USER"]}
+        return self.annotations()
+
+    async def where(self):
+        return id(asyncio.get_running_loop()), pc.current_call().time_left
+
+    @Pyro5.api.oneway
+    def block(self):
+        self.seen.put(self.annotations())
+        self.release.wait(60)
+
+
+@pytest.fixture
+def service():
+    service = Service()
+    yield service
+    service.release.set()
+
+
+@pytest.fixture
+def listen(service):
+    """Start a daemon, and return a function that connects stock proxies to it."""
+
+    def listen(max_concurrency=None, **options):
+        runner = stack.enter_context(contextlib.closing(Runner()))
+        dispatcher = Dispatcher("it", Interface.of(Service), lambda op: runner.run(op, service), None, max_concurrency)
+        daemon = Daemon("127.0.0.1", 0, dispatcher=dispatcher, contracts=b"", **options)
+        stack.callback(daemon.close)
+        daemon.start()
+
+        def dial(name="it", handshake="hello"):
+            proxy = stack.enter_context(Pyro5.api.Proxy(f"PYRO:{name}@127.0.0.1:{daemon.port}"))
+            stack.callback(proxy._pyroClaimOwnership)
+            proxy._pyroTimeout, proxy._pyroHandshake = 60, handshake
+            proxy._pyroBind()
+            return proxy
+
+        return dial
+
+    with contextlib.ExitStack() as stack:
+        stack.callback(current_context.from_global, current_context.to_global())
+        current_context.annotations = {}
+        yield listen
+
+
+@pytest.mark.parametrize("serializer", ["serpent", "json", "msgpack"])
+def test_batch_ends_at_its_first_exception(listen, monkeypatch, serializer):
+    monkeypatch.setattr(Pyro5.config, "SERIALIZER", serializer)
+    batch = Pyro5.api.BatchProxy(listen()())
+    batch.echo(1)
+    batch.fail()
+    results = batch()
+    assert next(results) == 1
+    with pytest.raises(ValueError, match="no stock"):
+        next(results)
+
+
+def test_blobs_and_the_daemon_object(listen):
+    dial = listen()
+    assert dial("Pyro.Daemon").registered() == ["Pyro.Daemon", "it"]
+    assert dial("Pyro.Daemon").get_metadata("it")["oneway"] == {"block"}
+    with pytest.raises(Pyro5.errors.CommunicationError, match="unknown object"):
+        dial("other")
+    assert dial().unpack(Pyro5.api.SerializedBlob("label", [1, 2])) == ("label", [1, 2])
+
+
+def test_each_call_has_a_fresh_context(listen):
+    proxy = listen()()
+    assert [proxy.log_in("ann"), proxy.log_in("joe")] == [None, None]
+    assert list(proxy.items()) == [1, "ann"]
+    with pytest.raises(RuntimeError, match="only in a method"):
+        pc.current_call()
+
+
+def test_methods_see_no_hop_by_hop_annotations(listen, service):
+    proxy = listen()()
+    current_context.annotations = {"PCSQ": bytes(32), "PCDL": b"zzzz", "PCID": bytes(8), "USER": b"ann"}
+    proxy.block()
+    assert proxy.annotations() == service.seen.get(timeout=60) == {"USER": "ann"}
+
+
+def test_overlapping_async_calls_have_their_own_annotations(listen):
+    def call(user):
+        current_context.annotations = {"USER": user.encode()}
+        return dial().meet()["USER"], bytes(current_context.response_annotations["BACK"])
+
+    dial = listen()
+    with ThreadPoolExecutor(2) as pool:
+        assert list(pool.map(call, ["ann", "joe"])) == [("ann", b"ann"), ("joe", b"joe")]
+
+
+def test_exceptions_are_logged_at_a_bounded_rate(listen, caplog, monkeypatch):
+    monkeypatch.setattr("pyro_cluster._dispatch._LOG_INTERVAL", 3600)
+    proxy = listen()()
+    for _ in range(3):
+        with pytest.raises(ValueError, match="no stock") as raised:
+            proxy.fail()
+    assert "in fail" in "".join(raised.value._pyroTraceback)
+    assert caplog.text.count("it.fail raised ValueError") == caplog.text.count("in fail") == 1
+
+
+@pytest.mark.parametrize("compression", [False, True])
+def test_size_limits(listen, monkeypatch, compression):
+    monkeypatch.setattr(Pyro5.config, "COMPRESSION", compression)
+    dial, large = listen(max_request_bytes=1000, validate={"node": True}.get), "x" * 70_000
+    with pytest.raises(Pyro5.errors.CommunicationError, match="65536"):
+        dial(handshake=large)
+    with pytest.raises(Pyro5.errors.MessageTooLargeError):
+        dial().echo(large)
+    assert dial().echo(large[:900]) == large[:900]
+    assert dial(handshake="node").echo(large) == large
+
+
+def test_a_new_connection_replaces_the_idlest_but_not_that_of_a_node(listen):
+    dial = listen(max_connections=3, validate={"node": True}.get)
+    node, oldest, *others = dial(handshake="node"), dial(), dial(), dial()
+    assert [proxy.echo(1) for proxy in (node, *others)] == [1, 1, 1]
+    with pytest.raises(Pyro5.errors.ConnectionClosedError):
+        oldest.echo(1)
+
+
+def test_a_call_that_gets_no_slot_in_time_is_refused(listen, service):
+    proxy = listen(max_concurrency=1)()
+    proxy.block()
+    service.seen.get(timeout=60)
+    current_context.annotations = {"PCDL": (20).to_bytes(4, "big")}
+    with pytest.raises(TimeoutError) as raised:
+        proxy.echo(1)
+    assert code_of(raised.value) == "overloaded"
+    assert "PCNX" in current_context.response_annotations
+    current_context.annotations = {}
+    service.release.set()
+    assert proxy.echo(1) == 1
+
+
+def test_abandoned_calls_do_not_pile_up():
+    capacity, past, future = Capacity(None), time.monotonic() - 1, time.monotonic() + 3600
+    with contextlib.ExitStack() as running:
+        for _ in range(MAX_ABANDONED):
+            running.enter_context(capacity.slot("hang", past))
+        with pytest.raises(Overloaded):
+            running.enter_context(capacity.slot("hang", future))
+        running.enter_context(capacity.slot("hang", math.inf))
+        running.enter_context(capacity.slot("other", future))
+    with capacity.slot("hang", future):
+        pass
+
+
+def test_aio_server_runs_methods_on_its_loop_with_the_deadline(shared_cluster):
+    async def main():
+        async with await pc.aio.connect(shared_cluster.address, timeout=60) as cluster:
+            async with pc.aio.Server("dispatch.aio", Service(), cluster=cluster, drain_timeout=0):
+                loop, time_left = await cluster.proxy("dispatch.aio").where()
+            assert loop == id(asyncio.get_running_loop())
+            assert 0 < time_left <= 60
+
+    asyncio.run(main())
