@@ -55,7 +55,7 @@ class _Base:
     def _enter(self) -> Self:
         """Begin a session, and return a proxy that uses it from any thread or task."""
         bound = object.__new__(type(self))
-        blocks = Blocks(self._blocks.enter(sys._getframe(2), self._group.runtime))
+        blocks = self._blocks.enter(sys._getframe(2), self._group.runtime)
         vars(bound).update(_group=self._group, _blocks=blocks, _timeout=self._timeout, _methods=self._methods)
         return bound
 

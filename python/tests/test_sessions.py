@@ -1,6 +1,8 @@
 """A with block keeps its connection. ``peer`` returns the port of that."""
 
+import asyncio
 import contextlib
+import contextvars
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -80,3 +82,49 @@ def test_a_block_reports_a_broken_connection(cluster, caplog):
             proxy.change()
         assert proxy.peer() == proxy.peer()
     assert caplog.text.count("has lost its connection") == 1
+
+
+def test_overlapping_blocks_that_are_left_elsewhere(cluster):
+    def enter():
+        with contextlib.ExitStack() as stack:
+            return stack.enter_context(shared), stack.pop_all()
+
+    with daemon_of(Thing()) as uri:
+        shared = cluster.proxy(uri)
+        own, stack = enter()
+        sessions = []
+        for _ in range(10):
+            previous, (own, stack) = stack, enter()
+            port = own.peer()
+            sessions.append(own._blocks.session())
+            previous.close()
+            enter()[1].close()
+            assert own.peer() == port
+        assert all(session.ended for session in sessions[:-3])
+        stack.close()
+        assert all(session.ended for session in sessions)
+
+
+def test_an_exit_stack_ends_its_own_block_in_any_context(shared_cluster):
+    def dependency():
+        with contextlib.ExitStack() as stack:
+            yield stack.enter_context(shared)._blocks.session()
+
+    with pc.connect(shared_cluster.address, timeout=BOUND) as cluster:
+        shared, requests = cluster.proxy("unused"), [dependency() for _ in range(3)]
+        sessions = [contextvars.copy_context().run(next, request) for request in requests]
+        requests[1].close()
+        assert [session.ended for session in sessions] == [False, True, False]
+
+
+def test_an_async_exit_stack_ends_its_own_block(shared_cluster):
+    async def main():
+        async with await pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
+            shared, stacks, sessions = cluster.proxy("unused"), [contextlib.AsyncExitStack() for _ in range(3)], []
+            for stack in stacks:
+                own = await stack.enter_async_context(shared)
+                sessions.append(own._blocks.session())
+            await stacks[1].aclose()
+            assert [session.ended for session in sessions] == [False, True, False]
+
+    asyncio.run(main())
