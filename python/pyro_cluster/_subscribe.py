@@ -30,6 +30,7 @@ _REPLY_TIMEOUT = 2.0
 _CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
 _CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
 _LEADER_TIMEOUT = 0.6
+_KEEP_BUFFERED = 0.75  # for the next get(), after the one that asked for the event has left
 _MAX_PUBLISHERS = 16384
 
 
@@ -239,6 +240,7 @@ class Durable(_Subscription[V]):
         self._received: set[int] = set()  # those of which the node does not know that yet
         self._takes_receipts = False  # nodes of earlier releases do not
         self._buffered: set[int] = set()  # offsets that the program does not have yet
+        self._buffered_until = 0.0
         self._leader: str | None = None  # the location that the node advertises
         self._claimer = Periodic(client.runtime, self.name, _CLAIM_INTERVAL, self._claim)
         self._claiming = False
@@ -268,6 +270,7 @@ class Durable(_Subscription[V]):
         try:
             with self._turn.ticket() as ticket:
                 if await self._turn.acquire(ticket, 0):  # otherwise a poll does the same
+                    self._drop_unwanted()
                     with contextlib.suppress(CommunicationError):
                         await self._next(0, 0.0, _CLAIM_TIMEOUT)
                     if self._connection is None and not self.closed:
@@ -278,6 +281,13 @@ class Durable(_Subscription[V]):
         finally:
             self._claiming = False
         return True
+
+    def _drop_unwanted(self) -> None:
+        """Drop an event that nobody has taken in time. The next request releases it to the other workers."""
+        if time.monotonic() >= self._buffered_until:
+            with contextlib.suppress(IndexError):
+                if (offset := self.items.popleft().offset) is not None:
+                    self._buffered.discard(offset)
 
     async def _is_deposed(self) -> bool:
         """Report whether this worker has events, and the cluster another leader. One that hangs cannot say so."""
@@ -357,6 +367,8 @@ class Durable(_Subscription[V]):
             await self._confirm({offset})
         if lost:
             log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
+        costs_attempt = suspect or not self._takes_receipts
+        self._buffered_until = time.monotonic() + (self._options["ack_wait"] if costs_attempt else _KEEP_BUFFERED)
         self._buffered.add(offset)
         self._claimer.start()
         self.items.append(
