@@ -25,6 +25,9 @@ class Attempt:
     reply: Message = None
     error: BaseException | None = None
 
+    def is_suspect(self) -> bool:
+        return self.member.ejected or self.member.has_moved(self.connection)
+
 
 async def first_ended(attempts: Sequence[Attempt]) -> Attempt | None:
     """Wait briefly, and return an attempt that has got its reply or an error."""
@@ -48,4 +51,4 @@ def needs_another(attempts: Sequence[Attempt], members: Sequence[Member]) -> boo
         if time.monotonic() - attempt.sent >= PROBE_AFTER:
             attempt.member.probe()  # also for a plain call, so that new calls avoid a server that hangs
     overdue = time.monotonic() - CONNECT_TIMEOUT
-    return all(attempt.repeatable and attempt.member.ejected and attempt.sent <= overdue for attempt in attempts)
+    return all(attempt.repeatable and attempt.is_suspect() and attempt.sent <= overdue for attempt in attempts)

@@ -52,6 +52,8 @@ class Connection:
         self.serializer = serializer
         self.owner = owner
         """A weak reference to the member that made it."""
+        self.ips: list[str] = []
+        """The addresses that the server's host had when it was made."""
         self.pinned = False
         """Whether it belongs to a session, and not to the pool."""
         self.trusted_until = 0.0

@@ -30,8 +30,13 @@ class Endpoint(NamedTuple):
             return [self]
         return [self._replace(ip=ip) for ip in ips]
 
-    async def open(self, runtime: Runtime, tls: ssl.SSLContext | None, deadline: float) -> Stream:
-        stream = await self._connect(runtime, deadline)
+    async def resolve(self, runtime: Runtime, deadline: float) -> list[str]:
+        return await runtime.resolve(self.ip or self.host, deadline)
+
+    async def open(
+        self, runtime: Runtime, tls: ssl.SSLContext | None, deadline: float, ips: list[str] | None = None
+    ) -> Stream:
+        stream = await self._connect(runtime, ips or await self.resolve(runtime, deadline), deadline)
         if tls is None:
             return stream
         try:
@@ -42,9 +47,8 @@ class Endpoint(NamedTuple):
             raise
         return secure
 
-    async def _connect(self, runtime: Runtime, deadline: float) -> Stream:
+    async def _connect(self, runtime: Runtime, ips: list[str], deadline: float) -> Stream:
         """Try the addresses in order. Each gets an equal share of the remaining time."""
-        ips = await runtime.resolve(self.ip or self.host, deadline)
         for i, ip in enumerate(ips[:-1]):
             now = time.monotonic()
             with contextlib.suppress(OSError):

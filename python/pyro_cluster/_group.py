@@ -235,7 +235,7 @@ class Group:
         factor = call.timeout_factor
         if call.rounds and not self._sticky and all(map(is_deadline, call.errors.values())):
             factor *= 2 * len(self._members) - 1  # all are slow, and short rounds over many would use up the time
-        limit = min(now + CONNECT_TIMEOUT * factor, call.deadline)
+        limit = min(now + max(CONNECT_TIMEOUT * factor, member.connect_allowance), call.deadline)
         if idle is None:
             return await member.connect(limit)
         if member.ejected or now > idle.trusted_until:

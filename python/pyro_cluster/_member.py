@@ -31,6 +31,7 @@ PROBE_AFTER = 0.25
 """Seconds without a reply after which a server is probed."""
 
 _PROBE_INTERVAL = 1.0
+_MAX_CONNECT_ALLOWANCE = 4.0
 
 
 @dataclass(frozen=True)
@@ -66,6 +67,8 @@ class Member:
         self.silent_since = math.inf  # it has not even refused a probe since then
         self.failures = FailureRate()
         self.calls: set[object] = set()  # in flight
+        self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
+        self._ips: list[str] = []  # of the last connection
         self._dialer = dialer
         self._pool = dialer.pool
         self._ref = weakref.ref(self)
@@ -86,7 +89,14 @@ class Member:
     def take(self, sessionless: bool) -> Connection | None:
         """Return an idle connection; if ``sessionless``, only one that cannot have a session instance."""
         idle = self._pool.servers.get(self.location)
-        return idle.take(self._ref, sessionless) if idle else None
+        connection = idle.take(self._ref, sessionless) if idle else None
+        if connection and self.has_moved(connection):
+            connection.trusted_until = connection.backlog_until = 0.0
+        return connection
+
+    def has_moved(self, connection: Connection) -> bool:
+        """Report whether the host name now leads elsewhere, so that probes say nothing about the connection."""
+        return connection.ips != self._ips and set(connection.ips).isdisjoint(self._ips)
 
     def release(self, connection: Connection) -> None:
         """Take back a connection that has no call in flight, unless a session keeps it."""
@@ -96,18 +106,22 @@ class Member:
                 self.close_idle()
 
     async def connect(self, deadline: float) -> Connection:
-        dialer = self._dialer
+        dialer, started = self._dialer, time.monotonic()
+        ips: list[str] = []
         self._pool.expiry.start()
         if self.endpoint is None:
             stream = await dialer.runtime.open(self.uri.sockname, deadline)
         else:
-            stream = await self.endpoint.open(dialer.runtime, dialer.tls(), deadline)
+            ips = await self.endpoint.resolve(dialer.runtime, deadline)
+            stream = await self.endpoint.open(dialer.runtime, dialer.tls(), deadline, ips)
         connection = Connection(stream, dialer.serializer, self._ref)
         try:
             await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline)
         except BaseException:
             connection.close()
             raise
+        self._ips = connection.ips = ips
+        self.connect_allowance = min(2 * (time.monotonic() - started), _MAX_CONNECT_ALLOWANCE)
         return connection
 
     async def ping(self, connection: Connection, deadline: float, if_alive: float) -> None:
@@ -154,7 +168,7 @@ class Member:
         """Check in the background that the server accepts a connection, unless that was just done."""
         now = time.monotonic()
         if now >= self._next_probe and not self._dialer.runtime.closed:
-            deadline = now + CONNECT_TIMEOUT * 2 ** min(self._failed_probes, 3)
+            deadline = now + max(CONNECT_TIMEOUT * 2 ** min(self._failed_probes, 3), self.connect_allowance)
             self._next_probe = deadline + _PROBE_INTERVAL
             with contextlib.suppress(RuntimeError):  # no thread can start, as in an atexit handler
                 self._dialer.runtime.spawn(self._probe(deadline), f"probe of {self.uri}")

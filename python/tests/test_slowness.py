@@ -12,7 +12,7 @@ import Pyro5.api
 import pyro_cluster as pc
 import pytest
 from pyro_cluster import _balancer, _client, _group, _named_group, _subscribe
-from things import BOUND, Thing, daemon_of, freeze, group_of, until
+from things import BOUND, Repeatable, Thing, daemon_of, freeze, group_of, until
 
 
 def test_a_waiter_that_cannot_finish_is_refused(connect, shared_cluster, monkeypatch):
@@ -197,3 +197,55 @@ def test_the_steps_of_publish_share_its_timeout(cluster, monkeypatch):
     with pytest.raises(pc.OutcomeUnknown):
         cluster.publish("slow", 1)
     assert timeouts[1] < timeouts[0] - 0.01
+
+
+def test_an_event_that_nobody_takes_is_released(cluster, request, monkeypatch):
+    topic, real, left = f"unwanted-{request.node.callspec.id}", _subscribe.Durable._poll, threading.Event()
+
+    async def late(self, *_):
+        while not left.is_set():
+            await self.client.runtime.sleep(0.01)
+        await real(self, BOUND / 4, BOUND)
+        fetched.extend(self.items)
+
+    fetched = []
+    monkeypatch.setattr(_subscribe.Durable, "_poll", late)
+    with cluster.subscribe(topic, durable="workers", ack_wait=3600, max_attempts=1) as idle:
+        cluster.publish(topic, "job")
+        with pytest.raises(TimeoutError):
+            idle.get(0)
+        left.set()
+        until(lambda: fetched)
+        with cluster.subscribe(topic, durable="workers") as other:
+            assert other.get(BOUND).data == "job"
+        assert not idle._source.items
+
+
+def test_a_call_leaves_the_old_address_of_a_host(cluster, shared_cluster, monkeypatch):
+    with daemon_of(thing := Thing()) as moved, daemon_of(other := Thing()) as uri:
+        moved = moved.replace("127.0.0.1", "localhost")
+        proxy = cluster.proxy(group_of(shared_cluster, moved, uri), Repeatable, timeout=BOUND / 2)
+        freeze(thing, proxy)
+        del thing._pyroDaemon.validateHandshake  # probes pass
+        # Another spelling stands in for another address.
+        monkeypatch.setattr("pyro_cluster._dns._addresses_of", lambda _: ["127.1"])
+        proxy._group._preferred = Pyro5.api.URI(moved).location
+        assert proxy.change() == len(other.runs) == 1
+
+
+def test_a_probe_allows_for_a_slow_handshake(cluster, monkeypatch):
+    deadlines = []
+
+    async def probe(deadline):
+        deadlines.append(deadline)
+
+    with daemon_of(thing := Thing()) as uri:
+        thing._pyroDaemon.validateHandshake = lambda *_: time.sleep(0.3)
+        proxy = cluster.proxy(uri)
+        proxy.echo(1)
+        (member,) = proxy._group._members
+        member._probe, member._next_probe, started = probe, 0, time.monotonic()
+        monkeypatch.setattr(member, "readmit", member.probe)  # so that it runs on the client's event loop
+        proxy.echo(1)
+        until(lambda: deadlines)
+        assert deadlines[0] >= started + 0.6
