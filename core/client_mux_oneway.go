@@ -22,8 +22,8 @@ const (
 	// maxOnewayBytes is the buffer size at which oneway calls block while another goroutine writes.
 	// More would not fit into a processor's caches.
 	maxOnewayBytes = 256 << 10
-	// maxLinger limits how long Close waits for a server that sends keepalives, and how long
-	// a connection lingers for a silent one.
+	// maxLinger limits how long Close waits for the server, and how long a connection lingers
+	// for a silent one.
 	maxLinger = 30 * time.Second
 	// maxZeroWindow replaces the kernel's timeout under back-pressure.  A busy server may keep its
 	// receive window closed for minutes, and the keepalive detects a dead one.
@@ -115,8 +115,8 @@ func (m *muxConn) lingerLocked() <-chan struct{} {
 	return m.lingered
 }
 
-// linger waits until the server has read all oneway calls.  It gives up after closeTimeout without
-// a keepalive, or after maxLinger.
+// linger waits until the server has read all oneway calls, for up to maxLinger.  A silent server
+// gets that long too, because it may only be paused.
 func (m *muxConn) linger() error {
 	m.mu.Lock()
 	if m.unconfirmed.Load() == 0 || m.err != nil {
@@ -127,16 +127,9 @@ func (m *muxConn) linger() error {
 	done := m.lingerLocked()
 	m.mu.Unlock()
 
-	for range maxLinger / closeTimeout {
-		heard := m.in.Heard.Load()
-		select {
-		case <-done:
-		case <-time.After(closeTimeout):
-			if m.in.Heard.Load() != heard {
-				continue
-			}
-		}
-		break
+	select {
+	case <-done:
+	case <-time.After(maxLinger):
 	}
 	if m.unconfirmed.Load() != 0 {
 		return errUnconfirmed

@@ -181,7 +181,7 @@ func (p *Proxy) Ping(ctx context.Context) error {
 }
 
 // Close implements [Caller].  It first waits until the server has read the oneway calls of a
-// multiplexed connection: for up to 30 s while the server sends keepalives, and a second otherwise.
+// multiplexed connection, for up to 30 s.
 // Its only error says that such calls may be lost, now or with a connection that failed earlier.
 func (p *Proxy) Close() (err error) {
 	p.mu.Lock()
