@@ -73,7 +73,7 @@ func classify(err error) class {
 		if e.Executed {
 			return class{outcome: core.CallException, answered: true}
 		}
-		return class{outcome: core.CallNotExecuted, missing: errors.Is(e.Err, python.AttributeError)}
+		return class{outcome: core.CallNotExecuted, missing: errors.Is(e.Err, python.AttributeError) || errors.Is(e.Err, errcode.ErrSkipMember)}
 	}
 	if errors.Is(err, core.ErrClosed) {
 		// The proxy of a member that left the group meanwhile.  Nothing was sent, and the replica

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // Bounds of the backoff after all members failed.  They are short, so that a call notices the end
@@ -239,7 +240,8 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	switch {
 	case err == nil:
 		return true, nil
-	case result.missing && c.req.key == anyMember && c.req.kind != doAttempt && (!c.mayHaveRun || c.rounds == 0):
+	case result.missing && c.req.key == anyMember && (c.req.kind != doAttempt || errors.Is(err, errcode.ErrSkipMember)) &&
+		(!c.mayHaveRun || c.rounds == 0):
 		c.missing, c.last, c.tried = err, err, append(c.tried, r)
 		c.skipped++
 		return false, nil

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -330,6 +331,22 @@ func TestCorrelationID(t *testing.T) {
 	for _, text := range []string{"x", want + "0", strings.Repeat("z", 32)} {
 		if _, err := correlationID(text); !errors.Is(err, python.ValueError) {
 			t.Errorf("%s: got %v, want a ValueError", text, err)
+		}
+	}
+}
+
+// In a rolling upgrade, the signature of a new method comes from a member that has it.
+func TestSignatureOfNewMethod(t *testing.T) {
+	t.Parallel()
+	for range 12 { // the first member is picked at random
+		w := newWorld(t, Options{})
+		old, err := w.daemon.Register("old", new(notebook), expose.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.also = map[string]python.URI{"http.shop": old}
+		if status, body := w.get(t, "http.shop/order?name=pen&count=1"); status != http.StatusOK {
+			t.Fatalf("got %d %s", status, body)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -218,13 +219,27 @@ func (o *object) describe(ctx context.Context, method string) (*description, err
 			return nil, &failover.CallError{Group: o.name, Method: method, Outcome: core.CallNotExecuted, Err: ctx.Err()}
 		}
 	}
-	if now := o.known.Load(); now != known {
+	if now := o.known.Load(); now != known && now.covers(method) {
 		return now, nil
 	}
-	d := &description{asked: time.Now()}
-	if err := o.Do(ctx, "get_metadata", expose.ReadOnly, func(ctx context.Context, member python.URI, conn failover.Conn) error {
-		return d.ask(ctx, member, conn, o.opts)
-	}); err != nil {
+	var d *description // of a member that has the method, or else of the first that answered
+	err := o.Do(ctx, "get_metadata", expose.ReadOnly, func(ctx context.Context, member python.URI, conn failover.Conn) error {
+		meta, err := conn.Metadata(ctx)
+		if err != nil {
+			return err
+		}
+		if next := (&description{Metadata: meta, asked: time.Now()}); d == nil || next.covers(method) {
+			if err := next.askDetails(ctx, member, o.opts); err != nil {
+				return err
+			}
+			d = next
+		}
+		if !d.covers(method) {
+			return &core.LocalError{Err: errcode.ErrSkipMember}
+		}
+		return nil
+	})
+	if d == nil {
 		if e, ok := errors.AsType[*failover.CallError](err); ok {
 			e.Method, e.Outcome = method, core.CallNotExecuted
 		}
@@ -234,10 +249,10 @@ func (o *object) describe(ctx context.Context, method string) (*description, err
 	return d, nil
 }
 
-// ask fetches the metadata from one server of the object.
-func (d *description) ask(ctx context.Context, member python.URI, conn failover.Conn, opts core.ProxyOptions) (err error) {
-	if d.Metadata, err = conn.Metadata(ctx); err != nil || d.Contracts == nil {
-		return err // Python servers have no contracts and no details
+// askDetails fetches the details from the server whose metadata d has.
+func (d *description) askDetails(ctx context.Context, member python.URI, opts core.ProxyOptions) error {
+	if d.Contracts == nil {
+		return nil // Python servers have no contracts and no details
 	}
 	id := member.Object
 	member.Object = daemonObject
@@ -246,7 +261,7 @@ func (d *description) ask(ctx context.Context, member python.URI, conn failover.
 	var answer struct {
 		Details *expose.Details `pyro:"details"`
 	}
-	err = daemon.Call(ctx, "get_metadata", &answer, id, python.Kwargs{"details": true})
+	err := daemon.Call(ctx, "get_metadata", &answer, id, python.Kwargs{"details": true})
 	if _, refused := errors.AsType[*python.Exception](err); err != nil && !refused {
 		return err
 	}
