@@ -26,6 +26,7 @@ type pool struct {
 	closed    bool
 	idle      []*clientConn          // the one used last is at the end
 	open      map[io.Closer]struct{} // connections, idle or not, and connects in flight
+	relayed   [][]byte               // ids of the open item streams that forwarded calls returned
 	idleCheck idleCheck
 	sweeper   *time.Timer // runs sweep; nil while there are no spares
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
 // Stream delivers the items of a remote iterator or generator one by one (Pyro5 docs, "Item
@@ -21,14 +20,13 @@ type Stream struct {
 	end error // why it ended
 }
 
-func init() {
-	corehook.HasStreams = func(p any) bool { return p.(*Proxy).hasStreams() }
-}
-
 // hasStreams reports whether an open connection carries a stream.
 func (p *pool) hasStreams() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if len(p.relayed) > 0 {
+		return true
+	}
 	for c := range p.open {
 		switch c := c.(type) {
 		case *muxConn:

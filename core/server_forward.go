@@ -257,7 +257,11 @@ func (r *Forwarded) answer(m wire.Message) (err error) {
 // error is [ErrUnknownCall] if r [Forwarded.IsQuestion] and the server does not know the call.
 func (p *Proxy) Forward(ctx context.Context, r *Forwarded) error {
 	r.reply = r.reply[:0]
-	return p.with(ctx, true, func(c conn) error { return c.(*clientConn).forward(ctx, r) })
+	err := p.with(ctx, true, func(c conn) error { return c.(*clientConn).forward(ctx, r) })
+	if r.IsBound() && (err != nil || r.raised || r.Method() == "close_stream") {
+		p.forgetStream(r)
+	}
+	return err
 }
 
 func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
@@ -293,6 +297,9 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	}
 	if r.reply, err = r.request.AppendReply(r.reply, m, r.visitor.conn.native); err != nil {
 		return unreadable(err)
+	}
+	if m.Flags&wire.FlagItemStream != 0 {
+		c.proxy.rememberStream(m)
 	}
 	r.raised = m.Flags&(wire.FlagException|wire.FlagItemStream) == wire.FlagException
 	if !r.raised {

@@ -166,7 +166,7 @@ var (
 func New(group string, r Resolver, opts Options) *Proxy {
 	opts = opts.withDefaults()
 	opts.Proxy.ConnectTimeout, opts.Proxy.SilenceTimeout = opts.ConnectTimeout, opts.SilenceTimeout
-	return newProxy(group, r, opts, func(uri python.URI) endpoint { return coreEndpoint{core.NewProxy(uri, opts.Proxy)} })
+	return newProxy(group, r, opts, func(uri python.URI) endpoint { return newCoreEndpoint(uri, opts.Proxy) })
 }
 
 func newProxy(group string, r Resolver, opts Options, dial func(python.URI) endpoint) *Proxy {

@@ -46,7 +46,39 @@ type pinned interface {
 }
 
 // coreEndpoint is the endpoint of a real server.
-type coreEndpoint struct{ *core.Proxy }
+type coreEndpoint struct {
+	*core.Proxy
+	health *core.Proxy // for Ping; nil if calls share no session, or MaxConns allows no further connection
+}
+
+func newCoreEndpoint(uri python.URI, opts core.ProxyOptions) coreEndpoint {
+	e := coreEndpoint{Proxy: core.NewProxy(uri, opts)}
+	if !opts.IsolateCalls && opts.MaxConns <= 0 {
+		opts.IsolateCalls = true // so that its idle connection expires
+		e.health = core.NewProxy(uri, opts)
+	}
+	return e
+}
+
+// Ping has its own connection to a server that does not multiplex.  Borrowing one from the pool
+// would move a sequential caller to another connection, and so to another session instance.  The
+// pool is the fallback, because a server with no free thread refuses new connections.
+func (r coreEndpoint) Ping(ctx context.Context) error {
+	if r.health != nil && corehook.IsPlain(r.Proxy) {
+		if err := r.health.Ping(ctx); err == nil || isSilence(err) || ctx.Err() != nil {
+			return err
+		}
+	}
+	return r.Proxy.Ping(ctx)
+}
+
+// Close closes all connections to the server.
+func (r coreEndpoint) Close() error {
+	if r.health != nil {
+		r.health.Close()
+	}
+	return r.Proxy.Close()
+}
 
 func (r coreEndpoint) pin() pinned { return r.Pin() }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
 // Router is a server-side load balancer for clients that know nothing of groups, such as stock
@@ -127,6 +128,7 @@ type session struct {
 	member  *replica    // the client's current member; nil before the first
 	proxy   *core.Proxy // connected to member; nil if none is
 	pin     core.Pinned // contracts of proxy
+	former  *core.Proxy // connected to the last member that left with open item streams, or nil
 }
 
 // Forward implements core.Forwarder.
@@ -137,11 +139,14 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 	if !r.IsBound() {
 		return clientError(s.group.do(ctx, request{kind: forward, name: r.Method(), session: s, forwarded: r, out: r}))
 	}
-	if s.proxy == nil {
+	send := s.send
+	if s.former != nil && corehook.OwnsStream(s.former, r) {
+		send = s.sendFormer
+	} else if s.proxy == nil {
 		return python.ConnectionClosedError.New("the server has gone")
 	}
 	start := s.group.now()
-	err := s.send(ctx, r)
+	err := send(ctx, r)
 	if s.group.observer != nil {
 		s.group.observeCall(start, err)
 	}
@@ -215,6 +220,7 @@ func (s *session) Close() error {
 		s.group.suspect(s.member)
 	}
 	s.disconnect()
+	s.closeFormer()
 	s.router.leave(s.group)
 	return nil
 }
@@ -243,6 +249,10 @@ func (s *session) contract(method string) expose.Contract {
 // connect makes a member the client's current one, and pins its contracts for the next request.
 func (s *session) connect(ctx context.Context, to *replica, timeout time.Duration) error {
 	if s.member != to {
+		if s.proxy != nil && s.member.retired.Load() && corehook.HasStreams(s.proxy) {
+			s.closeFormer()
+			s.former, s.proxy = s.proxy, nil
+		}
 		s.disconnect()
 		s.member = to
 	}
@@ -268,4 +278,21 @@ func (s *session) send(ctx context.Context, r *core.Forwarded) error {
 		return s.proxy.Forward(ctx, r)
 	}
 	return s.pin.Forward(ctx, r)
+}
+
+// sendFormer sends a request for an item stream to the member that has left, and disconnects from
+// it after its last stream.
+func (s *session) sendFormer(ctx context.Context, r *core.Forwarded) error {
+	err := s.former.Forward(ctx, r)
+	if !corehook.HasStreams(s.former) {
+		s.closeFormer()
+	}
+	return err
+}
+
+func (s *session) closeFormer() {
+	if s.former != nil {
+		s.former.Close()
+		s.former = nil
+	}
 }

@@ -1,0 +1,9 @@
+package core
+
+import "github.com/pyro-cluster/pyro-cluster/internal/corehook"
+
+func init() {
+	corehook.HasStreams = func(p any) bool { return p.(*Proxy).hasStreams() }
+	corehook.IsPlain = func(p any) bool { return p.(*Proxy).plain.Load() }
+	corehook.OwnsStream = func(p, r any) bool { return p.(*Proxy).ownsStream(r.(*Forwarded)) }
+}
