@@ -3,6 +3,8 @@ package core
 import (
 	"context"
 	"errors"
+	"iter"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -109,6 +111,22 @@ func TestDrainingServerAnswersPing(t *testing.T) {
 		time.Sleep(time.Second)
 		if err := errors.Join(d.Shutdown(t.Context()), <-called); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func (m *onewaySink) Items() iter.Seq[int] { return slices.Values(make([]int, 100_000)) }
+
+// Otherwise Close would wait 30 s for a server that froze during an iteration.
+func TestClosedStreamNeedsNoConfirmation(t *testing.T) {
+	withSink(t, func(t *testing.T, _ *Daemon, _ *onewaySink, p *Proxy) {
+		var s *Stream
+		if err := p.Call(t.Context(), "items", &s); err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		if err := errors.Join(s.Close(t.Context()), p.Close()); err != nil || time.Since(began) != 0 {
+			t.Errorf("got %v after %v, want no round trip", err, time.Since(began))
 		}
 	})
 }

@@ -56,7 +56,9 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	m.out = out
 	others := s != nil && s.begin(m)
 	m.queued += uint64(len(out) - before + len(large))
-	if s == nil && !m.retired { // a lingering connection confirms only once; close_stream needs none
+	if s == nil && r.v != nil && r.v.kind == ofDaemon { // close_stream needs no confirmation
+		m.keepalive.sentOneway = true
+	} else if s == nil {
 		m.queuedOnewayLocked()
 	}
 	switch {
