@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextvars
 import math
 import time
-import types
-from collections.abc import Coroutine, Generator
+from collections.abc import Callable, Coroutine, Generator
 from dataclasses import dataclass
 from typing import Any
 
@@ -28,6 +28,7 @@ class CallInfo:
 
 
 CURRENT = contextvars.ContextVar[CallInfo]("pyro_cluster.call")
+_PYRO_VALUES = contextvars.ContextVar[dict[str, Any]]("pyro_cluster.pyro_context")
 
 
 def current_call() -> CallInfo:
@@ -37,22 +38,45 @@ def current_call() -> CallInfo:
     return call
 
 
-@types.coroutine
-def with_pyro_context(coroutine: Coroutine[Any, Any, Any], values: dict[str, Any]) -> Generator[Any, Any, Any]:
-    """Await the coroutine with ``values`` as Pyro's thread-local context during each of its steps."""
-    resume: Any = coroutine.send
-    value = None
-    while True:
+async def with_pyro_context(coroutine: Coroutine[Any, Any, Any], values: dict[str, Any]) -> Any:
+    """Await the coroutine with ``values`` as Pyro's context."""
+    _PYRO_VALUES.set(values)
+    return await _InPyroContext(coroutine, values)
+
+
+def task_factory(loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
+    """Create a task that shares Pyro's context with the call that starts it."""
+    if (values := _PYRO_VALUES.get(None)) is not None and asyncio.iscoroutine(coroutine):
+        coroutine = _InPyroContext(coroutine, values)
+    return asyncio.Task(coroutine, loop=loop, **options)
+
+
+class _InPyroContext(Coroutine[Any, Any, Any], Generator[Any, Any, Any]):
+    """Makes ``values`` Pyro's thread-local context during each step of a coroutine."""
+
+    def __init__(self, coroutine: Any, values: dict[str, Any]) -> None:
+        self._coroutine, self._values = coroutine, values
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._coroutine, name)  # asyncio and anyio inspect the coroutines of tasks
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        return self
+
+    def send(self, value: Any) -> Any:
+        return self._step(self._coroutine.send, value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._step(self._coroutine.throw, *error)
+
+    def close(self) -> None:
+        self._step(self._coroutine.close)
+
+    def _step(self, resume: Callable[..., Any], *args: Any) -> Any:
         ambient = current_context.to_global()
-        current_context.from_global(values)
+        current_context.from_global(self._values)
         try:
-            waits_for = resume(value)
-        except StopIteration as end:
-            return end.value
+            return resume(*args)
         finally:
-            values.update(current_context.to_global())
+            self._values.update(current_context.to_global())
             current_context.from_global(ambient)
-        try:
-            resume, value = coroutine.send, (yield waits_for)
-        except BaseException as error:  # noqa: BLE001 - the coroutine gets it
-            resume, value = coroutine.throw, error

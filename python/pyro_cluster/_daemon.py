@@ -15,6 +15,7 @@ from typing import Any
 
 from Pyro5 import config, errors, protocol, serializers, socketutil
 
+from ._capacity import ShuttingDown
 from ._dispatch import Dispatcher, refusal, serializer_of
 from ._runtime import reset_after_fork
 from ._server_connection import Connection, reply_to
@@ -27,6 +28,9 @@ log = logging.getLogger("pyro_cluster.serve")
 MAX_CONNECTIONS = 10_000
 MAX_HANDSHAKE_BYTES = 64 << 10
 _HANDSHAKE_TIMEOUT = 10.0
+_REFUSAL_TIMEOUT = 1.0  # for a handshake beyond max_connections
+_MIN_IDLE = 1.0  # seconds; on a connection that was used since, a request may be on its way
+_EXPIRY_INTERVAL = 1.0
 _POLL_INTERVAL = 0.05  # while draining
 _QUIET = 0.3  # seconds without a request, after which no more are taken to be on their way
 _GRACE = 1.0  # the longest that clients get to notice that the server has left
@@ -35,7 +39,7 @@ _GRACE = 1.0  # the longest that clients get to notice that the server has left
 class Daemon:
     """Serves each connection in a thread of its own, from ``start`` until ``close``.
 
-    A connection to which ``validate`` gives credentials is exempt from ``max_request_bytes``, and never closed as idle.
+    A connection to which ``validate`` gives credentials is exempt from both limits, and never closed as idle.
     """
 
     def __init__(
@@ -65,6 +69,7 @@ class Daemon:
         self._validate = validate
         self._connections: set[Connection] = set()
         self._draining = False
+        self._closed = threading.Event()
         self._acceptor = threading.Thread(target=self._accept, name="pyro-cluster accept", daemon=True)
         reset_after_fork(self)
 
@@ -78,17 +83,27 @@ class Daemon:
         self._listener.settimeout(1.0)  # closing a listener does not wake accept on every system
         self._listener.listen(socket.SOMAXCONN)
         self._acceptor.start()
+        threading.Thread(target=self._expire_iterators, name="pyro-cluster iterators", daemon=True).start()
 
     def drain(self, deadline: float) -> bool:
         """Refuse new calls, and report whether all calls and iterators ended before the deadline."""
         self._wait_until_quiet(min(deadline, time.monotonic() + _GRACE))
         self._stop_accepting()
+        self._dispatcher.capacity.drain()
         return self._wait_until_quiet(deadline)
 
     def close(self) -> None:
         self._stop_accepting()
+        self._closed.set()
+        if self._dispatcher.capacity.close():
+            time.sleep(_QUIET)  # for the refusals to be sent
+        self._iterators.close_all()  # first, so that generators clean up in this thread, before the process exits
         for connection in self._connections.copy():
             connection.hang_up()
+
+    def _expire_iterators(self) -> None:
+        while not self._closed.wait(_EXPIRY_INTERVAL):
+            self._iterators.expire()
 
     def _stop_accepting(self) -> None:
         self._draining = True
@@ -112,7 +127,7 @@ class Daemon:
                     target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True
                 ).start()
             except TimeoutError:
-                self._iterators.expire()
+                continue
             except (OSError, RuntimeError) as error:  # out of files or threads, for now
                 out_of_files = isinstance(error, OSError) and error.errno == errno.EMFILE
                 if self._draining or (out_of_files and _raise_file_limit()):
@@ -124,10 +139,11 @@ class Daemon:
 
     def _close_idlest(self) -> bool:
         """Make room for a connection. Idle ones stay until then, because stock proxies do not reconnect."""
+        latest = time.monotonic() - _MIN_IDLE
         idle = {
             connection: since
             for connection in self._connections.copy() - self._iterators.readers()
-            if connection.credentials is None and (since := connection.idle_since) is not None
+            if connection.credentials is None and (since := connection.idle_since) is not None and since <= latest
         }
         if idle:
             idlest = min(idle, key=idle.__getitem__)
@@ -146,7 +162,7 @@ class Daemon:
         try:
             with sock, self._open(sock, peer) as connection:
                 try:
-                    if self._admit(connection) and self._handshake(connection):
+                    if self._handshake(connection):
                         connection.settimeout(None)
                         while self._answer(connection):
                             pass
@@ -167,12 +183,18 @@ class Daemon:
         return Connection(sock, peer)
 
     def _handshake(self, connection: Connection) -> bool:
+        if not (admitted := self._admit(connection)):
+            connection.settimeout(_REFUSAL_TIMEOUT)
         request = connection.read_header(protocol.MSG_CONNECT)
         try:
             connection.read_body(request, MAX_HANDSHAKE_BYTES)
             serializer = serializer_of(request)
             hello = serializer.loads(request.data)
             connection.credentials = self._validate(hello["handshake"])
+            if not admitted:
+                if connection.credentials is None:  # the message begins like that of a full Pyro5 daemon
+                    raise errors.DaemonError(f"no free workers: all {self._max_connections} connections are in use")
+                self._connections.add(connection)
             payload = serializer.dumps({"handshake": "hello", "meta": self._dispatcher.metadata(hello["object"])})
         except Exception as error:  # noqa: BLE001 - the client gets the reason
             if request.serializer_id not in serializers.serializers_by_id:
@@ -198,7 +220,7 @@ class Daemon:
             elif oneway:
                 self._dispatcher.dispatch(connection, request)
             elif self._draining and connection not in self._iterators.readers():
-                reason = errors.ConnectionClosedError("the server is shutting down, and did not run the call")
+                reason = errors.ConnectionClosedError(str(ShuttingDown()))
                 connection.send(refusal(request, reason))
                 return False
             else:

@@ -16,7 +16,7 @@ from Pyro5 import client, config, core, errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
 from . import _codes
-from ._capacity import Capacity, Overloaded
+from ._capacity import Capacity, Overloaded, ShuttingDown
 from ._context import CURRENT, CallInfo
 from ._expose import Interface, Operation
 from ._server_connection import Connection, reply_to
@@ -70,7 +70,7 @@ class Dispatcher:
         self.activity = Activity()
         self.iterators = Iterators()
         self._name, self._interface, self._run = name, interface, run
-        self._capacity = Capacity(max_concurrency)
+        self.capacity = Capacity(max_concurrency)
         self._oneway = threading.Semaphore(_MAX_ONEWAY)
         self._log_lock = threading.Lock()
         self._logged: dict[tuple[str, str], float] = {}
@@ -127,19 +127,21 @@ class Dispatcher:
                 notice = errors.ProtocolError("result of call is an iterator")
                 return _failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
             return reply_to(request, serializer.dumps(result), current_context.response_annotations, flags=batch)
+        except ShuttingDown as error:
+            return refusal(request, errors.ConnectionClosedError(str(error)))
         except Overloaded as error:
             return refusal(request, _overloaded(error))
         except Exception as error:  # noqa: BLE001 - the caller gets it
             return _failure(request, _with_traceback(error))
 
-    def _call(self, target: str, method: str, args: Any, kwargs: Any) -> Any:
+    def _call(self, target: str, method: str, args: Any, kwargs: Any, mid_batch: bool = False) -> Any:
         kwargs = kwargs or {}
         if builtin := self._builtins[target].get(method):
             return builtin(*args, **kwargs)
         if target != self._name:
             raise AttributeError(f"{target} has no attribute {method!r}")
         member, operation = self._interface.operation(method, args, kwargs)
-        with self._capacity.slot(member, CURRENT.get()._deadline):
+        with self.capacity.slot(member, CURRENT.get()._deadline, mid_batch):
             try:
                 return self._run(operation)
             except Exception as error:
@@ -147,16 +149,17 @@ class Dispatcher:
                 raise
 
     def _batch(self, target: str, calls: Any) -> list[Any]:
-        results = []
+        results: list[Any] = []
         try:
             for method, args, kwargs in calls:
-                results.append(self._call(target, method, args, kwargs))
+                results.append(self._call(target, method, args, kwargs, mid_batch=bool(results)))
         except Exception as error:
             if isinstance(error, Overloaded) and not results:
                 raise
             # Earlier calls have run, so a refusal must not have the code that says "not executed".
             failure = TimeoutError(str(error)) if isinstance(error, Overloaded) else error
             encoded = serializers.SerializerBase.class_to_dict(_with_traceback(failure))
+            del failure  # a cycle through the traceback would keep the method's locals alive
             results.append({"__class__": "Pyro5.core._ExceptionWrapper", "exception": encoded})
         return results
 

@@ -16,7 +16,7 @@ import Pyro5.errors
 import Pyro5.server
 from Pyro5.callcontext import current_context
 
-from ._context import with_pyro_context
+from ._context import task_factory, with_pyro_context
 
 Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
@@ -140,6 +140,7 @@ class Runner:
         with self._lock:
             if (loop := self._borrowed or self._loop) is None:
                 loop = self._loop = asyncio.new_event_loop()
+                loop.set_task_factory(task_factory)
                 threading.Thread(target=_run_loop, args=[self._loop], name="pyro-cluster methods", daemon=True).start()
             future = asyncio.run_coroutine_threadsafe(in_context(), loop)
             self._pending.add(future)

@@ -53,6 +53,9 @@ class Iterators:
     def close(self, key: str) -> None:
         self._open.pop(key, None)
 
+    def close_all(self) -> None:
+        self._open.clear()
+
     def readers(self) -> set[Connection]:
         return {reader for entry in self._open.copy().values() if (reader := entry.reader)}
 
@@ -61,10 +64,11 @@ class Iterators:
         for entry in self._open.copy().values():
             if entry.reader is reader:
                 entry.reader, entry.lingers_until = None, time.monotonic() + config.ITER_STREAM_LINGER
-        self.expire()
+        if config.ITER_STREAM_LINGER <= 0:
+            self.expire()
 
     def expire(self) -> None:
+        """Drop the expired iterators. That runs the cleanup code of generators, which may block."""
         now = time.monotonic()
-        for key, entry in self._open.copy().items():
-            if min(entry.expires, entry.lingers_until) <= now:
-                self.close(key)
+        for key in [key for key, entry in self._open.copy().items() if min(entry.expires, entry.lingers_until) <= now]:
+            self.close(key)

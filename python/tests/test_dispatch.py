@@ -8,6 +8,7 @@ import queue
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import Pyro5.api
 import Pyro5.errors
@@ -57,6 +58,21 @@ class Service:
         current_context.response_annotations = {"BACK": current_context.annotations["USER"]}
         return self.annotations()
 
+    async def fan_out(self, user):
+        async def helper():
+            await self.meet()
+            return self.annotations()["USER"]
+
+        current_context.annotations = {"USER": user.encode()}
+        return [await asyncio.wait_for(helper(), 60), *await asyncio.gather(helper())]
+
+    def feed(self):
+        try:
+            yield 1
+        finally:
+            self.seen.put("cleanup")
+            self.release.wait(120)
+
     async def where(self):
         return id(asyncio.get_running_loop()), pc.current_call().time_left
 
@@ -91,6 +107,7 @@ def listen(service):
             proxy._pyroBind()
             return proxy
 
+        dial.daemon, dial.capacity = daemon, dispatcher.capacity
         return dial
 
     with contextlib.ExitStack() as stack:
@@ -167,7 +184,8 @@ def test_size_limits(listen, monkeypatch, compression):
     assert dial(handshake="node").echo(large) == large
 
 
-def test_a_new_connection_replaces_the_idlest_but_not_that_of_a_node(listen):
+def test_a_new_connection_replaces_the_idlest_but_not_that_of_a_node(listen, monkeypatch):
+    monkeypatch.setattr("pyro_cluster._daemon._MIN_IDLE", 0)
     dial = listen(max_connections=3, validate={"node": True}.get)
     node, oldest, *others = dial(handshake="node"), dial(), dial(), dial()
     assert [proxy.echo(1) for proxy in (node, *others)] == [1, 1, 1]
@@ -187,6 +205,73 @@ def test_a_call_that_gets_no_slot_in_time_is_refused(listen, service):
     current_context.annotations = {}
     service.release.set()
     assert proxy.echo(1) == 1
+
+
+def test_connections_in_use_are_not_replaced(listen, monkeypatch):
+    monkeypatch.setattr("pyro_cluster._daemon._MIN_IDLE", 3600)
+    monkeypatch.setattr("pyro_cluster._daemon._REFUSAL_TIMEOUT", 60)
+    dial = listen(max_connections=1, validate={"node": True}.get)
+    first = dial()
+    with pytest.raises(Pyro5.errors.CommunicationError, match="connections are in use"):
+        dial()
+    assert dial(handshake="node").echo(1) == first.echo(1) == 1
+
+
+def test_tasks_share_the_annotations_of_their_call(listen):
+    dial = listen()
+    with ThreadPoolExecutor(2) as pool:
+        assert list(pool.map(lambda user: dial().fan_out(user), ["ann", "joe"])) == [["ann"] * 2, ["joe"] * 2]
+
+
+def test_close_finalizes_generators(listen, service):
+    dial = listen()
+    next(items := dial().feed())
+    items.proxy = None  # the client never closes the stream
+    service.release.set()
+    dial.daemon.close()
+    assert service.seen.get_nowait() == "cleanup"
+
+
+def test_slow_cleanup_of_a_generator_blocks_no_client(listen, service, monkeypatch):
+    monkeypatch.setattr(Pyro5.config, "ITER_STREAM_LINGER", 0.1)
+    dial = listen()
+    with dial() as proxy:
+        next(items := proxy.feed())
+    assert service.seen.get(timeout=60) == "cleanup"
+    assert dial().echo(1) == 1
+    items.close()
+
+
+def test_shutdown_refuses_waiting_calls(listen, service):
+    def call(annotations):
+        current_context.annotations = annotations
+        with pytest.raises(Pyro5.errors.ConnectionClosedError):
+            dial().echo(1)
+        return current_context.response_annotations
+
+    dial = listen(max_concurrency=1)
+    dial().block()
+    service.seen.get(timeout=60)
+    with ThreadPoolExecutor(2) as pool:
+        retryable, stock = pool.submit(call, {"PCDL": b"zzzz"}), pool.submit(call, {})
+        while len(dial.capacity._queue) < 2 and not stock.done():
+            time.sleep(0.01)
+        dial.daemon.drain(0)
+        assert "PCNX" in retryable.result()
+        assert len(dial.capacity._queue) == 1
+        dial.daemon.close()
+        stock.result()
+        assert not dial.capacity._queue
+
+
+def test_a_stalled_queue_leaves_time_for_another_member():
+    capacity = Capacity(1)
+    with capacity.slot("hang", math.inf), mock.patch("pyro_cluster._capacity._Waiter") as waiter:
+        decided = waiter().decided
+        decided.is_set.return_value = False
+        with pytest.raises(Overloaded), capacity.slot("other", time.monotonic() + 1000):
+            pass
+    assert 0 < sum(call.args[0] for call in decided.wait.call_args_list) <= 500
 
 
 def test_abandoned_calls_do_not_pile_up():
