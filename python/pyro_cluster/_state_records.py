@@ -11,7 +11,7 @@ from collections.abc import Callable, Collection, Mapping
 from pickle import UnpicklingError
 from typing import Any
 
-from ._state_graph import attributes, reachable, slots
+from ._state_graph import attributes, is_mutable, reachable, slots
 
 _Default = Callable[[Any], object] | None  # makes the value of a field for a record
 
@@ -75,23 +75,23 @@ def upgrade(root: object, written: Mapping[type, list[str] | None]) -> None:
     for cls, old in changed.items():
         (_check_enum if issubclass(cls, enum.Enum) else _check_layout)(cls, old or [])
     parts = list(reachable(root).values()) if changed else []
-    for record in parts:
-        if type(record) in changed and record is not root and not isinstance(record, tuple | enum.Enum):
-            _complete(record, changed[type(record)])
-    for part in parts:
+    records = (each for each in parts if type(each) in changed and not isinstance(each, tuple | enum.Enum))
+    completed = {id(record) for record in records if record is not root and _complete(record, changed[type(record)])}
+    for part in parts if completed else ():
         if isinstance(part, dict | set | frozenset):
-            _rehash(part)
+            keys = [key for key in part if not is_mutable(key)]  # the others hash by identity
+            if not completed.isdisjoint(reachable(keys)):
+                _rehash(part)
 
 
 def _rehash(table: Any) -> None:
     """Repair a dict or set whose keys have gained fields."""
-    if all(key in table for key in table):
-        return
-    if isinstance(table, frozenset):
+    if not isinstance(table, frozenset):
+        items = dict(list(table.items())) if isinstance(table, dict) else list(table)  # a copy would keep the hashes
+        table.clear()
+        table.update(items)
+    elif not all(key in table for key in table):
         raise UnpicklingError("a new field changes the hash of records in a frozenset: set it in __setstate__")
-    items = dict(list(table.items())) if isinstance(table, dict) else list(table)  # a plain copy would keep the hashes
-    table.clear()
-    table.update(items)
 
 
 def _check_enum(cls: Any, old: list[str]) -> None:
@@ -117,7 +117,8 @@ def _check_layout(cls: Any, old: list[str]) -> None:
         )
 
 
-def _complete(record: object, old: list[str] | None) -> None:
+def _complete(record: object, old: list[str] | None) -> bool:
+    """Set the fields that a record lacks, and report whether there are any."""
     cls: Any = type(record)
     declared, present = layout(cls), attributes(record)
     new = [name for name in declared if name not in present and name not in (old or ())]
@@ -129,6 +130,7 @@ def _complete(record: object, old: list[str] | None) -> None:
             raise UnpicklingError(
                 f"stored records lack {cls.__qualname__}.{name}: give it a default, or set it in __setstate__"
             )
+    return bool(new)
 
 
 def check_rename(cls: type, vanished: Collection[str], appeared: Collection[str]) -> None:

@@ -198,6 +198,7 @@ def test_value_that_would_change_its_meaning_is_refused(define, source, old, new
 
 
 def test_key_with_a_new_field_is_found(define):
-    source = "class R(pydantic.BaseModel, frozen=True):\n id: int\n @@\nvalue = {R(id=1): {R(id=2)}}"
+    source = "class R(pydantic.BaseModel, frozen=True):\n id: int\n @@\n"
+    source += "value = [{R(id=i): {R(id=-i)}} for i in range(100)]"
     loaded, module = upgraded(define, source, "", "region: str = 'eu'"), sys.modules["__main__"]
-    assert module.R(id=2) in loaded[module.R(id=1)]
+    assert all(module.R(id=-i) in loaded[i][module.R(id=i)] for i in range(100))
