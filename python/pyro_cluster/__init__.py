@@ -5,6 +5,7 @@ from ._cluster import Cluster, connect
 from ._context import CallInfo, current_call
 from ._contract import idempotent, read_only
 from ._errors import NotExecuted, OutcomeUnknown, RemoteError
+from ._interceptor import Invocation
 from ._lease import Lease
 from ._lock import Holder, Lock
 from ._names import Change
@@ -19,6 +20,7 @@ __all__ = [
     "Cluster",
     "Event",
     "Holder",
+    "Invocation",
     "Lease",
     "Lock",
     "NotExecuted",

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from . import _config, _lock, _names, _publish
 from ._asyncio import AsyncioRuntime
 from ._client import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
+from ._interceptor import Interceptor
 from ._lease import DEFAULT_TTL, AsyncLease, Renewer
 from ._lock import AsyncLock, Holder
 from ._names import Change, Watch
@@ -31,13 +32,16 @@ async def connect(
     secret: str | None = None,
     timeout: float = DEFAULT_TIMEOUT,
     max_connections: int = DEFAULT_MAX_CONNECTIONS,
+    interceptors: Iterable[Interceptor] = (),
 ) -> Cluster:
     """Connect to a cluster. The arguments are those of :func:`pyro_cluster.connect`."""
     executor = ThreadPoolExecutor(1)  # the application may keep the default one busy
     loading = executor.submit(_config.load, address, context=context, tls=tls, secret=secret)
     executor.shutdown(wait=False)
     config = await asyncio.wrap_future(loading)
-    client = Client(config, AsyncioRuntime(), timeout=timeout, max_connections=max_connections)
+    client = Client(
+        config, AsyncioRuntime(), timeout=timeout, max_connections=max_connections, interceptors=interceptors
+    )
     try:
         await client.read("ping")
     except BaseException:

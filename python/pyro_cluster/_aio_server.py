@@ -8,8 +8,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from . import _aio_cluster, _cluster, _serve
-from ._blocking import BlockingRuntime
-from ._client import DEFAULT_MAX_CONNECTIONS, Client
+from ._shared_cluster import shared_cluster
 
 
 class Server:
@@ -59,11 +58,7 @@ class Server:
         cluster = self._cluster
         if isinstance(cluster, _aio_cluster.Cluster):
             # The lease is renewed in threads, so that a busy loop does not cost the membership.
-            given = cluster._client
-            client = Client(
-                given.config, BlockingRuntime(), timeout=given.timeout, max_connections=DEFAULT_MAX_CONNECTIONS
-            )
-            cluster = self._stack.enter_context(_cluster.Cluster(client))
+            cluster = self._stack.enter_context(shared_cluster(cluster._client.config, cluster._client.timeout))
         self._server._cluster = cluster
         self._stack.enter_context(self._server)
 

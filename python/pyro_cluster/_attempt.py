@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
-from ._connection import Connection, Message
+from ._connection import Connection
 from ._member import CONNECT_TIMEOUT, PROBE_AFTER, TRANSPORT_ERRORS, Member
 from ._runtime import is_deadline
+from ._wire import Message
 
 _TURN = 0.01  # seconds for which each of several open attempts is read
 
@@ -22,7 +23,7 @@ class Attempt:
     repeatable: bool
     sent: float
     deadline: float
-    reply: Message = None
+    reply: Message = field(init=False, repr=False)
     error: BaseException | None = None
 
     def is_suspect(self) -> bool:

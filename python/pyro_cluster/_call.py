@@ -40,6 +40,8 @@ class Call:
 
     deadline = math.inf
     key: Key | None = None
+    id = b""
+    """Set if the call may run twice. The servers derive that of a call with a key."""
     maybe_ran = False
     failed_at = 0.0
     rounds = 0
@@ -98,6 +100,8 @@ class Call:
         if connection.metadata.heeds_deadlines and not oneway and limit != math.inf:
             milliseconds = math.ceil(1000 * (limit - time.monotonic()))
             annotations = {**annotations, "PCDL": min(max(milliseconds, 1), 0xFFFFFFFF).to_bytes(4, "big")}
+        if self.id and connection.metadata.takes_call_ids:
+            annotations = {**annotations, "PCCI": self.id}
         return connection.request(payload, oneway, annotations, self.correlation_id)
 
     def failure(self, target: str, reason: str) -> Exception:

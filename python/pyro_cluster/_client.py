@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import Pyro5
@@ -16,6 +16,7 @@ from ._config import Config
 from ._contract import Contract
 from ._direct_group import URIGroup
 from ._group import Group
+from ._interceptor import Interceptor, check_interceptors
 from ._member import Dialer
 from ._named_group import Directory, NamedGroup
 from ._nodes import Nodes
@@ -59,9 +60,11 @@ class Client:
         *,
         timeout: float = DEFAULT_TIMEOUT,
         max_connections: int = DEFAULT_MAX_CONNECTIONS,
+        interceptors: Iterable[Interceptor] = (),
     ) -> None:
         if max_connections < 1:
             raise ValueError(f"max_connections must be at least 1, got {max_connections!r}")
+        self._interceptors = check_interceptors(interceptors)
         self.config = config
         self.runtime = runtime
         self.timeout = check_timeout((config.timeout or float(timeout)) if timeout is DEFAULT_TIMEOUT else timeout)
@@ -154,6 +157,7 @@ class Client:
             group = NamedGroup(uri.object, dialer, self._directory)
         else:
             raise ValueError(f"want a name in this cluster or a PYRO URI, got {key[0]!r}")
+        group.interceptors = self._interceptors
         if len(self._groups) >= _MAX_GROUPS:
             by_use = sorted(self._groups.copy().items(), key=lambda item: item[1].used)
             self._groups, self._checked = dict(by_use[_MAX_GROUPS // 2 :]), {}

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from . import _config, _lock, _names, _publish
 from ._blocking import BlockingRuntime
 from ._client import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
+from ._interceptor import Interceptor
 from ._lease import DEFAULT_TTL, Lease, Renewer
 from ._lock import Holder, Lock
 from ._names import Change, Watch
@@ -32,15 +33,20 @@ def connect(
     secret: str | None = None,
     timeout: float = DEFAULT_TIMEOUT,
     max_connections: int = DEFAULT_MAX_CONNECTIONS,
+    interceptors: Iterable[Interceptor] = (),
 ) -> Cluster:
     """Connect to a cluster, and raise a CommunicationError if no node answers within the timeout.
 
     ``address`` lists nodes, as in ``"n1:9090,n2:9090"``. It, ``tls``, ``secret`` and ``timeout`` default to the
     variables and the context that the command line uses. ``timeout`` is the default for each call in
     seconds, retries included. ``max_connections`` bounds the calls in flight to each object; others wait.
+    Each of the ``interceptors`` takes an :class:`Invocation`, and returns a context manager that surrounds a
+    proxy's call with all its attempts.
     """
     config = _config.load(address, context=context, tls=tls, secret=secret)
-    client = Client(config, BlockingRuntime(), timeout=timeout, max_connections=max_connections)
+    client = Client(
+        config, BlockingRuntime(), timeout=timeout, max_connections=max_connections, interceptors=interceptors
+    )
     try:
         run(client.read("ping"))
     except BaseException:

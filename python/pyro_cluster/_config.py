@@ -12,7 +12,7 @@ import subprocess
 import sys
 import sysconfig
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from ._credentials import SYSTEM_CA, Reloading, TLSFiles, read_secret, trim
@@ -45,6 +45,8 @@ class Config:
     """Seconds for a call, if a variable or a context sets them."""
     mutual_tls: bool = False
     """Whether the settings name a certificate, its key and a CA."""
+    settings: object = field(default_factory=object, repr=False)
+    """Equal for configurations that were loaded from the same settings."""
 
 
 def load(
@@ -87,6 +89,7 @@ def load(
         secret=Reloading(lambda: read_secret(secret_file), lambda: [secret_file]) if secret_file else lambda: secret,
         client_tls=Reloading(files.client, files.paths) if files and tls is None else lambda: tls,
         mutual_tls=mutual_tls,
+        settings=(frozenset(settings.items()), secret_file, tls, secret),
         server_tls=Reloading(files.server, files.paths) if files else lambda: None,
     )
     # Report bad files now, and not as a failure of the first call.

@@ -4,20 +4,16 @@ from __future__ import annotations
 
 import time
 import uuid
-import zlib
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from Pyro5 import errors, protocol, serializers
-from Pyro5.callcontext import current_context
 
 from . import _codes, _contract, _exceptions, _values
 from ._runtime import RemoteStopIteration, Stream, is_deadline
 from ._values import Serializer
+from ._wire import HEADER_SIZE, Message, encode
 
-Message = Any  # Pyro5.protocol.ReceivingMessage; Pyro5 has no type annotations
-
-_HEADER_SIZE = 40
 # A firewall may forget a connection and tell nobody. After these seconds without a reply, ping before the next call.
 _TRUST_IDLE = 30.0
 _TRUST_ONEWAY = 1.0
@@ -40,6 +36,7 @@ class Metadata:
         self.max_request = int.from_bytes(annotations.get("PCMX", b""), "big")
         """The size of the largest request that the server takes. Only servers in Go have one."""
         self.heeds_deadlines = bool(self.max_request) or "PCDL" in annotations
+        self.takes_call_ids = "PCCI" in annotations
 
 
 class Connection:
@@ -62,7 +59,7 @@ class Connection:
         """Until when one-way calls can explain a late reply."""
         self._sequence = 0
         self._sending = False
-        self._buffer = bytearray()
+        self._chunks: list[bytes] = []  # of a reply that is incomplete; the first has the header
 
     async def handshake(self, object_id: str, value: object, deadline: float) -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
@@ -111,15 +108,8 @@ class Connection:
         correlation_id: uuid.UUID | None,
     ) -> bytes:
         self._sequence = self._sequence % 0xFFFE + 1  # 0xFFFF is reserved for the server
-        # SendingMessage takes the id from the thread's context, which other tasks may have changed by now.
-        ambient, current_context.correlation_id = current_context.correlation_id, correlation_id
-        try:
-            data: bytes = protocol.SendingMessage(
-                kind, flags, self._sequence, self.serializer.serializer_id, payload, annotations
-            ).data
-        finally:
-            current_context.correlation_id = ambient
-        return data
+        correlation = correlation_id.bytes if correlation_id else b""
+        return encode(kind, flags, self._sequence, self.serializer.serializer_id, payload, annotations, correlation)
 
     async def begin(self, request: bytes) -> None:
         """Send as much of a request as needs no waiting. receive() sends the rest."""
@@ -143,18 +133,22 @@ class Connection:
         return reply
 
     async def _read(self, deadline: float) -> Message:
-        buffer = self._buffer
-        while len(buffer) < _HEADER_SIZE:
-            buffer += await self.stream.receive(deadline)
-        message = protocol.ReceivingMessage(buffer[:_HEADER_SIZE])
-        size = _HEADER_SIZE + message.annotations_size + message.data_size
-        while len(buffer) < size:
-            buffer += await self.stream.receive(deadline)
-        try:
-            message.add_payload(bytes(buffer[_HEADER_SIZE:]))  # fails if more than the message came
-        except (zlib.error, UnicodeError) as error:
-            raise errors.ProtocolError(f"invalid message: {error}") from error
-        buffer.clear()
+        chunks = self._chunks
+        if not chunks:
+            chunks.append(await self.stream.receive(deadline))
+        while len(chunks[0]) < HEADER_SIZE:
+            chunks[0] += await self.stream.receive(deadline)
+        message = Message(received := chunks[0])
+        if message.size != len(received):
+            missing = message.size - sum(map(len, chunks))
+            while missing > 0:
+                chunks.append(await self.stream.receive(deadline))
+                missing -= len(chunks[-1])
+            if missing:
+                raise errors.ProtocolError("the server has sent more than the reply")
+            received = b"".join(chunks)
+        chunks.clear()
+        message.complete(received)
         self.trusted_until = time.monotonic() + _TRUST_IDLE
         return message
 

@@ -7,19 +7,33 @@ import contextvars
 import math
 import time
 from collections.abc import Callable, Coroutine, Generator
-from dataclasses import dataclass
 from typing import Any
 
 from Pyro5.callcontext import current_context
 
+from ._stats import UNKNOWN
 
-@dataclass(frozen=True, slots=True)
+
 class CallInfo:
     """The result of :func:`current_call`."""
 
+    __slots__ = ("_began", "_deadline", "_id", "_member", "_suffix", "caller")
+
     caller: str | None
     """The common name in the peer's verified certificate. For a routed or replicated call, the peer is a node."""
-    _deadline: float
+
+    def __init__(self, caller: str | None, began: float, deadline: float, id: bytes, suffix: str = "") -> None:
+        self.caller = caller
+        self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
+        self._member: str | None = UNKNOWN  # under which it is counted
+
+    def __repr__(self) -> str:
+        return f"CallInfo(id={self.id!r}, caller={self.caller!r}, time_left={self.time_left!r})"
+
+    @property
+    def id(self) -> str:
+        """The same in every attempt of this call, and unique otherwise. Each attempt of a direct stock call differs."""
+        return self._id.hex() + self._suffix
 
     @property
     def time_left(self) -> float | None:

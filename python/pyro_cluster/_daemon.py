@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import errno
 import logging
 import socket
@@ -17,8 +16,10 @@ from Pyro5 import config, errors, protocol, serializers, socketutil
 
 from ._capacity import ShuttingDown
 from ._dispatch import Dispatcher, refusal, serializer_of
+from ._reactor import REACTOR
 from ._runtime import reset_after_fork
 from ._server_connection import Connection, reply_to
+from ._stats import NOT_EXECUTED, STATS, UNKNOWN
 
 if sys.platform != "win32":
     import resource
@@ -30,7 +31,6 @@ MAX_HANDSHAKE_BYTES = 64 << 10
 _HANDSHAKE_TIMEOUT = 10.0
 _REFUSAL_TIMEOUT = 1.0  # for a handshake beyond max_connections
 _MIN_IDLE = 1.0  # seconds; on a connection that was used since, a request may be on its way
-_EXPIRY_INTERVAL = 1.0
 _POLL_INTERVAL = 0.05  # while draining
 _QUIET = 0.3  # seconds without a request, after which no more are taken to be on their way
 _GRACE = 1.0  # the longest that clients get to notice that the server has left
@@ -54,6 +54,7 @@ class Daemon:
         deadlines: bool = True,
         max_connections: int = MAX_CONNECTIONS,
         max_request_bytes: int | None = None,
+        max_handshake_bytes: int = MAX_HANDSHAKE_BYTES,
     ) -> None:
         self._listener: socket.socket = socketutil.create_socket(
             bind=(host, port), reuseaddr=config.SOCK_REUSE, noinherit=True
@@ -63,14 +64,13 @@ class Daemon:
         self._activity, self._iterators = dispatcher.activity, dispatcher.iterators
         self._deadlines = deadlines
         self._max_connections, self._max_request_bytes = max_connections, max_request_bytes
+        self._max_handshake_bytes = max_handshake_bytes
         self._admitting = threading.Lock()
         self._contracts = contracts
         self._tls = tls
         self._validate = validate
         self._connections: set[Connection] = set()
         self._draining = False
-        self._closed = threading.Event()
-        self._acceptor = threading.Thread(target=self._accept, name="pyro-cluster accept", daemon=True)
         reset_after_fork(self)
 
     def after_fork(self) -> None:
@@ -80,10 +80,8 @@ class Daemon:
             connection.sock.close()  # no shutdown: the parent goes on using it
 
     def start(self) -> None:
-        self._listener.settimeout(1.0)  # closing a listener does not wake accept on every system
         self._listener.listen(socket.SOMAXCONN)
-        self._acceptor.start()
-        threading.Thread(target=self._expire_iterators, name="pyro-cluster iterators", daemon=True).start()
+        REACTOR.watch(self._listener, self._accept)
 
     def drain(self, deadline: float) -> bool:
         """Refuse new calls, and report whether all calls and iterators ended before the deadline."""
@@ -94,22 +92,15 @@ class Daemon:
 
     def close(self) -> None:
         self._stop_accepting()
-        self._closed.set()
         if self._dispatcher.capacity.close():
             time.sleep(_QUIET)  # for the refusals to be sent
         self._iterators.close_all()  # first, so that generators clean up in this thread, before the process exits
         for connection in self._connections.copy():
             connection.hang_up()
 
-    def _expire_iterators(self) -> None:
-        while not self._closed.wait(_EXPIRY_INTERVAL):
-            self._iterators.expire()
-
     def _stop_accepting(self) -> None:
         self._draining = True
-        with contextlib.suppress(OSError):
-            self._listener.shutdown(socket.SHUT_RDWR)
-        self._listener.close()
+        REACTOR.unwatch(self._listener)
 
     def _wait_until_quiet(self, deadline: float) -> bool:
         began = time.monotonic()
@@ -120,22 +111,21 @@ class Daemon:
         return True
 
     def _accept(self) -> None:
-        while not self._draining:
-            try:
-                sock, peer = self._listener.accept()
-                threading.Thread(
-                    target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True
-                ).start()
-            except TimeoutError:
-                continue
-            except (OSError, RuntimeError) as error:  # out of files or threads, for now
-                out_of_files = isinstance(error, OSError) and error.errno == errno.EMFILE
-                if self._draining or (out_of_files and _raise_file_limit()):
-                    continue
-                log.warning("cannot accept a connection: %s", error)
-                if out_of_files or isinstance(error, RuntimeError):
-                    self._close_idlest()
-                time.sleep(0.1)
+        try:
+            sock, peer = self._listener.accept()
+            threading.Thread(
+                target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True
+            ).start()
+        except BlockingIOError:
+            return
+        except (OSError, RuntimeError) as error:  # out of files or threads, for now
+            out_of_files = isinstance(error, OSError) and error.errno == errno.EMFILE
+            if self._draining or (out_of_files and _raise_file_limit()):
+                return
+            log.warning("cannot accept a connection: %s", error)
+            if out_of_files or isinstance(error, RuntimeError):
+                self._close_idlest()
+            time.sleep(0.1)  # the other listeners of the process would fail alike
 
     def _close_idlest(self) -> bool:
         """Make room for a connection. Idle ones stay until then, because stock proxies do not reconnect."""
@@ -159,10 +149,13 @@ class Daemon:
             return True
 
     def _serve(self, sock: socket.socket, peer: object) -> None:
+        end, plain = "failed", False
         try:
             with sock, self._open(sock, peer) as connection:
                 try:
                     if self._handshake(connection):
+                        end, plain = "closed", connection.sock is sock
+                        STATS.count_connection("opened", plain)
                         connection.settimeout(None)
                         while self._answer(connection):
                             pass
@@ -173,6 +166,8 @@ class Daemon:
             log.warning("TLS with %s: %s", peer, error)
         except (OSError, errors.CommunicationError) as error:
             log.debug("connection from %s ended: %s", peer, error)
+        finally:
+            STATS.count_connection(end, plain)
 
     def _open(self, sock: socket.socket, peer: object) -> Connection:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)  # nodes send several requests at once
@@ -187,12 +182,13 @@ class Daemon:
             connection.settimeout(_REFUSAL_TIMEOUT)
         request = connection.read_header(protocol.MSG_CONNECT)
         try:
-            connection.read_body(request, MAX_HANDSHAKE_BYTES)
+            connection.read_body(request, self._max_handshake_bytes)
             serializer = serializer_of(request)
             hello = serializer.loads(request.data)
             connection.credentials = self._validate(hello["handshake"])
             if not admitted:
                 if connection.credentials is None:  # the message begins like that of a full Pyro5 daemon
+                    STATS.count_connection("refused")
                     raise errors.DaemonError(f"no free workers: all {self._max_connections} connections are in use")
                 self._connections.add(connection)
             payload = serializer.dumps({"handshake": "hello", "meta": self._dispatcher.metadata(hello["object"])})
@@ -202,8 +198,10 @@ class Daemon:
             connection.send(reply_to(request, serializer_of(request).dumps(str(error)), kind=protocol.MSG_CONNECTFAIL))
             return False
         annotations = {"PCCT": self._contracts, "PCNS": b""}
-        if self._deadlines and "PCAB" in request.annotations:
-            annotations["PCDL"] = b""
+        if "PCAB" in request.annotations:
+            annotations["PCCI"] = b""
+            if self._deadlines:
+                annotations["PCDL"] = b""
         connection.send(reply_to(request, payload, annotations, kind=protocol.MSG_CONNECTOK))
         return True
 
@@ -221,19 +219,23 @@ class Daemon:
                 self._dispatcher.dispatch(connection, request)
             elif self._draining and connection not in self._iterators.readers():
                 reason = errors.ConnectionClosedError(str(ShuttingDown()))
-                connection.send(refusal(request, reason))
+                self._refuse(connection, request, reason)
                 return False
             else:
-                connection.send(self._dispatcher.dispatch(connection, request))
+                connection.sock.sendall(self._dispatcher.dispatch(connection, request))
         except errors.MessageTooLargeError as error:
-            if oneway:
-                log.warning("dropped a one-way call from %s: %s", connection.peer, error)
-            else:
-                connection.send(refusal(request, error))
+            self._refuse(connection, request, error)
         finally:
             self._activity.end()
             connection.idle_since = time.monotonic()
         return True
+
+    def _refuse(self, connection: Connection, request: Any, reason: Exception) -> None:
+        STATS.count_call(self._dispatcher.name, UNKNOWN, NOT_EXECUTED, 0.0, request.size, 0)
+        if request.flags & protocol.FLAGS_ONEWAY:
+            log.warning("dropped a one-way call from %s: %s", connection.peer, reason)
+        else:
+            connection.send(refusal(request, reason))
 
 
 def _raise_file_limit() -> bool:

@@ -6,26 +6,28 @@ import contextvars
 import logging
 import marshal
 import math
+import os
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from Pyro5 import client, config, core, errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
 from . import _codes
-from ._capacity import Capacity, Overloaded, ShuttingDown
+from ._capacity import Capacity, Overloaded, ShuttingDown, Stalled
 from ._context import CURRENT, CallInfo
-from ._expose import Interface, Operation
+from ._expose import Interface, Operation, contain
+from ._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from ._server_connection import Connection, reply_to
 from ._server_iterators import Iterators
+from ._stats import EXCEPTION, NOT_EXECUTED, OK, STATS
 
 log = logging.getLogger("pyro_cluster.serve")
 
-_HOP_BY_HOP = ("PCSQ", "PCDL", "PCID")  # stock proxies would send these on with each call that a method makes
-_MAX_ONEWAY = 1000
+MAX_ONEWAY = 1000
 _LOG_INTERVAL = 10.0  # seconds between two tracebacks of one method and class of exception
 
 
@@ -33,22 +35,18 @@ class Activity:
     """Counts the calls in progress."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._running = 0
+        self._running: list[None] = []  # an atomic counter
         self._ended = 0.0
 
     def begin(self) -> None:
-        with self._lock:
-            self._running += 1
+        self._running.append(None)
 
     def end(self) -> None:
-        with self._lock:
-            self._running -= 1
-            self._ended = time.monotonic()
+        self._ended = time.monotonic()
+        self._running.pop()
 
     def quiet_for(self, since: float) -> float:
-        with self._lock:
-            return 0.0 if self._running else time.monotonic() - max(since, self._ended)
+        return 0.0 if self._running else time.monotonic() - max(since, self._ended)
 
 
 class Dispatcher:
@@ -60,7 +58,9 @@ class Dispatcher:
         interface: Interface,
         run: Callable[[Operation], Any],
         extra: Mapping[str, Callable[..., Any]] | None = None,
-        max_concurrency: int | None = None,
+        capacity: Capacity | None = None,
+        max_oneway: int = MAX_ONEWAY,
+        interceptors: Sequence[Interceptor] = (),
     ) -> None:
         extra = extra or {}
         if clash := extra.keys() & (interface.methods.keys() | interface.properties.keys()):
@@ -68,10 +68,11 @@ class Dispatcher:
         if name == core.DAEMON_NAME:
             raise errors.DaemonError(f"the name {name} is reserved")
         self.activity = Activity()
-        self.iterators = Iterators()
-        self._name, self._interface, self._run = name, interface, run
-        self.capacity = Capacity(max_concurrency)
-        self._oneway = threading.Semaphore(_MAX_ONEWAY)
+        self.iterators = Iterators(self._log)
+        self.name, self._interface, self._run = name, interface, run
+        self.capacity = capacity or Capacity(None)
+        self._interceptors = interceptors
+        self._oneway = threading.Semaphore(max_oneway)
         self._log_lock = threading.Lock()
         self._logged: dict[tuple[str, str], float] = {}
         self._builtins: dict[str, Mapping[str, Callable[..., Any]]] = {
@@ -79,7 +80,7 @@ class Dispatcher:
                 "ping": lambda: None,
                 "registered": lambda: list(self._builtins),
                 "info": lambda: f"{core.DAEMON_NAME} of pyro-cluster, serving {name}",
-                "get_metadata": self.metadata,
+                "get_metadata": lambda objectId: self.metadata(objectId),
                 "get_next_stream_item": self.iterators.next,
                 "close_stream": self.iterators.close,
             },
@@ -89,7 +90,7 @@ class Dispatcher:
     def metadata(self, target: str) -> dict[str, set[str]]:
         if target not in self._builtins:
             raise errors.DaemonError("unknown object")
-        interface = self._interface if target == self._name else Interface({}, {})
+        interface = self._interface if target == self.name else Interface({}, {})
         return {
             "methods": {*interface.methods, *self._builtins[target]},
             "oneway": interface.oneway,
@@ -98,11 +99,17 @@ class Dispatcher:
 
     def dispatch(self, connection: Connection, request: Any) -> bytes:
         """Run a request in a fresh context, and return the reply. That of a one-way request is not to be sent."""
-        return contextvars.Context().run(self._dispatch, connection, request)
+        context = contextvars.Context()
+        call = _enter(connection, request)
+        outcome, reply = context.run(self._dispatch, connection, request, call, context)
+        self._count(call, outcome, request.size, len(reply))
+        return reply
 
-    def _dispatch(self, connection: Connection, request: Any) -> bytes:
+    def _dispatch(
+        self, connection: Connection, request: Any, call: CallInfo, context: contextvars.Context
+    ) -> tuple[str, bytes]:
         serializer = serializer_of(request)
-        _enter(connection, request)
+        CURRENT.set(call)
         try:
             if request.flags & protocol.FLAGS_KEEPSERIALIZED:
                 info, target, method = marshal.loads(request.annotations["BLBI"])
@@ -113,46 +120,92 @@ class Dispatcher:
             if target not in self._builtins:
                 raise errors.DaemonError("unknown object")  # clients know it by its traceback of one frame
             oneway, batch = request.flags & protocol.FLAGS_ONEWAY, request.flags & protocol.FLAGS_BATCH
-            result: Any = None
+            is_lost = _never if oneway else connection.is_lost
             if batch:
-                result = self._batch(target, args)
+                call._member = None  # its calls are counted one by one
+                result = self._batch(call, target, args, is_lost, request.size)
             elif oneway and method in self._interface.methods:
-                self._spawn(lambda: self._call(target, method, args, kwargs))
+                call._member = None
+                self._spawn(lambda: self._subcall(call, "", request.size, target, method, args, kwargs, is_lost))
             else:
-                result = self._call(target, method, args, kwargs)
+                result = self._call(call, target, method, args, kwargs, is_lost)
             if oneway:
-                return b""
-            if isinstance(result, Iterator):
-                stream = {"STRM": self.iterators.add(result, connection).encode()} if config.ITER_STREAMING else {}
+                return OK, b""
+            if hasattr(result, "__next__") and isinstance(result, Iterator):
+                stream = {}
+                if config.ITER_STREAMING:
+                    stream["STRM"] = self.iterators.add(result, connection, context).encode()
                 notice = errors.ProtocolError("result of call is an iterator")
-                return _failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
-            return reply_to(request, serializer.dumps(result), current_context.response_annotations, flags=batch)
-        except ShuttingDown as error:
-            return refusal(request, errors.ConnectionClosedError(str(error)))
+                return OK, _failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
+            try:
+                return OK, reply_to(
+                    request, serializer.dumps(result), current_context.response_annotations, flags=batch
+                )
+            except Exception as error:
+                self._log(call._member or method, error)
+                raise
         except Overloaded as error:
-            return refusal(request, _overloaded(error))
+            return NOT_EXECUTED, refusal(request, _not_admitted(error))
         except Exception as error:  # noqa: BLE001 - the caller gets it
-            return _failure(request, _with_traceback(error))
+            return EXCEPTION, _failure(request, _with_traceback(error))
 
-    def _call(self, target: str, method: str, args: Any, kwargs: Any, mid_batch: bool = False) -> Any:
+    def _call(
+        self,
+        call: CallInfo,
+        target: str,
+        method: str,
+        args: Any,
+        kwargs: Any,
+        is_lost: Callable[[], bool],
+        mid_batch: bool = False,
+    ) -> Any:
         kwargs = kwargs or {}
         if builtin := self._builtins[target].get(method):
+            call._member = None
             return builtin(*args, **kwargs)
-        if target != self._name:
+        if target != self.name:
             raise AttributeError(f"{target} has no attribute {method!r}")
         member, operation = self._interface.operation(method, args, kwargs)
-        with self.capacity.slot(member, CURRENT.get()._deadline, mid_batch):
-            try:
-                return self._run(operation)
-            except Exception as error:
-                self._log(member, error)
-                raise
+        call._member = member
+        self.capacity.acquire(call, is_lost, mid_batch)
+        try:
+            if self._interceptors:
+                return self._intercept(member, arguments(method, args), kwargs, operation)
+            return self._run(operation)
+        except Exception as error:
+            self._log(member, error)
+            raise
+        finally:
+            self.capacity.release(call)
 
-    def _batch(self, target: str, calls: Any) -> list[Any]:
+    def _intercept(self, member: str, args: Any, kwargs: Any, operation: Operation) -> Any:
+        annotations = {key: bytes(value) for key, value in current_context.annotations.items()}
+        invocation = Invocation(self.name, member, tuple(args), kwargs, annotations)
+        return contain(lambda each: run_intercepted(each, invocation, lambda: self._run(operation)), self._interceptors)
+
+    def _subcall(self, parent: CallInfo, suffix: str, size: int, *request: Any) -> Any:
+        """Run and count a call that has no reply of its own."""
+        call = CallInfo(parent.caller, time.monotonic(), parent._deadline, parent._id, suffix)
+        context, outcome = contextvars.Context(), OK
+        context.run(CURRENT.set, call)
+        try:
+            return context.run(self._call, call, *request)
+        except Exception as error:
+            outcome = NOT_EXECUTED if isinstance(error, Overloaded) else EXCEPTION
+            raise
+        finally:
+            self._count(call, outcome, size, 0)
+
+    def _count(self, call: CallInfo, outcome: str, received: int, sent: int) -> None:
+        if call._member is not None:
+            STATS.count_call(self.name, call._member, outcome, time.monotonic() - call._began, received, sent)
+
+    def _batch(self, batch: CallInfo, target: str, calls: Any, is_lost: Callable[[], bool], size: int) -> list[Any]:
         results: list[Any] = []
         try:
-            for method, args, kwargs in calls:
-                results.append(self._call(target, method, args, kwargs, mid_batch=bool(results)))
+            for i, (method, args, kwargs) in enumerate(calls):
+                share = size // len(calls)
+                results.append(self._subcall(batch, f"-{i}", share, target, method, args, kwargs, is_lost, i > 0))
         except Exception as error:
             if isinstance(error, Overloaded) and not results:
                 raise
@@ -165,14 +218,14 @@ class Dispatcher:
 
     def _spawn(self, call: Callable[[], object]) -> None:
         """Run a one-way call in a thread, so that it does not hold up its connection."""
-        values, context = current_context.to_global(), contextvars.copy_context()
+        values = current_context.to_global()
 
         def run() -> None:
             try:
                 current_context.from_global(values)
-                context.run(call)
+                call()
             except Exception as error:  # noqa: BLE001 - nobody waits for it
-                log.debug("%s: a one-way call failed: %r", self._name, error)
+                log.debug("%s: a one-way call failed: %r", self.name, error)
             finally:
                 self.activity.end()
                 self._oneway.release()
@@ -190,7 +243,7 @@ class Dispatcher:
             if now - self._logged.get(key, -math.inf) < _LOG_INTERVAL:
                 return
             self._logged[key] = now
-        log.warning("%s.%s raised %s", self._name, *key, exc_info=error)
+        log.warning("%s.%s raised %s", self.name, *key, exc_info=error)
 
 
 def serializer_of(request: Any) -> Any:
@@ -204,26 +257,40 @@ def refusal(request: Any, error: Exception) -> bytes:
     return _failure(request, error, {"PCNX": b""})
 
 
-def _enter(connection: Connection, request: Any) -> None:
-    """Describe the request in ``current_call()`` and in Pyro's ``current_context``."""
-    deadline = math.inf
-    milliseconds = request.annotations.get("PCDL", b"")
-    if len(milliseconds) == 4 and not request.flags & protocol.FLAGS_ONEWAY:
-        deadline = time.monotonic() + int.from_bytes(milliseconds, "big") / 1000
-    CURRENT.set(CallInfo(connection.common_name, deadline))
-    for annotation in _HOP_BY_HOP:
-        request.annotations.pop(annotation, None)
-    correlated = request.flags & protocol.FLAGS_CORR_ID
-    current_context.correlation_id = uuid.UUID(bytes=request.corr_id) if correlated else uuid.uuid4()
-    current_context.client, current_context.client_sock_addr = connection, connection.peer
-    current_context.seq, current_context.msg_flags = request.seq, request.flags
-    current_context.serializer_id = request.serializer_id
-    current_context.annotations, current_context.response_annotations = request.annotations, {}
+def _never() -> bool:
+    return False
 
 
-def _overloaded(reason: Overloaded) -> Exception:
-    error = TimeoutError(f"the object is overloaded: {reason}")
-    setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
+def _enter(connection: Connection, request: Any) -> CallInfo:
+    """Describe the request in Pyro's ``current_context``, and for ``current_call()``."""
+    now, deadline = time.monotonic(), math.inf
+    annotations, flags = request.annotations, request.flags
+    # These are removed, since stock proxies would send them on with each call that the method makes.
+    milliseconds, call_id = annotations.pop("PCDL", b""), annotations.pop("PCCI", b"")
+    if annotations:
+        annotations.pop("PCSQ", None)
+        annotations.pop("PCID", None)
+    if len(milliseconds) == 4 and not flags & protocol.FLAGS_ONEWAY:
+        deadline = now + int.from_bytes(milliseconds, "big") / 1000
+    fresh = os.urandom(16)
+    values = vars(current_context)  # this thread's; each access of an attribute would look it up again
+    correlated = flags & protocol.FLAGS_CORR_ID
+    values["correlation_id"] = uuid.UUID(bytes=request.corr_id) if correlated else uuid.UUID(bytes=fresh, version=4)
+    values["client"], values["client_sock_addr"] = connection, connection.peer
+    values["seq"], values["msg_flags"], values["serializer_id"] = request.seq, flags, request.serializer_id
+    values["annotations"], values["response_annotations"] = annotations, {}
+    return CallInfo(connection.common_name, now, deadline, bytes(call_id) if len(call_id) == 16 else fresh)
+
+
+def _not_admitted(reason: Overloaded) -> Exception:
+    error: Exception
+    if isinstance(reason, ShuttingDown):
+        error = errors.ConnectionClosedError(str(reason))
+    elif isinstance(reason, Stalled):
+        error = TimeoutError(str(reason))  # without the code, at which clients give up
+    else:
+        error = TimeoutError(f"the object is overloaded: {reason}")
+        setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
     return error
 
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import random
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Coroutine
 from typing import Any
 
 from Pyro5 import errors, protocol
@@ -19,6 +20,7 @@ from ._codes import Code, code_of
 from ._connection import Connection, Metadata, Refused
 from ._contract import Contract
 from ._errors import Closed, is_unavailable
+from ._interceptor import Interceptor, Invocation, arguments, intercept
 from ._iterator import AsyncRemoteIterator
 from ._keys import Keys
 from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Dialer, Member, is_denial
@@ -47,6 +49,7 @@ class Group:
     A call of a session that has a connection uses only that, whether or not its server is still a member.
     """
 
+    interceptors: tuple[Interceptor, ...] = ()
     _sticky = False
 
     def __init__(self, name: str, dialer: Dialer) -> None:
@@ -74,8 +77,16 @@ class Group:
     def _suspect_list(self) -> None:
         """Note that a member has failed, perhaps because the list is out of date."""
 
-    async def call(self, call: Call) -> Any:
+    def call(self, call: Call) -> Coroutine[Any, Any, Any]:
         """Return the result of the call, or raise the method's exception, NotExecuted or OutcomeUnknown."""
+        return self._intercept(call) if self.interceptors and call.method != DESCRIBE else self._call(call)
+
+    async def _intercept(self, call: Call) -> Any:
+        invocation = Invocation(self.name, call.name, arguments(call.method, call.args), call.kwargs, call.annotations)
+        with intercept(self.interceptors, invocation):
+            return await self._call(call)
+
+    async def _call(self, call: Call) -> Any:
         self.used = started = time.monotonic()
         call.deadline = started + call.timeout
         try:
@@ -317,6 +328,8 @@ class Group:
             if contract is Contract.NUMBERED and not oneway and call.key is None:
                 call.key = self._keys.next()
                 call.annotations["PCSQ"] = call.key.annotation
+            elif contract and call.key is None and not call.id:
+                call.id = os.urandom(16)
             if call.name in metadata.time_limits:
                 call.deadline = min(call.deadline, started + metadata.time_limits[call.name])
             limit = call.deadline
@@ -358,13 +371,14 @@ class Group:
 
     def _conclude(self, call: Call, attempt: Attempt) -> Any:
         """Return the result of an attempt that has ended, and give up its connection."""
-        member, connection, reply = attempt.member, attempt.connection, attempt.reply
+        member, connection = attempt.member, attempt.connection
         member.calls.discard(call)
         call.attempts.remove(attempt)
         self._slots.observe(call.name, time.monotonic() - attempt.sent, attempt.error is None)
         if attempt.error is not None:
             connection.close()
             raise _Failed(attempt.error, sent=True, repeatable=attempt.repeatable)
+        reply = attempt.reply
         if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT and (stream := reply.annotations.get("STRM")):
             self._answered(call, attempt, raised=False)
             return AsyncRemoteIterator(member, connection, call.session, bytes(stream).decode(), call.timeout)

@@ -9,11 +9,12 @@ from typing import Any
 from Pyro5 import protocol
 
 from ._call import Call
-from ._connection import Connection, Message
+from ._connection import Connection
 from ._contract import Contract
 from ._errors import NotExecuted, OutcomeUnknown, is_unavailable
 from ._member import PROBE_AFTER, TRANSPORT_ERRORS, Member
 from ._runtime import is_deadline
+from ._wire import Message
 
 GiveUp = Callable[[], Awaitable[bool]]
 """Is asked repeatedly while there is no reply, and reports whether to stop waiting."""

@@ -16,6 +16,7 @@ import Pyro5.errors
 from ._client import Client
 from ._codes import Code, code_of
 from ._lease import Lease
+from ._reactor import REACTOR
 from ._runtime import run
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -122,7 +123,8 @@ class Membership:
         self._settled = 0.0  # until then, a new member that is not ready yet is no cause for a warning
         self._lock = threading.Lock()  # orders reports against close
         self._closing = threading.Event()
-        self._keeper = threading.Thread(target=self._keep, name="pyro-cluster membership", daemon=True)
+        self._checking = threading.Lock()
+        self._pause = _FIRST_PAUSE
         self.problem: str | None = _JOINING
         """Why the server is not ready."""
 
@@ -130,7 +132,7 @@ class Membership:
         """Join, or raise the reason. Later failures are logged and retried."""
         self._join()
         self._settled = time.monotonic() + self._interval
-        self._keeper.start()
+        REACTOR.call_later(0, self._keep)
 
     def close(self, deadline: float) -> None:
         """Leave. If the nodes cannot be reached, they remove the member when its lease expires."""
@@ -138,11 +140,12 @@ class Membership:
             self._closing.set()
             self._ready.clear()
             self.problem = "shutting down"
+        REACTOR.cancel(self._keep)
         if self._lease is None:
             return
-        if self._keeper.is_alive():
-            # A join in progress would undo the leave.
-            self._keeper.join(min(max(deadline - time.monotonic(), 0) / 4, _SHUTDOWN_WAIT))
+        # A join in progress would undo the leave.
+        if self._checking.acquire(timeout=min(max(deadline - time.monotonic(), 0) / 4, _SHUTDOWN_WAIT)):
+            self._checking.release()
         try:
             self._role.leave(max(deadline - time.monotonic(), 1))
         except Pyro5.errors.PyroError as error:
@@ -168,16 +171,17 @@ class Membership:
             self.release()
 
     def _keep(self) -> None:
-        pause = _FIRST_PAUSE
-        while True:
+        with self._checking:
+            if self._closing.is_set():
+                return
             try:
                 self._check()
             except Exception as error:  # noqa: BLE001 - whatever it was, the next round tries again
                 self._report(f"cannot join: {error}")
-            pause = self._interval if self.problem is None else min(pause, self._interval)
-            if self._closing.wait(pause):
-                return
-            pause = _FIRST_PAUSE if self.problem is None else pause * 2
+        pause = self._interval if self.problem is None else min(self._pause, self._interval)
+        self._pause = _FIRST_PAUSE if self.problem is None else pause * 2
+        if not self._closing.is_set():
+            REACTOR.call_later(pause, self._keep)
 
     def _check(self) -> None:
         if self._lease is None or self._lease.lost.is_set():

@@ -1,14 +1,16 @@
-"""Liveness and readiness probes over HTTP, with the paths that the nodes have."""
+"""Liveness and readiness probes and metrics over HTTP, with the paths that the nodes have."""
 
 from __future__ import annotations
 
 import socket
 import socketserver
-import threading
+import time
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 
+from ._metrics import exposition
+from ._reactor import REACTOR
 from ._runtime import reset_after_fork
 
 
@@ -17,20 +19,26 @@ class Probes(socketserver.ThreadingTCPServer):
 
     allow_reuse_address = True
     daemon_threads = True
+    request_queue_size = socket.SOMAXCONN
 
     def __init__(self, host: str, port: int, checks: Mapping[str, Callable[[], str | None]]) -> None:
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
         self.checks = checks
         super().__init__((host, port), _Handler)
-        threading.Thread(target=self.serve_forever, name="pyro-cluster probes", daemon=True).start()
+        REACTOR.watch(self.socket, self._accept)
         reset_after_fork(self)
 
     def after_fork(self) -> None:
         self.socket.close()  # or the child would keep the port from a restarted server
 
     def close(self) -> None:
-        self.shutdown()
-        self.server_close()
+        REACTOR.unwatch(self.socket)
+
+    def _accept(self) -> None:
+        try:
+            self.process_request(*self.get_request())
+        except (OSError, RuntimeError):  # out of files or threads, or closed
+            time.sleep(0.01)
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -38,16 +46,22 @@ class _Handler(BaseHTTPRequestHandler):
     timeout = 10
 
     def do_GET(self) -> None:
-        check = self.server.checks.get(self.path.partition("?")[0])
+        path = self.path.partition("?")[0]
+        if path == "/metrics":
+            self._reply(HTTPStatus.OK, *exposition(self.headers.get("Accept", "")))
+            return
+        check = self.server.checks.get(path)
         if check is None:
-            status, text = HTTPStatus.NOT_FOUND, "want " + " or ".join(self.server.checks)
+            status, text = HTTPStatus.NOT_FOUND, f"want {', '.join(self.server.checks)} or /metrics"
         elif reason := check():
             status, text = HTTPStatus.SERVICE_UNAVAILABLE, reason
         else:
             status, text = HTTPStatus.OK, "ok"
-        body = f"{text}\n".encode()
+        self._reply(status, "text/plain; charset=utf-8", f"{text}\n".encode())
+
+    def _reply(self, status: HTTPStatus, content_type: str, body: bytes) -> None:
         self.send_response(status)
-        self.send_header("Content-Type", "text/plain; charset=utf-8")
+        self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         if self.command == "GET":

@@ -12,18 +12,22 @@ import time
 from collections.abc import Iterable
 from typing import Any
 
+from . import _config
 from ._address import choose_address
 from ._allowlist import Allowed
-from ._cluster import Cluster, connect
+from ._capacity import MAX_ABANDONED, Capacity
+from ._client import DEFAULT_TIMEOUT
+from ._cluster import Cluster
 from ._contract import announce, contract_of
 from ._daemon import MAX_CONNECTIONS, MAX_HANDSHAKE_BYTES, Daemon
-from ._dispatch import Dispatcher
+from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation, Runner
+from ._interceptor import Interceptor, check_interceptors
 from ._membership import GroupMember, Membership, ReplicaMember, Role
-from ._probes import Probes
 from ._replica import Replica
 from ._runtime import reset_after_fork
 from ._server_tls import choose_tls
+from ._shared_cluster import shared_cluster
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -46,6 +50,10 @@ def serve(
     max_concurrency: int | None = None,
     max_connections: int = MAX_CONNECTIONS,
     max_request_bytes: int | None = None,
+    max_handshake_bytes: int = MAX_HANDSHAKE_BYTES,
+    max_oneway: int = MAX_ONEWAY,
+    max_abandoned: int = MAX_ABANDONED,
+    interceptors: Iterable[Interceptor] = (),
 ) -> None:
     """Serve the public methods and properties of ``obj`` until SIGTERM or SIGINT, then drain and return.
 
@@ -69,6 +77,10 @@ def serve(
         max_concurrency=max_concurrency,
         max_connections=max_connections,
         max_request_bytes=max_request_bytes,
+        max_handshake_bytes=max_handshake_bytes,
+        max_oneway=max_oneway,
+        max_abandoned=max_abandoned,
+        interceptors=interceptors,
     )
     # The handler is restored before the drain, so that a second signal ends the process at once.
     with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _SigtermInterrupts():
@@ -82,13 +94,16 @@ class Server:
 
     ``cluster`` is a connection or an address, by default that of :func:`connect`. The server listens on
     ``host`` and ``port``; the host defaults to ``PYRO_HOST``, ``POD_IP``, or the interface that leads to the
-    nodes. ``advertise`` is the ``host`` or ``host:port`` to publish instead. ``http_port`` serves ``/livez``
-    and ``/readyz``. A server that dies is removed after ``ttl`` seconds. Calls get ``drain_timeout`` seconds
+    nodes. ``advertise`` is the ``host`` or ``host:port`` to publish instead. ``http_port`` serves ``/livez``,
+    ``/readyz`` and ``/metrics``. A server that dies is removed after ``ttl`` seconds. Calls get ``drain_timeout`` seconds
     to end at shutdown. ``allow`` adds classes, functions and packages that a replicated state may contain.
     ``new_contract`` joins a group whose members have other ``read_only`` and ``idempotent`` marks.
     ``tls`` is a server-side context to listen with, in place of the ``PCLUSTER_TLS`` files.
     ``max_concurrency`` calls run at a time; others wait, or are refused if they would miss their deadline.
-    At ``max_connections`` a new connection replaces the idlest. Requests above ``max_request_bytes`` are refused.
+    At ``max_connections`` a new connection replaces the idlest. Requests above ``max_request_bytes`` are refused,
+    and so are handshakes above ``max_handshake_bytes``. ``max_oneway`` one-way calls run at a time. A method is
+    overloaded while ``max_abandoned`` of its calls run past their deadlines.
+    Each of the ``interceptors`` takes an :class:`Invocation`, and returns a context manager that surrounds the call.
     """
 
     uri: str
@@ -113,6 +128,10 @@ class Server:
         max_concurrency: int | None = None,
         max_connections: int = MAX_CONNECTIONS,
         max_request_bytes: int | None = None,
+        max_handshake_bytes: int = MAX_HANDSHAKE_BYTES,
+        max_oneway: int = MAX_ONEWAY,
+        max_abandoned: int = MAX_ABANDONED,
+        interceptors: Iterable[Interceptor] = (),
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -131,12 +150,17 @@ class Server:
                 "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
             )
         _check_limit("max_connections", max_connections)
+        _check_limit("max_handshake_bytes", max_handshake_bytes, least=1024)  # room for that of a node
+        _check_limit("max_oneway", max_oneway)
+        _check_limit("max_abandoned", max_abandoned)
         for option, limit in ("max_concurrency", max_concurrency), ("max_request_bytes", max_request_bytes):
             if limit is not None:
                 _check_limit(option, limit)
                 if replicated:
                     raise ValueError(f"{option} is for groups: the nodes limit the calls of a replicated object")
-        self._max_concurrency, self._max_connections = max_concurrency, max_connections
+        self._capacity, self._max_oneway = Capacity(max_concurrency, max_abandoned), max_oneway
+        self._max_connections, self._max_handshake_bytes = max_connections, max_handshake_bytes
+        self._interceptors = check_interceptors(interceptors)
         # Only the leader has anything to send to a replica, and it is exempt.
         self._max_request_bytes = MAX_HANDSHAKE_BYTES if replicated else max_request_bytes
         self._tls = tls
@@ -160,13 +184,14 @@ class Server:
 
     def start(self) -> None:
         """Listen and join. Raises the reason if that fails; from then on the server rejoins by itself."""
+        from ._probes import Probes  # programs that only call need not load prometheus_client
+
         if self._running is not None:
             raise RuntimeError("a server can be started only once")
         with contextlib.ExitStack() as stack:
             stack.callback(self._runner.close)
-            cluster = (
-                self._cluster if isinstance(self._cluster, Cluster) else stack.enter_context(connect(self._cluster))
-            )
+            if not isinstance(cluster := self._cluster, Cluster):
+                cluster = stack.enter_context(shared_cluster(_config.load(cluster), DEFAULT_TIMEOUT))
             config = cluster._client.config
             address = choose_address(self._host, self._advertise, config.nodes)
             daemon = Daemon(
@@ -176,6 +201,7 @@ class Server:
                 deadlines=self._replica is None,  # the leader decides which calls run
                 max_connections=self._max_connections,
                 max_request_bytes=self._max_request_bytes,
+                max_handshake_bytes=self._max_handshake_bytes,
                 contracts=announce(type(self._object)),
                 tls=choose_tls(self.name, self._tls, config),
                 validate=self._replica.admit if self._replica else lambda _: None,
@@ -210,13 +236,15 @@ class Server:
         self.close()
 
     def _dispatcher(self) -> Dispatcher:
-        if self._replica is None:
-            return Dispatcher(self.name, self._interface, self._run, max_concurrency=self._max_concurrency)
+        replica = self._replica
         return Dispatcher(
             self.name,
             self._interface,
-            self._replica.run,
-            {"pc_get_state": self._replica.get_state, "pc_set_state": self._replica.set_state},
+            replica.run if replica else self._run,
+            {"pc_get_state": replica.get_state, "pc_set_state": replica.set_state} if replica else None,
+            self._capacity,
+            self._max_oneway,
+            self._interceptors,
         )
 
     def _run(self, operation: Operation) -> Any:
@@ -242,9 +270,9 @@ class Server:
             )
 
 
-def _check_limit(option: str, limit: object) -> None:
-    if not isinstance(limit, int) or limit < 1:
-        raise ValueError(f"{option} is {limit!r}: want a positive integer")
+def _check_limit(option: str, limit: object, least: int = 1) -> None:
+    if not isinstance(limit, int) or limit < least:
+        raise ValueError(f"{option} is {limit!r}: want an integer of at least {least}")
 
 
 class _SigtermInterrupts:

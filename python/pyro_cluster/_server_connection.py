@@ -5,15 +5,17 @@ from __future__ import annotations
 import contextlib
 import socket
 import time
-import zlib
 from collections.abc import Mapping
 from typing import Any
 
 from Pyro5 import errors, protocol, socketutil
+from Pyro5.callcontext import current_context
 
-_PREFIX_SIZE = 6  # enough to recognize another protocol
-_HEADER_SIZE = 40
-_CHUNK = 1 << 16
+from ._runtime import poller
+from ._wire import HEADER_SIZE, PREFIX, Message, encode
+
+_FIRST_READ = 1 << 14  # an idle connection has this much allocated
+_CHUNK = 1 << 20
 
 
 class Connection(socketutil.SocketConnection):  # type: ignore[misc]
@@ -22,35 +24,50 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
     def __init__(self, sock: socket.socket, peer: Any) -> None:
         super().__init__(sock)
         self.peer = peer
+        self._received = b""
         self.credentials: object = None  # what the validator made of the handshake
         self.idle_since: float | None = time.monotonic()  # None during a request
         subject = (self.getpeercert() or {}).get("subject", ())
         self.common_name: str | None = dict(pair for part in subject for pair in part).get("commonName")
 
-    def read_header(self, *types: int) -> Any:
-        prefix = bytes(self.recv(_PREFIX_SIZE))
-        protocol.ReceivingMessage.validate(prefix)
-        message = protocol.ReceivingMessage(prefix + self.recv(_HEADER_SIZE - _PREFIX_SIZE))
+    def read_header(self, *types: int) -> Message:
+        while len(self._received) < HEADER_SIZE:
+            if self._received and not PREFIX.startswith(self._received[: len(PREFIX)]):
+                raise errors.ProtocolError("invalid message or protocol version")
+            self._received += self._receive(_FIRST_READ)
+        message = Message(self._received)
         if message.type not in types:
             raise errors.ProtocolError(f"unexpected message of type {message.type}")
         return message
 
-    def read_body(self, message: Any, limit: int | None) -> None:
+    def read_body(self, message: Message, limit: int | None) -> None:
         """Complete the message. After MessageTooLargeError the connection is still usable."""
-        size = message.annotations_size + message.data_size
-        if limit is not None and size > limit:
-            for left in range(size, 0, -_CHUNK):  # a client reads no reply before it has sent everything
-                self.recv(min(left, _CHUNK))
+        received, size = self._received, message.size - HEADER_SIZE
+        self._received = received[message.size :]
+        fits = limit is None or size <= limit
+        if (missing := message.size - len(received)) > 0:
+            chunks = [received]
+            while missing:  # even if it is too large: a client reads no reply before it has sent everything
+                missing -= len(chunk := self._receive(min(missing, _CHUNK)))
+                if fits:
+                    chunks.append(chunk)
+            received = b"".join(chunks)
+        if not fits:
             raise errors.MessageTooLargeError(f"the message has {size} bytes, and the server takes {limit}")
-        body = self.recv(size)
+        message.complete(received, limit)
+
+    def _receive(self, size: int) -> bytes:
+        data: bytes = self.sock.recv(size)
+        if not data:
+            raise errors.ConnectionClosedError("the client has closed the connection")
+        return data
+
+    def is_lost(self) -> bool:
+        """Report whether the client is known to have hung up. Only the connection's own thread may ask."""
         try:
-            if limit is not None and message.flags & protocol.FLAGS_COMPRESSED:
-                room = limit - message.annotations_size
-                if len(zlib.decompressobj().decompress(body[message.annotations_size :], room + 1)) > room:
-                    raise errors.MessageTooLargeError(f"the message inflates to more than {limit} bytes")
-            message.add_payload(body)
-        except (zlib.error, ValueError, AssertionError) as error:
-            raise errors.ProtocolError(f"invalid message: {error}") from error
+            return bool(poller(self.sock.fileno())(0)) and not socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
+        except (OSError, ValueError):
+            return True
 
     def hang_up(self) -> None:
         """End the connection from any thread."""
@@ -59,12 +76,13 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
 
 
 def reply_to(
-    request: Any,
+    request: Message,
     payload: bytes,
     annotations: Mapping[str, bytes] | None = None,
     *,
     flags: int = 0,
     kind: int = protocol.MSG_RESULT,
 ) -> bytes:
-    data: bytes = protocol.SendingMessage(kind, flags, request.seq, request.serializer_id, payload, annotations).data
-    return data
+    correlation_id = current_context.correlation_id
+    echo = correlation_id.bytes if correlation_id else b""
+    return encode(kind, flags, request.seq, request.serializer_id, payload, annotations, echo)

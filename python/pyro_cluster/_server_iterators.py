@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import math
 import time
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
@@ -15,13 +16,16 @@ from Pyro5.callcontext import current_context
 
 from ._context import CURRENT
 from ._expose import contain
+from ._reactor import REACTOR
 from ._server_connection import Connection
+
+_EXPIRY_INTERVAL = 1.0
 
 
 @dataclass
 class _Open:
     items: Iterator[Any]
-    context: contextvars.Context  # one for all steps, so that a generator can reset what it has set
+    context: contextvars.Context  # that of the call for all steps, so that a generator can reset what it has set
     reader: Connection | None
     expires: float
     lingers_until: float = math.inf
@@ -30,31 +34,42 @@ class _Open:
 class Iterators:
     """Heeds Pyro5's ``ITER_STREAM_LIFETIME`` and ``ITER_STREAM_LINGER``."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_error: Callable[[str, Exception], None]) -> None:
+        self._on_error = on_error
         self._open: dict[str, _Open] = {}
 
-    def add(self, items: Iterator[Any], reader: Connection) -> str:
+    def add(self, items: Iterator[Any], reader: Connection, context: contextvars.Context) -> str:
         key, lifetime = str(uuid.uuid4()), config.ITER_STREAM_LIFETIME
         expires = time.monotonic() + lifetime if lifetime > 0 else math.inf
-        self._open[key] = _Open(items, contextvars.copy_context(), reader, expires)
+        self._open[key] = _Open(items, context, reader, expires)
+        REACTOR.call_later(_EXPIRY_INTERVAL, self._expire)
         return key
 
-    def next(self, key: str) -> Any:
-        if (entry := self._open.get(key)) is None:
+    def next(self, streamId: str) -> Any:  # the argument has Pyro5's name
+        if (entry := self._open.get(streamId)) is None:
             raise errors.PyroError("item stream terminated")
         entry.reader, entry.lingers_until = current_context.client, math.inf
+        step, call = CURRENT.get(), entry.context[CURRENT]
+        call._deadline = step._deadline
         try:
-            entry.context.run(CURRENT.set, CURRENT.get())
             return entry.context.run(contain, next, entry.items)
-        except Exception:
-            self.close(key)
+        except Exception as error:
+            if not isinstance(error, StopIteration):
+                step._member = call._member  # counts as an exception of the method
+                self._on_error(str(call._member), error)
+            self.close(streamId)
             raise
 
-    def close(self, key: str) -> None:
-        self._open.pop(key, None)
+    def close(self, streamId: str) -> None:
+        """Drop the iterator. That runs the cleanup code of a generator, which may block."""
+        if entry := self._open.pop(streamId, None):
+            with contextlib.suppress(RuntimeError):  # a step is in progress
+                entry.context.run(setattr, entry, "items", iter(()))
 
     def close_all(self) -> None:
-        self._open.clear()
+        REACTOR.cancel(self._expire)
+        for key in self._open.copy():
+            self.close(key)
 
     def readers(self) -> set[Connection]:
         return {reader for entry in self._open.copy().values() if (reader := entry.reader)}
@@ -65,10 +80,11 @@ class Iterators:
             if entry.reader is reader:
                 entry.reader, entry.lingers_until = None, time.monotonic() + config.ITER_STREAM_LINGER
         if config.ITER_STREAM_LINGER <= 0:
-            self.expire()
+            self._expire()
 
-    def expire(self) -> None:
-        """Drop the expired iterators. That runs the cleanup code of generators, which may block."""
+    def _expire(self) -> None:
         now = time.monotonic()
         for key in [key for key, entry in self._open.copy().items() if min(entry.expires, entry.lingers_until) <= now]:
             self.close(key)
+        if self._open:
+            REACTOR.call_later(_EXPIRY_INTERVAL, self._expire)

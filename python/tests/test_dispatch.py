@@ -15,7 +15,7 @@ import Pyro5.errors
 import pyro_cluster as pc
 import pytest
 from Pyro5.api import current_context
-from pyro_cluster._capacity import MAX_ABANDONED, Capacity, Overloaded
+from pyro_cluster._capacity import MAX_ABANDONED, Capacity, Overloaded, Stalled
 from pyro_cluster._codes import code_of
 from pyro_cluster._daemon import Daemon
 from pyro_cluster._dispatch import Dispatcher
@@ -93,9 +93,16 @@ def service():
 def listen(service):
     """Start a daemon, and return a function that connects stock proxies to it."""
 
-    def listen(max_concurrency=None, **options):
+    def listen(max_concurrency=None, interceptors=(), **options):
         runner = stack.enter_context(contextlib.closing(Runner()))
-        dispatcher = Dispatcher("it", Interface.of(Service), lambda op: runner.run(op, service), None, max_concurrency)
+        dispatcher = Dispatcher(
+            "it",
+            Interface.of(Service),
+            lambda op: runner.run(op, service),
+            None,
+            Capacity(max_concurrency),
+            interceptors=interceptors,
+        )
         daemon = Daemon("127.0.0.1", 0, dispatcher=dispatcher, contracts=b"", **options)
         stack.callback(daemon.close)
         daemon.start()
@@ -264,27 +271,63 @@ def test_shutdown_refuses_waiting_calls(listen, service):
         assert not dial.capacity._queue
 
 
+def acquire(capacity, method, deadline):
+    call = pc.CallInfo(None, 0, deadline, b"")
+    call._member = method
+    capacity.acquire(call, lambda: False)
+    return call
+
+
 def test_a_stalled_queue_leaves_time_for_another_member():
     capacity = Capacity(1)
-    with capacity.slot("hang", math.inf), mock.patch("pyro_cluster._capacity._Waiter") as waiter:
+    acquire(capacity, "hang", math.inf)
+    with mock.patch("pyro_cluster._capacity._Waiter") as waiter, mock.patch("pyro_cluster._capacity.time") as clock:
         decided = waiter().decided
         decided.is_set.return_value = False
-        with pytest.raises(Overloaded), capacity.slot("other", time.monotonic() + 1000):
-            pass
-    assert 0 < sum(call.args[0] for call in decided.wait.call_args_list) <= 500
+        clock.monotonic = lambda: sum(call.args[0] for call in decided.wait.call_args_list)
+        with pytest.raises(Stalled):
+            acquire(capacity, "other", 100)
+        assert clock.monotonic() == 50
+
+
+def test_a_call_returns_to_the_only_member_after_a_stall(listen, service, cluster, monkeypatch):
+    def stalled(message):
+        service.release.set()
+        return Stalled(message)
+
+    monkeypatch.setattr("pyro_cluster._capacity._STALLED_WAIT", 0.005)
+    monkeypatch.setattr("pyro_cluster._capacity.Stalled", stalled)
+    dial = listen(max_concurrency=1)
+    dial().block()
+    service.seen.get(timeout=60)
+    assert cluster.proxy(f"PYRO:it@127.0.0.1:{dial.daemon.port}", timeout=100).echo(1) == 1
+
+
+def test_a_waiting_call_is_dropped_when_its_client_hangs_up(listen, service):
+    dial = listen(max_concurrency=1)
+    dial().block()
+    service.seen.get(timeout=60)
+    impatient = dial()
+    impatient._pyroTimeout = 0.05
+    with pytest.raises(Pyro5.errors.TimeoutError):
+        impatient.meet()
+    while not dial.capacity._queue and len(dial.daemon._connections) > 1:
+        time.sleep(0.01)
+    service.arrived = 2
+    service.release.set()
+    assert dial().echo(1) == 1
+    assert service.arrived == 2
 
 
 def test_abandoned_calls_do_not_pile_up():
     capacity, past, future = Capacity(None), time.monotonic() - 1, time.monotonic() + 3600
-    with contextlib.ExitStack() as running:
-        for _ in range(MAX_ABANDONED):
-            running.enter_context(capacity.slot("hang", past))
-        with pytest.raises(Overloaded):
-            running.enter_context(capacity.slot("hang", future))
-        running.enter_context(capacity.slot("hang", math.inf))
-        running.enter_context(capacity.slot("other", future))
-    with capacity.slot("hang", future):
-        pass
+    abandoned = [acquire(capacity, "hang", past) for _ in range(MAX_ABANDONED)]
+    with pytest.raises(Overloaded):
+        acquire(capacity, "hang", future)
+    acquire(capacity, "hang", math.inf)
+    acquire(capacity, "other", future)
+    capacity.release(abandoned[0])
+    acquire(capacity, "hang", future)
 
 
 def test_aio_server_runs_methods_on_its_loop_with_the_deadline(shared_cluster):

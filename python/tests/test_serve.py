@@ -126,7 +126,7 @@ def test_class_methods_of_pydantic_are_not_exposed():
         (("shop", Shop), {}, "want an instance"),
         (("shop", object()), {}, "no public methods"),
         (("shop", Shop()), {"ttl": 0}, "ttl is 0"),
-        (("shop", Shop()), {"max_concurrency": 0}, "want a positive integer"),
+        (("shop", Shop()), {"max_concurrency": 0}, "want an integer of at least 1"),
         (("shop", Shop()), {"max_request_bytes": 1, "replicated": True}, "is for groups"),
         (("shop", Shop()), {"tls": True}, "a server's context"),
         (("shop", Shop()), {"allow": [Shop]}, "add replicated=True"),

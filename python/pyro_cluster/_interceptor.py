@@ -1,0 +1,95 @@
+"""Interceptors: one form for servers and clients, and for threads and tasks."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+
+
+@dataclass(frozen=True, slots=True)
+class Invocation:
+    """What an interceptor is given."""
+
+    name: str
+    """The name of the object."""
+    method: str
+    """The name of the method or the property."""
+    args: Sequence[Any]
+    kwargs: Mapping[str, Any]
+    annotations: dict[str, bytes]
+    """Those of the request. A client's interceptor may add some, with names of four characters."""
+
+
+Interceptor: TypeAlias = Callable[[Invocation], contextlib.AbstractContextManager[object]]
+
+_FORM = "want a function that takes the call and returns a context manager, as with @contextlib.contextmanager"
+
+
+def check_interceptors(interceptors: Iterable[Interceptor]) -> tuple[Interceptor, ...]:
+    if not isinstance(interceptors, Iterable):
+        raise TypeError(f"interceptors is {interceptors!r}: want a list")
+    checked = tuple(interceptors)
+    for each in checked:
+        if inspect.iscoroutinefunction(each) or inspect.isasyncgenfunction(inspect.unwrap(each)):
+            raise TypeError(f"the interceptor {each!r} is asynchronous: {_FORM}, which also serves async calls")
+        if inspect.isgeneratorfunction(each):
+            raise TypeError(f"the interceptor {each!r} is a generator: {_FORM}")
+        try:
+            with contextlib.suppress(ValueError):  # it has no signature
+                inspect.signature(each).bind(None)
+        except TypeError as error:
+            raise TypeError(f"the interceptor {each!r} cannot be called ({error}): {_FORM}") from None
+    return checked
+
+
+@contextlib.contextmanager
+def intercept(interceptors: Sequence[Interceptor], invocation: Invocation) -> Iterator[None]:
+    """Enter the interceptors, the first outermost. They may replace an exception, but not suppress it."""
+    if not interceptors:
+        yield
+        return
+    manager = interceptors[0](invocation)
+    if not isinstance(manager, contextlib.AbstractContextManager):
+        raise TypeError(f"the interceptor {interceptors[0]!r} returned {manager!r}: {_FORM}")
+    raised: list[BaseException] = []
+    try:
+        with manager:
+            try:
+                with intercept(interceptors[1:], invocation):
+                    yield
+            except BaseException as error:
+                raised.append(error)
+                raise
+        if raised:  # there is no result to return instead
+            raise raised[0]
+    finally:
+        raised.clear()
+
+
+def arguments(method: str, args: Sequence[Any]) -> Sequence[Any]:
+    """Leave out the name of a property, which travels as the first argument."""
+    return args[1:] if method in ("__getattr__", "__setattr__") else args
+
+
+def run_intercepted(interceptors: Sequence[Interceptor], invocation: Invocation, call: Callable[[], Any]) -> Any:
+    """Run a server's call. If it returns an iterator, the interceptors stay entered until that ends."""
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(intercept(interceptors, invocation))
+        result = call()
+        if isinstance(result, Iterator):
+            result = _within(stack.pop_all(), result)
+            next(result)
+        return result
+
+
+def _within(stack: contextlib.ExitStack, items: Iterator[Any]) -> Iterator[Any]:
+    with stack, contextlib.suppress(GeneratorExit):
+        try:
+            yield  # a generator that has not started would not clean up
+            for item in items:  # noqa: UP028 (yield from would close an iterator that others may share)
+                yield item
+        finally:
+            del items  # its cleanup runs within the interceptors

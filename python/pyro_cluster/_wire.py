@@ -1,0 +1,99 @@
+"""Pyro's messages. Pyro5's own classes read the thread's context, and are slower."""
+
+from __future__ import annotations
+
+import struct
+import zlib
+from collections.abc import Mapping
+
+from Pyro5 import config
+from Pyro5.errors import MessageTooLargeError, ProtocolError
+from Pyro5.protocol import FLAGS_COMPRESSED, FLAGS_CORR_ID, PROTOCOL_VERSION, ReceivingMessage
+
+_HEADER = struct.Struct("!6sBBHHII16sxxH")
+_ANNOTATION = struct.Struct("!4sI")
+_MAGIC = 0x4DC5
+_MIN_COMPRESSED = 101
+
+PREFIX = b"PYRO" + PROTOCOL_VERSION.to_bytes(2, "big")
+HEADER_SIZE = _HEADER.size
+
+
+def encode(
+    kind: int,
+    flags: int,
+    seq: int,
+    serializer_id: int,
+    payload: bytes,
+    annotations: Mapping[str, bytes] | None = None,
+    correlation_id: bytes = b"",
+) -> bytes:
+    """Return a message, or raise ProtocolError."""
+    chunks = b""
+    if annotations:
+        for key, value in annotations.items():
+            if len(key) != 4 or not key.isascii():
+                raise ProtocolError(f"the annotation {key!r} needs a name of 4 ASCII characters")
+            if not isinstance(value, (bytes, bytearray, memoryview)):
+                raise ProtocolError(f"the annotation {key} is {type(value).__name__}: want bytes")
+            chunks += _ANNOTATION.pack(key.encode(), len(value)) + value
+    if config.COMPRESSION and len(payload) >= _MIN_COMPRESSED:
+        payload, flags = zlib.compress(payload, 4), flags | FLAGS_COMPRESSED
+    if len(payload) + len(chunks) > config.MAX_MESSAGE_SIZE:
+        raise _too_large(len(payload) + len(chunks))
+    if correlation_id:
+        flags |= FLAGS_CORR_ID
+    header = _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, len(payload), len(chunks), correlation_id, _MAGIC)
+    return header + chunks + payload
+
+
+class Message(ReceivingMessage):  # type: ignore[misc]
+    """A received message. It has the base class only because Pyro5's blobs require it. Raises ProtocolError."""
+
+    annotations: dict[str, bytes]
+    data: bytes
+    """Like the values of the annotations, this is usually a memoryview, as in Pyro5."""
+
+    def __init__(self, received: bytes) -> None:
+        """Parse the header at the start of the bytes."""
+        prefix, self.type, self.serializer_id, self.flags, self.seq, size, annotated, self.corr_id, magic = (
+            _HEADER.unpack_from(received)
+        )
+        if prefix != PREFIX or magic != _MAGIC:
+            raise ProtocolError("invalid message or protocol version")
+        if size + annotated > config.MAX_MESSAGE_SIZE:
+            raise _too_large(size + annotated)
+        self.annotations_size: int = annotated
+        self.size: int = HEADER_SIZE + annotated + size
+
+    def complete(self, received: bytes, limit: int | None = None) -> None:
+        """Parse the body, given at least ``size`` bytes. It may inflate to ``limit`` bytes."""
+        view: bytes = memoryview(received)  # type: ignore[assignment]
+        at, end = HEADER_SIZE, HEADER_SIZE + self.annotations_size
+        self.annotations = annotations = {}
+        try:
+            while at < end:
+                key, size = _ANNOTATION.unpack_from(received, at)
+                at += 8 + size
+                annotations[key.decode("ascii")] = view[at - size : at]
+            if at != end:
+                raise ValueError("an annotation exceeds their total size")
+            self.data = view[end : self.size]
+            if self.flags & FLAGS_COMPRESSED:
+                self._inflate(limit)
+        except (struct.error, zlib.error, ValueError) as error:
+            raise ProtocolError(f"invalid message: {error}") from error
+
+    def _inflate(self, limit: int | None) -> None:
+        inflater = zlib.decompressobj()
+        self.data = inflater.decompress(self.data, 0 if limit is None else limit + 1)
+        if limit is not None and len(self.data) + self.annotations_size > limit:
+            raise MessageTooLargeError(f"the message inflates to more than {limit} bytes")
+        if not inflater.eof:
+            raise ValueError("the compressed data is truncated")
+        self.flags &= ~FLAGS_COMPRESSED
+
+
+def _too_large(size: int) -> Exception:
+    error: Exception = ProtocolError(f"message too large ({size}, max={config.MAX_MESSAGE_SIZE})")
+    return error
