@@ -240,7 +240,7 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 	go test -tags packages -count=1 -timeout 10m -run TestPackages ./internal/e2e/packages
 
 .PHONY: test-suites
-test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node and a Go server
+test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node, a Go server and pc.Server
 	@scripts/suites.sh
 	go vet -tags packages ./internal/e2e/packages
 	go test -tags packages -count=1 -timeout 10m -run TestSuites ./internal/e2e/packages

@@ -9,10 +9,10 @@ import signal
 import ssl
 import threading
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any
 
-from . import _config
+from . import _config, _health
 from ._address import choose_address
 from ._allowlist import Allowed
 from ._capacity import MAX_ABANDONED, Capacity
@@ -54,6 +54,7 @@ def serve(
     max_oneway: int = MAX_ONEWAY,
     max_abandoned: int = MAX_ABANDONED,
     interceptors: Iterable[Interceptor] = (),
+    health: Callable[[], object] | None = None,
 ) -> None:
     """Serve the public methods and properties of ``obj`` until SIGTERM or SIGINT, then drain and return.
 
@@ -81,6 +82,7 @@ def serve(
         max_oneway=max_oneway,
         max_abandoned=max_abandoned,
         interceptors=interceptors,
+        health=health,
     )
     # The handler is restored before the drain, so that a second signal ends the process at once.
     with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _SigtermInterrupts():
@@ -104,6 +106,7 @@ class Server:
     and so are handshakes above ``max_handshake_bytes``. ``max_oneway`` one-way calls run at a time. A method is
     overloaded while ``max_abandoned`` of its calls run past their deadlines.
     Each of the ``interceptors`` takes an :class:`Invocation`, and returns a context manager that surrounds the call.
+    While ``health()`` returns False, raises or hangs, the server is not ready, and calls go to other members.
     """
 
     uri: str
@@ -132,6 +135,7 @@ class Server:
         max_oneway: int = MAX_ONEWAY,
         max_abandoned: int = MAX_ABANDONED,
         interceptors: Iterable[Interceptor] = (),
+        health: Callable[[], object] | None = None,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -145,6 +149,8 @@ class Server:
             raise ValueError("allow is for the state of a replicated object: add replicated=True")
         if new_contract and replicated:
             raise ValueError("new_contract is for groups that are not replicated")
+        if health is not None and replicated:
+            raise ValueError("health is for groups: the nodes choose the primary of a replicated object")
         if tls is not None and (not isinstance(tls, ssl.SSLContext) or tls.protocol == ssl.PROTOCOL_TLS_CLIENT):
             raise TypeError(
                 "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
@@ -170,6 +176,7 @@ class Server:
         self._object = obj
         self._interface = Interface.of(type(obj))
         self._runner = Runner()
+        self._health = None if health is None else _health.Health(health, self._runner)
         self._replica = Replica(name, obj, self._runner, allow) if replicated else None
         self._cluster, self._host, self._port, self._advertise, self._http_port = (
             cluster,
@@ -208,8 +215,13 @@ class Server:
             )
             stack.callback(daemon.close)
             self.uri = f"PYRO:{self.name}@{address.location(daemon.port)}"
+            interval = self._ttl / 3
+            if self._health:
+                interval = min(interval, _health.INTERVAL)
+                stack.callback(self._health.close)
+                self._health.start()
             membership = Membership(
-                self.name, self._role(cluster), lambda: cluster.lease(ttl=self._ttl), self._ttl / 3, self.ready
+                self.name, self._role(cluster), lambda: cluster.lease(ttl=self._ttl), interval, self.ready
             )
             stack.callback(membership.release)
             if self._http_port is not None:
@@ -256,7 +268,8 @@ class Server:
         contract = {
             name: contract_of(method).name.lower().replace("_", "-") for name, method in self._interface.methods.items()
         }
-        return GroupMember(cluster._client, self.name, self.uri, contract, self._new_contract)
+        member = GroupMember(cluster._client, self.name, self.uri, contract, self._new_contract)
+        return _health.CheckedMember(member, self._health) if self._health else member
 
     def _drain(self, membership: Membership, daemon: Daemon) -> None:
         log.info("%s: draining", self.name)

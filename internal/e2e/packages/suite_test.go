@@ -145,7 +145,7 @@ func route(t *testing.T, server python.URI) python.URI {
 // TestSuites runs the test suites of Pyro5 and Pyro4, as far as they test a server or a name server
 // over the network, with an object in Go and a node in the place of theirs (testdata/suite.py and
 // suite4.py).  The tests of a server run once more through a router, where all must be as it is
-// with a direct call.
+// with a direct call, and once against the Python package (suite_package.py).
 func TestSuites(t *testing.T) {
 	t.Parallel()
 	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{AcceptPickle: true})
@@ -179,6 +179,7 @@ func TestSuites(t *testing.T) {
 	}{
 		{"suite", "Pyro5/tests", direct, []string{"test_server.py", "test_naming.py"}},
 		{"suite4", "Pyro4/tests/PyroTests", direct, []string{"test_server.py", "test_naming.py", "test_naming2.py"}},
+		{"suite_package", "Pyro5/tests", direct, []string{"test_server.py"}},
 		{"suite", "Pyro5/tests", routed, []string{"test_server.py"}},
 		{"suite4", "Pyro4/tests/PyroTests", routed, []string{"test_server.py"}},
 	} {

@@ -1,9 +1,11 @@
 """The test service of the conformance suite. ../service is the same in Go."""
 
 import argparse
+import asyncio
 import ctypes
 import logging
 import os
+import resource
 import signal
 import sys
 import time
@@ -72,6 +74,14 @@ class Service:
         self.ids.append((lambda: id) if action == "unsavable" else id)
         return id
 
+    async def write_async(self, id, action, arg):
+        await asyncio.sleep(0)
+        return self.write(id, action, arg)
+
+    async def traceparent(self):
+        await asyncio.sleep(0.05)
+        return str(Pyro5.api.current_context.annotations.get("PCTP", b""), "ascii")
+
     @Pyro5.api.oneway
     def notify(self, id, action, arg):
         self.write(id, action, arg)
@@ -139,6 +149,7 @@ def serve():
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     options = {"replicated": True} if flags.kind == "python-replicated" else {"new_contract": True}
+    resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))  # a common limit
     if (flags.dir / "serial").exists():
         options["max_concurrency"] = 1
     with pc.Server(flags.name, Service(), host="127.0.0.1", port=flags.port, **options) as server:

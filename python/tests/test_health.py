@@ -1,0 +1,54 @@
+"""The health check of a server. The conformance suite shows where calls go."""
+
+import contextlib
+import sys
+import threading
+import time
+
+import pyro_cluster as pc
+import pytest
+from pyro_cluster._expose import Runner
+from pyro_cluster._health import Health
+
+
+async def unhealthy():
+    return False
+
+
+@pytest.mark.parametrize(
+    ("function", "problem"),
+    [
+        (lambda: True, ""),
+        (lambda: None, ""),
+        (lambda: False, "the health check returned False"),
+        (unhealthy, "the health check returned False"),
+        (lambda: {}["db"], "the health check raised KeyError('db')"),
+        (sys.exit, "the health check raised RuntimeError('the remote method raised SystemExit()')"),
+    ],
+)
+def test_results(function, problem):
+    with contextlib.closing(Runner()) as runner, contextlib.closing(Health(function, runner)) as health:
+        health.start()
+        assert health.problem == problem
+
+
+def test_a_check_that_hangs_makes_the_server_unready(shared_cluster, monkeypatch):
+    monkeypatch.setattr("pyro_cluster._health._TIMEOUT", 0.2)
+    monkeypatch.setattr("pyro_cluster._health.INTERVAL", 0.05)
+    database = threading.Event()
+    database.set()
+    with pc.Server("health.hangs", [], cluster=shared_cluster.address, health=database.wait) as server:
+        assert server.ready.wait(60)
+        database.clear()
+        deadline = time.monotonic() + 60
+        while server.ready.is_set():
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
+        database.set()
+        assert server.ready.wait(60)
+
+
+@pytest.mark.parametrize("wrong", [True, lambda db: True])
+def test_a_wrong_check_is_refused_at_the_start(wrong):
+    with pytest.raises(TypeError, match="want a function without arguments"):
+        pc.Server("health", [], health=wrong)
