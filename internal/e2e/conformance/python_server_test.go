@@ -79,7 +79,6 @@ func makeSerial(t *testing.T, w *world) {
 func directProxy(t *testing.T, w *world, opts core.ProxyOptions) *core.Proxy {
 	uri, err := python.ParseURI(w.uri(0))
 	must(t, err)
-	opts.Timeout = generous
 	p := core.NewProxy(uri, opts)
 	t.Cleanup(func() { p.Close() })
 	return p
