@@ -57,15 +57,22 @@ type Member struct {
 // Primary returns the active member, if any member of the group requests active/standby.  It is the
 // member that has been alive for longest.  So it changes only when the primary dies or leaves, and
 // a member that returns becomes a standby.  If no member is alive, it is the one that was alive
-// last.
+// last, and an unready one comes before a dead one.
 //
 // AliveSince of the primary grows with each change of primary, so it can serve as a fencing token.
+// That does not hold while no member is alive.
 func (g *Group) Primary() (m Member, ok bool) {
 	if !slices.ContainsFunc(g.Members, func(m Member) bool { return m.Primary }) {
 		return Member{}, false
 	}
 	return slices.MinFunc(g.Members, func(a, b Member) int {
 		if a.Health == Suspect && b.Health == Suspect {
+			switch {
+			case a.IsUnready() && b.IsDead():
+				return -1
+			case a.IsDead() && b.IsUnready():
+				return 1
+			}
 			return cmp.Compare(b.Since, a.Since)
 		}
 		return cmp.Or(cmp.Compare(a.Health, b.Health), cmp.Compare(a.AliveSince, b.AliveSince))
@@ -80,6 +87,17 @@ const (
 	Alive   Health = 0
 	Suspect Health = 1
 )
+
+// UnreadyPrefix begins the reason of a suspect that runs, but reports that its own health check fails.
+const UnreadyPrefix = "unready: "
+
+// IsUnready reports whether the member is suspect by its own report.
+func (m Member) IsUnready() bool {
+	return m.Health == Suspect && strings.HasPrefix(m.Reason, UnreadyPrefix)
+}
+
+// IsDead reports whether the member is suspect because the nodes cannot reach it.
+func (m Member) IsDead() bool { return m.Health == Suspect && !m.IsUnready() }
 
 // Verdict changes the health of one member.
 type Verdict struct {

@@ -92,7 +92,7 @@ var nameContracts = map[string]expose.Contract{
 	"ping": expose.ReadOnly, "entry": expose.ReadOnly, "count": expose.ReadOnly, "lookup": expose.ReadOnly, "list": expose.ReadOnly,
 	"yplookup": expose.ReadOnly, "members": expose.ReadOnly, "revision": expose.ReadOnly, "list_at": expose.ReadOnly,
 	"register": expose.Idempotent, "register_all": expose.Idempotent, "set_metadata": expose.Idempotent, "remove": expose.Idempotent,
-	"join": expose.Idempotent, "leave": expose.Idempotent,
+	"join": expose.Idempotent, "leave": expose.Idempotent, "report": expose.Idempotent,
 	"leave_dead": expose.Idempotent, "groups": expose.ReadOnly, "missing_members": expose.ReadOnly,
 	"grant": expose.Idempotent, "renew": expose.Idempotent, "revoke": expose.Idempotent, "time_left": expose.ReadOnly,
 	"lock": expose.Idempotent, "unlock": expose.Idempotent, "locks": expose.ReadOnly, "holder": expose.ReadOnly, "transact": expose.Idempotent,

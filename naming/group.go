@@ -100,8 +100,8 @@ type MemberHealth struct {
 	Zone    string `pyro:"zone"`
 	Weight  int    `pyro:"weight"`
 	Alive   bool   `pyro:"alive"`
-	Reason  string `pyro:"reason"`  // why it is considered dead
-	Standby bool   `pyro:"standby"` // another member is the active one
+	Reason  string `pyro:"reason"`  // why it is not alive; begins with "unready: " if its own health check fails
+	Standby bool   `pyro:"standby"` // it gets no calls: another member is the active one, or is ready while it is not
 }
 
 // Members returns all members of a group with their health, including those that cannot be called.

@@ -31,6 +31,10 @@ type ServeOptions struct {
 	// program dies.  Zero means [DefaultTTL].  Negative means no lease, so that they stay until the
 	// name server removes them as dead.  It is ignored if Group has a lease.
 	TTL time.Duration
+	// Health, if not nil, is a readiness check, which runs once a second and requires Group.  While it
+	// returns an error, panics or takes more than 5 s, the objects get no new calls, unless no member of
+	// their group is ready.  Changes are logged to Client.Logger, or else to [slog.Default].
+	Health func(ctx context.Context) error
 	// Nodes are the addresses of the name server.  If empty, [Locate] finds it.
 	Nodes  []string
 	Client ClientOptions
@@ -48,6 +52,9 @@ type ServeOptions struct {
 // registered without Group stay registered.  Serve returns nil after a graceful shutdown, and
 // otherwise the error of the listener, an object, the name server or the daemon.
 func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err error) {
+	if opts.Health != nil && opts.Group == nil {
+		return errors.New("naming: serve: Health requires Group")
+	}
 	d, err := listen(ctx, cmp.Or(opts.Address, "localhost:0"), opts.Daemon)
 	if err != nil {
 		return err
@@ -121,7 +128,11 @@ func publish(ctx context.Context, objects map[string]any, uris map[string]python
 		return func(context.Context) error { return nil }, err
 	}
 	leave := func(context.Context) error { return nil }
-	withdraw = func(ctx context.Context) error { return errors.Join(leave(ctx), ns.Close()) }
+	stopChecks := func() {}
+	withdraw = func(ctx context.Context) error {
+		stopChecks()
+		return errors.Join(leave(ctx), ns.Close())
+	}
 	if opts.Group == nil {
 		for name, uri := range uris {
 			if err := ns.Register(ctx, name, uri, RegisterOptions{}); err != nil {
@@ -140,12 +151,21 @@ func publish(ctx context.Context, objects map[string]any, uris map[string]python
 		}
 		members[name] = m
 	}
+	var checks *readiness
+	if opts.Health != nil {
+		checks = &readiness{health: opts.Health, ns: ns, uris: uris, logger: cmp.Or(opts.Client.Logger, slog.Default())}
+		checks.check(ctx) // first, since a new member counts as ready until it reports
+	}
 	if opts.Group.Lease == nil && opts.TTL >= 0 {
 		leave, err = joinWithLease(ctx, ns, members, opts.TTL, time.Minute)
-		return withdraw, err
+	} else {
+		leave = func(ctx context.Context) error { return leaveAll(ctx, ns, members) } // also if an answer is lost
+		err = joinAll(ctx, ns, members, opts.Group.Lease)
 	}
-	leave = func(ctx context.Context) error { return leaveAll(ctx, ns, members) } // also if an answer is lost
-	return withdraw, joinAll(ctx, ns, members, opts.Group.Lease)
+	if err == nil && checks != nil {
+		stopChecks = checks.start(ctx)
+	}
+	return withdraw, err
 }
 
 // newMember is an object that joins a group.

@@ -98,6 +98,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"transact":        needs("register", []any{}, []any{python.Tuple{"register", "x", someURI, []any{}}}),
 			"join":            needs("register", "g", someURI),
 			"leave":           needs("register", "g", "member"),
+			"report":          needs("register", "g", "member", map[string]any{}),
 			"missing_members": needs("register", []any{python.Tuple{"g", "member"}}),
 			"leave_dead":      needs("register", "g"),
 			"remove":          needs("remove", "x"),

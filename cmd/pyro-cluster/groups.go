@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -61,7 +63,7 @@ func (r *memberRow) works() string {
 	switch {
 	case r.Standby:
 		return "standby"
-	case !r.Alive:
+	case !r.Alive && !strings.HasPrefix(r.Reason, fsm.UnreadyPrefix): // unready members work while none is ready
 		return "no"
 	}
 	return "yes"

@@ -45,7 +45,7 @@ func (c *checker) checkGroups(v *fsm.View) {
 }
 
 func isDeadAndLocal(m fsm.Member) bool {
-	return m.Health != fsm.Alive && isLocal(m.URI[strings.LastIndexByte(m.URI, '@')+1:])
+	return m.IsDead() && isLocal(m.URI[strings.LastIndexByte(m.URI, '@')+1:])
 }
 
 // isLocal reports whether host:port leads each caller to its own machine.

@@ -99,16 +99,21 @@ func styleArg(v any) (fsm.Kind, error) {
 	}
 }
 
-func (s *Server) leave(ctx context.Context, args []any) (any, error) {
-	group, err := nameArg("group", args[0])
-	if err != nil {
-		return nil, err
+// groupAndMember reads the name of a group, and the id or URI of a member.
+func groupAndMember(args []any) (group, id string, err error) {
+	if group, err = nameArg("group", args[0]); err != nil {
+		return "", "", err
 	}
 	member := args[1]
 	if uri, ok := member.(python.URI); ok {
 		member = uri.String()
 	}
-	id, err := nameArg("member", member)
+	id, err = nameArg("member", member)
+	return group, id, err
+}
+
+func (s *Server) leave(ctx context.Context, args []any) (any, error) {
+	group, id, err := groupAndMember(args)
 	if err != nil {
 		return nil, err
 	}
@@ -177,41 +182,50 @@ func (s *Server) group(v *fsm.View, name string) (fsm.Group, error) {
 	return fsm.Group{Name: name, Version: e.Modified, Members: []fsm.Member{{ID: f.uri, URI: f.uri}}}, nil
 }
 
+// standbys returns a test for the members that get no calls: all but the primary of an active/standby
+// group, and otherwise the unready ones while another is alive.
+func standbys(g *fsm.Group) func(fsm.Member) bool {
+	if primary, ok := g.Primary(); ok {
+		return func(m fsm.Member) bool { return m.ID != primary.ID }
+	}
+	anyAlive := slices.ContainsFunc(g.Members, isHealthy)
+	return func(m fsm.Member) bool { return anyAlive && m.IsUnready() }
+}
+
+func isHealthy(m fsm.Member) bool { return m.Health == fsm.Alive }
+
 func groupDict(g *fsm.Group) map[string]any {
-	primary, one := g.Primary()
+	isStandby := standbys(g)
 	list := make([]any, len(g.Members))
 	for i, m := range g.Members {
 		list[i] = map[string]any{
 			"id": m.ID, "uri": m.URI, "zone": m.Zone, "weight": weight(m), "alive": m.Health == fsm.Alive, "reason": m.Reason,
-			"standby": one && m.ID != primary.ID,
+			"standby": isStandby(m),
 		}
 	}
 	return map[string]any{"name": g.Name, "version": g.Version, "members": list}
 }
 
 // pick chooses the member that a lookup returns.  In an active/standby group that is the primary.
-// Otherwise it is a weighted random choice among the live members, or among all if none is alive.
+// Otherwise it is a weighted random choice among the live members, or else among the unready ones,
+// or else among all.
 func pick(g *fsm.Group) fsm.Member {
 	if m, ok := g.Primary(); ok {
 		return m
 	}
-	members := g.Members
-	alive := func(m fsm.Member) bool { return m.Health == fsm.Alive }
-	total := totalWeight(members, alive)
-	if total == 0 {
-		alive = func(fsm.Member) bool { return true }
-		total = totalWeight(members, alive)
-	}
-	if total == 0 {
-		return fsm.Member{}
-	}
-	n := rand.IntN(total)
-	for _, m := range members {
-		if !alive(m) {
+	for _, eligible := range []func(fsm.Member) bool{isHealthy, fsm.Member.IsUnready, fsm.Member.IsDead} {
+		total := totalWeight(g.Members, eligible)
+		if total == 0 {
 			continue
 		}
-		if n -= weight(m); n < 0 {
-			return m
+		n := rand.IntN(total)
+		for _, m := range g.Members {
+			if !eligible(m) {
+				continue
+			}
+			if n -= weight(m); n < 0 {
+				return m
+			}
 		}
 	}
 	return fsm.Member{}
@@ -280,7 +294,7 @@ func (s *Server) leaveDead(ctx context.Context, args []any) (any, error) {
 	}
 	var dead []fsm.Verdict
 	for _, m := range g.Members {
-		if m.Health == fsm.Suspect {
+		if m.IsDead() {
 			dead = append(dead, fsm.Verdict{Group: name, Member: m.ID, Joined: m.Joined, Health: fsm.Suspect})
 		}
 	}

@@ -214,8 +214,12 @@ func (r *proberRun) refresh(ctx context.Context) error {
 
 // add adds a member of a group to its server.
 func (s *target) add(group string, m *fsm.Member, uri python.URI) {
-	s.members = append(s.members, targetMember{group, m.ID, m.Joined, uri, m.Health})
-	s.down = s.down && m.Health == fsm.Suspect
+	health := m.Health
+	if m.IsUnready() { // only the member clears that, but it may still die
+		health = fsm.Alive
+	}
+	s.members = append(s.members, targetMember{group, m.ID, m.Joined, uri, health})
+	s.down = s.down && health == fsm.Suspect
 	if m.Joined > s.joined { // a server that has just joined is alive
 		s.joined, s.silent = m.Joined, 0
 	}

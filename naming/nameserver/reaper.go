@@ -104,7 +104,7 @@ func (r *Reaper) overdue(g *fsm.Group, now time.Time) []expiredMember {
 		return nil
 	}
 	dead := slices.DeleteFunc(slices.Clone(g.Members), func(m fsm.Member) bool {
-		return m.Health != fsm.Suspect || m.ID != m.URI || now.Sub(time.Unix(0, m.Since)) < r.After
+		return !m.IsDead() || m.ID != m.URI || now.Sub(time.Unix(0, m.Since)) < r.After
 	})
 	slices.SortStableFunc(dead, func(a, b fsm.Member) int { return int(min(max(a.Since-b.Since, -1), 1)) })
 	others := slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Health == fsm.Alive })

@@ -61,7 +61,7 @@ func (o localRegistry) List(ctx context.Context, q protocol.Query) (iter.Seq2[st
 
 // callableGroup converts a group, leaving out members whose address is not a PYRO URI.
 func callableGroup(g *fsm.Group) failover.Group {
-	primary, one := g.Primary()
+	isStandby := standbys(g)
 	callable := failover.Group{Name: g.Name, Version: g.Version}
 	for _, m := range g.Members {
 		uri, err := python.ParseURI(m.URI)
@@ -69,7 +69,7 @@ func callableGroup(g *fsm.Group) failover.Group {
 			continue
 		}
 		callable.Members = append(callable.Members, failover.Member{
-			ID: m.ID, URI: uri, Zone: m.Zone, Weight: weight(m), Alive: m.Health == fsm.Alive, Standby: one && m.ID != primary.ID,
+			ID: m.ID, URI: uri, Zone: m.Zone, Weight: weight(m), Alive: m.Health == fsm.Alive, Standby: isStandby(m),
 		})
 	}
 	return callable

@@ -368,6 +368,7 @@ func TestEveryArgumentByKeyword(t *testing.T) {
 		"revision":        nil,
 		"changes":         {"after", "name", "prefix", "tag", "wait"},
 		"list_at":         {"revision", "prefix", "form"},
+		"report":          {"group", "member", "status"},
 		"missing_members": {"members"},
 		"members_after":   {"group", "version", "wait"},
 		"rules":           nil,

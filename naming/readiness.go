@@ -1,0 +1,115 @@
+package naming
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+const (
+	healthInterval = time.Second
+	healthTimeout  = 5 * time.Second
+	maxProblem     = 200 // characters of a failed check's error that are reported
+)
+
+// readiness runs [ServeOptions].Health, and reports the results to the nodes.
+type readiness struct {
+	health func(context.Context) error
+	ns     *Client
+	uris   map[string]python.URI // the members, by group
+	logger *slog.Logger
+
+	running    chan string // gets the problem of the check in progress; nil if there is none
+	problem    string      // why the members are unready; empty if they are ready
+	unreported bool        // the last report failed
+}
+
+// start reports the last check, and keeps checking and reporting until stop is called.  Every result
+// is reported, because a member that joins again counts as ready.
+func (r *readiness) start(ctx context.Context) (stop func()) {
+	r.report(ctx)
+	ctx, cancel := context.WithCancel(ctx)
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		for deadline.Sleep(ctx, healthInterval) {
+			r.check(ctx)
+			r.report(ctx)
+		}
+	})
+	return func() {
+		cancel()
+		loop.Wait()
+	}
+}
+
+// check sets r.problem.  While a check hangs, it starts no other.
+func (r *readiness) check(ctx context.Context) {
+	if r.running == nil {
+		r.running = make(chan string, 1)
+		go r.run(ctx, r.running)
+	}
+	var problem string
+	select {
+	case problem = <-r.running:
+		r.running = nil
+	case <-time.After(healthTimeout):
+		problem = errHealthTimeout.Error()
+	case <-ctx.Done():
+	}
+	switch {
+	case ctx.Err() != nil:
+		return
+	case problem != "" && r.problem == "":
+		r.logger.Warn("the health check fails", slog.String("error", problem))
+	case problem == "" && r.problem != "":
+		r.logger.Info("the health check passes again")
+	}
+	r.problem = problem
+}
+
+var errHealthTimeout = fmt.Errorf("the health check takes more than %v", healthTimeout)
+
+// run makes one check.  A success that comes too late is a failure, or a slow member would flap.
+func (r *readiness) run(ctx context.Context, result chan<- string) {
+	ctx, cancel := context.WithTimeoutCause(ctx, healthTimeout, errHealthTimeout)
+	defer cancel()
+	problem := "the health check has called runtime.Goexit"
+	defer func() {
+		if p := recover(); p != nil {
+			problem = fmt.Sprint("panic: ", p)
+		}
+		text := []rune(problem) // which also replaces invalid UTF-8
+		result <- string(text[:min(len(text), maxProblem)])
+	}()
+	err := r.health(ctx)
+	if err == nil {
+		err = context.Cause(ctx)
+	}
+	if problem = ""; err != nil {
+		problem = cmp.Or(err.Error(), "the health check fails")
+	}
+}
+
+// report sends r.problem for each member, and warns when that begins to fail.
+func (r *readiness) report(ctx context.Context) {
+	var failed error
+	for group, uri := range r.uris {
+		if err := r.ns.read(ctx, "report", nil, group, uri.String(), map[string]any{"unready": r.problem}); err != nil {
+			failed = err
+		}
+	}
+	if errors.Is(failed, python.AttributeError) {
+		failed = ErrOldNodes
+	}
+	if failed != nil && !r.unreported && ctx.Err() == nil {
+		r.logger.Warn("the health check has no effect: its result cannot be reported", slog.Any("error", failed))
+	}
+	r.unreported = failed != nil
+}
