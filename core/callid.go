@@ -36,6 +36,7 @@ type callIDKey struct{}
 
 // CallIDFrom returns the id of the call that ctx belongs to, by which [expose.Options].Outcome
 // knows it. It is empty if the method is not [expose.Once], or the client does not number the call.
+// For an id that every call has, see [StableCallID].
 func CallIDFrom(ctx context.Context) CallID {
 	id, _ := ctx.Value(callIDKey{}).(string)
 	return CallID(id)

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 )
 
 // callMeta is the metadata that a context attaches to outgoing calls.  It is immutable once it is
@@ -14,6 +15,7 @@ type callMeta struct {
 	err           error  // why an annotation cannot be sent; calls fail with it
 	correlationID [16]byte
 	hasID         bool
+	stableID      callid.ID          // see [StableCallID]; sent only to servers that announce support
 	reply         *map[string][]byte // destination of the reply's annotations; may be nil
 }
 
@@ -131,7 +133,7 @@ const annotationForwarded = "PCFW"
 func isUserAnnotation(id string) bool {
 	switch id {
 	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, wire.AnnotationAbilities,
-		wire.AnnotationDrain, wire.AnnotationDeadline, annotationForwarded, annotationTraceParent, annotationTraceState:
+		wire.AnnotationDrain, wire.AnnotationDeadline, callid.Annotation, annotationForwarded, annotationTraceParent, annotationTraceState:
 		return false
 	}
 	return len(id) == 4 && wire.IsASCII(id)

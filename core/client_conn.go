@@ -18,7 +18,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
@@ -32,6 +34,7 @@ type clientConn struct {
 	members    *members
 	native     bool              // the server is of this project, and reports calls that it did not run
 	deadlines  bool              // the server heeds deadlines
+	stableIDs  bool              // the server takes call ids
 	goServer   bool              // the server has no thread per connection, unlike a Python one
 	mux        bool              // the server multiplexes
 	packs      bool              // the server accepts packed messages
@@ -163,6 +166,7 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	}
 	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
+	c.stableIDs = m.HasAnnotation(callid.Annotation)
 	c.goServer = m.HasAnnotation(wire.AnnotationMaxBytes)
 	c.deadlines = c.goServer || m.HasAnnotation(wire.AnnotationDeadline)
 	if v := c.proxy.visitor; v != nil {
@@ -256,6 +260,9 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	}
 	if len(o.annotations) > 0 && c.wouldPassKeyOn(v.method) {
 		o = new(*o)
+		if key, ok := wire.FindAnnotation(o.annotations, once.Annotation); ok {
+			o.stableID = relay.StableID(nil, key)
+		}
 		o.annotations = relay.EndToEnd(o.annotations)
 	}
 	if c.cacheSlot.Call != 0 {
@@ -326,6 +333,7 @@ func (c *clientConn) encode(h wire.Header, o *callMeta, deadline time.Time, payl
 		return o.err
 	}
 	out := append(append(c.Out[:0], emptyHeader[:]...), o.annotations...)
+	out = c.appendStableID(out, o.stableID)
 	if !deadline.IsZero() {
 		out = wire.AppendDeadline(out, time.Until(deadline).Milliseconds()+1) // rounded up, so that the caller's expires first
 	}

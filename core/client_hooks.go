@@ -3,6 +3,7 @@ package core
 import "github.com/pyro-cluster/pyro-cluster/internal/corehook"
 
 func init() {
+	corehook.WithStableID = withStableID
 	corehook.HasStreams = func(p any) bool { return p.(*Proxy).hasStreams() }
 	corehook.IsPlain = func(p any) bool { return p.(*Proxy).plain.Load() }
 	corehook.OwnsStream = func(p, r any) bool { return p.(*Proxy).ownsStream(r.(*Forwarded)) }

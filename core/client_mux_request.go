@@ -76,7 +76,12 @@ func (r *request) append(b []byte, pack *wire.Packer, seq uint16) (_ []byte, cut
 	if r.isOneway() {
 		seq = wire.PackedOneway
 	}
-	b, r.sent = pack.Call(b, seq, r.method.number, r.v.Args.N, r.v.Args.B, r.meta.annotations, r.timeoutMillis, r.callID)
+	annotations := r.meta.annotations
+	if !r.meta.stableID.IsZero() {
+		var room [128]byte
+		annotations = r.conn.appendStableID(append(room[:0], annotations...), r.meta.stableID)
+	}
+	b, r.sent = pack.Call(b, seq, r.method.number, r.v.Args.N, r.v.Args.B, annotations, r.timeoutMillis, r.callID)
 	return b, 0, nil
 }
 
@@ -99,7 +104,7 @@ func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err er
 	if r.meta.err != nil {
 		return b[:start], 0, r.v.unsent(r.meta.err)
 	}
-	b = append(b, r.meta.annotations...)
+	b = r.conn.appendStableID(append(b, r.meta.annotations...), r.meta.stableID)
 	if r.timeoutMillis > 0 {
 		b = wire.AppendDeadline(b, r.timeoutMillis)
 	}

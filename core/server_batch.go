@@ -18,7 +18,7 @@ func (o *object) runBatch(call *servedCall, calls []any) (any, error) {
 			return nil, err
 		}
 		call.info.Method = m.Name
-		more, err := m.RunBatched(call, calls)
+		more, err := m.RunBatched(&batchedCall{call, len(results)}, calls)
 		for _, result := range more {
 			if iterator.Is(reflect.TypeOf(result)) {
 				return nil, python.TypeError.New("%s() returns an iterator: item streams are not supported in batches", m.Name)
@@ -28,6 +28,7 @@ func (o *object) runBatch(call *servedCall, calls []any) (any, error) {
 		if err != nil {
 			if call.conn != nil {
 				call.conn.daemon.callFailed(call, err)
+				call.conn.daemon.logPanic(call, err)
 			}
 			wrapped := python.ClassDict{Class: python.BatchExceptionClass, Attrs: map[string]any{"exception": traceback.Exception(err, m.Place()...)}}
 			return append(results, wrapped), nil

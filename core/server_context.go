@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 )
 
 // CallInfo tells a method about the call it serves, as Pyro5's current_context does.
@@ -39,6 +41,7 @@ type servedCall struct {
 	mu       sync.Mutex // protects what follows; oneway calls and goroutines of a method may outlive the reply
 	reply    Annotations
 	answered bool
+	id       callid.ID       // see stableID
 	timed    context.Context // Context with the deadline; made on demand
 	stop     context.CancelFunc
 }
@@ -119,6 +122,10 @@ func (c *servedCall) Value(key any) any {
 	switch key.(type) {
 	case servedCallKey, annotatedKey:
 		return c
+	case callid.ContextKey:
+		return c.stableID()
+	case batchIndexKey:
+		return nil
 	case callIDKey:
 		return c.conn.cache.Name(c.number)
 	case callMetaKey:

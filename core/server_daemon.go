@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/paniclog"
 )
 
 // Daemon serves objects on one listener, with a goroutine for each connection.  The calls of a
@@ -47,6 +48,7 @@ type Daemon struct {
 	streams    streamTable
 	replyCache *replycache.Store
 
+	panics     paniclog.Log
 	plainHosts hostSet // see observePlain
 
 	mu          sync.Mutex // protects what follows
@@ -76,6 +78,7 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	if err = errors.Join(err, checkFormats(opts.Formats)); err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
+	logger := opts.Logger // without the default, which discards
 	opts = opts.withDefaults()
 	if opts.TLS, err = dial.CheckServerTLS(opts.TLS, opts.TLSOptional); err != nil {
 		return nil, errors.Join(err, ln.Close())
@@ -84,6 +87,7 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 		ln:      &listener.Closing{Listener: ln},
 		opts:    opts,
 		base:    base,
+		panics:  paniclog.Log{Logger: logger},
 		workers: workerPool{mark: newStackMark()},
 		stopped: make(chan struct{}),
 		served:  make(chan struct{}),

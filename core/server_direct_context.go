@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 )
 
 // directCall is the context of a direct call.  A method may retain its context, so the memory is
@@ -50,7 +51,7 @@ func (c *directCall) served() *servedCall {
 		}
 		s := &servedCall{Context: c.conn.ctx, conn: c.conn, answered: known == &endedCall, info: CallInfo{Object: c.method.object, Method: c.method.Name,
 			Peer: c.conn.peer, TLS: c.conn.tls, Principal: c.conn.principal, Serializer: "msgpack", Sequence: uint16(c.timing), CorrelationID: c.correlationID, Native: c.conn.native}}
-		s.info.Annotations = wire.AnnotationMap(c.annotations)
+		s.setAnnotations(wire.AnnotationMap(c.annotations))
 		if c.bounded() {
 			s.deadline = c.deadline()
 		}
@@ -106,6 +107,8 @@ func (c *directCall) Value(key any) any {
 	switch key.(type) {
 	case servedCallKey:
 		return c.served()
+	case callid.ContextKey, batchIndexKey:
+		return c.served().Value(key)
 	case callIDKey:
 		return c.conn.cache.Name(c.number)
 	case annotatedKey:

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
@@ -186,8 +187,9 @@ func (dp *dispatcher) openForwarderLate(m wire.Message) (answered bool) {
 type Forwarded struct {
 	visitor *Visitor
 	request *relay.Request
-	reply   []byte // a message for the client
-	raised  bool   // it is an exception
+	id      callid.ID // the client's, or one of this daemon; request does not have it
+	reply   []byte    // a message for the client
+	raised  bool      // it is an exception
 }
 
 // Object returns the id of the object that is called.  That is [Visitor].Object, unless the request
@@ -276,6 +278,7 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	if c.wouldPassKeyOn(r.Method()) {
 		request.Annotations = relay.EndToEnd(request.Annotations)
 	}
+	request.Annotations = c.appendStableID(slices.Clip(request.Annotations), r.id)
 	c.cacheSlot.Call = 0
 	if m := c.members.methods.find(r.Method()); m != nil && m.cached && c.cache.Kept && !r.IsBound() && request.Flags&(wire.FlagOneway|wire.FlagBatch) == 0 {
 		request.Annotations = append(wire.AppendCallID(nil, c.cache.Next(&c.cacheSlot)), request.Annotations...)
@@ -351,12 +354,15 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 		dp.replyError(call, m, s, python.ConnectionClosedError.New(errcode.ReasonDraining), notExecuted)
 		return false
 	}
+	if m.HasAnnotation(callid.Annotation) {
+		m.Annotations = relay.Without(m.Annotations, callid.Annotation)
+	}
 	request, err := relay.Read(m, s, call.deadline)
 	if err != nil {
 		return dp.replyError(call, m, s, requestError(err), notExecuted)
 	}
 	call.info.Object, call.info.Method = request.Object(), request.Method()
-	r := &Forwarded{visitor: dp.conn.forwards, request: request, reply: dp.out}
+	r := &Forwarded{visitor: dp.conn.forwards, request: request, id: call.stableID(), reply: dp.out}
 	ctx := context.Context(call)
 	if (r.IsBound() || r.visitor.described && call.deadline.IsZero()) && !r.IsOneway() { // the reply may never come
 		request.Annotations, request.Payload = bytes.Clone(m.Annotations), bytes.Clone(m.Payload)

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
@@ -168,6 +169,9 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	a[wire.AnnotationContracts] = o.contracts
 	if m.HasAnnotation(wire.AnnotationNoSession) && c.forwarder == nil && !o.hasSessions() {
 		a[wire.AnnotationNoSession] = []byte{}
+	}
+	if c.forwarder == nil || c.forwards.shared == nil || c.forwards.shared.stableIDs { // a pipe removes nothing
+		a[callid.Annotation] = []byte{}
 	}
 	c.outcome = o.outcome
 	if kept := c.openReplyCache(m, o); kept != nil {

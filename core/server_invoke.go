@@ -21,13 +21,13 @@ func (dp *dispatcher) newCall(ctx context.Context, m wire.Message, s python.Seri
 		Serializer:    s.Name(),
 		Sequence:      m.Seq,
 		CorrelationID: m.CorrelationID,
-		Annotations:   m.AnnotationMap(),
 		Pyro4:         dp.conn.Pyro4 != nil,
 		Native:        dp.conn.native,
 	}}
 	if m.Flags&wire.FlagCorrelationID == 0 {
 		call.info.CorrelationID = wire.NewCorrelationID()
 	}
+	call.setAnnotations(m.AnnotationMap())
 	call.setDeadline(&m)
 	return call
 }

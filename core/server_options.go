@@ -118,7 +118,8 @@ type DaemonOptions struct {
 	// SerpentBytesRepr makes bytes in serpent replies arrive in Python as bytes, not as a base64
 	// dict.  The environment variable PYRO_SERPENT_BYTES_REPR turns it on too, as in Pyro5.
 	SerpentBytesRepr bool
-	// Logger gets errors that no caller sees; nil discards them.
+	// Logger gets errors that no caller sees, and the panics of methods at a bounded rate.  With nil,
+	// panics go to [slog.Default], and the rest is discarded.
 	Logger *slog.Logger
 	// Observer is notified of calls and connections.  Nil costs nothing.
 	Observer Observer

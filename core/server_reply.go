@@ -34,8 +34,8 @@ func (dp *dispatcher) answerPing(m wire.Message) error {
 func (d *Daemon) logPanic(call *servedCall, err error) (wasPanic bool) {
 	p, wasPanic := errors.AsType[*traceback.Panic](err)
 	if wasPanic {
-		d.opts.Logger.LogAttrs(call, slog.LevelError, "panic in a method", slog.String("object", call.info.Object),
-			slog.String("method", call.info.Method), slog.Any("error", err), call.traceID(), slog.Any("stack", p.Traceback))
+		d.panics.Record(call, call.info.Method, slog.String("object", call.info.Object),
+			slog.Any("error", err), call.traceID(), slog.Any("stack", p.Traceback))
 	}
 	return wasPanic
 }

@@ -24,6 +24,7 @@ type Attempt func(ctx context.Context, member python.URI, conn Conn) error
 // the other, until that returns nil or an error that Call would not retry either.  The contract
 // says whether an attempt with an unknown outcome may be retried.  The name appears in errors.
 // Attempts never overlap, so one is canceled if its member answers no ping and there is another.
+// Each call that attempt makes has its own [core.StableCallID].
 func (p *Proxy) Do(ctx context.Context, name string, contract expose.Contract, attempt Attempt) error {
 	return p.do(ctx, request{kind: doAttempt, name: name, contract: contract, attempt: attempt})
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
@@ -55,8 +57,9 @@ type call struct {
 	missing      error      // the error of a member that lacks the method, or nil
 	skipped      int        // attempts that found the method missing; they send nothing
 	pause        time.Duration
-	number       Number // the same for all attempts
-	endNumber    func() // releases number once the call will not be retried; nil if it has none
+	id           callid.ID // the same for all attempts; zero while none could be repeated
+	number       Number    // the same for all attempts
+	endNumber    func()    // releases number once the call will not be retried; nil if it has none
 }
 
 // intercepted makes a call through Options.Intercept.
@@ -351,6 +354,8 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 	if contract.Repeat() == expose.Numbered && (c.req.kind == callMethod || c.req.kind == invoke) {
 		c.setNumber(ctx)
 		ctx = c.number.Context(ctx)
+	} else if c.req.kind != doAttempt { // an Attempt may make several calls
+		ctx = c.identify(ctx, contract)
 	}
 	if c.mayRace(contract) {
 		err := c.race(ctx, r, pin, contract, limit)
@@ -369,6 +374,17 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 		return class{}, contract, nil
 	}
 	return classify(err), contract, err
+}
+
+// identify returns the context of an attempt, with the call's id if it could run more than once.
+func (c *call) identify(ctx context.Context, contract expose.Contract) context.Context {
+	if c.id.IsZero() {
+		if contract.Repeat() == expose.Plain {
+			return ctx
+		}
+		c.id = callid.New()
+	}
+	return corehook.WithStableID(ctx, c.id)
 }
 
 // setNumber gives the call its idempotency key, unless it has one: the key in ctx, or else a new
@@ -415,7 +431,7 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 	c.within(contract.Deadline())
 	c.oneway = req.IsOneway()
 	numbered := contract.Repeat() == expose.Numbered && !c.oneway
-	if numbered && c.setNumber(ctx) {
+	if numbered && !s.hasOwnKey(ctx) && c.setNumber(ctx) {
 		if err := req.Annotate(NumberAnnotation, c.number.annotation()); err != nil {
 			return class{}, expose.Plain, &core.LocalError{Err: err}
 		}

@@ -241,6 +241,13 @@ func (s *session) stays(tried []*replica) *replica {
 	return s.member
 }
 
+// hasOwnKey reports whether the client has given the call an idempotency key, with which it may retry
+// at another router.  A stock client's key is inherited from the call that it serves.
+func (s *session) hasOwnKey(ctx context.Context) bool {
+	_, keyed := core.RequestAnnotation(ctx, NumberAnnotation)
+	return keyed && s.visitor.IsNative()
+}
+
 // contract returns the contract of a method.
 func (s *session) contract(method string) expose.Contract {
 	return mergeContracts(s.group.opts.Contracts[method], s.pin.Contract(method))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
@@ -87,6 +88,7 @@ func clientOf(info *core.CallInfo) (c Client) {
 type orderedCall struct {
 	context.Context
 	now  time.Time
+	key  callKey
 	from Client
 	seed [32]byte
 	rand *rand.Rand // created on first use
@@ -95,8 +97,11 @@ type orderedCall struct {
 type orderedKey struct{}
 
 func (c *orderedCall) Value(key any) any {
-	if _, ok := key.(orderedKey); ok {
+	switch key.(type) {
+	case orderedKey:
 		return c
+	case callid.ContextKey:
+		return callid.OfKey(c.key.session, c.key.sequence)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/paniclog"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
@@ -37,7 +38,7 @@ type Object interface {
 type state struct {
 	object  Object
 	methods map[string]*expose.Method // the methods that change the object
-	logger  *slog.Logger
+	panics  paniclog.Log
 	// intercept is the object's interceptor, or nil.  Only unintercepted calls pass it here.
 	intercept func(ctx context.Context, member string, run func(context.Context) error) error
 
@@ -49,7 +50,7 @@ type state struct {
 }
 
 func newState(object Object, methods map[string]*expose.Method, logger *slog.Logger) *state {
-	return &state{object: object, methods: methods, logger: logger, results: newResults(), votes: votes{members: make(map[memberID]uint64)}}
+	return &state{object: object, methods: methods, panics: paniclog.Log{Logger: logger}, results: newResults(), votes: votes{members: make(map[memberID]uint64)}}
 }
 
 // tick advances the time to that of an event.  It never goes back, though a new leader's clock may.
@@ -73,7 +74,7 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 	} else if known {
 		return c.outcome(nil, errcode.ErrKeyExpired), admission.NotRun
 	}
-	ctx := &orderedCall{Context: context.Background(), now: time.Unix(0, s.time).UTC(), from: c.from, seed: seed}
+	ctx := &orderedCall{Context: context.Background(), now: time.Unix(0, s.time).UTC(), key: c.key(), from: c.from, seed: seed}
 	defer func() {
 		if o.payload == nil {
 			o = c.outcome(nil, python.RuntimeError.New("the method has called runtime.Goexit"))
@@ -105,7 +106,7 @@ func despiteGoexit(f func()) {
 func (s *state) call(ctx context.Context, c *call) (result any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			s.logger.Error("panic in a method", slog.String("method", c.method), slog.Any("error", p), slog.String("stack", string(debug.Stack())))
+			s.panics.Record(ctx, c.method, slog.Any("error", p), slog.String("stack", string(debug.Stack())))
 			result, err = nil, python.RuntimeError.New("panic: %v", p)
 		}
 	}()
@@ -229,7 +230,7 @@ func (s *state) restore(all []byte) (err error) {
 // leave the object as it is: a Restore such as json.Unmarshal would keep deleted keys of a map.
 func (s *state) check(all []byte) error {
 	if t := reflect.TypeOf(s.object); t.Kind() == reflect.Pointer {
-		if newState(reflect.New(t.Elem()).Interface().(Object), nil, s.logger).restore(all) == nil {
+		if newState(reflect.New(t.Elem()).Interface().(Object), nil, s.panics.Logger).restore(all) == nil {
 			return nil
 		}
 	}

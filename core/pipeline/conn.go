@@ -21,7 +21,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 )
 
 // annotationForwarded marks the CONNECT of a node that forwards calls.  The receiver does not
@@ -37,6 +39,8 @@ type Conn struct {
 	object string
 	meta   core.Metadata
 	secure bool // by TLS
+
+	stableIDs bool // the server takes call ids
 
 	socket     syscall.RawConn // nil unless the connection is TCP
 	unanswered atomic.Int64    // requests sent whose replies have not been read
@@ -131,6 +135,7 @@ func (c *Conn) handshake(data any) error {
 	if contracts, ok := m.Annotation(wire.AnnotationContracts); ok {
 		c.meta.Contracts = expose.ParseContracts(contracts)
 	}
+	c.stableIDs = m.HasAnnotation(callid.Annotation)
 	c.meta.Methods, c.meta.Oneway, c.meta.Attrs, err = dial.ParseMetadata(dict["meta"])
 	return err
 }
@@ -174,6 +179,11 @@ func (c *Conn) appendRequest(out []byte, r *Request) ([]byte, error) {
 	if r.argument == nil {
 		request := *r.relay
 		request.Annotations = relay.EndToEnd(request.Annotations)
+		if c.stableIDs {
+			id, _ := r.Annotation(callid.Annotation)
+			key, _ := r.Annotation(once.Annotation)
+			request.Annotations = relay.AppendStableID(request.Annotations, relay.StableID(id, key))
+		}
 		return request.Append(out, object)
 	}
 	out, err := r.appendHead(out, object)

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
@@ -106,6 +107,12 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	methods := r.Methods()
 	if i := slices.IndexFunc(methods, c.isReserved); i >= 0 {
 		return notRun(python.PermissionError.New("%s is a state method of the replicated object %s: only the nodes may call it", methods[i], c.object))
+	}
+	if c.definition.reads(methods, c.offered.Contracts) { // a change gets its id from its idempotency key
+		id := callid.From(ctx)
+		if err := r.Annotate(callid.Annotation, id[:]); err != nil {
+			return err
+		}
 	}
 	message, err := r.Message()
 	if err != nil {

@@ -4,16 +4,37 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 )
-
-// annotationKey is once.Annotation, which carries an idempotency key.
-const annotationKey = "PCSQ"
 
 // EndToEnd returns a copy of annotations without the hop-by-hop ones.  Pyro copies the annotations
 // of a request to the calls that its method makes, where an idempotency key would turn all but the
 // first into duplicates.
 func EndToEnd(annotations []byte) []byte {
-	return Without(annotations, annotationKey, wire.AnnotationDeadline, wire.AnnotationCallID)
+	return Without(annotations, once.Annotation, callid.Annotation, wire.AnnotationDeadline, wire.AnnotationCallID)
+}
+
+// StableID returns a call's id, given the data of its annotations for the id and for the idempotency
+// key.  It is zero if the call has neither.
+func StableID(id, key []byte) callid.ID {
+	if len(id) == len(callid.ID{}) {
+		return callid.ID(id)
+	}
+	if key != nil {
+		if n, err := once.Parse(key); err == nil {
+			return callid.OfKey(n.Session, n.Sequence)
+		}
+	}
+	return callid.ID{}
+}
+
+// AppendStableID appends the annotation for an id, unless that is zero.
+func AppendStableID(annotations []byte, id callid.ID) []byte {
+	if id.IsZero() {
+		return annotations
+	}
+	return wire.AppendAnnotation(annotations, callid.Annotation, id[:])
 }
 
 // Without returns a copy of annotations that has none with these ids.

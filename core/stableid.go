@@ -1,0 +1,88 @@
+package core
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/pyro-cluster/pyro-cluster/core/internal/relay"
+	"github.com/pyro-cluster/pyro-cluster/core/once"
+	"github.com/pyro-cluster/pyro-cluster/internal/callid"
+)
+
+// StableCallID returns the id of the call that ctx belongs to, or "" outside of a served call.  It
+// is the same in every attempt of one call, also at another server, and unique otherwise.  So a
+// method can use it as the idempotency key of its outside effects.  Calls that the method makes have
+// their own ids.
+//
+// Group proxies and nodes supply the id.  A call that a program repeats by itself gets a new one.
+func StableCallID(ctx context.Context) string {
+	id := callid.From(ctx)
+	if id.IsZero() {
+		return ""
+	}
+	if index, ok := ctx.Value(batchIndexKey{}).(int); ok {
+		return id.String() + "-" + strconv.Itoa(index)
+	}
+	return id.String()
+}
+
+// batchIndexKey is the context key of a call's index in its batch.
+type batchIndexKey struct{}
+
+// batchedCall is the context of one call of a batch.
+type batchedCall struct {
+	*servedCall
+	index int
+}
+
+func (c *batchedCall) Value(key any) any {
+	if _, ok := key.(batchIndexKey); ok {
+		return c.index
+	}
+	return c.servedCall.Value(key)
+}
+
+// setAnnotations takes the annotations of the request.  It keeps the id apart, so that a method which
+// passes its annotations on does not pass on its id.
+func (c *servedCall) setAnnotations(a Annotations) {
+	if id, ok := a[callid.Annotation]; ok {
+		delete(a, callid.Annotation)
+		if c.info.Native {
+			c.id = relay.StableID(id, nil)
+		}
+	}
+	c.info.Annotations = a
+}
+
+// stableID returns the id that the client has supplied, or else makes one.  A stock client supplies
+// none: what it sends was inherited from the call that it serves.
+func (c *servedCall) stableID() callid.ID {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.id.IsZero() && c.info.Native {
+		c.id = relay.StableID(nil, c.info.Annotations[once.Annotation])
+	}
+	if c.id.IsZero() {
+		c.id = callid.New()
+	}
+	return c.id
+}
+
+// withStableID returns a context whose call has that id, unless it has an idempotency key, from which
+// the server derives one.
+func withStableID(ctx context.Context, id callid.ID) context.Context {
+	if callMetaFrom(ctx).has(once.Annotation) {
+		return ctx
+	}
+	ctx, out := extendCallMeta(ctx)
+	out.stableID = id
+	return ctx
+}
+
+// appendStableID appends an id to annotations, if the server takes it.
+func (c *clientConn) appendStableID(annotations []byte, id callid.ID) []byte {
+	if !c.stableIDs {
+		return annotations
+	}
+	return relay.AppendStableID(annotations, id)
+}

@@ -1,0 +1,48 @@
+// Package callid has the id that all attempts of one call share.
+package callid
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"math/rand/v2"
+)
+
+// Annotation carries an [ID] in a request.  Empty, in CONNECTOK, it announces that the server takes
+// them.
+const Annotation = "PCCI"
+
+// ID identifies a call.  The zero value means none.
+type ID [16]byte
+
+// New returns a random id.
+func New() (id ID) {
+	binary.LittleEndian.PutUint64(id[:], rand.Uint64())
+	binary.LittleEndian.PutUint64(id[8:], rand.Uint64())
+	return id
+}
+
+// OfKey returns the id of the call with an idempotency key.  It is a hash, because methods publish
+// their ids, and whoever knows a key can fetch its cached reply.  Replicas derive ids when they
+// replay their logs, so the function must never change.
+func OfKey(session [16]byte, sequence uint64) ID {
+	var key [24]byte
+	binary.BigEndian.PutUint64(key[copy(key[:], session[:]):], sequence)
+	sum := sha256.Sum256(key[:])
+	return ID(sum[:])
+}
+
+// IsZero reports whether there is no id.
+func (id ID) IsZero() bool { return id == ID{} }
+
+func (id ID) String() string { return hex.EncodeToString(id[:]) }
+
+// ContextKey is the key under which the context of a served call has its [ID].
+type ContextKey struct{}
+
+// From returns the id of the served call that ctx belongs to, or zero.
+func From(ctx context.Context) ID {
+	id, _ := ctx.Value(ContextKey{}).(ID)
+	return id
+}
