@@ -42,6 +42,7 @@ type call struct {
 
 	attempts     int
 	sent         int64      // when the current attempt was sent, after connecting
+	reached      int64      // when a busy member last gave the call back; ReachTimeout starts again then
 	rounds       int        // how often all members failed
 	tried        []*replica // members tried in this round
 	other        *replica   // the member whose backup attempt won, see race
@@ -158,7 +159,7 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 		if ended := c.ended(ctx); ended != nil {
 			return c.fail(join(ended, c.last))
 		}
-		if limit := p.opts.ReachTimeout; limit > 0 && !c.mayHaveRun && now-c.begun >= int64(limit) {
+		if limit := p.opts.ReachTimeout; limit > 0 && !c.mayHaveRun && now-max(c.begun, c.reached) >= int64(limit) {
 			return c.fail(join(ErrUnreachable, c.last))
 		}
 	}
@@ -264,6 +265,9 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	c.mayHaveRun = c.mayHaveRun || result.outcome == core.CallUnknown
 	if result.unauthorized {
 		c.unauthorized++
+	}
+	if result.outcome == core.CallNotExecuted && errors.Is(err, builtinTimeout) {
+		c.reached = p.now()
 	}
 	if result.overloaded {
 		if c.patient || !isRepeatable(contract) {
