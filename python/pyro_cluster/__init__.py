@@ -4,7 +4,18 @@ from . import aio
 from ._cluster import Cluster, connect
 from ._context import CallInfo, current_call
 from ._contract import idempotent, read_only
-from ._errors import NotExecuted, OutcomeUnknown, RemoteError
+from ._errors import (
+    CommunicationError,
+    MessageTooLargeError,
+    NamingError,
+    NotExecuted,
+    OutcomeUnknown,
+    PyroError,
+    RemoteError,
+    SecurityError,
+    SerializeError,
+)
+from ._expose import typed
 from ._interceptor import Invocation
 from ._lease import Lease
 from ._lock import Holder, Lock
@@ -18,15 +29,21 @@ __all__ = [
     "CallInfo",
     "Change",
     "Cluster",
+    "CommunicationError",
     "Event",
     "Holder",
     "Invocation",
     "Lease",
     "Lock",
+    "MessageTooLargeError",
+    "NamingError",
     "NotExecuted",
     "OutcomeUnknown",
     "Proxy",
+    "PyroError",
     "RemoteError",
+    "SecurityError",
+    "SerializeError",
     "Server",
     "Stream",
     "aio",
@@ -35,4 +52,5 @@ __all__ = [
     "idempotent",
     "read_only",
     "serve",
+    "typed",
 ]

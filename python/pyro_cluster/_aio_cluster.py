@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ssl
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from . import _config, _lock, _names, _publish
 from ._asyncio import AsyncioRuntime
@@ -16,12 +16,14 @@ from ._interceptor import Interceptor
 from ._lease import DEFAULT_TTL, AsyncLease, Renewer
 from ._lock import AsyncLock, Holder
 from ._names import Change, Watch
-from ._proxy import AsyncProxy
+from ._proxy import AsyncProxy, stub
 from ._stream import AsyncStream
 from ._subscribe import AsyncEvent, Start, subscription
 
 if TYPE_CHECKING:
     from typing_extensions import Self
+
+T = TypeVar("T")
 
 
 async def connect(
@@ -58,10 +60,32 @@ class Cluster:
         self._renewer = Renewer(client)
         self._publisher = _publish.Publisher(client)
 
+    @overload
     def proxy(
         self,
         name: str,
-        cls: type | None = None,
+        cls: None = None,
+        *,
+        timeout: float | None = None,
+        serializer: str | None = None,
+        handshake: object = None,
+    ) -> AsyncProxy: ...
+
+    @overload
+    def proxy(
+        self,
+        name: str,
+        cls: Callable[..., T],
+        *,
+        timeout: float | None = None,
+        serializer: str | None = None,
+        handshake: object = None,
+    ) -> AsyncProxy[T]: ...
+
+    def proxy(
+        self,
+        name: str,
+        cls: object = None,
         *,
         timeout: float | None = None,
         serializer: str | None = None,
@@ -69,6 +93,18 @@ class Cluster:
     ) -> AsyncProxy:
         """Return a proxy whose calls are awaited. The arguments are those of :meth:`pyro_cluster.Cluster.proxy`."""
         return AsyncProxy(self._client, name, cls, timeout, serializer, handshake)
+
+    def stub(
+        self,
+        name: str,
+        cls: Callable[..., T],
+        *,
+        timeout: float | None = None,
+        serializer: str | None = None,
+        handshake: object = None,
+    ) -> T:
+        """Like :meth:`proxy`, for a class or a Protocol whose methods are async. Type checkers see an instance of it."""
+        return cast(T, stub(AsyncProxy(self._client, name, cls, timeout, serializer, handshake), cls))
 
     async def lookup(self, name: str) -> str:
         """See :meth:`pyro_cluster.Cluster.lookup`."""
@@ -104,9 +140,33 @@ class Cluster:
         """See :meth:`pyro_cluster.Cluster.create_topic`."""
         await _publish.create_topic(self._client, topic, retention, max_bytes, max_events)
 
-    async def publish(self, topic: str, data: object, *, id: str = "", key: str = "") -> None:
+    async def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
         """See :meth:`pyro_cluster.Cluster.publish`."""
-        await self._publisher.publish(topic, data, id, key)
+        await self._publisher.publish(topic, data, id, key, type)
+
+    @overload
+    def subscribe(
+        self,
+        topics: str | Sequence[str],
+        *,
+        durable: str | None = None,
+        start: Start | None = None,
+        ack_wait: float | None = None,
+        max_attempts: int | None = None,
+        type: Callable[..., T],
+    ) -> AsyncStream[AsyncEvent[T]]: ...
+
+    @overload
+    def subscribe(
+        self,
+        topics: str | Sequence[str],
+        *,
+        durable: str | None = None,
+        start: Start | None = None,
+        ack_wait: float | None = None,
+        max_attempts: int | None = None,
+        type: Any = None,
+    ) -> AsyncStream[AsyncEvent]: ...
 
     def subscribe(
         self,
@@ -116,9 +176,10 @@ class Cluster:
         start: Start | None = None,
         ack_wait: float | None = None,
         max_attempts: int | None = None,
+        type: object = None,
     ) -> AsyncStream[AsyncEvent]:
         """See :meth:`pyro_cluster.Cluster.subscribe`."""
-        return AsyncStream(subscription(self._client, AsyncEvent, topics, durable, start, ack_wait, max_attempts))
+        return AsyncStream(subscription(self._client, AsyncEvent, topics, durable, start, ack_wait, max_attempts, type))
 
     async def lease(self, ttl: float = DEFAULT_TTL) -> AsyncLease:
         """See :meth:`pyro_cluster.Cluster.lease`."""

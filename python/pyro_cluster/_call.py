@@ -15,7 +15,6 @@ from ._contract import Contract
 from ._errors import NotExecuted, OutcomeUnknown
 from ._keys import Key
 from ._session import Session
-from ._values import dump_call
 
 GET_ATTRIBUTE = "__getattr__"
 SET_ATTRIBUTE = "__setattr__"
@@ -37,6 +36,10 @@ class Call:
     """Seconds that one member gets on top of that. None means as long as the member passes its probes."""
     queued = True
     """Whether the call counts against the limit of calls in flight."""
+
+    typed = False
+    """Whether the result is wanted as plain data, to be converted by type hints."""
+    may_pack = True
 
     deadline = math.inf
     key: Key | None = None
@@ -68,7 +71,7 @@ class Call:
         annotations = current_context.annotations
         self.annotations = end_to_end(annotations) if annotations else {}
         self.errors: dict[str, BaseException] = {}  # the last one of each member
-        self._payloads: dict[str, bytes] = {}
+        self._payloads: dict[object, tuple[bytes, Mapping[str, bytes]]] = {}
 
     @property
     def timeout_factor(self) -> int:
@@ -91,11 +94,12 @@ class Call:
 
     def request(self, connection: Connection, object_id: str, oneway: bool, limit: float = math.inf) -> bytes:
         """Return the message for one attempt, which ends at ``limit`` or with the call."""
-        payload = self._payloads.get(object_id)
-        if payload is None:
-            payload = dump_call(connection.serializer, object_id, self.method, self.args, self.kwargs)
-            self._payloads[object_id] = payload
-        annotations = self.annotations
+        codec, may_repeat = connection.codec, self.may_pack and not oneway
+        encoded = self._payloads.get(key := (object_id, codec.kind(may_repeat)))
+        if encoded is None:
+            encoded = self._payloads[key] = codec.dump_call(object_id, self.method, self.args, self.kwargs, may_repeat)
+        payload, added = encoded
+        annotations = {**self.annotations, **added} if added else self.annotations
         limit = min(limit, self.deadline)
         if connection.metadata.heeds_deadlines and not oneway and limit != math.inf:
             milliseconds = math.ceil(1000 * (limit - time.monotonic()))
@@ -103,6 +107,17 @@ class Call:
         if self.id and connection.metadata.takes_call_ids:
             annotations = {**annotations, "PCCI": self.id}
         return connection.request(payload, oneway, annotations, self.correlation_id)
+
+    def start_over(self) -> None:
+        """Become a new call in serpent. The nodes answer the old idempotency key with the member's refusal."""
+        for attempt in self.attempts:
+            attempt.connection.close()
+            attempt.member.calls.discard(self)
+        self.attempts.clear()
+        if self.key is not None:
+            self.key.finish()
+        self.key, self.may_pack = None, False
+        self.annotations.pop("PCSQ", None)
 
     def failure(self, target: str, reason: str) -> Exception:
         """Return the exception for a call that ends without a result."""

@@ -137,12 +137,37 @@ class Cluster:
         """Make a topic durable, or replace all of its limits. ``retention`` is in seconds."""
         run(_publish.create_topic(self._client, topic, retention, max_bytes, max_events))
 
-    def publish(self, topic: str, data: object, *, id: str = "", key: str = "") -> None:
+    def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
         """Publish an event, never twice. For a durable topic, this returns when a quorum has it on disk.
 
         With ``id`` or ``key``, a topic that is not durable becomes so. It ignores an event whose ``id`` it has seen.
+        ``type`` is a hint that the data must match. It is then sent as a typed method's argument would be.
         """
-        run(self._publisher.publish(topic, data, id, key))
+        run(self._publisher.publish(topic, data, id, key, type))
+
+    @overload
+    def subscribe(
+        self,
+        topics: str | Sequence[str],
+        *,
+        durable: str | None = None,
+        start: Start | None = None,
+        ack_wait: float | None = None,
+        max_attempts: int | None = None,
+        type: Callable[..., T],
+    ) -> Stream[Event[T]]: ...
+
+    @overload
+    def subscribe(
+        self,
+        topics: str | Sequence[str],
+        *,
+        durable: str | None = None,
+        start: Start | None = None,
+        ack_wait: float | None = None,
+        max_attempts: int | None = None,
+        type: Any = None,
+    ) -> Stream[Event]: ...
 
     def subscribe(
         self,
@@ -152,15 +177,16 @@ class Cluster:
         start: Start | None = None,
         ack_wait: float | None = None,
         max_attempts: int | None = None,
+        type: object = None,
     ) -> Stream[Event]:
         """Return the events that are published from now on, at most once. Topics may have wildcards.
 
         ``durable`` names a consumer group of one durable topic instead: its workers share the events, and an
         event comes again unless it is acknowledged within ``ack_wait`` seconds (30). After ``max_attempts``
         it goes to the dead-letter topic. A new group starts at ``"first"`` (default), ``"new"`` or an offset.
-        A topic that is not durable becomes so.
+        A topic that is not durable becomes so. ``type`` is a hint, to which ``event.data`` is converted.
         """
-        return Stream(subscription(self._client, Event, topics, durable, start, ack_wait, max_attempts))
+        return Stream(subscription(self._client, Event, topics, durable, start, ack_wait, max_attempts, type))
 
     def lease(self, ttl: float = DEFAULT_TTL) -> Lease:
         """Return a lease that renews itself, and ends ``ttl`` seconds (at least 1) after this process does."""

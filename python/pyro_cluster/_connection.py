@@ -10,6 +10,7 @@ from typing import Any
 from Pyro5 import errors, protocol, serializers
 
 from . import _codes, _contract, _exceptions, _values
+from ._encoding import PACKED, ClientCodec
 from ._runtime import RemoteStopIteration, Stream, is_deadline
 from ._values import Serializer
 from ._wire import HEADER_SIZE, Message, encode
@@ -43,6 +44,7 @@ class Connection:
     """A connection to one object. After an exception, other than a timeout of receive(), it must be closed."""
 
     metadata: Metadata
+    codec: ClientCodec
 
     def __init__(self, stream: Stream, serializer: Serializer, owner: Callable[[], object]) -> None:
         self.stream = stream
@@ -64,13 +66,15 @@ class Connection:
     async def handshake(self, object_id: str, value: object, deadline: float) -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
         # PCAB asks for the annotations of core/DESIGN.md, on a plain connection.
-        annotations = {"PCAB": b"\0", "PCNS": b""}
+        annotations = {"PCAB": b"\0", "PCNS": b"", PACKED: b""}
         await self.stream.send(self._encode(protocol.MSG_CONNECT, 0, payload, annotations, None), deadline)
         reply = await self._read(deadline)
         try:
             answer = serializers.serializers_by_id[reply.serializer_id].loads(reply.data)
             if reply.type == protocol.MSG_CONNECTOK:
                 self.metadata = Metadata(answer["meta"], reply.annotations)
+                replicated = "pc_set_state" in self.metadata.methods and self.metadata.max_request > 0
+                self.codec = ClientCodec(self.serializer, PACKED in reply.annotations, replicated)
                 return
         except Exception as error:
             raise errors.ProtocolError(f"invalid reply to the handshake: {error!r}") from error
@@ -152,18 +156,14 @@ class Connection:
         self.trusted_until = time.monotonic() + _TRUST_IDLE
         return message
 
-    def decode(self, reply: Message) -> Any:
+    def decode(self, reply: Message, typed: bool = False) -> Any:
         """Return the value or the exception in a reply."""
         if reply.serializer_id != self.serializer.serializer_id:
             raise errors.SerializeError(f"invalid serializer in response: {reply.serializer_id}")
         if not reply.flags & protocol.FLAGS_EXCEPTION:
-            return _values.load(self.serializer, bytes(reply.data), "the call ran, but its result cannot be read")
-        try:
-            exception = self.serializer.loads(reply.data)
-        except (errors.SerializeError, errors.SecurityError):
-            exception = _exceptions.rebuild(reply.serializer_id, bytes(reply.data))
-        if not isinstance(exception, BaseException):
-            raise errors.SerializeError(f"the remote exception cannot be read: {bytes(reply.data[:200])!r}")
+            return self.codec.load_result(reply, typed)
+        exception = _exceptions.load(self.serializer, bytes(reply.data))
+        self.codec.check_unpacked(exception)
         if isinstance(exception, (errors.CommunicationError, errors.SecurityError)):
             self.close()  # the server closes its end after these
         if isinstance(exception, StopIteration):

@@ -16,6 +16,7 @@ from Pyro5 import config, errors, protocol, serializers, socketutil
 
 from ._capacity import ShuttingDown
 from ._dispatch import Dispatcher, refusal, serializer_of
+from ._encoding import PACKED
 from ._reactor import REACTOR
 from ._runtime import reset_after_fork
 from ._server_connection import Connection, reply_to
@@ -198,6 +199,11 @@ class Daemon:
             connection.send(reply_to(request, serializer_of(request).dumps(str(error)), kind=protocol.MSG_CONNECTFAIL))
             return False
         annotations = {"PCCT": self._contracts, "PCNS": b""}
+        if PACKED in request.annotations:
+            annotations[PACKED] = b""
+            connection.packs = True
+        elif connection.credentials is not None and isinstance(hello["handshake"], dict):
+            connection.packs = "packed" in hello["handshake"]  # the leader, in primary mode
         if "PCAB" in request.annotations:
             annotations["PCCI"] = b""
             if self._deadlines:

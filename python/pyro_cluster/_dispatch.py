@@ -16,9 +16,10 @@ from typing import Any
 from Pyro5 import client, config, core, errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
-from . import _codes
+from . import _codes, _exceptions
 from ._capacity import Capacity, Overloaded, ShuttingDown, Stalled
 from ._context import CURRENT, CallInfo
+from ._encoding import ServerCodec
 from ._expose import Interface, Operation, contain
 from ._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from ._server_connection import Connection, reply_to
@@ -108,7 +109,8 @@ class Dispatcher:
     def _dispatch(
         self, connection: Connection, request: Any, call: CallInfo, context: contextvars.Context
     ) -> tuple[str, bytes]:
-        serializer = serializer_of(request)
+        typed = bool(self._interface.signatures)
+        serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, typed)
         CURRENT.set(call)
         try:
             if request.flags & protocol.FLAGS_KEEPSERIALIZED:
@@ -147,7 +149,7 @@ class Dispatcher:
         except Overloaded as error:
             return NOT_EXECUTED, refusal(request, _not_admitted(error))
         except Exception as error:  # noqa: BLE001 - the caller gets it
-            return EXCEPTION, _failure(request, _with_traceback(error))
+            return EXCEPTION, _failure(request, _with_traceback(error), server=connection.hidden_address())
 
     def _call(
         self,
@@ -299,10 +301,16 @@ def _with_traceback(error: Exception) -> Exception:
     return error
 
 
-def _failure(request: Any, error: Exception, annotations: Mapping[str, bytes] | None = None, flags: int = 0) -> bytes:
+def _failure(
+    request: Any,
+    error: Exception,
+    annotations: Mapping[str, bytes] | None = None,
+    flags: int = 0,
+    server: str | None = None,
+) -> bytes:
     serializer = serializer_of(request)
     try:
-        payload = serializer.dumps(error)
+        payload = _exceptions.dump(serializer, error, server)
     except Exception as reason:  # noqa: BLE001 - serializers raise all kinds
         plain = errors.PyroError(f"Error serializing exception: {reason}. Original exception: {type(error)}: {error}")
         vars(plain)["_pyroTraceback"] = vars(error).get("_pyroTraceback")

@@ -1,13 +1,40 @@
 """How a call can fail. Exceptions of the remote method are raised as they are."""
 
-from Pyro5.errors import CommunicationError, ProtocolError, PyroError
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:  # Pyro5 has no type annotations
+
+    class PyroError(Exception): ...
+
+    class NamingError(PyroError): ...
+
+    class SecurityError(PyroError): ...
+
+    class CommunicationError(PyroError): ...
+
+    class ProtocolError(CommunicationError): ...
+
+    class SerializeError(ProtocolError): ...
+
+    class MessageTooLargeError(ProtocolError): ...
+
+else:
+    from Pyro5.errors import (  # noqa: F401 (the package exports them)
+        CommunicationError,
+        MessageTooLargeError,
+        NamingError,
+        ProtocolError,
+        PyroError,
+        SecurityError,
+        SerializeError,
+    )
 
 
-class NotExecuted(CommunicationError):  # type: ignore[misc]
+class NotExecuted(CommunicationError):
     """The call failed, and no server ran it. It is safe to make it again."""
 
 
-class OutcomeUnknown(CommunicationError):  # type: ignore[misc]
+class OutcomeUnknown(CommunicationError):
     """The call was sent and no reply came. It may have run, or may still run."""
 
 
@@ -18,7 +45,7 @@ class Closed(NotExecuted):
         super().__init__(message)
 
 
-class RemoteError(PyroError):  # type: ignore[misc]
+class RemoteError(PyroError):
     """The method raised an exception whose class this process has not imported.
 
     ``args`` has the qualified name of that class, followed by the arguments of the exception.

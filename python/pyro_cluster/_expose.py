@@ -7,21 +7,44 @@ import contextlib
 import functools
 import inspect
 import threading
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import Future
-from dataclasses import dataclass
-from typing import Any, TypeAlias
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias, TypeVar
 
 import Pyro5.errors
 import Pyro5.server
 from Pyro5.callcontext import current_context
 
 from ._context import task_factory, with_pyro_context
+from ._signature import Signature, signatures_of
+
+T = TypeVar("T", bound=type)
 
 Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
 
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
+
+_TYPED = weakref.WeakSet[type]()  # not an attribute, which would become a member of a Protocol
+
+
+def typed(cls: T) -> T:
+    """Declare that the arguments and results of a class or a Protocol, and of its subclasses, arrive as hinted.
+
+    An unsupported hint raises TypeError: here, or with a forward reference when a server or a proxy is made.
+    """
+    if not isinstance(cls, type):
+        raise TypeError(f"@typed is for classes, not for {cls!r}")
+    _TYPED.add(cls)
+    with contextlib.suppress(NameError):
+        Interface.of(cls)
+    return cls
+
+
+def is_typed(cls: type) -> bool:
+    return any(base in _TYPED for base in cls.__mro__)
 
 
 @dataclass(frozen=True)
@@ -30,9 +53,18 @@ class Interface:
 
     methods: dict[str, Any]
     properties: dict[str, Any]
+    signatures: dict[tuple[str, str], Signature] = field(default_factory=dict)
+    """Those of a typed class, by the method of a request and the member that it names."""
 
     @classmethod
     def of(cls, served: type) -> Interface:
+        found = cls._members(served)
+        if not is_typed(served):
+            return found
+        return cls(found.methods, found.properties, signatures_of(served, found.methods, found.properties))
+
+    @classmethod
+    def _members(cls, served: type) -> Interface:
         """Take the public methods and properties; of a class that uses Pyro's ``@expose``, only the exposed ones."""
         methods, properties = {}, {}
         for name in dir(served):
@@ -64,6 +96,8 @@ class Interface:
     def operation(self, method: str, args: Any, kwargs: Any) -> tuple[str, Operation]:
         """Return the member that a request names, and what to do with it."""
         name = args[0] if method in ("__getattr__", "__setattr__") else method
+        if self.signatures and (signature := self.signatures.get((method, name))):
+            return name, lambda obj: signature.serve(obj, args, kwargs)
         if method == "__getattr__" and name in self.properties:
             return name, lambda obj: getattr(obj, name)
         if method == "__setattr__" and name in self.properties:

@@ -19,7 +19,9 @@ from ._call import DESCRIBE, Call, end_to_end
 from ._codes import Code, code_of
 from ._connection import Connection, Metadata, Refused
 from ._contract import Contract
+from ._encoding import NotUnpacked
 from ._errors import Closed, is_unavailable
+from ._exceptions import with_remote_traceback
 from ._interceptor import Interceptor, Invocation, arguments, intercept
 from ._iterator import AsyncRemoteIterator
 from ._keys import Keys
@@ -56,6 +58,7 @@ class Group:
         self.name = name
         self.metadata: Metadata | None = None  # of the member that was called last
         self._dialer = dialer
+        self.serializer_id: int = dialer.serializer.serializer_id
         self.runtime = dialer.runtime
         self._members: list[Member] = []  # replaced, never changed
         self._preferred: str | None = None  # a location
@@ -161,6 +164,11 @@ class Group:
                     return self._conclude(call, ended)
                 if metadata := await self._send(call, member, started):
                     return metadata if call.method == DESCRIBE else None
+                continue
+            except NotUnpacked as refusal:
+                if not call.may_pack:
+                    raise refusal.error from None
+                call.start_over()
                 continue
             except _Failed as failed:
                 error, sent, repeatable = failed.error, failed.sent, failed.repeatable
@@ -392,7 +400,7 @@ class Group:
         annotations = reply.annotations
         if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT:
             raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
-        value = attempt.connection.decode(reply)
+        value = attempt.connection.decode(reply, call.typed)
         raised = reply.flags & protocol.FLAGS_EXCEPTION
         if raised:
             if code_of(value) == Code.KEY_EXPIRED:
@@ -415,7 +423,7 @@ class Group:
                 self._preferred = leader
         current_context.response_annotations = end_to_end(annotations) if annotations else {}
         if raised:
-            raise value
+            raise with_remote_traceback(value, member.location)
         return value
 
     def _answered(self, call: Call, attempt: Attempt, raised: bool) -> None:

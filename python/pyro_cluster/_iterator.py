@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from typing import Any
 
 from Pyro5 import protocol
@@ -10,6 +11,7 @@ from Pyro5.core import DAEMON_NAME
 
 from ._connection import Connection
 from ._errors import NotExecuted, OutcomeUnknown
+from ._exceptions import with_remote_traceback
 from ._member import TRANSPORT_ERRORS, Member
 from ._runtime import RemoteStopIteration, run
 from ._session import Session
@@ -23,6 +25,8 @@ class AsyncRemoteIterator:
     ) -> None:
         self.timeout = timeout
         """Seconds to wait for each item."""
+        self.convert: Callable[[Any], Any] | None = None
+        """Gives each item the type that its hint says."""
         self._member = member
         self._connection = connection
         self._session = session if connection.pinned else None
@@ -56,7 +60,8 @@ class AsyncRemoteIterator:
         except IndexError:
             raise NotExecuted("the iterator has lost its connection, or is already fetching an item") from None
         try:
-            await connection.stream.send(connection.request(self._payload("get_next_stream_item")), deadline)
+            payload, annotations = connection.codec.dump_call(DAEMON_NAME, "get_next_stream_item", (self._id,), {})
+            await connection.stream.send(connection.request(payload, annotations=annotations), deadline)
             reply = await connection.receive(deadline)
         except BaseException as error:
             connection.close()
@@ -69,16 +74,18 @@ class AsyncRemoteIterator:
             raise OutcomeUnknown(f"the iterator of {self._member.uri} broke off: {error}") from error
         if not reply.flags & protocol.FLAGS_EXCEPTION:
             self._free.append(connection)
-            return connection.decode(reply)
+            return self.convert(connection.decode(reply, typed=True)) if self.convert else connection.decode(reply)
         self._ended = True
         try:
             exception = connection.decode(reply)
         finally:
             self._release()
-        raise StopAsyncIteration if isinstance(exception, RemoteStopIteration) else exception
+        if isinstance(exception, RemoteStopIteration):
+            raise StopAsyncIteration
+        raise with_remote_traceback(exception, self._member.location)
 
-    def _payload(self, method: str) -> bytes:
-        payload: bytes = self._connection.serializer.dumpsCall(DAEMON_NAME, method, (self._id,), {})
+    def _closing(self) -> bytes:
+        payload: bytes = self._connection.serializer.dumpsCall(DAEMON_NAME, "close_stream", (self._id,), {})
         return payload
 
     def _release(self) -> None:
@@ -95,9 +102,9 @@ class AsyncRemoteIterator:
         try:
             connection = self._free.pop()
             if self._session:
-                self._session.post(connection, self._payload("close_stream"))
+                self._session.post(connection, self._closing())
             else:
-                connection.stream.send_nowait(connection.request(self._payload("close_stream"), oneway=True))
+                connection.stream.send_nowait(connection.request(self._closing(), oneway=True))
         except (IndexError, OSError):
             self._connection.close()
             if self._session:

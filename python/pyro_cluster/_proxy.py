@@ -5,12 +5,13 @@ A proxy has no public names of its own, since they would hide those of the remot
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import inspect
 import itertools
 import sys
-from collections.abc import Callable, Coroutine, Generator, Iterator
-from typing import TYPE_CHECKING, Any, NoReturn
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Hashable, Iterator
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast, overload
 
 from Pyro5.core import URI
 
@@ -18,14 +19,41 @@ from ._blocks import Blocks
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call
 from ._client import Client, check_timeout
 from ._contract import Contract, declared
+from ._expose import Interface, is_typed
 from ._group import Group
 from ._iterator import AsyncRemoteIterator, RemoteIterator
 from ._runtime import run
+from ._signature import Signature
 
 if TYPE_CHECKING:
+    import typing_extensions
     from typing_extensions import Self
 
+    T = typing_extensions.TypeVar("T", default=Any)
+else:
+    T = TypeVar("T")
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
 _declared: Callable[[type], dict[str, Contract]] = functools.lru_cache(maxsize=128)(declared)
+
+
+@functools.lru_cache(maxsize=128)
+def _signatures(cls: type) -> dict[tuple[str, str], Signature]:
+    return Interface.of(cls).signatures if is_typed(cls) else {}
+
+
+async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
+    call.args, call.kwargs = signature.dump_arguments(call.args, call.kwargs, group.serializer_id)
+    call.typed = True
+    result = await group.call(call)
+    if isinstance(result, AsyncRemoteIterator):
+        result.convert = signature.load_item
+        return result
+    if result is None and group.metadata and call.method in group.metadata.oneway:
+        return None
+    return signature.load_result(result)
 
 
 class _Base:
@@ -33,6 +61,7 @@ class _Base:
     _blocks: Blocks
     _timeout: float
     _methods: dict[str, Contract]  # of the class, if the caller gave one
+    _signatures: dict[tuple[str, str], Signature]  # if that is typed
 
     def __init__(
         self,
@@ -50,13 +79,20 @@ class _Base:
             _blocks=Blocks(),
             _timeout=client.timeout if timeout is None else check_timeout(timeout),
             _methods={} if cls is None else _declared(cls),
+            _signatures={} if cls is None else _signatures(cast(Hashable, cls)),
         )
 
     def _enter(self) -> Self:
         """Begin a session, and return a proxy that uses it from any thread or task."""
         bound = object.__new__(type(self))
         blocks = self._blocks.enter(sys._getframe(2), self._group.runtime)
-        vars(bound).update(_group=self._group, _blocks=blocks, _timeout=self._timeout, _methods=self._methods)
+        vars(bound).update(
+            _group=self._group,
+            _blocks=blocks,
+            _timeout=self._timeout,
+            _methods=self._methods,
+            _signatures=self._signatures,
+        )
         return bound
 
     def __repr__(self) -> str:
@@ -78,7 +114,10 @@ class _Base:
 
     def _call(self, method: str, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
         contract = self._methods.get(method, Contract.PLAIN)
-        return self._group.call(Call(method, args, kwargs, self._timeout, contract, self._blocks.session()))
+        call = Call(method, args, kwargs, self._timeout, contract, self._blocks.session())
+        if self._signatures and (signature := self._signatures.get((method, call.name))):
+            return _call_typed(self._group, call, signature)
+        return self._group.call(call)
 
 
 def _check_public(name: str) -> None:
@@ -108,10 +147,11 @@ class Proxy(_Base):
     def _method(self, name: str) -> Callable[..., Any]:
         # The function does not refer to the proxy, which would then be part of a reference cycle.
         group, timeout, contract = self._group, self._timeout, self._methods.get(name, Contract.PLAIN)
-        session = self._blocks.session
+        session, signature = self._blocks.session, self._signatures.get((name, name))
 
         def method(*args: Any, **kwargs: Any) -> Any:
-            return _run(group.call(Call(name, args, kwargs, timeout, contract, session())))
+            call = Call(name, args, kwargs, timeout, contract, session())
+            return _run(_call_typed(group, call, signature) if signature else group.call(call))
 
         method.__name__ = method.__qualname__ = name
         vars(self)[name] = method  # the next access does not reach __getattr__
@@ -168,7 +208,7 @@ class Proxy(_Base):
         yield from self._invoke("__iter__")
 
 
-class AsyncProxy(_Base):
+class AsyncProxy(_Base, Generic[T]):
     """Calls a remote object and fails over between its servers: ``await proxy.method()``, ``await proxy.attribute``."""
 
     async def __aenter__(self) -> Self:
@@ -177,12 +217,58 @@ class AsyncProxy(_Base):
     async def __aexit__(self, *exc_info: object) -> None:
         self._blocks.exit(sys._getframe(1))
 
+    @overload
+    def __getitem__(
+        self, method: Callable[Concatenate[T, P], Coroutine[Any, Any, R]]
+    ) -> Callable[P, Coroutine[Any, Any, R]]: ...
+
+    @overload
+    def __getitem__(
+        self, method: Callable[Concatenate[T, P], Iterator[R]]
+    ) -> Callable[P, Coroutine[Any, Any, AsyncIterator[R]]]: ...
+
+    @overload
+    def __getitem__(self, method: Callable[Concatenate[T, P], R]) -> Callable[P, Coroutine[Any, Any, R]]: ...
+
+    def __getitem__(self, method: Callable[..., Any]) -> Callable[..., Any]:
+        """Return a method in a way that type checkers can follow: ``await shop[Shop.order](items)``."""
+        name = getattr(method, "__name__", None)
+        if name is None or not callable(method):
+            raise TypeError(f"want a method of the remote object's class, got {method!r}")
+        return _AsyncMember(self, name)
+
     def __getattr__(self, name: str) -> _AsyncMember:
         _check_public(name)
         return _AsyncMember(self, name)
 
     def __setattr__(self, name: str, value: Any) -> NoReturn:
         raise AttributeError(f"an assignment cannot be awaited: use `await proxy.{name}.set(value)`")
+
+
+def stub(proxy: AsyncProxy, cls: Any) -> Any:
+    """Make a proxy behave as type checkers expect of an instance of a class with async methods."""
+    for name, method in Interface.of(cls).methods.items():
+        if inspect.isasyncgenfunction(method) or _returns_async_iterator(method):
+            vars(proxy)[name] = functools.partial(_items, _AsyncMember(proxy, name))
+        elif not inspect.iscoroutinefunction(method):
+            raise TypeError(
+                f"{cls.__name__}.{name} is not async: pass a Protocol with async methods, "
+                f"or use `await proxy[{cls.__name__}.{name}](...)`"
+            )
+    return proxy
+
+
+def _returns_async_iterator(method: Any) -> bool:
+    """A Protocol declares an async generator with a plain ``def``."""
+    hint = str(inspect.signature(method).return_annotation).partition("[")[0]
+    is_iterator = hint.endswith(("AsyncIterator", "AsyncIterable", "AsyncGenerator"))
+    return is_iterator and not inspect.iscoroutinefunction(method)
+
+
+async def _items(method: _AsyncMember, /, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
+    async with contextlib.aclosing(await method(*args, **kwargs)) as items:
+        async for item in items:
+            yield item
 
 
 class _AsyncMember:

@@ -11,10 +11,12 @@ from functools import partial
 import Pyro5
 from Pyro5 import serializers
 
+from . import _serpent, _values
 from ._admission import Slots
 from ._client import Client
 from ._errors import NotExecuted, OutcomeUnknown
 from ._event_wire import EVENT_SERVICE, SERIALIZER, sized
+from ._hints import Hint
 from ._runtime import log, reset_after_fork, time_left
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
@@ -80,14 +82,18 @@ class Publisher:
         self._bulk_slots = Slots(self._client.runtime, _MAX_IN_FLIGHT)
         self._idle: list[tuple[bytes, int]] = []  # ids, with the last number of each
 
-    async def publish(self, topic: str, data: object, id: str, key: str) -> None:
+    async def publish(self, topic: str, data: object, id: str, key: str, hint: object = None) -> None:
         for what, text in (("topic", topic), ("id", id), ("key", key)):
             if not isinstance(text, str):
                 raise TypeError(f"{what} must be a string, got {text!r}")
             if len(text.encode()) > 255:
                 raise ValueError(f"{what} has {len(text.encode())} bytes, want at most 255")
         serializer = serializers.serializers[Pyro5.config.SERIALIZER]
-        codec, message = bytes([serializer.serializer_id]), serializer.dumps(data)
+        if hint is not None:
+            expected = Hint.of(hint, "data")
+            data = expected.dump(data, serializer.serializer_id)
+            expected.load(_serpent.restore_bytes(data))  # a subscriber could not tell the publisher
+        codec, message = bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
         deadline = time.monotonic() + self._client.timeout
         if id or key or len(message) > _MAX_LIVE_BYTES:
             event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)

@@ -26,6 +26,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.peer = peer
         self._received = b""
         self.credentials: object = None  # what the validator made of the handshake
+        self.packs = False  # whether the handshake has allowed packed messages
         self.idle_since: float | None = time.monotonic()  # None during a request
         subject = (self.getpeercert() or {}).get("subject", ())
         self.common_name: str | None = dict(pair for part in subject for pair in part).get("commonName")
@@ -68,6 +69,13 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
             return bool(poller(self.sock.fileno())(0)) and not socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
         except (OSError, ValueError):
             return True
+
+    def hidden_address(self) -> str | None:
+        """Return this server's address if it is a primary, whose callers see only the nodes."""
+        if self.credentials is None or not self.packs:
+            return None
+        host, port = self.sock.getsockname()[:2]
+        return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
     def hang_up(self) -> None:
         """End the connection from any thread."""

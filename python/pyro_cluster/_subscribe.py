@@ -6,9 +6,9 @@ import contextlib
 import functools
 import time
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast
 
 from Pyro5 import serializers
 from Pyro5.errors import CommunicationError
@@ -18,11 +18,19 @@ from ._client import Client
 from ._endpoint import Endpoint
 from ._errors import Closed, NotExecuted
 from ._event_wire import EVENT_SERVICE, SERIALIZER, Reader, ranges
+from ._hints import Hint
 from ._link import GiveUp, Link
 from ._periodic import Periodic
 from ._publish import create_on_first_use, is_unknown_topic
 from ._runtime import log, run
 from ._stream import Source
+
+if TYPE_CHECKING:
+    import typing_extensions
+
+    T = typing_extensions.TypeVar("T", default=Any)
+else:
+    T = TypeVar("T")
 
 Start = Literal["first", "new"] | int
 
@@ -35,7 +43,7 @@ _MAX_PUBLISHERS = 16384
 
 
 @dataclass(frozen=True, eq=False)
-class BaseEvent:
+class BaseEvent(Generic[T]):
     """What the blocking and the asyncio event share."""
 
     topic: str
@@ -50,11 +58,14 @@ class BaseEvent:
     id: str = ""
     key: str = ""
     _subscription: Durable[Any] | None = field(default=None, repr=False)
+    _hint: Hint | None = field(default=None, repr=False)
 
     @functools.cached_property
-    def data(self) -> Any:
+    def data(self) -> T:
         """The message. It is decoded on first use, so an event that cannot be decoded can still be acknowledged."""
-        return _values.load(serializers.serializers_by_id[self._codec], self._message, "the event cannot be read")
+        serializer, context = serializers.serializers_by_id[self._codec], "the event cannot be read"
+        data = _values.load(serializer, self._message, context, typed=self._hint is not None)
+        return cast(T, self._hint.read(data, context) if self._hint else data)
 
     async def _ack(self) -> None:
         if self._subscription is None or self.offset is None:
@@ -62,7 +73,7 @@ class BaseEvent:
         await self._subscription.ack(self.offset)
 
 
-class Event(BaseEvent):
+class Event(BaseEvent[T]):
     """An event of a subscription."""
 
     def ack(self) -> None:
@@ -70,7 +81,7 @@ class Event(BaseEvent):
         run(self._ack())
 
 
-class AsyncEvent(BaseEvent):
+class AsyncEvent(BaseEvent[T]):
     """An event of an asyncio subscription."""
 
     async def ack(self) -> None:
@@ -83,13 +94,16 @@ V = TypeVar("V", bound=BaseEvent)
 
 def subscription(
     client: Client,
-    kind: type[V],
+    kind: Callable[..., V],
     topics: str | Sequence[str],
     durable: str | None,
     start: Start | None,
     ack_wait: float | None,
     max_attempts: int | None,
+    hint: object = None,
 ) -> Source[V]:
+    if hint is not None:
+        kind = functools.partial(kind, _hint=Hint.of(hint, "data"))
     if durable is None:
         if (start, ack_wait, max_attempts) != (None, None, None):
             raise ValueError("start, ack_wait and max_attempts need durable=")
@@ -113,7 +127,7 @@ class _Subscription(Source[V]):
 
     _connection: Link | None = None
 
-    def __init__(self, client: Client, kind: type[V], name: str) -> None:
+    def __init__(self, client: Client, kind: Callable[..., V], name: str) -> None:
         super().__init__(client, f"the subscription to {name}")
         self._kind = kind
         self._node: Endpoint | None = None
@@ -194,7 +208,7 @@ class _Subscription(Source[V]):
 class Live(_Subscription[V]):
     """Gets what is published from now on, at most once."""
 
-    def __init__(self, client: Client, kind: type[V], topics: list[str]) -> None:
+    def __init__(self, client: Client, kind: Callable[..., V], topics: list[str]) -> None:
         super().__init__(client, kind, ", ".join(topics))
         self._topics = topics
         self._lost = 0  # for the next event
@@ -233,7 +247,9 @@ class Live(_Subscription[V]):
 class Durable(_Subscription[V]):
     """A worker of a consumer group. It fetches one event at a time, so a slow worker holds up no other."""
 
-    def __init__(self, client: Client, kind: type[V], topic: str, group: str, options: dict[str, float]) -> None:
+    def __init__(
+        self, client: Client, kind: Callable[..., V], topic: str, group: str, options: dict[str, float]
+    ) -> None:
         super().__init__(client, kind, f"{topic} as {group}")
         self._topic, self._group, self._options = topic, group, options
         self._held: dict[int, float] = {}  # offsets that the program has, and when others may have them

@@ -1,40 +1,72 @@
-"""Arguments, results and events in Pyro5's serializers.
-
-Serpent, the default, writes bytes as ``{"data": base64, "encoding": "base64"}`` and leaves it to the
-receiver to convert them back. Here they stay bytes in both directions.
-"""
+"""Arguments, results and events in Pyro5's serializers."""
 
 from __future__ import annotations
 
-import base64
-import contextlib
-from collections.abc import Mapping
+import json
+import marshal
 from typing import Any
 
-import serpent
-from Pyro5 import errors, serializers
+from Pyro5 import config, errors
+
+from . import _msgpack, _packed, _serpent
 
 Serializer = Any  # Pyro5 has no type annotations
 
-_SERPENT = serializers.SerpentSerializer.serializer_id
+SERPENT, MARSHAL, JSON, MSGPACK = 1, 2, 3, 4
+
 _UNKNOWN_CLASS = ("unsupported serialized class: ", "refused to deserialize types with double underscores")
 
 
-def dump_call(
-    serializer: Serializer, object_id: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any]
-) -> bytes:
-    if serializer.serializer_id == _SERPENT:
-        return bytes(serpent.dumps((object_id, method, args, kwargs), module_in_classname=True, bytes_repr=True))
-    return bytes(serializer.dumpsCall(object_id, method, args, kwargs))
+def dump(serializer: Serializer, value: object) -> bytes:
+    if serializer.serializer_id == SERPENT:
+        return _serpent.dump(value, config.SERPENT_BYTES_REPR)
+    return bytes(serializer.dumps(value))
 
 
-def load(serializer: Serializer, payload: bytes, context: str) -> Any:
-    """Return the value in a payload. ``context`` begins the message if it has an instance of an unknown class."""
+def dump_event(serializer: Serializer, value: object) -> bytes:
+    """Refuse what no subscriber could parse: serpent writes the repr of a subclass of float, whatever that is."""
+    payload = dump(serializer, value)
+    if serializer.serializer_id == SERPENT and not _packed.is_plain([value]):
+        try:
+            _serpent.parse(payload)
+        except (SyntaxError, ValueError, TypeError) as error:
+            raise errors.SerializeError(f"the event was not published, since it could not be read: {error}") from None
+    return payload
+
+
+def parse(serializer_id: int, payload: bytes, offsets: bytes = b"", aware: bool = False) -> Any:
+    """Return the data in a payload. Pyro5's serializers cannot do that without resolving its classes."""
+    if serializer_id == SERPENT:
+        return _serpent.parse(payload)
+    if serializer_id == MSGPACK:
+        return _msgpack.parse(payload, offsets, classes=False, aware=aware)
+    if serializer_id == JSON:
+        return json.loads(bytes(payload))
+    if serializer_id == MARSHAL:
+        return marshal.loads(payload)
+    raise errors.SerializeError(f"want one of Pyro5's own serializers, got number {serializer_id}")
+
+
+def load_plain(serializer_id: int, payload: bytes, offsets: bytes = b"") -> Any:
+    """Return the data for a receiver whose type hints choose the classes."""
+    return _serpent.without_classes(parse(serializer_id, payload, offsets, aware=True))
+
+
+def load(serializer: Serializer, payload: bytes, context: str, typed: bool = False, offsets: bytes = b"") -> Any:
+    """Return the value in a payload, or raise a SerializeError whose message begins with ``context``."""
     try:
-        value = serializer.loads(payload)
+        if typed:
+            return load_plain(serializer.serializer_id, payload, offsets)
+        if serializer.serializer_id == MSGPACK:
+            return _msgpack.parse(payload, offsets, classes=True)
+        if serializer.serializer_id != SERPENT:
+            return serializer.loads(payload)
+        value = serializer.recreate_classes(_serpent.parse(payload))
+        return _serpent.restore_bytes(value) if b"'base64'" in payload else value
     except (errors.SerializeError, errors.SecurityError) as error:
         raise explain(error, context) from None
-    return _restore_bytes(value) if serializer.serializer_id == _SERPENT and b"'base64'" in payload else value
+    except Exception as error:
+        raise errors.SerializeError(f"{context}: {type(error).__name__}: {error}") from error
 
 
 def explain(error: BaseException, context: str) -> BaseException:
@@ -42,20 +74,8 @@ def explain(error: BaseException, context: str) -> BaseException:
     if not (isinstance(error, errors.PyroError) and str(error).startswith(_UNKNOWN_CLASS)):
         return error
     explained: BaseException = errors.SerializeError(
-        f"{context}: Pyro5 does not load instances of {str(error).rpartition(': ')[2]}. Send plain data, such as "
-        "dataclasses.asdict(value), or call Pyro5.api.register_dict_to_class in the receiver"
+        f"{context}: Pyro5 does not load instances of {str(error).rpartition(': ')[2]}. Use @pc.typed (for events, "
+        "type=), send plain data such as dataclasses.asdict(value), or call Pyro5.api.register_dict_to_class in the receiver"
     )
     vars(explained).update(vars(error))  # the remote traceback
     return explained
-
-
-def _restore_bytes(value: Any) -> Any:
-    kind = type(value)
-    if kind is list or kind is tuple:
-        return kind(map(_restore_bytes, value))
-    if kind is not dict:
-        return value
-    if value.keys() == {"data", "encoding"} and value["encoding"] == "base64":
-        with contextlib.suppress(TypeError, ValueError):
-            return base64.b64decode(value["data"], validate=True)
-    return {key: _restore_bytes(item) for key, item in value.items()}

@@ -68,9 +68,23 @@ func (s *Service) memberOptions(token string, term uint64) core.ProxyOptions {
 // dial connects to a member, whose token may be empty.  The connection lasts until it is closed or
 // ctx ends; the caller must close it in either case.
 func (f *fence) dial(ctx context.Context, uri python.URI, token string, term uint64) (*memberConn, error) {
+	return f.dialWith(ctx, uri, f.service.memberOptions(token, term))
+}
+
+// dialPrimary is like dial, and lets a server of the Python package take calls in its own encoding.
+// Only primary mode can allow that: it replays no calls, which an older member could not read.
+func (f *fence) dialPrimary(ctx context.Context, uri python.URI, token string, term uint64) (*memberConn, error) {
+	opts := f.service.memberOptions(token, term)
+	if token != "" {
+		opts.Handshake.(map[string]any)["packed"] = true
+	}
+	return f.dialWith(ctx, uri, opts)
+}
+
+func (f *fence) dialWith(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*memberConn, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	conn, err := pipeline.Dial(dialing, uri, f.service.memberOptions(token, term))
+	conn, err := pipeline.Dial(dialing, uri, opts)
 	if err != nil {
 		return nil, err
 	}

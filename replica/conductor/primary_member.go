@@ -85,7 +85,7 @@ func (m *standby) run() {
 		return !slices.ContainsFunc(p.leavers, func(old *standby) bool { return old.uri == m.uri })
 	})
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
-		l, err := p.fence.dial(m.ctx, m.uri, m.token, p.term)
+		l, err := p.fence.dialPrimary(m.ctx, m.uri, m.token, p.term)
 		abandoned := false
 		if err == nil {
 			err = m.serve(&memberLink{memberConn: l, tasks: make(chan func() error)})

@@ -12,6 +12,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pyro_cluster as pc
 import pytest
 from pyro_cluster.testing import LocalCluster
 from released import PACKAGES, TODAY, program, python_path
@@ -65,6 +66,16 @@ def test_versions_work_together(client, server, nodes):
         assert run(cluster, server, "add") == 2, "the other version takes the state over"
         assert run(cluster, client, "coordinate") == COORDINATED
         assert run(cluster, server, "consume") == EVENT
+
+
+@pytest.mark.parametrize("release", PACKAGES)
+def test_packed_calls_survive_the_return_of_a_released_member(release):
+    with cluster_of(TODAY) as nodes, pc.connect(nodes.address, timeout=120) as cluster, contextlib.ExitStack() as stack:
+        counter = cluster.proxy("replicated")
+        with serving(nodes, TODAY):
+            assert [counter.add(), counter.add()] == [1, 2]
+            stack.enter_context(serving(nodes, release))
+        assert [counter.add(), counter.add()] == [3, 4]
 
 
 def test_nodes_older_than_the_package():

@@ -1,0 +1,104 @@
+"""Packed messages: msgpack that decodes to exactly the values that serpent would deliver.
+
+msgpack's own library writes them, because it can tell tuples from lists. msgspec reads them, because it is faster.
+"""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import uuid
+from collections.abc import Callable, Collection
+from itertools import chain
+from typing import Any
+
+import msgpack
+import msgspec
+import serpent
+
+_TUPLE, _SET = 1, 2  # extension types, whose data is an array
+_MAX_DEPTH = 32  # serpent decides what is too deep, or circular
+_MANY = 256
+
+_CONVERSIONS: dict[type, Callable[[Any], object]] = {
+    decimal.Decimal: str,
+    uuid.UUID: str,
+    datetime.datetime: datetime.datetime.isoformat,
+    datetime.date: datetime.date.isoformat,
+    datetime.time: str,
+    datetime.timedelta: datetime.timedelta.total_seconds,
+}
+_KEYS = frozenset({str, int, bool})
+_SCALARS = _KEYS | {float, bytes, bytearray, type(None)}
+_CONTAINERS = frozenset({dict, list, tuple, set, frozenset})
+_BUILTIN = _SCALARS | _CONTAINERS
+
+
+def pack(message: list[Any], values: Collection[Any]) -> bytes | None:
+    """Return a message that holds these values of the application, or None if only serpent can carry them."""
+    if not is_plain(values):
+        return None
+    try:
+        return _pack(message)
+    except (KeyError, ValueError, OverflowError):  # an integer above 64 bits, a lone surrogate
+        return None
+
+
+def is_plain(level: Collection[Any]) -> bool:
+    """Check the types and keys one level of nesting at a time, so that the loops over uniform data run in C."""
+    if _SCALARS.issuperset(map(type, level)):
+        return True
+    for _ in range(_MAX_DEPTH):
+        kinds = set(map(type, level))
+        if not (kinds <= _BUILTIN or all(map(_is_converted, kinds - _BUILTIN))):
+            return False
+        below: list[Any] = []
+        for kind in kinds & _CONTAINERS:
+            same: Any = level if len(kinds) == 1 else [item for item in level if type(item) is kind]
+            if len(same) > _MANY:  # cycles would multiply at each level
+                same = dict(zip(map(id, same), same, strict=True)).values()
+            if kind is dict:
+                if not _have_plain_keys(same):
+                    return False
+                below += chain.from_iterable(map(dict.values, same))
+            elif kind is list or kind is tuple:
+                below += chain.from_iterable(same)
+            elif not _KEYS.issuperset(map(type, chain.from_iterable(same))):
+                return False
+        if not below:
+            return True
+        level = below
+    return False
+
+
+def _is_converted(kind: type) -> bool:
+    registered = getattr(serpent, "_special_classes_registry", [object])
+    return kind in _CONVERSIONS and not issubclass(kind, tuple(registered))
+
+
+def _have_plain_keys(dicts: Collection[dict[Any, Any]]) -> bool:
+    keys = set().union(*dicts)
+    if "__class__" in keys or not _KEYS.issuperset(map(type, keys)):
+        return False
+    return "encoding" not in keys or not any(each.keys() == {"data", "encoding"} for each in dicts)
+
+
+def _pack(value: object) -> bytes:
+    packed: bytes = msgpack.Packer(default=_convert, strict_types=True).pack(value)
+    return packed
+
+
+def _convert(value: Any) -> object:
+    kind = type(value)
+    if kind in _CONTAINERS:  # serpent has no empty set
+        return msgpack.ExtType(_SET if value and kind is not tuple else _TUPLE, _pack(list(value)))
+    return _CONVERSIONS[kind](value)
+
+
+def _extension(code: int, data: memoryview) -> object:
+    if code not in (_TUPLE, _SET):
+        raise ValueError(f"unknown extension type {code}")
+    return tuple(unpack(data)) if code == _TUPLE else set(unpack(data))
+
+
+unpack: Callable[[bytes | memoryview], Any] = msgspec.msgpack.Decoder(ext_hook=_extension).decode

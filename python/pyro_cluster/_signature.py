@@ -1,0 +1,147 @@
+"""The hints of a typed class's members, applied to calls at both ends."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import typing
+from collections import abc
+from collections.abc import AsyncIterator, Awaitable, Iterator, Mapping, Sequence
+from inspect import Parameter
+from itertools import chain, repeat
+from typing import Any
+
+from Pyro5.callcontext import current_context
+
+from ._errors import PyroError
+from ._hints import Hint
+
+_ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
+_NEVER = (typing.NoReturn, getattr(typing, "Never", typing.NoReturn))
+_UNREADABLE = "the call ran, but its result cannot be read"
+_ANY = Hint(Any, "argument")
+
+
+class Signature:
+    """The parameters and the result of a method, or of reading or setting a property."""
+
+    def __init__(self, name: str, parameters: Sequence[Parameter], hints: Mapping[str, Any], accessor: Any = None):
+        self._name, self._accessor = name, accessor
+        self._positional = [_ANY] if accessor else []  # the name of the property
+        self._named: dict[str, Hint] = {}
+        self._more_positional = self._more_named = _ANY
+        for parameter in parameters:
+            hint = Hint(_as_list(hints.get(parameter.name, Any), (abc.Iterable,)), parameter.name)
+            if parameter.kind is Parameter.VAR_POSITIONAL:
+                self._more_positional = hint
+            elif parameter.kind is Parameter.VAR_KEYWORD:
+                self._more_named = hint
+            if parameter.kind in (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD):
+                self._positional.append(hint)
+            if parameter.kind in (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD):
+                self._named[parameter.name] = hint
+        result = hints.get("return", Any)
+        if typing.get_origin(result) in (abc.Awaitable, abc.Coroutine):
+            result = typing.get_args(result)[-1]
+        listed = _as_list(result, _ITERATORS)
+        self._result = Hint(None if result in _NEVER else listed, "result")
+        self._item = self._result if listed is result else Hint(typing.get_args(listed)[0], "item")
+
+    def _paired(self, args: Sequence[Any]) -> Iterator[tuple[Any, Hint]]:
+        return zip(args, chain(self._positional, repeat(self._more_positional)), strict=False)
+
+    def dump_arguments(
+        self, args: Sequence[Any], kwargs: Mapping[str, Any], serializer_id: int
+    ) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
+        named, other = self._named, self._more_named
+        return (
+            tuple([hint.dump(value, serializer_id) for value, hint in self._paired(args)]),
+            kwargs and {key: named.get(key, other).dump(value, serializer_id) for key, value in kwargs.items()},
+        )
+
+    def load_result(self, data: object) -> Any:
+        return self._result.read(data, _UNREADABLE)
+
+    def load_item(self, data: object) -> Any:
+        return self._item.read(data, _UNREADABLE)
+
+    def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        """Run the member with converted arguments. The result is, awaits or yields plain data."""
+        try:
+            args = [hint.load(value) for value, hint in self._paired(args)]
+            if kwargs:
+                kwargs = {key: self._named.get(key, self._more_named).load(value) for key, value in kwargs.items()}
+        except TypeError as error:
+            raise TypeError(f"{self._name}() argument {error}") from None
+        serializer_id = current_context.serializer_id
+        result = self._accessor(obj, *args) if self._accessor else getattr(obj, self._name)(*args, **kwargs)
+        return self._outcome(result, serializer_id)
+
+    def _outcome(self, result: Any, serializer_id: int) -> Any:
+        kind = type(result)
+        if hasattr(kind, "__await__"):
+            return self._awaited(result, serializer_id)
+        if hasattr(kind, "__anext__"):
+            return self._async_items(result, serializer_id)
+        if hasattr(kind, "__next__"):
+            return (self._dump(self._item, item, serializer_id) for item in result)
+        return self._dump(self._result, result, serializer_id)
+
+    async def _awaited(self, result: Awaitable[Any], serializer_id: int) -> Any:
+        return self._outcome(await result, serializer_id)
+
+    async def _async_items(self, items: AsyncIterator[Any], serializer_id: int) -> AsyncIterator[Any]:
+        async for item in items:
+            yield self._dump(self._item, item, serializer_id)
+
+    def _dump(self, hint: Hint, value: object, serializer_id: int) -> Any:
+        try:
+            return hint.dump(value, serializer_id)
+        except TypeError as error:  # to the caller, that would mean a wrong argument
+            raise PyroError(f"{self._name} ran, but cannot return its {error}") from None
+
+
+def _as_list(hint: Any, origins: tuple[type, ...]) -> Any:
+    if (typing.get_origin(hint) or hint) not in origins:
+        return hint
+    return list.__class_getitem__((typing.get_args(hint) or [Any])[0])
+
+
+def signatures_of(
+    cls: type, methods: Mapping[str, Any], properties: Mapping[str, Any]
+) -> dict[tuple[str, str], Signature]:
+    """Return the signatures by the method of a request, and the member that it names."""
+    found = {}
+    for name, member in {**methods, **properties}.items():
+        try:
+            if name in methods:
+                found[name, name] = Signature(name, *_describe_method(cls, name))
+                continue
+            getter = member.func if isinstance(member, functools.cached_property) else member.fget
+            hint = _hints(cls, getter).get("return", Any) if getter else Any
+            found["__getattr__", name] = Signature(name, [], {"return": hint}, getattr)
+            if setter := getattr(member, "fset", None):
+                hint = _hints(cls, setter).get(list(inspect.signature(setter).parameters)[-1], hint)
+            value = Parameter("value", Parameter.POSITIONAL_ONLY)
+            found["__setattr__", name] = Signature(name, [value], {"value": hint}, setattr)
+        except NameError as error:
+            raise NameError(f"{cls.__qualname__}.{name}: its type hints must exist at run time: {error}") from None
+        except (TypeError, ValueError) as error:
+            raise TypeError(f"{cls.__qualname__}.{name}: {error}") from None
+    return found
+
+
+def _describe_method(cls: type, name: str) -> tuple[list[Parameter], dict[str, Any]]:
+    """An override without hints has those of the method that it overrides, as in the Protocol that it implements."""
+    method = getattr(cls, name)
+    parameters = list(inspect.signature(method).parameters.values())
+    has_self = not inspect.ismethod(method) and not isinstance(inspect.getattr_static(cls, name), staticmethod)
+    if has_self and parameters and parameters[0].kind is not Parameter.VAR_POSITIONAL:
+        del parameters[0]
+    versions = (_hints(cls, getattr(base, name)) for base in cls.__mro__ if callable(getattr(base, name, None)))
+    return parameters, next(filter(None, versions), {})
+
+
+def _hints(cls: type, function: Any) -> dict[str, Any]:
+    nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
+    return typing.get_type_hints(function, localns=nested, include_extras=True)

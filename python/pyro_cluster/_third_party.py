@@ -1,0 +1,117 @@
+"""pydantic's models and numpy's arrays as plain data. Only the application imports those libraries."""
+
+from __future__ import annotations
+
+import datetime
+import inspect
+import sys
+import typing
+from typing import Any
+
+import msgspec
+
+_DTYPE_KINDS = "biufcmMSU"  # not objects, whose buffer has pointers, and not records
+
+
+class _Array(msgspec.Struct):
+    dtype: str
+    shape: list[int]
+    data: bytearray  # a copy, so that the array is writable
+
+
+def _is(cls: Any, module: str, name: str) -> bool:
+    cls = typing.get_origin(cls) or cls
+    return isinstance(cls, type) and issubclass(cls, getattr(sys.modules.get(module), name, ()))
+
+
+def check(cls: Any) -> None:
+    """Raise TypeError unless load() can make a class that msgspec does not know."""
+    if _is(cls, "pydantic", "BaseModel"):
+        if "by_name" not in inspect.signature(getattr(cls, "model_validate", check)).parameters:
+            raise TypeError(f"{cls.__name__} needs pydantic 2.11 or newer")
+    elif cls is not object and not _is(cls, "numpy", "ndarray"):
+        raise TypeError(f"{cls!r} is no dataclass, attrs class, pydantic model or supported standard type")
+
+
+def dump(value: Any) -> Any:
+    cls = type(value)
+    if _is(cls, "pydantic", "BaseModel"):
+        fields = value.model_dump(by_alias=False, round_trip=True)
+        kept = (bytes, bytearray, datetime.timedelta)
+        return in_seconds(msgspec.to_builtins(fields, builtin_types=kept, enc_hook=_dump_field))
+    if _is(cls, "numpy", "generic"):
+        return value.item()
+    if _is(cls, "numpy", "ndarray") and not _is(cls, "numpy.ma", "MaskedArray"):
+        if value.dtype.kind not in _DTYPE_KINDS:
+            raise TypeError(f"an array of {value.dtype} cannot be sent")
+        return {"dtype": value.dtype.str, "shape": list(value.shape), "data": value.tobytes()}
+    base: Any
+    for base in (str, int, float, bytes):
+        if isinstance(value, base):
+            return str.__str__(value) if base is str else base(value)
+    if isinstance(value, datetime.date):
+        return value.isoformat()
+    if isinstance(value, typing.Mapping):
+        return dict(value)
+    if isinstance(value, typing.Sequence | typing.AbstractSet | typing.ValuesView):
+        return list(value)
+    raise TypeError(f"an instance of {cls.__qualname__} cannot be sent")
+
+
+def dump_for_json(value: Any) -> Any:
+    """pydantic would take base64 text for the bytes themselves, so they get serpent's form."""
+    data = dump(value)
+    return _mark_bytes(data) if _is(type(value), "pydantic", "BaseModel") else data
+
+
+def _mark_bytes(data: Any) -> Any:
+    if isinstance(data, dict):
+        return {key: _mark_bytes(item) for key, item in data.items()}
+    if isinstance(data, list):
+        return [_mark_bytes(item) for item in data]
+    return {"data": data, "encoding": "base64"} if isinstance(data, bytes | bytearray) else data
+
+
+def _dump_field(value: Any) -> Any:
+    if hasattr(value, "get_secret_value"):
+        return value.get_secret_value()  # pydantic would send asterisks
+    return sys.modules["pydantic_core"].to_jsonable_python(value)
+
+
+def in_seconds(data: Any) -> Any:
+    """Replace each timedelta by its seconds, which is how serpent and Go write durations."""
+    if isinstance(data, dict):
+        return {key: in_seconds(item) for key, item in data.items()}
+    if isinstance(data, list | tuple):
+        return [in_seconds(item) for item in data]
+    return data.total_seconds() if isinstance(data, datetime.timedelta) else data
+
+
+def load(cls: Any, data: Any) -> Any:
+    if cls is object:
+        return data
+    if _is(cls, "numpy", "ndarray"):
+        return _load_array(cls, data)
+    try:
+        return cls.model_validate(data, strict=False, by_name=True)
+    except sys.modules["pydantic"].ValidationError as error:
+        first = error.errors()[0]
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+        raise ValueError(f"{path}: {first['msg']}" if path else first["msg"]) from None
+
+
+def _load_array(hint: Any, data: Any) -> Any:
+    numpy = sys.modules["numpy"]
+    if listed := isinstance(data, list | tuple):  # from a caller without numpy
+        array = numpy.array(data)
+    else:
+        raw = msgspec.convert(data, _Array)
+        array = numpy.frombuffer(raw.data, raw.dtype).reshape(raw.shape)
+    if array.dtype.kind not in _DTYPE_KINDS:
+        raise TypeError(f"an array of {array.dtype} cannot be received")
+    wanted = next((item for dtype in typing.get_args(hint)[1:] for item in typing.get_args(dtype)), None)
+    if not _is(wanted, "numpy", "generic") or numpy.issubdtype(array.dtype, typing.get_origin(wanted) or wanted):
+        return array
+    if listed and (array.dtype.kind in "iu" or not array.size or numpy.can_cast(array.dtype, wanted, "same_kind")):
+        return numpy.array(data, wanted)
+    return array.astype(wanted, casting="safe")
