@@ -78,6 +78,9 @@ func CallerFrom(ctx context.Context) (Caller, bool) {
 	if info == nil {
 		return Caller{}, false
 	}
+	if c, ok := core.ConnValue(ctx).(client); ok {
+		return c.Caller, true
+	}
 	c := Caller{Name: info.Principal, peer: info.Peer}
 	if c.Name == "" {
 		c.Name = auth.NameOf(info.PeerCertificate())

@@ -17,7 +17,7 @@ const followEvery = time.Second
 // last rules stay in force.
 //
 // Callers must be authenticated: give the server's [core.DaemonOptions] a ValidateHandshake from
-// package auth.
+// [Guard.Authenticate], or from package auth.
 func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, error) {
 	ctx = naming.WithConsistency(ctx, naming.MaxAge(followEvery))
 	first, err := ns.Rules(ctx)
@@ -27,6 +27,7 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 	var now atomic.Pointer[naming.Rules]
 	now.Store(&first)
 	g := NewGuard(func() (string, uint64) { r := now.Load(); return r.Text, r.Revision }, opts)
+	g.nodes = ns
 	go func() {
 		tick := time.NewTicker(followEvery)
 		defer tick.Stop()
@@ -36,6 +37,11 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 			case <-ctx.Done():
 				return
 			case <-tick.C:
+			}
+			if clients := g.clients.Load(); clients != nil {
+				bounded, cancel := context.WithTimeout(ctx, nodeTimeout)
+				_ = clients.refresh(bounded) // an outage is logged below
+				cancel()
 			}
 			next, err := ns.Rules(ctx)
 			if err == nil {
@@ -53,7 +59,10 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 // denies.  object is the object's name in the rules.
 func (g *Guard) Intercept(object string) func(ctx context.Context, member string, run func(context.Context) error) error {
 	return func(ctx context.Context, member string, run func(context.Context) error) error {
-		if err := g.CheckCall(ctx, object, member); err != nil {
+		if g == nil {
+			return run(ctx)
+		}
+		if err := g.CheckCall(g.clients.Load().withClient(ctx), object, member); err != nil {
 			return err
 		}
 		return run(ctx)

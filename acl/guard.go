@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // Source supplies the rules of a [Guard]: their text, and a revision that grows with each change.
@@ -23,6 +24,9 @@ type Guard struct {
 	source Source
 	opts   GuardOptions
 	rules  atomic.Pointer[compiled]
+
+	nodes   *naming.Client                // set by Follow
+	clients atomic.Pointer[authenticator] // set by Authenticate
 
 	mu    sync.Mutex // guards piped, and is held while the rules are reloaded
 	piped map[*piped]struct{}

@@ -15,6 +15,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
 )
 
+// annotationServerToken carries the result of [ProxyOptions].ServerToken in CONNECT.
+const annotationServerToken = "PCTK"
+
 // connector makes the connections of a proxy, and remembers what the server speaks.
 type connector struct {
 	proxy   *Proxy
@@ -141,6 +144,11 @@ func (d *connector) dialAndHandshake(ctx context.Context, uri python.URI, serial
 	}
 	c := newClientConn(d.proxy, nc, address, uri.Object, s)
 	c.setVersion(version)
+	if sign := d.proxy.opts.ServerToken; sign != nil && version != wire.Version48 {
+		if token := sign(uri); token != "" {
+			ctx = WithAnnotation(ctx, annotationServerToken, []byte(token))
+		}
+	}
 	data, err := d.handshakeData(ctx)
 	if err == nil {
 		err = c.handshake(ctx, data, d.proxy.opts.ValidateHandshake)

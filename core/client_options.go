@@ -30,6 +30,9 @@ type ProxyOptions struct {
 	// Credentials, if not nil, replaces Handshake.  It is called for each connection, so it can
 	// return a fresh token.  Its result is not included when the proxy is sent as a value.
 	Credentials func(ctx context.Context) (any, error)
+	// ServerToken, if not nil, is called for each connection.  Its result, unless empty, identifies
+	// the client to a server that enforces the cluster's ACL; see naming.Client.ServerToken.
+	ServerToken func(server python.URI) string
 	// ValidateHandshake sees the server's answer to Handshake; its error fails the connect.
 	ValidateHandshake func(response any) error
 	// Compress compresses requests of more than 100 bytes with zlib if that makes them shorter, as

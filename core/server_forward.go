@@ -42,6 +42,8 @@ type Forwarder interface {
 // Visitor is a client that wants to call an object which the daemon does not have.
 type Visitor struct {
 	Object string // the id that the client uses
+	// ServerToken replaces that of the options of Connect, so that a server can identify the client.
+	ServerToken func(server python.URI) string
 
 	conn       *serverConn
 	serializer python.Serializer
@@ -61,6 +63,7 @@ type Visitor struct {
 // [ErrNotAdmitted], unless it is temporary.
 func (v *Visitor) Connect(ctx context.Context, uri python.URI, opts ProxyOptions) (*Proxy, error) {
 	opts.Plain, opts.Protocol, opts.Handshake, opts.Credentials = !v.shares || opts.Compress, wire.ProtocolVersion, v.handshake, nil
+	opts.ServerToken = v.ServerToken
 	if v.conn.Pyro4 != nil {
 		opts.Protocol = wire.Version48
 	}

@@ -166,6 +166,9 @@ var (
 func New(group string, r Resolver, opts Options) *Proxy {
 	opts = opts.withDefaults()
 	opts.Proxy.ConnectTimeout, opts.Proxy.SilenceTimeout = opts.ConnectTimeout, opts.SilenceTimeout
+	if signer, ok := r.(interface{ ServerToken(python.URI) string }); ok && opts.Proxy.ServerToken == nil {
+		opts.Proxy.ServerToken = signer.ServerToken
+	}
 	return newProxy(group, r, opts, func(uri python.URI) endpoint { return newCoreEndpoint(uri, opts.Proxy) })
 }
 

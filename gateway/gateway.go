@@ -194,7 +194,7 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 	if err := g.authorizeEarly(r.Context(), c); err != nil {
 		return err
 	}
-	o, err := g.objects.enter(c.object)
+	o, err := g.objects.enter(r.Context(), c.object)
 	if err != nil {
 		return err
 	}

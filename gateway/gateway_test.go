@@ -303,7 +303,7 @@ func (all *objects) count() int {
 func (all *objects) isOpen(name string) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return all.open[name] != nil
+	return all.open[objectKey{name: name}] != nil
 }
 
 func TestTooManyObjects(t *testing.T) {

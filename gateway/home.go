@@ -85,7 +85,7 @@ func (g *Gateway) list(ctx context.Context) (objects []listed, more bool, err er
 
 // ask fetches the metadata of an object.
 func (g *Gateway) ask(ctx context.Context, l *listed) {
-	o, err := g.objects.enter(l.Name)
+	o, err := g.objects.enter(ctx, l.Name)
 	if err == nil {
 		defer g.objects.leave(o)
 		var d *description

@@ -32,19 +32,22 @@ const calledAs = "PCAS"
 
 // objects is an LRU cache of proxies, which requests share.
 type objects struct {
-	names   naming.Registry
-	opts    failover.Options
-	closing sync.WaitGroup // goroutines that close proxies
+	names    naming.Registry
+	opts     failover.Options
+	onBehalf func(context.Context) (string, func(python.URI) string) // may be nil
+	closing  sync.WaitGroup                                          // goroutines that close proxies
 
 	mu     sync.Mutex // guards what follows
-	open   map[string]*object
+	open   map[objectKey]*object
 	closed bool
 }
+
+type objectKey struct{ name, client string }
 
 // object is an object that has connections.
 type object struct {
 	*failover.Proxy
-	name   string
+	objectKey
 	opts   core.ProxyOptions
 	gone   atomic.Bool // the name was removed
 	known  atomic.Pointer[description]
@@ -61,19 +64,23 @@ func newObjects(names naming.Registry, opts Options) *objects {
 	proxy.Serializer, proxy.MaxMessageBytes = "json", opts.MaxResultBytes
 	proxy.IsolateCalls = true // a session instance belongs to a connection, and must not pass from one HTTP client to the next
 	return &objects{
-		names: names, open: make(map[string]*object),
+		names: names, onBehalf: opts.OnBehalf, open: make(map[objectKey]*object),
 		opts: failover.Options{CallTimeout: opts.Timeout, ReachTimeout: opts.ReachTimeout, Proxy: proxy, Observer: opts.Observer},
 	}
 }
 
 // enter returns the named object.  The caller must call leave.
-func (all *objects) enter(name string) (*object, error) {
+func (all *objects) enter(ctx context.Context, name string) (*object, error) {
+	key, token := objectKey{name: name}, all.opts.Proxy.ServerToken
+	if all.onBehalf != nil {
+		key.client, token = all.onBehalf(ctx)
+	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.closed {
 		return nil, core.ErrClosed
 	}
-	o := all.open[name]
+	o := all.open[key]
 	if o != nil && o.gone.Load() {
 		all.dropLocked(o)
 		o = nil
@@ -82,12 +89,13 @@ func (all *objects) enter(name string) (*object, error) {
 		if len(all.open) >= maxObjects && !all.dropOldestLocked() {
 			return nil, &refusal{http.StatusServiceUnavailable, "calls of too many objects are in flight: try again"}
 		}
-		o = &object{name: name, opts: all.opts.Proxy, asking: make(chan struct{}, 1)}
+		o = &object{objectKey: key, opts: all.opts.Proxy, asking: make(chan struct{}, 1)}
 		opts := all.opts
+		opts.Proxy.ServerToken = token
 		opts.Proxy.ConnectAnnotations = core.Annotations{calledAs: []byte(name)}
 		o.Proxy = failover.New(name, registry{all.names, &o.gone}, opts)
 		o.timer = time.AfterFunc(idleTimeout, func() { all.closeIdle(o) })
-		all.open[name] = o
+		all.open[key] = o
 	}
 	o.users++
 	o.used = time.Now()
@@ -101,7 +109,7 @@ func (all *objects) leave(o *object) {
 	o.used = time.Now()
 	switch {
 	case o.users > 0:
-	case all.open[o.name] != o:
+	case all.open[o.objectKey] != o:
 		all.closeLocked(o)
 	case o.gone.Load(): // usually a name that never existed
 		all.dropLocked(o)
@@ -112,7 +120,7 @@ func (all *objects) leave(o *object) {
 func (all *objects) closeIdle(o *object) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.open[o.name] != o {
+	if all.open[o.objectKey] != o {
 		return
 	}
 	idle := time.Since(o.used)
@@ -139,7 +147,7 @@ func (all *objects) dropOldestLocked() bool {
 
 // dropLocked forgets an object, whose last user closes it.
 func (all *objects) dropLocked(o *object) {
-	delete(all.open, o.name)
+	delete(all.open, o.objectKey)
 	if o.users == 0 {
 		all.closeLocked(o)
 	}
@@ -156,7 +164,7 @@ func (all *objects) close() {
 	all.mu.Lock()
 	all.closed = true
 	for _, o := range all.open {
-		delete(all.open, o.name)
+		delete(all.open, o.objectKey)
 		all.closeLocked(o)
 	}
 	all.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
@@ -55,6 +56,9 @@ type Options struct {
 	// Proxy are the options for connections to the servers of objects.  The serializer is always
 	// JSON, and IsolateCalls is always set.
 	Proxy core.ProxyOptions
+	// OnBehalf, if not nil, returns a key for the client of a request, and the Proxy.ServerToken that
+	// identifies it to servers.  Clients with different keys share no connections.
+	OnBehalf func(ctx context.Context) (client string, token func(python.URI) string)
 	// Observer is notified of calls.  It may be nil.
 	Observer failover.Observer
 }

@@ -125,6 +125,10 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"drain":    needs("admin"),
 			"undrain":  needs("admin"),
 			"remove":   needs("admin", "unknown"),
+
+			"call_rules":   needs(authenticated, "x", []string{"m"}),
+			"authenticate": needs(authenticated, "token", "audience"),
+			"unenforced":   needs(authenticated, ""),
 		},
 		"Pyro.Support": {
 			"read": needs("admin", "runtime.json"),

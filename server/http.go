@@ -175,6 +175,7 @@ func (n *Node) openGateway(observer failover.Observer) error {
 	opts.Proxy, opts.Observer = n.dial, observer
 	opts.Proxy.Intercept = n.spans.Call()
 	opts.Authorize, opts.Allowed = authz.Authorize(n.guard), authz.Allowed(n.guard)
+	opts.OnBehalf = n.vouch
 	g, err := gateway.New(n.names.Groups(), opts)
 	n.gateway.Store(g)
 	return err

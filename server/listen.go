@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
@@ -59,14 +60,17 @@ func (n *Node) listenPyro(ctx context.Context, files openfiles.Limit) error {
 	n.spans = nodetrace.New(n.cfg.TracerProvider, n.cfg.Host, portOf(ln))
 	var route acl.ForwardFunc
 	if !n.cfg.NoRouter {
-		route = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) { return n.router.Forward(ctx, v) }
+		route = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
+			_, v.ServerToken = n.vouch(ctx)
+			return n.router.Forward(ctx, v)
+		}
 	}
 	limits := n.cfg.Limits
 	n.daemon, err = core.NewDaemon(files.Listener(ln, openfiles.Client, n.log), core.DaemonOptions{
 		Advertise:               advertised(n.cfg.Advertise, n.cfg.Host, portOf(ln)),
 		TLS:                     n.serverTLS(),
 		TLSOptional:             n.cfg.TLSOptional,
-		ValidateHandshake:       acl.Direct(n.policy.ValidateHandshake),
+		ValidateHandshake:       acl.Direct(n.policy.WithServerTokens(func(id string) python.URI { return n.daemon.URI(id) })),
 		Forward:                 n.spans.Forward(n.guard.Forward(n.policy.Forward(n.conductor.Forward(route)))),
 		MaxConnections:          limits.MaxConnections,
 		MaxConnectionsPerClient: limits.MaxConnectionsPerClient,

@@ -35,7 +35,8 @@ type Node struct {
 	// These are set by New.
 	cfg        Config // with defaults
 	log        *slog.Logger
-	policy     authn.Policy      // credentials that clients must present
+	policy     authn.Policy // credentials that clients must present
+	vouchers   *authn.Vouchers
 	dial       core.ProxyOptions // for connections to object servers
 	listenTCP  func(ctx context.Context, address string) (net.Listener, error)
 	daemon     *core.Daemon
@@ -92,6 +93,7 @@ func New(cfg Config) (*Node, error) {
 		Secret:      cfg.Secret,
 		Certificate: cfg.TLS != nil && !cfg.TLSOptional && cfg.TLS().ClientAuth == tls.RequireAndVerifyClientCert,
 	}
+	n.vouchers = authn.NewVouchers()
 	n.dial = core.ProxyOptions{TLSSource: cfg.DialTLS, TLSCommonName: cfg.DialTLSCommonName}
 	if m := host.Of(cfg.DataDir); m != nil {
 		n.listenTCP, n.dial.Dial = m.Listen, m.Dial
@@ -101,7 +103,7 @@ func New(cfg Config) (*Node, error) {
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.auditDecision, Ready: n.aclKnown.Check, Logger: n.log})
 	n.events = broker.New(broker.Options{Proxy: n.dial, Guard: n.guard, Logger: n.log})
 	n.conductor = conductor.New(conductor.Options{
-		Proxy: n.dial, Guard: n.guard, Logger: n.log, PrimaryTimeout: cfg.PrimaryTimeout, Ready: n.checkReady,
+		Proxy: n.dial, Guard: n.guard, Logger: n.log, PrimaryTimeout: cfg.PrimaryTimeout, Ready: n.checkReady, Caller: authn.Encode,
 		Transfer: func(ctx context.Context, node string) error { return n.raft.Load().TransferLeadership(ctx, node) },
 	})
 	if b := cfg.Backup; b != nil {

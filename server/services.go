@@ -48,6 +48,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	adminServant := nameserver.AdminServant(n.names.Guarded(operator{admin{raft}, n}))
 	adminServant.Methods = append(adminServant.Methods, nameserver.IdentifyMethod(n.policy.Identify))
 	adminServant.Methods = append(adminServant.Methods, n.drainMethods()...)
+	adminServant.Methods = append(adminServant.Methods, n.guardMethods()...)
 	for id, servant := range map[string]*expose.Servant{
 		naming.ObjectID:    n.names.Servant(),
 		naming.AdminID:     adminServant,

@@ -196,8 +196,8 @@ func (c *Config) checkGateway() error {
 		return nil
 	}
 	g := *c.HTTP.Gateway
-	if g.Authorize != nil || g.Allowed != nil || g.Observer != nil || !reflect.ValueOf(g.Proxy).IsZero() {
-		return invalid(f, textf("%s sets Authorize, Allowed, Observer or Proxy", f), textf("leave them to the node, which applies the cluster's ACL"))
+	if g.Authorize != nil || g.Allowed != nil || g.OnBehalf != nil || g.Observer != nil || !reflect.ValueOf(g.Proxy).IsZero() {
+		return invalid(f, textf("%s sets Authorize, Allowed, OnBehalf, Observer or Proxy", f), textf("leave them to the node, which applies the cluster's ACL"))
 	}
 	if _, err := gateway.New(nil, g); err != nil {
 		return &ConfigError{Field: string(f), Err: err}

@@ -202,7 +202,7 @@ func (f *callFlags) call(ctx context.Context, out io.Writer, g *globals, target 
 
 // proxy returns the options for connections to the object's servers.
 func (f *callFlags) proxy(g *globals) (core.ProxyOptions, error) {
-	proxy, err := g.secure.client()
+	proxy, err := g.objectProxy()
 	if err != nil {
 		return proxy, err
 	}
@@ -246,7 +246,7 @@ func (f *callFlags) handshake() (any, error) {
 var objectStart = regexp.MustCompile(`^\{\s*(?:$|["'][\w-]+["']\s*:)`)
 
 // explain reports what is known about a failed call.  An exception of the method always exits with 1:
-// the other exit codes are for the name server's own exceptions.
+// the other exit codes are for the name server's own exceptions, and the ACL's.
 func (f *callFlags) explain(stderr io.Writer, target, member string, err error) error {
 	raised, ok := errors.AsType[*python.Exception](err)
 	if ok && f.traceback {
@@ -257,6 +257,8 @@ func (f *callFlags) explain(stderr io.Writer, target, member string, err error) 
 	switch {
 	case err == nil:
 		return nil
+	case ok && isDenial(raised, target, member):
+		return &failure{exitRefused, raised, `see "pyro-cluster acl explain"`}
 	case !isUnanswered(err) && ok:
 		return &failure{exitFailed, raised, ""}
 	case !isUnanswered(err):
@@ -266,6 +268,13 @@ func (f *callFlags) explain(stderr io.Writer, target, member string, err error) 
 		return &failure{code, fmt.Errorf("%s of %s did not run: %w", member, target, rootCause(err)), hint}
 	}
 	return &failure{exitFailed, fmt.Errorf("%s of %s may have run: %w", member, target, rootCause(err)), "find out before calling again"}
+}
+
+// isDenial reports whether the ACL has denied this very call, and not one that the method made.
+func isDenial(e *python.Exception, target, member string) bool {
+	action := ` may not call:` + regexp.QuoteMeta(target) + `\.(?:__[gs]etattr__|` + regexp.QuoteMeta(member) + `)[ :]`
+	named, _ := regexp.MatchString(action, e.Text()) // fails only for invalid UTF-8, which names nothing
+	return named && e.Is(python.PermissionError)
 }
 
 // isUnanswered reports whether no server answered a call.

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/servertoken"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
@@ -72,9 +73,9 @@ func (s *security) client() (core.ProxyOptions, error) {
 	return opts, err
 }
 
-// withoutSecret removes the secret, which only nodes may see.
+// withoutSecret replaces the secret, which only nodes may see, by server tokens.
 func withoutSecret(opts core.ProxyOptions) core.ProxyOptions {
-	opts.Handshake = nil
+	opts.Handshake, opts.ServerToken = nil, servertoken.FromSecret(opts.Handshake)
 	return opts
 }
 

@@ -35,6 +35,7 @@ writes nor linearizable reads work.`,
 					if s.AddGroups(groups); err != nil {
 						s.AddUnchecked("Object groups", err)
 					}
+					s.Notes = append(s.Notes, diagnosis.Unenforced(ctx, c, "")...)
 				}
 				s.NoteUnchecked(rows)
 				s.Conclude(rows)

@@ -144,6 +144,9 @@ func parseSecrets(content []byte) (*secrets, error) {
 		accepted = append(accepted, line.Text, "\ufeff"+line.Text)
 		name, spacedKey, named := strings.Cut(line.Text, ":")
 		if !named {
+			if len(line.Text) >= minKeyBytes {
+				s.keys[""] = append(s.keys[""], []byte(line.Text))
+			}
 			continue
 		}
 		name, key := textfile.Trim(name), textfile.Trim(spacedKey)

@@ -165,7 +165,15 @@ class Client:
 
     def _dialer(self, serializer: str, handshake: Callable[[URI], object]) -> Dialer:
         codec = _codec(serializer)
-        return Dialer(self.runtime, self._pool, codec, self.config.client_tls, handshake, self._max_connections)
+        return Dialer(
+            self.runtime,
+            self._pool,
+            codec,
+            self.config.client_tls,
+            handshake,
+            self._max_connections,
+            self.config.secret,
+        )
 
     async def _members(self, name: str, version: int | None, timeout: float | None) -> dict[str, Any]:
         if version is None:

@@ -9,7 +9,7 @@ from typing import Any
 
 from Pyro5 import errors, protocol, serializers
 
-from . import _codes, _contract, _exceptions, _values
+from . import _codes, _contract, _exceptions, _token, _values
 from ._encoding import PACKED, ClientCodec
 from ._runtime import RemoteStopIteration, Stream, is_deadline
 from ._values import Serializer
@@ -63,10 +63,12 @@ class Connection:
         self._sending = False
         self._chunks: list[bytes] = []  # of a reply that is incomplete; the first has the header
 
-    async def handshake(self, object_id: str, value: object, deadline: float) -> None:
+    async def handshake(self, object_id: str, value: object, deadline: float, token: bytes = b"") -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
         # PCAB asks for the annotations of core/DESIGN.md, on a plain connection.
         annotations = {"PCAB": b"\0", "PCNS": b"", PACKED: b""}
+        if token:
+            annotations[_token.ANNOTATION] = token
         await self.stream.send(self._encode(protocol.MSG_CONNECT, 0, payload, annotations, None), deadline)
         reply = await self._read(deadline)
         try:

@@ -7,23 +7,32 @@ import contextvars
 import math
 import time
 from collections.abc import Callable, Coroutine, Generator
-from typing import Any
+from typing import Any, NamedTuple
 
 from Pyro5.callcontext import current_context
 
 from ._stats import UNKNOWN
 
 
+class Identity(NamedTuple):
+    """A caller, and the credentials that it has proved."""
+
+    name: str | None
+    local: bool = False
+    token: bool = False
+    certificate: bool = False
+
+
 class CallInfo:
     """The result of :func:`current_call`."""
 
-    __slots__ = ("_began", "_deadline", "_id", "_member", "_suffix", "caller")
+    __slots__ = ("_began", "_deadline", "_id", "_identity", "_member", "_suffix", "caller")
 
     caller: str | None
-    """The common name in the peer's verified certificate. For a routed or replicated call, the peer is a node."""
+    """The authenticated user. In a group without ``acl=True``, the name in the certificate of the client or router."""
 
-    def __init__(self, caller: str | None, began: float, deadline: float, id: bytes, suffix: str = "") -> None:
-        self.caller = caller
+    def __init__(self, identity: Identity, began: float, deadline: float, id: bytes, suffix: str = "") -> None:
+        self.caller, self._identity = identity.name, identity
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
         self._member: str | None = UNKNOWN  # under which it is counted
 

@@ -14,9 +14,11 @@ from typing import Any
 
 from Pyro5 import config, errors, protocol, serializers, socketutil
 
+from . import _token
 from ._capacity import ShuttingDown
 from ._dispatch import Dispatcher, refusal, serializer_of
 from ._encoding import PACKED
+from ._guard import GREETING
 from ._reactor import REACTOR
 from ._runtime import reset_after_fork
 from ._server_connection import Connection, reply_to
@@ -192,7 +194,11 @@ class Daemon:
                     STATS.count_connection("refused")
                     raise errors.DaemonError(f"no free workers: all {self._max_connections} connections are in use")
                 self._connections.add(connection)
-            payload = serializer.dumps({"handshake": "hello", "meta": self._dispatcher.metadata(hello["object"])})
+            meta = self._dispatcher.metadata(hello["object"])
+            if guard := self._dispatcher.guard:
+                token = bytes(request.annotations.get(_token.ANNOTATION, b""))
+                connection.identity = guard.authenticate(connection, hello["object"], token)
+            payload = serializer.dumps({"handshake": GREETING if guard else "hello", "meta": meta})
         except Exception as error:  # noqa: BLE001 - the client gets the reason
             if request.serializer_id not in serializers.serializers_by_id:
                 request.serializer_id = serializers.MarshalSerializer.serializer_id

@@ -18,9 +18,10 @@ from Pyro5.callcontext import current_context
 
 from . import _codes, _exceptions
 from ._capacity import Capacity, Overloaded, ShuttingDown, Stalled
-from ._context import CURRENT, CallInfo
+from ._context import CURRENT, CallInfo, Identity
 from ._encoding import ServerCodec
 from ._expose import Interface, Operation, contain
+from ._guard import Guard
 from ._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from ._server_connection import Connection, reply_to
 from ._server_iterators import Iterators
@@ -62,6 +63,7 @@ class Dispatcher:
         capacity: Capacity | None = None,
         max_oneway: int = MAX_ONEWAY,
         interceptors: Sequence[Interceptor] = (),
+        guard: Guard | None = None,
     ) -> None:
         extra = extra or {}
         if clash := extra.keys() & (interface.methods.keys() | interface.properties.keys()):
@@ -69,7 +71,8 @@ class Dispatcher:
         if name == core.DAEMON_NAME:
             raise errors.DaemonError(f"the name {name} is reserved")
         self.activity = Activity()
-        self.iterators = Iterators(self._log)
+        self.guard = guard
+        self.iterators = Iterators(self._log, guard)
         self.name, self._interface, self._run = name, interface, run
         self.capacity = capacity or Capacity(None)
         self._interceptors = interceptors
@@ -169,6 +172,8 @@ class Dispatcher:
             raise AttributeError(f"{target} has no attribute {method!r}")
         member, operation = self._interface.operation(method, args, kwargs)
         call._member = member
+        if self.guard:
+            self.guard.check(call._identity, member)
         self.capacity.acquire(call, is_lost, mid_batch)
         try:
             if self._interceptors:
@@ -187,7 +192,7 @@ class Dispatcher:
 
     def _subcall(self, parent: CallInfo, suffix: str, size: int, *request: Any) -> Any:
         """Run and count a call that has no reply of its own."""
-        call = CallInfo(parent.caller, time.monotonic(), parent._deadline, parent._id, suffix)
+        call = CallInfo(parent._identity, time.monotonic(), parent._deadline, parent._id, suffix)
         context, outcome = contextvars.Context(), OK
         context.run(CURRENT.set, call)
         try:
@@ -269,6 +274,10 @@ def _enter(connection: Connection, request: Any) -> CallInfo:
     annotations, flags = request.annotations, request.flags
     # These are removed, since stock proxies would send them on with each call that the method makes.
     milliseconds, call_id = annotations.pop("PCDL", b""), annotations.pop("PCCI", b"")
+    identity = connection.identity
+    if connection.credentials is not None:  # the leader, which names its client; an earlier release does not
+        who = bytes(annotations.pop("PCWH", b""))
+        identity = Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)
     if annotations:
         annotations.pop("PCSQ", None)
         annotations.pop("PCID", None)
@@ -281,7 +290,7 @@ def _enter(connection: Connection, request: Any) -> CallInfo:
     values["client"], values["client_sock_addr"] = connection, connection.peer
     values["seq"], values["msg_flags"], values["serializer_id"] = request.seq, flags, request.serializer_id
     values["annotations"], values["response_annotations"] = annotations, {}
-    return CallInfo(connection.common_name, now, deadline, bytes(call_id) if len(call_id) == 16 else fresh)
+    return CallInfo(identity, now, deadline, bytes(call_id) if len(call_id) == 16 else fresh)
 
 
 def _not_admitted(reason: Overloaded) -> Exception:

@@ -20,6 +20,7 @@ from ._endpoint import Endpoint, join_location
 from ._outlier import FailureRate
 from ._pool import Pool
 from ._runtime import Runtime, is_deadline, log
+from ._token import server_token
 from ._values import Serializer
 
 TRANSPORT_ERRORS = (OSError, CommunicationError)
@@ -44,6 +45,7 @@ class Dialer:
     tls: Callable[[], ssl.SSLContext | None]
     handshake: Callable[[URI], object]
     max_connections: int
+    secret: Callable[[], str | None] = lambda: None
 
 
 def is_denial(error: BaseException) -> bool:
@@ -116,7 +118,8 @@ class Member:
             stream = await self.endpoint.open(dialer.runtime, dialer.tls(), deadline, ips)
         connection = Connection(stream, dialer.serializer, self._ref)
         try:
-            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline)
+            token = server_token(dialer.secret(), str(self.uri))
+            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token)
         except BaseException:
             connection.close()
             raise

@@ -65,19 +65,31 @@ class GroupMember:
     def check(self) -> Standing:
         try:
             group = run(self.client.read("members", self.name, timeout=_CHECK_TIMEOUT))
+        except PermissionError:
+            return self._check_without_lookup()
         except Pyro5.errors.NamingError as error:
             if code_of(error) == Code.UNKNOWN_NAME:
                 return Standing(member=False)
             raise
         for member in group["members"]:
             if member["uri"] == self.uri:
-                return Standing(
-                    True, None if member["alive"] else f"the nodes cannot reach {self.uri}: {member['reason']}"
-                )
+                return self._standing(member)
         with contextlib.suppress(Pyro5.errors.PyroError):
             if self.name in run(self.client.read("list", obj=_REPLICATOR, timeout=_CHECK_TIMEOUT)):
                 return Standing(False, f"{self.name} is a replicated object: serve it with replicated=True")
         return Standing(member=False)
+
+    def _check_without_lookup(self) -> Standing:
+        try:
+            member = run(self.client.read("report", self.name, self.uri, {}, timeout=_CHECK_TIMEOUT))
+        except AttributeError:  # an earlier release
+            return Standing(
+                not run(self.client.read("missing_members", [[self.name, self.uri]], timeout=_CHECK_TIMEOUT))
+            )
+        return self._standing(member) if member else Standing(member=False)
+
+    def _standing(self, member: dict[str, object]) -> Standing:
+        return Standing(True, None if member["alive"] else f"the nodes cannot reach {self.uri}: {member['reason']}")
 
     def leave(self, timeout: float) -> None:
         run(self.client.write("leave", self.name, self.uri, timeout=min(timeout / 2, _CHECK_TIMEOUT)))

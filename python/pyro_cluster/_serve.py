@@ -22,6 +22,7 @@ from ._contract import announce, contract_of
 from ._daemon import MAX_CONNECTIONS, MAX_HANDSHAKE_BYTES, Daemon
 from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation, Runner
+from ._guard import Guard
 from ._interceptor import Interceptor, check_interceptors
 from ._membership import GroupMember, Membership, ReplicaMember, Role
 from ._replica import Replica
@@ -47,6 +48,7 @@ def serve(
     allow: Iterable[Allowed] = (),
     new_contract: bool = False,
     tls: ssl.SSLContext | None = None,
+    acl: bool = False,
     max_concurrency: int | None = None,
     max_connections: int = MAX_CONNECTIONS,
     max_request_bytes: int | None = None,
@@ -75,6 +77,7 @@ def serve(
         allow=allow,
         new_contract=new_contract,
         tls=tls,
+        acl=acl,
         max_concurrency=max_concurrency,
         max_connections=max_connections,
         max_request_bytes=max_request_bytes,
@@ -101,6 +104,7 @@ class Server:
     to end at shutdown. ``allow`` adds classes, functions and packages that a replicated state may contain.
     ``new_contract`` joins a group whose members have other ``read_only`` and ``idempotent`` marks.
     ``tls`` is a server-side context to listen with, in place of the ``PCLUSTER_TLS`` files.
+    ``acl`` enforces the cluster's ``call:`` rules.
     ``max_concurrency`` calls run at a time; others wait, or are refused if they would miss their deadline.
     At ``max_connections`` a new connection replaces the idlest. Requests above ``max_request_bytes`` are refused,
     and so are handshakes above ``max_handshake_bytes``. ``max_oneway`` one-way calls run at a time. A method is
@@ -128,6 +132,7 @@ class Server:
         allow: Iterable[Allowed] = (),
         new_contract: bool = False,
         tls: ssl.SSLContext | None = None,
+        acl: bool = False,
         max_concurrency: int | None = None,
         max_connections: int = MAX_CONNECTIONS,
         max_request_bytes: int | None = None,
@@ -155,6 +160,8 @@ class Server:
             raise TypeError(
                 "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
             )
+        if not isinstance(acl, bool):
+            raise TypeError(f"acl is {acl!r}: want True or False, and set the rules with `pyro-cluster acl set`")
         _check_limit("max_connections", max_connections)
         _check_limit("max_handshake_bytes", max_handshake_bytes, least=1024)  # room for that of a node
         _check_limit("max_oneway", max_oneway)
@@ -169,7 +176,7 @@ class Server:
         self._interceptors = check_interceptors(interceptors)
         # Only the leader has anything to send to a replica, and it is exempt.
         self._max_request_bytes = MAX_HANDSHAKE_BYTES if replicated else max_request_bytes
-        self._tls = tls
+        self._tls, self._acl = tls, acl
         self.name = name
         self.ready = threading.Event()
         """Set while the server is a member that can take calls. ``/readyz`` reports the same."""
@@ -201,10 +208,14 @@ class Server:
                 cluster = stack.enter_context(shared_cluster(_config.load(cluster), DEFAULT_TIMEOUT))
             config = cluster._client.config
             address = choose_address(self._host, self._advertise, config.nodes)
+            guard = None
+            if self._acl:
+                guard = Guard(cluster._client, self.name, [*self._interface.methods, *self._interface.properties])
+                stack.callback(guard.close)
             daemon = Daemon(
                 address.listen,
                 self._port,
-                dispatcher=self._dispatcher(),
+                dispatcher=self._dispatcher(guard),
                 deadlines=self._replica is None,  # the leader decides which calls run
                 max_connections=self._max_connections,
                 max_request_bytes=self._max_request_bytes,
@@ -220,6 +231,8 @@ class Server:
                 interval = min(interval, _health.INTERVAL)
                 stack.callback(self._health.close)
                 self._health.start()
+            if guard:
+                guard.location = address.location(daemon.port)
             membership = Membership(
                 self.name, self._role(cluster), lambda: cluster.lease(ttl=self._ttl), interval, self.ready
             )
@@ -247,7 +260,7 @@ class Server:
     def __exit__(self, *exc_info: object) -> None:
         self.close()
 
-    def _dispatcher(self) -> Dispatcher:
+    def _dispatcher(self, guard: Guard | None = None) -> Dispatcher:
         replica = self._replica
         return Dispatcher(
             self.name,
@@ -257,6 +270,7 @@ class Server:
             self._capacity,
             self._max_oneway,
             self._interceptors,
+            guard,
         )
 
     def _run(self, operation: Operation) -> Any:

@@ -11,6 +11,7 @@ from typing import Any
 from Pyro5 import errors, protocol, socketutil
 from Pyro5.callcontext import current_context
 
+from ._context import Identity
 from ._runtime import poller
 from ._wire import HEADER_SIZE, PREFIX, Message, encode
 
@@ -29,7 +30,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.packs = False  # whether the handshake has allowed packed messages
         self.idle_since: float | None = time.monotonic()  # None during a request
         subject = (self.getpeercert() or {}).get("subject", ())
-        self.common_name: str | None = dict(pair for part in subject for pair in part).get("commonName")
+        self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
     def read_header(self, *types: int) -> Message:
         while len(self._received) < HEADER_SIZE:

@@ -16,6 +16,7 @@ from Pyro5.callcontext import current_context
 
 from ._context import CURRENT
 from ._expose import contain
+from ._guard import Guard
 from ._reactor import REACTOR
 from ._server_connection import Connection
 
@@ -34,8 +35,8 @@ class _Open:
 class Iterators:
     """Heeds Pyro5's ``ITER_STREAM_LIFETIME`` and ``ITER_STREAM_LINGER``."""
 
-    def __init__(self, on_error: Callable[[str, Exception], None]) -> None:
-        self._on_error = on_error
+    def __init__(self, on_error: Callable[[str, Exception], None], guard: Guard | None = None) -> None:
+        self._on_error, self._guard = on_error, guard
         self._open: dict[str, _Open] = {}
 
     def add(self, items: Iterator[Any], reader: Connection, context: contextvars.Context) -> str:
@@ -48,10 +49,14 @@ class Iterators:
     def next(self, streamId: str) -> Any:  # the argument has Pyro5's name
         if (entry := self._open.get(streamId)) is None:
             raise errors.PyroError("item stream terminated")
-        entry.reader, entry.lingers_until = current_context.client, math.inf
         step, call = CURRENT.get(), entry.context[CURRENT]
+        if self._guard and step.caller != call.caller:
+            raise PermissionError("the iterator belongs to another caller")
+        entry.reader, entry.lingers_until = current_context.client, math.inf
         call._deadline = step._deadline
         try:
+            if self._guard:
+                self._guard.check(step._identity, str(call._member))
             return entry.context.run(contain, next, entry.items)
         except Exception as error:
             if not isinstance(error, StopIteration):

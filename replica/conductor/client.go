@@ -25,6 +25,9 @@ const connectTimeout = 5 * time.Second
 // switchTimeout is how long a call is retried while the object changes its mode.
 const switchTimeout = 2 * time.Minute
 
+// annotationCaller names the client of a request.  It is appended, and so overrides a forged one.
+const annotationCaller = "PCWH"
+
 // forwardFunc is [core.DaemonOptions].Forward.
 type forwardFunc = func(ctx context.Context, v *core.Visitor) (core.Forwarder, error)
 
@@ -47,6 +50,9 @@ func (s *Service) Forward(others forwardFunc) forwardFunc {
 
 func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, keys *keyPool) (core.Forwarder, error) {
 	c := &client{service: s, visitor: v, calls: s.appenderTo(v.Object), keys: keys, object: v.Object}
+	if s.opts.Caller != nil {
+		c.caller = []byte(s.opts.Caller(ctx))
+	}
 	if err := c.follow(t); err != nil {
 		return nil, err
 	}
@@ -70,6 +76,7 @@ type client struct {
 	calls      *appender
 	keys       *keyPool
 	object     string
+	caller     []byte // data of annotationCaller
 	created    uint64 // [fsm.Topic].Created
 	settings   string // the topic's settings, parsed into the next two fields
 	definition Definition
@@ -115,6 +122,9 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 		}
 	}
 	message, err := r.Message()
+	if err == nil && c.definition.Get == "pc_get_state" {
+		message, err = pipeline.Annotate(message, annotationCaller, c.caller)
+	}
 	if err != nil {
 		return err
 	}

@@ -38,6 +38,8 @@ type Options struct {
 	// Guard authorizes the administration of objects; nil allows everything.  Calls of the objects
 	// are authorized by the caller of [Service.Forward].
 	Guard Guard
+	// Caller, if not nil, encodes the client of a connection for servers of the Python package.
+	Caller func(ctx context.Context) string
 	// Logger receives events of the members; nil discards them.
 	Logger *slog.Logger
 	// PrimaryTimeout is how long a primary may answer neither its call nor a health check before it is

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -191,6 +193,11 @@ for.  The exit code is 0 if the action is allowed, and 5 if it is refused.`,
 		Args: p.Exactly(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return p.Connect(cmd, func(ctx context.Context, c *naming.Client) error {
+				if do, name, err := acl.ParseAction(q.do); err == nil && do == acl.Call {
+					for _, note := range diagnosis.Unenforced(ctx, c, name[:strings.LastIndexByte(name, '.')]) {
+						fmt.Fprintln(cmd.ErrOrStderr(), "warning:", note)
+					}
+				}
 				if cmd.Flags().Changed("as") || q.local {
 					now, err := c.Rules(ctx)
 					if err != nil {

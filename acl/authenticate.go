@@ -1,0 +1,123 @@
+package acl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+const (
+	nodeTimeout = 2 * time.Second
+	maxResumed  = 10_000
+)
+
+// authenticator identifies the clients of an object server with the help of the nodes.
+type authenticator struct {
+	nodes                         *naming.Client
+	needsSecret, needsCertificate atomic.Bool
+	outage                        atomic.Bool
+
+	mu       sync.Mutex                       // guards verified
+	verified map[string]naming.Authentication // by resumption key
+}
+
+// client is the value of an authenticated connection.
+type client struct {
+	Caller
+	token, certificate bool // what it has proved
+}
+
+// Authenticate returns a [core.DaemonOptions].ValidateHandshake for a guard from [Follow].  It
+// identifies a client by its server token or certificate, and a routed one by the node's word.  self
+// returns the URI under which an object is registered, as [core.Daemon.URI] does.
+//
+// A client without the credentials that the nodes require may connect, as health checks do, but
+// [Guard.Intercept] denies its calls.  The validator uses [core.SetConnValue].
+func (g *Guard) Authenticate(ctx context.Context, self func(id string) python.URI) (func(ctx context.Context, handshake any) (any, error), error) {
+	if g == nil || g.nodes == nil {
+		return nil, errors.New("acl: Authenticate needs a guard from Follow")
+	}
+	a := &authenticator{nodes: g.nodes, verified: map[string]naming.Authentication{}}
+	if err := a.refresh(ctx); err != nil {
+		return nil, err
+	}
+	g.clients.CompareAndSwap(nil, a)
+	return func(ctx context.Context, _ any) (any, error) {
+		info := core.CallInfoFrom(ctx)
+		verdict, err := g.clients.Load().verify(ctx, self(info.Object))
+		if err != nil {
+			return nil, err
+		}
+		c := client{token: verdict.Verified, certificate: verdict.Forwarded || info.PeerCertificate() != nil}
+		c.Caller, _ = CallerFrom(ctx)
+		if c.Name = cmp.Or(verdict.Name, c.Name); verdict.Forwarded {
+			c.Caller = Caller{Name: verdict.Name, Address: c.Address, Local: verdict.Local}
+		}
+		core.SetPrincipal(ctx, c.Name)
+		core.SetConnValue(ctx, c)
+		return servertoken.Greeting, nil
+	}, nil
+}
+
+// refresh fetches what the nodes require of clients.
+func (a *authenticator) refresh(ctx context.Context) error {
+	secret, certificate, err := a.nodes.RequiredCredentials(ctx)
+	if a.outage.Store(err != nil); err == nil {
+		a.needsSecret.Store(secret)
+		a.needsCertificate.Store(certificate)
+	}
+	return err
+}
+
+// verify checks the token of the handshake of ctx, if there is one.
+func (a *authenticator) verify(ctx context.Context, self python.URI) (naming.Authentication, error) {
+	key, token := servertoken.Presented(ctx)
+	a.mu.Lock()
+	last, known := a.verified[key]
+	a.mu.Unlock()
+	if token == "" || known && a.outage.Load() {
+		return last, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	verdict, err := a.nodes.Authenticate(ctx, token, self)
+	if err != nil && known {
+		return last, nil
+	}
+	if err != nil {
+		return verdict, fmt.Errorf("the nodes cannot verify the token: %v", err)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if delete(a.verified, key); verdict.Refusal != "" {
+		return verdict, fmt.Errorf("%w: %s", &auth.Denied{Reason: verdict.Refusal}, verdict.Refusal)
+	}
+	for random := range a.verified {
+		if len(a.verified) < maxResumed {
+			break
+		}
+		delete(a.verified, random)
+	}
+	a.verified[key] = verdict
+	return verdict, nil
+}
+
+// withClient returns ctx with the client of its connection as the caller.  a may be nil.
+func (a *authenticator) withClient(ctx context.Context) context.Context {
+	if a == nil || !core.IsServed(ctx) {
+		return ctx
+	}
+	c, ok := core.ConnValue(ctx).(client)
+	c.Stranger = !ok || a.needsSecret.Load() && !c.token || a.needsCertificate.Load() && !c.certificate
+	return WithCaller(ctx, c.Caller)
+}

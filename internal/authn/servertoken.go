@@ -1,0 +1,42 @@
+package authn
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// Verify checks a token that a client has presented to the server audience.
+func (p Policy) Verify(token, audience string) naming.Authentication {
+	if p.Secret == nil {
+		return naming.Authentication{}
+	}
+	err := auth.ForAudience(audience, p.Secret)(context.Background(), map[string]any{"token": token})
+	if _, hidden := errors.AsType[*auth.Denied](err); hidden {
+		return naming.Authentication{Refusal: "the secret is wrong, or the address is not " + audience}
+	}
+	if err != nil {
+		return naming.Authentication{Refusal: err.Error()}
+	}
+	return naming.Authentication{Verified: true, Name: auth.SecretName(token)}
+}
+
+// WithServerTokens is [Policy.ValidateHandshake] that also takes a server token for an object other
+// than the node's own services.  To its clients, the node is the server of a replicated object.
+func (p Policy) WithServerTokens(self func(id string) python.URI) func(ctx context.Context, handshake any) (any, error) {
+	return func(ctx context.Context, handshake any) (any, error) {
+		object := core.CallInfoFrom(ctx).Object
+		_, token := servertoken.Presented(ctx)
+		if p.Secret == nil || token == "" || handshake != defaultHandshake || strings.HasPrefix(object, "Pyro.") {
+			return p.ValidateHandshake(ctx, handshake)
+		}
+		bound := Policy{Secret: auth.ForAudience(self(object).String(), p.Secret), Certificate: p.Certificate}
+		return bound.ValidateHandshake(ctx, token)
+	}
+}

@@ -1,0 +1,62 @@
+// Package servertoken makes the tokens by which clients prove their identity to object servers,
+// which must not see a secret.  A token is valid once, for one URI, and the nodes verify it.
+//
+// It travels with a resumption key, which is the same for all connections of one process and user
+// to that URI.  While no node answers, a server recognizes its earlier clients by it.
+package servertoken
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+)
+
+// Greeting is the answer to a handshake by which a server announces that it enforces the ACL.
+const Greeting = "hello, the ACL is enforced"
+
+const annotation = "PCTK"
+
+var processKey = []byte(rand.Text())
+
+// FromSecret returns a [core.ProxyOptions].ServerToken that signs with the secret in a handshake
+// for the nodes.  Its result is empty if there is no secret that can sign.
+func FromSecret(handshake any) func(python.URI) string {
+	secret := auth.SecretOf(handshake)
+	key := secret[strings.IndexByte(secret, ':')+1:]
+	signer := auth.Signer{Name: auth.SecretName(secret), Key: []byte(textfile.Trim(key))}
+	return func(server python.URI) string {
+		if secret == "" || strings.HasPrefix(secret, "p1:") {
+			return ""
+		}
+		token, err := signer.TokenFor(server.String())
+		if err != nil {
+			return "" // a server that needs one says why
+		}
+		return Join(token, secret, server)
+	}
+}
+
+// Join puts the resumption key before a token.  user is any text that distinguishes the users of
+// this process, and is not revealed.
+func Join(token, user string, server python.URI) string {
+	mac := hmac.New(sha256.New, processKey)
+	fmt.Fprintf(mac, "%q%s", user, server)
+	return fmt.Sprintf("%x %s", mac.Sum(nil), token)
+}
+
+// Presented returns what the client has sent with the handshake of ctx, or empty strings.
+func Presented(ctx context.Context) (resumptionKey, token string) {
+	resumptionKey, token, _ = strings.Cut(string(core.CallInfoFrom(ctx).Annotations[annotation]), " ")
+	if len(resumptionKey) != 2*sha256.Size {
+		return "", ""
+	}
+	return resumptionKey, token
+}

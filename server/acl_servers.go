@@ -1,0 +1,162 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+const (
+	voucherMessage = "verify voucher"
+	maxACLAge      = time.Second // of the rules that a server gets
+	surveyTimeout  = time.Second // for asking members whether they enforce the ACL
+	surveyWorkers  = 64
+	maxMembers     = 10_000 // methods and attributes of one object
+)
+
+// guardMethods returns the methods for object servers that enforce the ACL.
+func (n *Node) guardMethods() []expose.Method {
+	return []expose.Method{
+		{Name: "call_rules", Params: []expose.Param{{Name: "name"}, {Name: "members"}}, Contract: expose.ReadOnly, Func: n.callRules},
+		{Name: "authenticate", Params: []expose.Param{{Name: "token"}, {Name: "audience"}}, Contract: expose.Idempotent, Func: n.authenticate},
+		{Name: "unenforced", Params: []expose.Param{{Name: "group"}}, Contract: expose.Idempotent, Func: n.unenforced},
+	}
+}
+
+func (n *Node) callRules(ctx context.Context, args []any) (any, error) {
+	var name string
+	var members []string
+	if python.Convert(&name, args[0]) != nil || python.Convert(&members, args[1]) != nil || len(members) > maxMembers {
+		return nil, python.TypeError.New("want a name, and a list of at most %d methods and attributes", maxMembers)
+	}
+	if err := n.aclKnown.Check(ctx); err != nil {
+		return nil, err
+	}
+	if _, err := n.raft.Load().RecentView(ctx, maxACLAge); err != nil {
+		return nil, &notrun.Error{Err: python.ConnectionClosedError.New("the node's ACL may be stale: %v", err)}
+	}
+	rules := []any{}
+	for _, r := range n.guard.Rules().ForObject(name, members) {
+		rules = append(rules, map[string]any{"who": r.Who, "allow": r.Allow, "deny": r.Deny})
+	}
+	return map[string]any{"rules": rules, "secret": n.policy.Secret != nil, "certificate": n.policy.Certificate}, nil
+}
+
+func (n *Node) authenticate(ctx context.Context, args []any) (any, error) {
+	var token, audience string
+	if python.Convert(&token, args[0]) != nil || python.Convert(&audience, args[1]) != nil || audience == "" {
+		return nil, python.TypeError.New("want a token and a URI, as strings")
+	}
+	a, err := n.verifyToken(ctx, token, audience)
+	if err != nil {
+		return nil, python.PyroError.New("the node that issued the token does not answer: %v", err)
+	}
+	return map[string]any{"refusal": a.Refusal, "verified": a.Verified, "name": a.Name, "forwarded": a.Forwarded, "local": a.Local}, nil
+}
+
+func (n *Node) verifyToken(ctx context.Context, token, audience string) (a naming.Authentication, err error) {
+	raft := n.raft.Load()
+	issuer, ok := authn.Issuer(token)
+	if !ok {
+		return n.policy.Verify(token, audience), nil
+	}
+	if issuer == raft.ID() {
+		return n.vouchers.Verify(token, audience), nil
+	}
+	request, _ := json.Marshal([2]string{token, audience}) // strings always encode
+	reply, err := raft.Send(ctx, issuer, append([]byte(voucherMessage), request...))
+	if err == nil {
+		err = json.Unmarshal(reply, &a)
+	}
+	return a, err
+}
+
+// verifyVoucher answers a voucherMessage.
+func (n *Node) verifyVoucher(_ context.Context, _ string, body []byte) ([]byte, error) {
+	var request [2]string
+	if err := json.Unmarshal(body[len(voucherMessage):], &request); err != nil {
+		return nil, err
+	}
+	return json.Marshal(n.vouchers.Verify(request[0], request[1]))
+}
+
+// vouch returns the caller of ctx, and the tokens for connections on its behalf.
+func (n *Node) vouch(ctx context.Context) (caller string, token func(python.URI) string) {
+	if c, ok := acl.CallerFrom(ctx); !ok || c.Stranger {
+		return "", nil
+	}
+	caller = authn.Encode(ctx)
+	return caller, n.vouchers.Issue(n.raft.Load().ID(), caller)
+}
+
+// unenforced answers naming.Operator.Unenforced.
+func (n *Node) unenforced(ctx context.Context, args []any) (any, error) {
+	only, ok := args[0].(string)
+	if !ok {
+		return nil, python.TypeError.New("group must be str, not %s", python.ClassName(args[0]))
+	}
+	visible, err := n.guard.Allowed(ctx, acl.Lookup)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var workers sync.WaitGroup
+	slots, found := make(chan struct{}, surveyWorkers), map[string][]string{}
+	for g := range n.raft.Load().LocalView().Groups(only) {
+		restricted, named := n.guard.Rules().Restricts(g.Name)
+		if wanted := g.Name == only || only == "" && named; !wanted || !restricted || !visible(g.Name) {
+			continue
+		}
+		for _, m := range g.Members {
+			slots <- struct{}{}
+			workers.Go(func() {
+				defer func() { <-slots }()
+				if m.Health == fsm.Alive && !n.enforces(ctx, m.URI) {
+					mu.Lock()
+					defer mu.Unlock()
+					found[g.Name] = append(found[g.Name], m.URI)
+				}
+			})
+		}
+	}
+	workers.Wait()
+	for _, members := range found {
+		slices.Sort(members)
+	}
+	return found, nil
+}
+
+// enforces reports whether a server announces that it enforces the ACL.
+func (n *Node) enforces(ctx context.Context, member string) bool {
+	uri, err := python.ParseURI(member)
+	if err != nil {
+		return false
+	}
+	opts := n.dial
+	opts.Serializer, opts.MaxMessageBytes = "serpent", 1<<20
+	opts.ValidateHandshake = func(greeting any) error {
+		if greeting != servertoken.Greeting {
+			return errors.New("no guard")
+		}
+		return nil
+	}
+	p := core.NewProxy(uri, opts)
+	defer p.Close()
+	_, err = p.Metadata(ctx)
+	return err == nil
+}
