@@ -103,6 +103,7 @@ var nameContracts = map[string]expose.Contract{
 // be removed.
 var adminContracts = map[string]expose.Contract{
 	"nodes": expose.ReadOnly, "leader": expose.ReadOnly, "backup": expose.ReadOnly, "remove": expose.Idempotent,
+	"call_rules": expose.ReadOnly, "authenticate": expose.Idempotent, "unenforced": expose.Idempotent,
 }
 
 var retriedAdminContracts = map[string]expose.Contract{"transfer": expose.Idempotent}

@@ -1,0 +1,200 @@
+import contextlib
+import json
+import os
+import subprocess
+import time
+import urllib.request
+
+import Pyro5.api
+import Pyro5.errors
+import pyro_cluster as pc
+import pytest
+from pyro_cluster._token import server_token
+from pyro_cluster.testing import LocalCluster
+
+ANN, JOE, SHOP, SHARED = "ann:" + "a" * 16, "joe:" + "j" * 16, "shop:" + "s" * 16, "u" * 16
+RULES = """rules:
+  - {who: ann, may: all}
+  - {who: shop, may: "register:shop*"}
+  - {who: anyone, may: [lookup, "call:*.who"]}
+  - {who: "j*", may: call, may not: ["call:shop*.wipe*", "call:shop*.margin"%s]}
+"""
+
+
+class Shop:
+    def __init__(self):
+        self.wiped = 0
+
+    def who(self):
+        return pc.current_call().caller
+
+    def count(self):
+        return self.wiped
+
+    def items(self):
+        yield from range(100_000)
+
+    def fail(self):
+        raise PermissionError("joe may not call:other.fail (no rule allows it)")
+
+    def wipe(self):
+        self.wiped += 1
+
+    async def wipe_async(self):
+        self.wiped += 1
+
+    @Pyro5.api.oneway
+    def wipe_oneway(self):
+        self.wiped += 1
+
+    @property
+    def margin(self):
+        return 3
+
+    @margin.setter
+    def margin(self, _):
+        self.wiped += 1
+
+
+@contextlib.contextmanager
+def closed_cluster(path, size):
+    for name, text in {"secrets": f"{ANN}\n{JOE}\n{SHOP}\n{SHARED}", "joe": JOE, "rules": RULES % ""}.items():
+        (path / name).write_text(text)
+    args = ["--acl-file", str(path / "rules"), "--gateway-expose", "shop"]
+    with LocalCluster(size, args, {"PCLUSTER_SECRET_FILE": str(path / "secrets")}) as nodes:
+        nodes.path = path
+        yield nodes
+
+
+@contextlib.contextmanager
+def serving(nodes, name, obj=None, **options):
+    with (
+        pc.connect(nodes.address, secret=SHOP, timeout=60) as cluster,
+        pc.Server(name, obj or Shop(), cluster=cluster, host="127.0.0.1", **{"acl": True} | options) as server,
+    ):
+        assert server.ready.wait(60)
+        yield server
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    with closed_cluster(tmp_path_factory.mktemp("acl"), 3) as nodes:
+        yield nodes
+
+
+@pytest.fixture(scope="module")
+def group(nodes):
+    with serving(nodes, "shop") as server:
+        yield server
+
+
+@pytest.fixture(scope="module", params=[False, True], ids=["group", "replicated"])
+def name(request, nodes):
+    with serving(nodes, f"shop{request.param}", replicated=request.param) as server:
+        yield server.name
+
+
+@contextlib.contextmanager
+def stock(uri, handshake="hello", **annotations):
+    Pyro5.api.current_context.annotations = annotations
+    try:
+        with Pyro5.api.Proxy(uri) as proxy:
+            proxy._pyroHandshake = handshake
+            yield proxy
+    finally:
+        Pyro5.api.current_context.annotations = {}
+
+
+def as_joe(nodes, *args):
+    env = {"PCLUSTER_NS": nodes.address, "PCLUSTER_SECRET_FILE": str(nodes.path / "joe"), "PCLUSTER_TIMEOUT": "60s"}
+    return subprocess.run([os.environ["PCLUSTER_PROGRAM"], *args], env=env, capture_output=True, text=True, check=False)
+
+
+def test_the_package_is_identified_and_denied(nodes, name, connect):
+    with connect(nodes.address, secret=JOE, timeout=60) as joe, connect(nodes.address, secret=SHARED) as anonymous:
+        shop = joe.proxy(name)
+        assert (shop.who(), anonymous.proxy(name).who()) == ("joe", None)
+        for method in shop.wipe, shop.wipe_async:
+            with pytest.raises(PermissionError, match=r"joe may not call:shop\w+.wipe.*line 5"):
+                method()
+        with pytest.raises(PermissionError, match="no rule allows it"):
+            anonymous.proxy(name).count()
+        assert shop.count() == 0
+
+
+def test_each_node_names_its_clients(nodes, name):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    for address in nodes.addresses:
+        for secret in ANN, JOE:
+            with stock(f"PYRO:{name}@{address}", secret, PCWH=b"Lforged") as shop:
+                assert shop.who() == secret[:3]
+            url = f"http://127.0.0.1:{int(address.split(':')[1]) + 3}/pyro/{name}/who"
+            with opener.open(urllib.request.Request(url, headers={"Authorization": f"Bearer {secret}"})) as reply:
+                assert json.load(reply) == secret[:3]
+    with stock(f"PYRO:{name}@{address}", JOE) as shop, pytest.raises(PermissionError):
+        _ = shop.margin
+
+
+def test_exit_codes(nodes, name):
+    done = [as_joe(nodes, "call", f"PYRONAME:{name}", method) for method in ("who", "wipe", "fail")]
+    assert [each.returncode for each in done] == [0, 5, 1], done
+    assert "joe" in done[0].stdout
+
+
+def test_every_way_in(nodes):
+    obj = Shop()
+    with serving(nodes, "shop-ways", obj) as server, stock(server.uri, PCTK=server_token(JOE, server.uri)) as shop:
+        shop.wipe_oneway()
+        batch = Pyro5.api.BatchProxy(shop)
+        batch.who()
+        batch.wipe()
+        results = batch()
+        assert next(results) == "joe"
+        for attempt in lambda: next(results), lambda: shop.margin, lambda: setattr(shop, "margin", 1):
+            with pytest.raises(PermissionError):
+                attempt()
+    assert obj.wiped == 0  # after the drain
+
+
+def test_strangers_and_bad_tokens(group):
+    with stock(group.uri, PCWH=b"Lann") as shop, pytest.raises(PermissionError, match="requires a secret"):
+        shop.who()
+    for token in server_token(ANN + "x", group.uri), server_token(ANN, "PYRO:shop@127.0.0.1:1"), b"junk":
+        with stock(group.uri, PCTK=token) as shop, pytest.raises(Pyro5.errors.CommunicationError, match="denied"):
+            shop.who()
+
+
+def test_new_rules_end_an_iterator(nodes, group):
+    with pc.connect(nodes.address, secret=JOE, timeout=60) as joe:
+        items = joe.proxy("shop").items()
+        assert next(items) == 0
+        (nodes.path / "new").write_text(RULES % ', "call:shop.items"')
+        nodes.run("acl", "set", str(nodes.path / "new"))
+        with pytest.raises(PermissionError):
+            for _ in range(1000):
+                next(items)
+                time.sleep(0.05)
+
+
+def test_unguarded_groups_are_reported(nodes, group):
+    with serving(nodes, "shop-open", acl=False):
+        assert '"shop-open" may bypass' in as_joe(nodes, "cluster", "status").stdout
+        assert "may bypass" in as_joe(nodes, "acl", "explain", "--do", "call:shop-open.wipe").stderr
+    assert any(not as_joe(nodes, "acl", "explain", "--do", "call:shop.who").stderr for _ in range(5))
+
+
+@pytest.mark.faults
+def test_known_clients_reconnect_without_nodes(tmp_path):
+    with closed_cluster(tmp_path, 1) as nodes, serving(nodes, "shop", drain_timeout=0) as server:
+
+        def call(secret, method):
+            with stock(server.uri, PCTK=server_token(secret, server.uri)) as shop:
+                return getattr(shop, method)()
+
+        assert call(JOE, "who") == "joe"
+        nodes.kill(0)
+        assert call(JOE, "who") == "joe"
+        with pytest.raises(PermissionError):
+            call(JOE, "wipe")
+        with pytest.raises(Pyro5.errors.CommunicationError, match="cannot verify"):
+            call(JOE + "x", "who")
