@@ -78,8 +78,11 @@ func CallerFrom(ctx context.Context) (Caller, bool) {
 	if info == nil {
 		return Caller{}, false
 	}
-	if c, ok := core.ConnValue(ctx).(client); ok {
+	switch c := core.ConnValue(ctx).(type) {
+	case client:
 		return c.Caller, true
+	case Caller: // the client of a gateway
+		return c, true
 	}
 	c := Caller{Name: info.Principal, peer: info.Peer}
 	if c.Name == "" {

@@ -270,7 +270,7 @@ func (d *description) askDetails(ctx context.Context, member python.URI, opts co
 		Details *expose.Details `pyro:"details"`
 	}
 	err := daemon.Call(ctx, "get_metadata", &answer, id, python.Kwargs{"details": true})
-	if _, refused := errors.AsType[*python.Exception](err); err != nil && !refused {
+	if _, refused := errors.AsType[*python.Exception](err); err != nil && !refused && !errors.Is(err, core.ErrAccessDenied) {
 		return err
 	}
 	if answer.Details != nil {

@@ -70,7 +70,7 @@ func (n *Node) listenPyro(ctx context.Context, files openfiles.Limit) error {
 		Advertise:               advertised(n.cfg.Advertise, n.cfg.Host, portOf(ln)),
 		TLS:                     n.serverTLS(),
 		TLSOptional:             n.cfg.TLSOptional,
-		ValidateHandshake:       acl.Direct(n.policy.WithServerTokens(func(id string) python.URI { return n.daemon.URI(id) })),
+		ValidateHandshake:       acl.Direct(n.policy.WithServerTokens(func(id string) python.URI { return n.daemon.URI(id) }, n.verifyToken)),
 		Forward:                 n.spans.Forward(n.guard.Forward(n.policy.Forward(n.conductor.Forward(route)))),
 		MaxConnections:          limits.MaxConnections,
 		MaxConnectionsPerClient: limits.MaxConnectionsPerClient,

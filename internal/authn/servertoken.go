@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 
+	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -29,12 +30,29 @@ func (p Policy) Verify(token, audience string) naming.Authentication {
 
 // WithServerTokens is [Policy.ValidateHandshake] that also takes a server token for an object other
 // than the node's own services.  To its clients, the node is the server of a replicated object.
-func (p Policy) WithServerTokens(self func(id string) python.URI) func(ctx context.Context, handshake any) (any, error) {
+// verify checks the vouchers of the nodes' gateways.
+func (p Policy) WithServerTokens(
+	self func(id string) python.URI,
+	verify func(ctx context.Context, token, audience string) (naming.Authentication, error),
+) func(ctx context.Context, handshake any) (any, error) {
 	return func(ctx context.Context, handshake any) (any, error) {
 		object := core.CallInfoFrom(ctx).Object
 		_, token := servertoken.Presented(ctx)
-		if p.Secret == nil || token == "" || handshake != defaultHandshake || strings.HasPrefix(object, "Pyro.") {
+		_, vouched := Issuer(token)
+		if token == "" || p.Secret == nil && !vouched || handshake != defaultHandshake || strings.HasPrefix(object, "Pyro.") {
 			return p.ValidateHandshake(ctx, handshake)
+		}
+		if vouched {
+			a, err := verify(ctx, token, self(object).String())
+			if err != nil {
+				return nil, err
+			}
+			if !a.Verified { // the object was registered under another address of this node
+				return p.ValidateHandshake(ctx, handshake)
+			}
+			core.SetPrincipal(ctx, a.Name)
+			core.SetConnValue(ctx, acl.Caller{Name: a.Name, Local: a.Local, Address: core.CallInfoFrom(ctx).Peer.String()})
+			return defaultHandshake, nil
 		}
 		bound := Policy{Secret: auth.ForAudience(self(object).String(), p.Secret), Certificate: p.Certificate}
 		return bound.ValidateHandshake(ctx, token)

@@ -152,6 +152,7 @@ def serve():
     resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))  # a common limit
     if (flags.dir / "serial").exists():
         options["max_concurrency"] = 1
+    options["acl"] = (flags.dir / "acl").exists()
     with pc.Server(flags.name, Service(), host="127.0.0.1", port=flags.port, **options) as server:
         server.ready.wait()
         print("ready", flush=True)
