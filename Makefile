@@ -281,7 +281,7 @@ bench-rpc:
 	bin/bench $(BENCHRPC)
 
 .PHONY: bench-peers
-bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, etcd, NATS and Restate, which it installs (PEERS=-h)
+bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, grpcio, Ice, etcd, NATS and Restate, which it installs (PEERS=-h)
 	scripts/bench-peers.sh $(PEERS)
 
 .PHONY: fuzz

@@ -3,7 +3,7 @@
 # Peers that are not on the PATH are installed into .cache/peers.  "make bench-peers" runs it.
 set -eu
 cd "$(dirname "$0")/.."
-usage='usage: bench-peers.sh [grpc] [etcd] [nats] [restate] [-rounds 3] [-duration 1s]'
+usage='usage: bench-peers.sh [grpc] [python] [etcd] [nats] [restate] [-rounds 5] [-duration 3s]'
 cache=$PWD/.cache/peers
 python=${PCLUSTER_PYTHON:-$PWD/.venv/bin/python}
 restate_version=1.7.12
@@ -17,6 +17,16 @@ isolated() { unshare --map-root-user --net sh -ec 'PATH=$PATH:/usr/sbin:/sbin ip
 
 prepare_grpc() { go build -o bin/bench ./loadtest/bench; }
 run_grpc() { bin/bench "$@"; }
+
+prepare_python() {
+    # Ice 3.7 has no wheels for Linux, so all systems run on the Python that has it.
+    with_ice=${ICE_PYTHON:-/usr/bin/python3}
+    "$with_ice" -c 'import Ice' || fail "install Ice 3.7 (Debian: python3-zeroc-ice and python3-venv), or set ICE_PYTHON to a Python with it"
+    [ -d "$cache/python" ] || "$with_ice" -m venv --system-site-packages "$cache/python"
+    sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
+        xargs "$cache/python/bin/pip" install -q --disable-pip-version-check --upgrade grpcio grpcio-tools
+}
+run_python() { PYTHONPATH=$PWD/python PCLUSTER_PROGRAM=$PWD/bin/pyro-cluster "$cache/python/bin/python" python/bench/peers.py "$@"; }
 
 prepare_etcd() {
     PATH=$PATH:$cache/etcd/bin
@@ -49,10 +59,10 @@ prepare_restate() {
 }
 run_restate() { isolated env PYTHONPATH="$PWD/python:$restate/python" bin/bench-objects -python "$python" "$@"; }
 
-peers='' rounds=3 duration=1s
+peers='' rounds=5 duration=3s
 while [ $# -gt 0 ]; do
     case $1 in
-    grpc | etcd | nats | restate) peers="$peers $1" ;;
+    grpc | python | etcd | nats | restate) peers="$peers $1" ;;
     -rounds | --rounds) rounds=${2:?$usage}; shift ;;
     -duration | --duration) duration=${2:?$usage}; shift ;;
     -h | --help) echo "$usage"; exit ;;
@@ -60,7 +70,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-: "${peers:=grpc etcd nats restate}"
+: "${peers:=grpc python etcd nats restate}"
 [ -x bin/pyro-cluster ] || fail "no bin/pyro-cluster: run make build"
 
 # Install and compile first, so that nothing else runs during a measurement.
