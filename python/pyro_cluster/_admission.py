@@ -21,10 +21,10 @@ class Slots(Semaphore):
 
     async def admit(self, ticket: object, method: str, deadline: float) -> bool:
         """Report whether the call got a slot with enough time left to finish. Release it however this ends."""
-        if len(self._queue) < self._permits:
-            return await self.acquire(ticket, deadline)
+        if self.enqueue(ticket):
+            return True
         budget = deadline - time.monotonic()
-        if not await self.acquire(ticket, deadline):
+        if not await self._wait(ticket, deadline):
             return False
         usual = self._durations.get(method, 0.0)
         return deadline - time.monotonic() >= min(2 * usual + _JITTER, (usual + budget) / 2, budget * (1 - _FREE_WAIT))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import math
 import socket
 import time
@@ -13,6 +14,8 @@ from typing import Any, cast
 from ._dns import HostResolver, Lookup
 from ._errors import Closed
 from ._runtime import Address, T, poller, report, reset_after_fork
+
+_TIMER_SLACK = 0.005  # seconds by which a timeout may be late, so that many share one scan
 
 
 class AsyncioRuntime:
@@ -24,7 +27,7 @@ class AsyncioRuntime:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._streams: set[_Stream] = set()
         self._tasks: set[asyncio.Task[object]] = set()
-        self._waiters: set[asyncio.Future[bool]] = set()
+        self.waiters = _Waiters()
         reset_after_fork(self)
 
     def after_fork(self) -> None:
@@ -32,7 +35,7 @@ class AsyncioRuntime:
         for stream in self._streams:
             stream.transport = None
         self._loop = None
-        self._streams, self._tasks, self._waiters = set(), set(), set()
+        self._streams, self._tasks, self.waiters = set(), set(), _Waiters()
 
     def loop(self) -> asyncio.AbstractEventLoop:
         loop = asyncio.get_running_loop()
@@ -114,8 +117,7 @@ class AsyncioRuntime:
 
     async def close(self) -> None:
         self.closed = True
-        for waiter in self._waiters:
-            _resolve(waiter, False)
+        self.waiters.wake_all()
         for stream in self._streams.copy():
             stream.close()
         tasks = self._tasks - {asyncio.current_task()}
@@ -131,15 +133,36 @@ def _resolve(waiter: asyncio.Future[bool], result: bool) -> None:
         waiter.set_result(result)
 
 
-async def _wait(waiter: asyncio.Future[bool], timeout: float) -> bool:
-    """Return the result of the future, which becomes False after the timeout."""
-    if timeout == math.inf:
-        return await waiter
-    timer = waiter.get_loop().call_later(timeout, _resolve, waiter, False)
-    try:
-        return await waiter
-    finally:
-        timer.cancel()
+class _Waiters(dict[asyncio.Future[bool], float]):
+    """Futures with their deadlines. They share one timer, since a timer for each call costs as much as its I/O."""
+
+    _timer: asyncio.TimerHandle | None = None
+    _due = math.inf
+
+    def add(self, loop: asyncio.AbstractEventLoop, deadline: float) -> asyncio.Future[bool]:
+        """Return a future that becomes False at the deadline. Delete it after the wait."""
+        waiter = loop.create_future()
+        self[waiter] = deadline
+        if deadline < self._due:
+            self._arm(loop, deadline)
+        return waiter
+
+    def wake_all(self) -> None:
+        for waiter in self:
+            _resolve(waiter, True)
+
+    def _arm(self, loop: asyncio.AbstractEventLoop, due: float) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._due = due
+        self._timer = loop.call_later(due - time.monotonic(), self._expire, loop, context=contextvars.Context())
+
+    def _expire(self, loop: asyncio.AbstractEventLoop) -> None:
+        now, self._due = time.monotonic(), math.inf
+        for waiter in [waiter for waiter, deadline in self.items() if deadline <= now]:
+            _resolve(waiter, False)
+        if (due := min(filter(now.__lt__, self.values()), default=math.inf)) != math.inf:
+            self._arm(loop, max(due, now + _TIMER_SLACK))
 
 
 class _Stream(asyncio.BufferedProtocol):
@@ -191,9 +214,13 @@ class _Stream(asyncio.BufferedProtocol):
 
     async def _progress(self, deadline: float) -> None:
         self._open_transport()
-        self._waiter = self._runtime.loop().create_future()
-        if not await _wait(self._waiter, deadline - time.monotonic()):
-            raise TimeoutError("timed out")
+        waiters = self._runtime.waiters
+        waiter = self._waiter = waiters.add(self._runtime.loop(), deadline)
+        try:
+            if not await waiter and not (self._received and self._writable):
+                raise TimeoutError("timed out")
+        finally:
+            del waiters[waiter]
 
     async def send(self, data: bytes, deadline: float) -> None:
         self._runtime.loop()  # refuse another loop before anything is sent
@@ -241,14 +268,14 @@ class _Event:
         return self._flag
 
     async def wait(self, timeout: float | None = None) -> bool:
-        waiter = self._runtime.loop().create_future()
+        timed = self._runtime.waiters
+        waiter = timed.add(self._runtime.loop(), math.inf if timeout is None else time.monotonic() + timeout)
         self._waiters.add(waiter)
-        self._runtime._waiters.add(waiter)
         try:
-            woken = self._flag or self._runtime.closed or await _wait(waiter, math.inf if timeout is None else timeout)
+            woken = self._flag or self._runtime.closed or await waiter
         finally:
             self._waiters.discard(waiter)
-            self._runtime._waiters.discard(waiter)
+            del timed[waiter]
         if self._runtime.closed:
             raise Closed
         return woken or self._flag

@@ -210,7 +210,8 @@ class Daemon:
             connection.packs = True
         elif connection.credentials is not None and isinstance(hello["handshake"], dict):
             connection.packs = "packed" in hello["handshake"]  # the leader, in primary mode
-        if "PCAB" in request.annotations:
+        connection.is_ours = "PCAB" in request.annotations
+        if connection.is_ours:
             annotations["PCCI"] = b""
             if self._deadlines:
                 annotations["PCDL"] = b""

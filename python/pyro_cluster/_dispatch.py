@@ -6,7 +6,6 @@ import contextvars
 import logging
 import marshal
 import math
-import os
 import threading
 import time
 import uuid
@@ -283,14 +282,14 @@ def _enter(connection: Connection, request: Any) -> CallInfo:
         annotations.pop("PCID", None)
     if len(milliseconds) == 4 and not flags & protocol.FLAGS_ONEWAY:
         deadline = now + int.from_bytes(milliseconds, "big") / 1000
-    fresh = os.urandom(16)
+    fresh = next(connection.fresh_ids)
     values = vars(current_context)  # this thread's; each access of an attribute would look it up again
     correlated = flags & protocol.FLAGS_CORR_ID
     values["correlation_id"] = uuid.UUID(bytes=request.corr_id) if correlated else uuid.UUID(bytes=fresh, version=4)
     values["client"], values["client_sock_addr"] = connection, connection.peer
     values["seq"], values["msg_flags"], values["serializer_id"] = request.seq, flags, request.serializer_id
     values["annotations"], values["response_annotations"] = annotations, {}
-    return CallInfo(identity, now, deadline, bytes(call_id) if len(call_id) == 16 else fresh)
+    return CallInfo(identity, now, deadline, bytes(call_id) if len(call_id) == 16 and connection.is_ours else fresh)
 
 
 def _not_admitted(reason: Overloaded) -> Exception:

@@ -25,6 +25,7 @@ T = TypeVar("T", bound=type)
 Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
 
+_DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict})
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
 
 _TYPED = weakref.WeakSet[type]()  # not an attribute, which would become a member of a Protocol
@@ -147,6 +148,8 @@ class Runner:
 
     def run(self, operation: Operation, obj: object) -> Any:
         result = contain(operation, obj)
+        if type(result) in _DATA:
+            return result
         if inspect.isawaitable(result):
             result = contain(self._wait, result)
         return self._iterate(result) if isinstance(result, AsyncIterator) else result

@@ -31,18 +31,19 @@ class Semaphore:
         finally:
             self.release(ticket)
 
-    def enqueue(self, ticket: object) -> None:
-        """Join the queue without waiting."""
+    def enqueue(self, ticket: object) -> bool:
+        """Join the queue without waiting, and report whether the ticket surely has a permit."""
         self._queue.append(ticket)
+        return len(self._queue) <= self._permits
 
     def holds(self, ticket: object) -> bool:
         return ticket in self._queue[: self._permits]
 
     async def acquire(self, ticket: object, deadline: float) -> bool:
         """Report whether the ticket got a permit before the deadline. Release it however this ends."""
-        self._queue.append(ticket)
-        if len(self._queue) <= self._permits:
-            return True
+        return self.enqueue(ticket) or await self._wait(ticket, deadline)
+
+    async def _wait(self, ticket: object, deadline: float) -> bool:
         try:
             turn = self._waiting[ticket] = self._runtime.event()
             while not self.holds(ticket):
@@ -58,6 +59,7 @@ class Semaphore:
         if ticket in self._queue:
             self._queue.remove(ticket)
         if self._waiting:
-            for holder in self._queue[: self._permits]:
+            for holder in filter(self._waiting.__contains__, self._queue[: self._permits]):
                 if turn := self._waiting.get(holder):
                     turn.set()
+                    self._waiting.pop(holder, None)

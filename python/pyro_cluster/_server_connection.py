@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import socket
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from Pyro5 import errors, protocol, socketutil
@@ -25,6 +26,8 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
     def __init__(self, sock: socket.socket, peer: Any) -> None:
         super().__init__(sock)
         self.peer = peer
+        self.is_ours = False  # a stock proxy may send on annotations that it does not know
+        self.fresh_ids = _random_ids()
         self._received = b""
         self.credentials: object = None  # what the validator made of the handshake
         self.packs = False  # whether the handshake has allowed packed messages
@@ -82,6 +85,13 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         """End the connection from any thread."""
         with contextlib.suppress(OSError):
             socket.socket.shutdown(self.sock, socket.SHUT_RDWR)  # SSLSocket's own would switch off encryption
+
+
+def _random_ids() -> Iterator[bytes]:
+    while True:
+        batch = os.urandom(1024)  # it releases the GIL, which is costly among busy threads
+        for at in range(0, len(batch), 16):
+            yield batch[at : at + 16]
 
 
 def reply_to(

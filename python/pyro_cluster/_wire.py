@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import struct
 import zlib
 from collections.abc import Mapping
@@ -14,6 +15,7 @@ _HEADER = struct.Struct("!6sBBHHII16sxxH")
 _ANNOTATION = struct.Struct("!4sI")
 _MAGIC = 0x4DC5
 _MIN_COMPRESSED = 101
+_LARGE = 128 << 10
 
 PREFIX = b"PYRO" + PROTOCOL_VERSION.to_bytes(2, "big")
 HEADER_SIZE = _HEADER.size
@@ -41,6 +43,8 @@ def encode(
         payload, flags = zlib.compress(payload, 4), flags | FLAGS_COMPRESSED
     if len(payload) + len(chunks) > config.MAX_MESSAGE_SIZE:
         raise _too_large(len(payload) + len(chunks))
+    if len(payload) > _LARGE:
+        _keep_heap()
     if correlation_id:
         flags |= FLAGS_CORR_ID
     header = _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, len(payload), len(chunks), correlation_id, _MAGIC)
@@ -63,6 +67,8 @@ class Message(ReceivingMessage):  # type: ignore[misc]
             raise ProtocolError("invalid message or protocol version")
         if size + annotated > config.MAX_MESSAGE_SIZE:
             raise _too_large(size + annotated)
+        if size > _LARGE:
+            _keep_heap()
         self.annotations_size: int = annotated
         self.size: int = HEADER_SIZE + annotated + size
 
@@ -92,6 +98,15 @@ class Message(ReceivingMessage):  # type: ignore[misc]
         if not inflater.eof:
             raise ValueError("the compressed data is truncated")
         self.flags &= ~FLAGS_COMPRESSED
+
+
+@functools.cache
+def _keep_heap() -> None:
+    """Let glibc keep 8 MiB of free heap: twice the largest block freed so far (mallopt(3), M_MMAP_THRESHOLD).
+
+    Otherwise it returns the buffers of each large call to the kernel, and page faults take most of the next one's time.
+    """
+    bytes(4 << 20)
 
 
 def _too_large(size: int) -> Exception:

@@ -126,7 +126,7 @@ def test_waiters_are_served_in_order(connect, shared_cluster, daemon):
     assert order == [0, 1, 2, 3, 4, "held"]
 
 
-@pytest.mark.parametrize("step", ["acquire", "release"])
+@pytest.mark.parametrize("step", ["enqueue", "release"])
 def test_an_interrupt_leaks_no_permit(shared_cluster, daemon, monkeypatch, step):
     with pc.connect(shared_cluster.address, timeout=BOUND, max_connections=1) as cluster:
         proxy = cluster.proxy(daemon.register(Thing()), Thing)
@@ -136,10 +136,10 @@ def test_an_interrupt_leaks_no_permit(shared_cluster, daemon, monkeypatch, step)
             monkeypatch.undo()
             raise KeyboardInterrupt
 
-        async def acquire(*args):
-            release(await Semaphore.acquire(slots, *args))
+        def enqueue(*args):
+            release(Semaphore.enqueue(slots, *args))
 
-        monkeypatch.setattr(slots, step, {"acquire": acquire, "release": release}[step])
+        monkeypatch.setattr(slots, step, {"enqueue": enqueue, "release": release}[step])
         with pytest.raises(KeyboardInterrupt):
             proxy.echo(1)
         assert proxy.echo(2) == 2
