@@ -53,6 +53,7 @@ func serve(ctx context.Context) error {
 		Address: "127.0.0.1:" + *port,
 		Nodes:   nodes,
 		Group:   &naming.JoinOptions{NewContract: true},
+		Health:  health,
 		Ready:   func(map[string]python.URI) { fmt.Println("ready") },
 		Object: expose.Options{
 			Serial:    *kind == "go-serial",

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -91,6 +92,7 @@ func (s *version2) Changed(ctx context.Context, id, action string, arg any) (str
 
 // act does one of the actions that the suite's calls_test.go describes.
 func act(ctx context.Context, id, action string, arg any) error {
+	record("id", id+"="+core.StableCallID(ctx))
 	record("start", id)
 	defer record("end", id)
 	switch action {
@@ -118,6 +120,22 @@ func act(ctx context.Context, id, action string, arg any) error {
 		return fmt.Errorf("unknown action %q", action)
 	}
 	return nil
+}
+
+// health does what the suite's health_test.go has written to the member's file.
+func health(context.Context) error {
+	for {
+		switch how, _ := os.ReadFile(filepath.Join(*dir, fmt.Sprint("health-", *member))); string(how) {
+		case "fail":
+			return errors.New("no database")
+		case "panic":
+			panic("no database")
+		case "hang":
+			time.Sleep(20 * time.Millisecond)
+		default:
+			return nil
+		}
+	}
 }
 
 func exists(file string) bool {

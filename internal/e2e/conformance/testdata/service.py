@@ -31,6 +31,8 @@ def record(event, id):
 
 def act(id, action, arg):
     """Do one of the actions that calls_test.go describes."""
+    if not flags.kind.startswith("stock"):
+        record("id", f"{id}={pc.current_call().id}")
     record("start", id)
     try:
         match action:
@@ -145,10 +147,20 @@ def serve_stock():
     daemon.requestLoop()
 
 
+def health():
+    """Do what health_test.go has written to the member's file."""
+    file = flags.dir / f"health-{flags.member}"
+    while (how := file.read_text() if file.exists() else "pass") == "hang":
+        time.sleep(0.02)
+    if how == "panic":
+        raise RuntimeError("no database")
+    return how != "fail"
+
+
 def serve():
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
-    options = {"replicated": True} if flags.kind == "python-replicated" else {"new_contract": True}
+    options = {"replicated": True} if flags.kind == "python-replicated" else {"new_contract": True, "health": health}
     resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))  # a common limit
     if (flags.dir / "serial").exists():
         options["max_concurrency"] = 1
