@@ -97,7 +97,9 @@ class Call:
         codec, may_repeat = connection.codec, self.may_pack and not oneway
         encoded = self._payloads.get(key := (object_id, codec.kind(may_repeat)))
         if encoded is None:
-            encoded = self._payloads[key] = codec.dump_call(object_id, self.method, self.args, self.kwargs, may_repeat)
+            encoded = self._payloads[key] = codec.dump_call(
+                object_id, self.method, self.args, self.kwargs, may_repeat, self.typed
+            )
         payload, added = encoded
         annotations = {**self.annotations, **added} if added else self.annotations
         limit = min(limit, self.deadline)

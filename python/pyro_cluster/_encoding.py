@@ -53,13 +53,19 @@ class ClientCodec:
         return self._direct, self._relayed, self._member_packs and may_repeat
 
     def dump_call(
-        self, target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], may_repeat: bool = False
+        self,
+        target: str,
+        method: str,
+        args: tuple[Any, ...],
+        kwargs: Mapping[str, Any],
+        may_repeat: bool = False,
+        typed: bool = False,
     ) -> tuple[bytes, Mapping[str, bytes]]:
         """Return the payload and its annotations. ``may_repeat`` says that the caller handles NotUnpacked."""
         if self._id == SERPENT:
             if self._direct or (self._member_packs and may_repeat):
                 values = (*args, kwargs) if kwargs else args
-                packed = _packed.pack([target, method, list(args), kwargs], values)
+                packed = _packed.pack([target, method, list(args), kwargs], () if typed else values)
                 if packed and (self._direct or len(packed) <= _MAX_RELAYED):
                     return (packed, _NONE) if self._direct else (_envelope(target, method), {PACKED: packed})
             payload = _serpent.dump((target, method, args, kwargs), bytes_repr=True)
@@ -142,7 +148,7 @@ class ServerCodec:
     def dumps(self, result: object) -> bytes:
         if self._reply_packed:
             message = [result]
-            if packed := _packed.pack(message, message):
+            if packed := _packed.pack(message, () if self._typed else message):
                 return packed
         if self._offsets is not None and self._serializer.serializer_id == MSGPACK:
             return _msgpack.dump(result, current_context.response_annotations)

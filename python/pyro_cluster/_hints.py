@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import base64
 import datetime
 import functools
 import re
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, get_args
 
 import msgspec
 from msgspec import inspect as shapes
@@ -39,6 +40,7 @@ class Hint:
     def __init__(self, hint: Any, name: str) -> None:
         self._hint, self._name = hint, name
         try:
+            _check_constraints(hint)
             self._shape = shapes.type_info(hint)
             parts = list(_parts(self._shape, set()))
             for part in parts:
@@ -106,7 +108,18 @@ def _parts(shape: Any, seen: set[int]) -> Iterator[shapes.Type]:
             yield from _parts(child, seen)
 
 
+def _check_constraints(hint: Any) -> None:
+    for mark in getattr(hint, "__metadata__", ()):
+        if type(mark).__module__.startswith(("pydantic", "annotated_types")):
+            raise TypeError(f"{mark!r} would not be checked outside a pydantic model: use msgspec.Meta")
+    for argument in get_args(hint):
+        _check_constraints(argument)
+
+
 def _check(shape: shapes.Type) -> None:
+    for field in getattr(getattr(shape, "cls", None), "__attrs_attrs__", ()):
+        if field.init and field.name.startswith("_"):
+            raise TypeError(f"the private attrs field {field.name} would not be sent")
     if isinstance(shape, shapes.CustomType):
         _third_party.check(shape.cls)
     elif isinstance(shape, shapes.DataclassType) and hasattr(shape.cls, "__pydantic_validator__"):
@@ -118,7 +131,7 @@ def _check(shape: shapes.Type) -> None:
 
 
 def _adapt(data: Any, shape: Any) -> Any:
-    """Convert the forms of Pyro and Go that msgspec does not take: seconds, and floats without a fraction."""
+    """Convert the forms of Pyro and Go that msgspec does not take, such as seconds for a timedelta."""
     if isinstance(shape, shapes.Metadata):
         return _adapt(data, shape.type)
     if isinstance(shape, shapes.UnionType):
@@ -132,9 +145,15 @@ def _adapt(data: Any, shape: Any) -> Any:
     if isinstance(shape, shapes.IntType) and type(data) is float and data.is_integer():
         return int(data)
     fields = {field.encode_name: field.type for field in getattr(shape, "fields", ())}
+    if isinstance(data, bytes) and "encoding" in fields:  # a record that looked like serpent's form of bytes
+        return {"data": base64.b64encode(data).decode(), "encoding": "base64"}
     if isinstance(data, dict):
         values = getattr(shape, "value_type", None)
-        return {key: _adapt(item, fields.get(key, values)) for key, item in data.items()}
+        adapted = {key: _adapt(item, fields.get(key, values)) for key, item in data.items()}
+        for key, field in fields.items():
+            if isinstance(field, shapes.BytesType | shapes.ByteArrayType) and data.get(key, b"") is None:
+                adapted[key] = b""  # Go's nil []byte
+        return adapted
     if isinstance(data, list | tuple | set) and isinstance(shape, shapes.CollectionType):
         return [_adapt(item, shape.item_type) for item in data]
     if isinstance(data, list | tuple) and isinstance(shape, shapes.TupleType | shapes.NamedTupleType):

@@ -35,7 +35,7 @@ _BUILTIN = _SCALARS | _CONTAINERS
 
 
 def pack(message: list[Any], values: Collection[Any]) -> bytes | None:
-    """Return a message that holds these values of the application, or None if only serpent can carry them."""
+    """Return the message, or None if only serpent can carry it. ``values`` are its parts that may not be plain data."""
     if not is_plain(values):
         return None
     try:

@@ -78,4 +78,4 @@ def without_classes(value: Any) -> Any:
         return dict(without_classes(value["items"]))
     if "__pydantic_fields_set__" in value:
         value = value["__dict__"]
-    return {key: without_classes(item) for key, item in value.items() if key != "__class__"}
+    return {key: without_classes(item) for key, item in value.items()}

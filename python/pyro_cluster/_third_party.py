@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import datetime
 import inspect
 import sys
@@ -92,6 +93,8 @@ def load(cls: Any, data: Any) -> Any:
         return data
     if _is(cls, "numpy", "ndarray"):
         return _load_array(cls, data)
+    if isinstance(data, bytes) and "encoding" in cls.model_fields:  # it looked like serpent's form of bytes
+        data = {"data": base64.b64encode(data).decode(), "encoding": "base64"}
     try:
         return cls.model_validate(data, strict=False, by_name=True)
     except sys.modules["pydantic"].ValidationError as error:

@@ -4,8 +4,10 @@ import collections
 import datetime as dt
 import enum
 import math
+import os
 import random
 import struct
+import subprocess
 import time
 import uuid
 from decimal import Decimal
@@ -123,6 +125,29 @@ def test_two_ends_with_the_package_pack(cluster, shared_cluster, monkeypatch, re
         assert [name, "echo", [2], {}] in unpacked and [2] in unpacked
         late = dt.datetime.fromisoformat("9000-01-01T00:00:00.000001")  # a float of seconds would round it
         assert cluster.proxy(name, serializer="msgpack").echo(late) == late
+
+
+class Counter:
+    count = 0
+
+    def add(self, amount):
+        self.count += amount
+        return self.count
+
+
+def test_calls_fall_back_to_serpent_in_active_mode(shared_cluster, monkeypatch):
+    name, address = "packed-counter", shared_cluster.address
+    with (
+        pc.connect(address, timeout=60) as cluster,
+        pc.Server(name, Counter(), cluster=address, replicated=True) as server,
+    ):
+        assert server.ready.wait(60)
+        counter = cluster.proxy(name)
+        assert [counter.add(1) for _ in range(5)] == [1, 2, 3, 4, 5]
+        command = [os.environ["PCLUSTER_PROGRAM"], "replicate", name, "--mode", "active"]
+        subprocess.run(command, env=os.environ | {"PCLUSTER_NS": address}, check=True)
+        monkeypatch.delattr(_packed, "unpack")
+        assert [counter.add(1) for _ in range(5)] == [6, 7, 8, 9, 10]
 
 
 def test_naive_datetimes_keep_their_time_across_zones():

@@ -57,6 +57,17 @@ class Photo(pydantic.BaseModel):
     raw: bytes
 
 
+@dataclass
+class Attachment:
+    data: str
+    encoding: str
+
+
+@attrs.define
+class Private:
+    _count: int = 0
+
+
 TEA, DUE = Item("tea", Decimal("2.50")), dt.datetime.fromisoformat("2026-01-31T22:00:00-05:00")
 USER = User(id=uuid.UUID(int=1), password="x", items=[TEA], idle=dt.timedelta(1), home="http://localhost/")
 VALUES = [
@@ -71,6 +82,8 @@ VALUES = [
     (tuple[int, float, float], (2**70, float("nan"), float("inf"))),
     (numpy.ndarray, numpy.arange(6, dtype=">i2").reshape(2, 3).T),
     (list[NDArray[numpy.float32]], [numpy.zeros((0, 2), "f4")]),
+    (Attachment, Attachment("eA==", "base64")),
+    (dict[str, str], {"__class__": "bank.Account"}),
     (object, {"a": [1]}),
 ]
 
@@ -100,7 +113,18 @@ def test_wrong_data(hint, data, message):
         Hint(hint, "x").load(data)
 
 
-@pytest.mark.parametrize("hint", [Callable[[], int], list[complex], Item | Receipt, dict[Item, int], Iterator[int]])
+@pytest.mark.parametrize(
+    "hint",
+    [
+        Callable[[], int],
+        list[complex],
+        Item | Receipt,
+        dict[Item, int],
+        Iterator[int],
+        Private,
+        list[pydantic.PositiveInt],
+    ],
+)
 def test_unsupported_hint(hint):
     class Odd:
         def take(self, value: hint): ...
@@ -169,6 +193,11 @@ def test_calls(cluster, name):
     pytest.raises(TypeError, shop.order, [Item("tea", "dear")], DUE).match(r"items\[0\]\.price")
     pytest.raises(pc.SerializeError, shop.broken, True).match("the call ran")
     pytest.raises(pc.PyroError, shop.broken, False).match("broken ran")
+
+
+def test_routed_calls(cluster, shared_cluster, shops):
+    shop = cluster.proxy(f"PYRO:typed-group@{shared_cluster.addresses[0]}", Shop)
+    assert [shop.cheapest(TEA), shop.cheapest(TEA), *shop.stock()] == [TEA] * 3
 
 
 def test_added_field(cluster, name):

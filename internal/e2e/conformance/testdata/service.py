@@ -9,6 +9,9 @@ import resource
 import signal
 import sys
 import time
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from decimal import Decimal
 from pathlib import Path
 
 import Pyro5.api
@@ -66,6 +69,18 @@ def act(id, action, arg):
     return id
 
 
+@dataclass
+class Order:
+    price: Decimal
+    due: datetime
+    grace: timedelta
+    label: bytes
+
+
+class Unpaid(ValueError):
+    pass
+
+
 @Pyro5.api.expose
 class Service:
     def __init__(self):
@@ -99,6 +114,14 @@ class Service:
     @pc.read_only
     def kept(self):
         return list(self.ids)
+
+    def double(self, orders: list[Order]) -> list[Order]:
+        if not all(each.price for each in orders):
+            raise Unpaid("no price")
+        return [Order(each.price * 2, each.due + each.grace, each.grace * 2, each.label * 2) for each in orders]
+
+    def describe(self, orders: list[Order]) -> list[str]:
+        return [f"{each.price} {each.due.timestamp()} {each.label.hex()}" for each in self.double(orders)]
 
     if flags.version == 1:
 
@@ -165,6 +188,8 @@ def serve():
     if (flags.dir / "serial").exists():
         options["max_concurrency"] = 1
     options["acl"] = (flags.dir / "acl").exists()
+    if (flags.dir / "typed").exists():
+        pc.typed(Service)
     with pc.Server(flags.name, Service(), host="127.0.0.1", port=flags.port, **options) as server:
         server.ready.wait()
         print("ready", flush=True)
