@@ -1,23 +1,25 @@
 """A bank whose accounts survive its servers. Start it three times: python bank.py"""
 
 import logging
+from decimal import Decimal
 
 import pyro_cluster as pc
 
 
+@pc.typed  # arguments and results arrive as their hints say
 class Bank:
     def __init__(self) -> None:
-        self.accounts: dict[str, int] = {}
+        self.accounts: dict[str, Decimal] = {}
 
-    def deposit(self, name: str, amount: int) -> int:
+    def deposit(self, name: str, amount: Decimal) -> Decimal:
         if amount <= 0:
             raise ValueError(f"the amount must be positive, got {amount}")
         self.accounts[name] = self.balance(name) + amount
         return self.accounts[name]
 
     @pc.read_only
-    def balance(self, name: str) -> int:
-        return self.accounts.get(name, 0)
+    def balance(self, name: str) -> Decimal:
+        return self.accounts.get(name, Decimal(0))
 
 
 if __name__ == "__main__":

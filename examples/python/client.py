@@ -2,6 +2,7 @@
 
 import sys
 import time
+from decimal import Decimal
 
 import pyro_cluster as pc
 from bank import Bank
@@ -11,7 +12,7 @@ def main(deposits: int) -> None:
     with pc.connect() as cluster:
         bank = cluster.proxy("bank", Bank)
         for _ in range(deposits):
-            print("balance:", bank.deposit("joe", 10))
+            print("balance:", bank.deposit("joe", Decimal(10)))
             time.sleep(0.2)
 
 

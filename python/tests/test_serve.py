@@ -248,7 +248,7 @@ def test_example_survives_its_servers(shared_cluster):
         assert servers[1].wait(60) == 0
         start()
         with Pyro5.api.Proxy(f"PYRONAME:bank@{shared_cluster.addresses[0]}") as stock:
-            assert stock.deposit("joe", 1) == 21
+            assert stock.deposit("joe", 1) == "21"
     finally:
         for server in servers:
             server.kill()
