@@ -42,7 +42,7 @@ func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (er
 		return err
 	}
 	r.v, r.conn, r.meta = v, c, callMetaFrom(ctx)
-	if deadline, ok := ctx.Deadline(); ok {
+	if deadline, ok := ctx.Deadline(); ok && !r.isOneway() {
 		r.timeoutMillis = max(time.Until(deadline).Milliseconds(), 1)
 	}
 	if r.method != nil {

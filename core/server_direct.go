@@ -51,9 +51,9 @@ func (dp *dispatcher) accept(r *incoming, known *target, args []byte) {
 	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !dp.conn.daemon.draining.Load() &&
 		(method.numbered == nil || !r.HasAnnotation(once.Annotation)) &&
 		r.args.Scan(args) && method.takes(r.args.N) &&
-		// A Go value keeps the general path for oneway calls, which get a goroutine each there, and
-		// for arguments that may fail to decode, which are rejected as not executed.
-		(method.Direct != nil || r.Flags&wire.FlagOneway == 0 && r.args.IsPlain())
+		// A Go value keeps the general path for arguments that may fail to decode, which are rejected as
+		// not executed, and for oneway calls that need a goroutine of their own.
+		(method.Direct != nil || r.args.IsPlain() && (r.Flags&wire.FlagOneway == 0 || dp.detachable && method.speed.isShort()))
 }
 
 // takes reports whether the method can be called with n positional arguments.
@@ -153,6 +153,13 @@ func (dp *dispatcher) load(m *method, args *msgpack.Arguments) {
 
 // callOneway is callDirect for a call whose caller does not wait.
 func (dp *dispatcher) callOneway(call *directCall, args *msgpack.Arguments) error {
+	if call.method.Direct == nil { // generated code is bounded by the calls of a connection instead
+		place, ok := dp.conn.quota.Begin(dp.conn.ctx.Done())
+		if !ok {
+			return ErrClosed
+		}
+		defer place.End()
+	}
 	dp.load(call.method, args)
 	err := dp.runDirect(call, call.method)
 	dp.out = dp.result.B[:len(dp.out)]

@@ -17,6 +17,7 @@ type dispatcher struct {
 	out         []byte      // replies to be written
 	pack        wire.Packer // packed message at the end of out
 	observation observation // for the current call
+	detachable  bool        // its goroutine may outlive the connection, as a oneway call of a Go value does
 
 	memory []byte // the request's buffer, if the method may keep it
 	taken  int    // bytes of the client's memory quota that the request holds

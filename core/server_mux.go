@@ -29,10 +29,11 @@ type muxServer struct {
 	oneways onewayRun // belongs to the leader
 
 	leaderStatus
-	done    []byte        // the leader's unwritten replies, for its successor; set before running
-	current *method       // method of the leader's call, or nil if unknown; set before running
-	ended   chan struct{} // closed when nobody reads any more
-	once    sync.Once
+	done     []byte        // the leader's unwritten replies, for its successor; set before running
+	current  *method       // method of the leader's call, or nil if unknown; set before running
+	detaches bool          // see [muxLeader]; set before running
+	ended    chan struct{} // closed when nobody reads any more
+	once     sync.Once
 }
 
 func newMuxServer(c *serverConn) *muxServer {
@@ -91,10 +92,25 @@ func (s *muxServer) takeOver(number uint64) {
 	}
 	// The slow call may still read its request, so it keeps the old buffers.
 	s.conn.In, s.conn.Body = s.conn.In.Split(), nil
-	l := s.newLeader(number + 1)
-	l.dp.out = append(l.dp.out, s.done...)
-	s.async.Add(1) // the slow call
-	s.calls.Go(func() { s.conn.daemon.runMarked(l.run) })
+	if !s.detaches { // otherwise the new leader takes the place of the old one in s.calls
+		s.async.Add(1) // the slow call
+		s.calls.Add(1)
+	}
+	s.startLeader(number+1, s.done)
+}
+
+// startLeader starts a leader that inherits unwritten replies.  The caller has counted it in s.calls.
+func (s *muxServer) startLeader(next uint64, replies []byte) {
+	l, d := s.newLeader(next), s.conn.daemon
+	l.dp.out, l.dp.detachable = append(l.dp.out, replies...), true
+	d.running.Go(func() {
+		defer func() {
+			if !l.detaches {
+				s.calls.Done()
+			}
+		}()
+		d.runMarked(l.run)
+	})
 }
 
 // sendNotice sends a notice to the client.

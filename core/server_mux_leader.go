@@ -18,6 +18,10 @@ type muxLeader struct {
 	dp     *dispatcher
 	next   uint64 // number of the next call that it runs; never 0
 	served int    // requests since the last flush
+
+	// detaches is set during a oneway call of a Go value.  If the leader is replaced then, the
+	// connection does not wait for it.
+	detaches bool
 }
 
 // leadState says how a leader goes on after a step.
@@ -40,7 +44,12 @@ func (l *muxLeader) run() {
 	defer c.recoverBug(c.ctx)
 	state := connEnded
 	defer func() {
-		if state != replaced {
+		switch {
+		case state == replaced:
+		case l.detaches: // the method has called runtime.Goexit, which must not lose the calls behind it
+			s.takeOver(l.next - 1)
+			l.dp.releaseQuota()
+		default:
 			s.end()
 		}
 	}()
@@ -120,10 +129,13 @@ func (l *muxLeader) reject(err error) leadState {
 func (l *muxLeader) dispatch(r *incoming) leadState {
 	s, c, dp := l.s, l.s.conn, l.dp
 	l.served++
+	outlives := false // the call may outlive the connection
 	if r.Flags&wire.FlagOneway != 0 {
 		s.readOneway(r)
+		outlives = r.method != nil && r.method.Direct == nil
 	}
-	if r.method != nil && !r.method.speed.isShort() {
+	detaches := outlives && r.direct
+	if r.method != nil && !detaches && !r.method.speed.isShort() {
 		if !s.startAsync(r) {
 			return connEnded
 		}
@@ -135,6 +147,7 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		dp.holdQuota()
 	}
 	start := len(dp.out)
+	l.detaches, s.detaches = detaches, detaches
 	number := l.beginCall(r.method)
 	goesOn := dp.answer(c.ctx, r)
 	fatal := !goesOn && len(dp.out) == start // no exception ends a multiplexed connection
@@ -143,9 +156,12 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		dp.cut -= start
 		s.finish(dp, dp.pack.Alone(dp.out, start), fatal)
 		dp.releaseQuota()
-		s.asyncDone()
+		if !detaches {
+			s.asyncDone()
+		}
 		return replaced
 	}
+	l.detaches = false
 	dp.pack.Seal(dp.out)
 	if alone && r.Size > wire.LargeBytes {
 		if dp.methodKeptMemory() {
@@ -158,6 +174,11 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 	if fatal {
 		s.out.Send(dp.out, nil, 0)
 		return connEnded
+	}
+	if outlives && !dp.detachable { // the connection's own goroutine makes way for one that can run such calls
+		s.calls.Add(1)
+		s.startLeader(l.next, dp.out)
+		return replaced
 	}
 	return stillLeading
 }

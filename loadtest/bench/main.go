@@ -55,7 +55,7 @@ const (
 
 func systems() []system {
 	return []system{
-		{oursDefault, peer.PyroDefault(), "as in the README: a group proxy calls an ordinary Go value by name, default options, callers share a connection; W5: one-way calls, a round trip after every 1,024"},
+		{oursDefault, peer.PyroDefault(), "as in the README: a group proxy calls an ordinary Go value by name, default options, callers share a connection; W5: one-way calls"},
 		{"grpc-go", grpcGo(), "google.golang.org/grpc without TLS, callers share a connection; W5: a client stream"},
 		{oursTuned, peer.Pyro(), "tuned: core.Daemon and core.Proxy with generated code and busy polling, callers share a connection; W5: one-way calls, written together"},
 		{"rawtcp", rawTCP(), "bare TCP, as many bytes each way as a call of pyro-cluster, a connection for each caller; W5: a write each"},

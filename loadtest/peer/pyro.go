@@ -3,7 +3,6 @@ package peer
 import (
 	"context"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -118,27 +117,7 @@ func dialGroup(_ context.Context, address string) (Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &groupConn{dynamicConn: dynamicConn{failover.New(PyroObject, failover.Static(uri), failover.Options{})}}, nil
-}
-
-// onewayWindow is how many one-way calls a groupConn sends before it waits for the server.  Without
-// a bound, the socket's buffers hold more than a second of work.  The proxy's PING waits behind
-// that, and its default keepalive timeout ends the connection.
-const onewayWindow = 1024
-
-// groupConn calls by name through a group proxy.
-type groupConn struct {
-	dynamicConn
-	posted atomic.Int64 // one-way calls so far
-}
-
-func (c *groupConn) Oneway(ctx context.Context, v int64) error {
-	if c.posted.Add(1)%onewayWindow == 0 {
-		if _, err := c.Received(ctx); err != nil {
-			return err
-		}
-	}
-	return c.dynamicConn.Oneway(ctx, v)
+	return dynamicConn{failover.New(PyroObject, failover.Static(uri), failover.Options{})}, nil
 }
 
 // dynamicConn calls by name, through a core.Proxy or a group proxy.
