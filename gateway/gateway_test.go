@@ -265,12 +265,12 @@ func TestObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := newObjects(new(names), Options{}.withDefaults())
 		defer all.close()
-		used, err := all.enter("used")
+		used, err := all.enter(t.Context(), "used")
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i := range 2 * maxObjects {
-			o, err := all.enter(fmt.Sprint("idle ", i))
+			o, err := all.enter(t.Context(), fmt.Sprint("idle ", i))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -311,11 +311,11 @@ func TestTooManyObjects(t *testing.T) {
 	all := newObjects(new(names), Options{}.withDefaults())
 	defer all.close()
 	for i := range maxObjects {
-		if _, err := all.enter(fmt.Sprint(i)); err != nil {
+		if _, err := all.enter(t.Context(), fmt.Sprint(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := all.enter("one more"); err == nil {
+	if _, err := all.enter(t.Context(), "one more"); err == nil {
 		t.Error("all are in use, want an error")
 	}
 }
