@@ -16,6 +16,7 @@ import pyro_cluster as pc
 import pytest
 from Pyro5.api import current_context
 from pyro_cluster._capacity import MAX_ABANDONED, Capacity, Overloaded, Stalled
+from pyro_cluster._context import Identity
 from pyro_cluster._codes import code_of
 from pyro_cluster._daemon import Daemon
 from pyro_cluster._dispatch import Dispatcher
@@ -272,7 +273,7 @@ def test_shutdown_refuses_waiting_calls(listen, service):
 
 
 def acquire(capacity, method, deadline):
-    call = pc.CallInfo(None, 0, deadline, b"")
+    call = pc.CallInfo(Identity(None), 0, deadline, b"")
     call._member = method
     capacity.acquire(call, lambda: False)
     return call
