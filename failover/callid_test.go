@@ -17,8 +17,16 @@ import (
 // identified is an object that returns call ids.
 type identified struct{ self *core.Proxy }
 
-func (*identified) Own(ctx context.Context) string   { return core.StableCallID(ctx) }
-func (*identified) Keyed(ctx context.Context) string { return core.StableCallID(ctx) }
+func (*identified) Own(ctx context.Context) string { return core.StableCallID(ctx) }
+
+// Keyed fails unless the id is that of the idempotency key, from which a replica would derive it.
+func (*identified) Keyed(ctx context.Context) (string, error) {
+	id := core.StableCallID(ctx)
+	if key, _, _ := failover.NumberOf(core.CallInfoFrom(ctx)); id != callid.OfKey(key.Session, key.Sequence).String() {
+		return "", python.ValueError.New("the id %s does not belong to the key %v", id, key)
+	}
+	return id, nil
+}
 
 // Nested passes all its annotations on.
 func (o *identified) Nested(ctx context.Context) ([]string, error) {
