@@ -16,8 +16,8 @@ import pyro_cluster as pc
 import pytest
 from Pyro5.api import current_context
 from pyro_cluster._capacity import MAX_ABANDONED, Capacity, Overloaded, Stalled
-from pyro_cluster._context import Identity
 from pyro_cluster._codes import code_of
+from pyro_cluster._context import Identity
 from pyro_cluster._daemon import Daemon
 from pyro_cluster._dispatch import Dispatcher
 from pyro_cluster._expose import Interface, Runner
