@@ -94,6 +94,12 @@ func annotationsInCode(t *testing.T) map[string]string {
 			return err
 		case entry.IsDir() && (path == "../cluster" || name == "testdata" || len(name) > 2 && name[0] == '.'):
 			return fs.SkipDir // nodes speak a protocol of their own with each other
+		case strings.HasPrefix(path, "../python/pyro_cluster/") && strings.HasSuffix(name, ".py"):
+			source, err := os.ReadFile(path)
+			for _, quoted := range regexp.MustCompile(`"(PC[A-Z]{2})"`).FindAllSubmatch(source, -1) {
+				ids[string(quoted[1])] = path
+			}
+			return err
 		case entry.IsDir() || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go"):
 			return nil
 		}
