@@ -1,7 +1,8 @@
 """Remote exceptions that Pyro5 cannot rebuild, such as the application's own.
 
 The server adds keys to Pyro's dict for an exception, which other clients ignore: ``classes`` has the module and the
-qualified name of its class and of each base, and ``server`` the address of a member that is behind the nodes.
+qualified name of its class and of each base, ``slots`` its fields outside ``__dict__``, and ``server`` the
+address of a member that is behind the nodes.
 """
 
 from __future__ import annotations
@@ -16,8 +17,9 @@ from typing import Any
 import serpent
 from Pyro5 import errors, serializers
 
-from . import _serpent, _values
+from . import _packed, _serpent, _values
 from ._errors import RemoteError
+from ._state_graph import slots
 from ._values import Serializer
 
 _GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
@@ -31,6 +33,10 @@ def dump(serializer: Serializer, error: BaseException, server: str | None = None
     described = _describe(error)
     if server and isinstance(described, dict):
         described["server"] = server
+    if isinstance(described, dict) and "slots" in described:
+        with contextlib.suppress(Exception):  # a field that the serializer refuses must not cost the exception
+            return _values.dump(serializer, described)
+        del described["slots"]
     return _values.dump(serializer, described)
 
 
@@ -48,7 +54,13 @@ def _describe(error: BaseException) -> object:
     if cls.__module__ not in ("builtins", "Pyro5.errors"):
         bases = [base for base in cls.__mro__ if issubclass(base, Exception) and base is not Exception]
         data["classes"] = [[_importable(base.__module__), base.__qualname__] for base in bases]
+        if fields := {name: getattr(error, name) for name in _slots(cls) if hasattr(error, name)}:
+            data["slots"] = {name: value for name, value in fields.items() if _packed.is_plain([value])}
     return data
+
+
+def _slots(cls: type) -> list[str]:
+    return slots(cls) + (["errno", "strerror"] if issubclass(cls, OSError) else [])
 
 
 def _importable(module: str) -> str:
@@ -104,6 +116,9 @@ def _rebuild(data: dict[str, Any]) -> Exception:
     if error is None:
         error = _stand_in([base for base in bases if base], name, args)
     vars(error).update(data["attributes"])
+    for name, value in data.get("slots", {}).items():
+        if name in _slots(type(error)) and getattr(error, name, ...) is not value:
+            BaseException.__setattr__(error, name, _serpent.restore_bytes(value))
     return error
 
 

@@ -6,7 +6,6 @@ import base64
 import datetime
 import functools
 import re
-from collections.abc import Iterator
 from typing import Any, get_args
 
 import msgspec
@@ -14,7 +13,8 @@ from msgspec import inspect as shapes
 
 from . import _third_party
 from ._errors import SerializeError
-from ._values import JSON
+from ._records import Records, parts
+from ._values import JSON, SERPENT
 
 _SCALARS = frozenset({int, float, str, bool, type(None)})
 _KEYS = (
@@ -42,12 +42,13 @@ class Hint:
         try:
             _check_constraints(hint)
             self._shape = shapes.type_info(hint)
-            parts = list(_parts(self._shape, set()))
-            for part in parts:
+            below = list(parts(self._shape, set()))
+            for part in below:
                 _check(part)
         except TypeError as error:
             raise TypeError(f"{name} has an unsupported type hint: {error}") from None
-        self._has_durations = any(isinstance(part, shapes.TimeDeltaType) for part in parts)
+        self._has_durations = any(isinstance(part, shapes.TimeDeltaType) for part in below)
+        self.records = Records(self._shape)
 
     @staticmethod
     def of(hint: Any, name: str) -> Hint:
@@ -58,25 +59,29 @@ class Hint:
             return value
         kept: tuple[type, ...] = () if serializer_id == JSON else (bytes, bytearray, memoryview)
         hook = _third_party.dump_for_json if serializer_id == JSON else _third_party.dump
-        if self._has_durations:
-            kept += (datetime.timedelta,)
+        kept += (datetime.timedelta,)
         try:
             data = msgspec.to_builtins(value, builtin_types=kept, enc_hook=hook)
+            self.records.drop_unhinted(value, data)
         except (TypeError, ValueError, RecursionError) as error:
             raise TypeError(f"{self._name}: {error}") from None
-        return _third_party.in_seconds(data) if self._has_durations else data
+        if self._has_durations or serializer_id != SERPENT:  # serpent and packed messages write seconds anyway
+            return _third_party.in_seconds(data)
+        return data
 
     def load(self, data: object) -> Any:
         if type(data) is self._hint and type(data) in _SCALARS:
             return data
         try:
             try:
-                return msgspec.convert(data, self._hint, dec_hook=_third_party.load, str_keys=True)
+                value = msgspec.convert(data, self._hint, dec_hook=_third_party.load, str_keys=True)
             except msgspec.ValidationError:
                 adapted = _adapt(data, self._shape)
-            return msgspec.convert(adapted, self._hint, dec_hook=_third_party.load, str_keys=True)
+                value = msgspec.convert(adapted, self._hint, dec_hook=_third_party.load, str_keys=True)
         except (msgspec.ValidationError, ArithmeticError, ValueError) as error:
             raise TypeError(self._explain(str(error))) from None
+        self.records.fill_defaults(value)
+        return value
 
     def read(self, data: object, context: str) -> Any:
         """Like load, for a result or an event."""
@@ -93,19 +98,6 @@ class Hint:
 
 
 _cached = functools.lru_cache(maxsize=256)(Hint)
-
-
-def _parts(shape: Any, seen: set[int]) -> Iterator[shapes.Type]:
-    if id(shape) in seen:
-        return
-    seen.add(id(shape))
-    yield shape
-    children = [getattr(shape, name, None) for name in ("type", "item_type", "key_type", "value_type")]
-    children += [*getattr(shape, "types", ()), *getattr(shape, "item_types", ())]
-    children += [field.type for field in getattr(shape, "fields", ())]
-    for child in children:
-        if child is not None:
-            yield from _parts(child, seen)
 
 
 def _check_constraints(hint: Any) -> None:
@@ -125,7 +117,7 @@ def _check(shape: shapes.Type) -> None:
     elif isinstance(shape, shapes.DataclassType) and hasattr(shape.cls, "__pydantic_validator__"):
         raise TypeError(f"the validators of the pydantic dataclass {shape.cls.__name__} would not run: use a BaseModel")
     elif isinstance(shape, shapes.DictType):
-        for key in _parts(shape.key_type, set()):
+        for key in parts(shape.key_type, set()):
             if not isinstance(key, (*_KEYS, shapes.UnionType, shapes.Metadata, shapes.TupleType, shapes.VarTupleType)):
                 raise TypeError("the keys of a dict must be scalars other than None, or tuples of them")
 
@@ -148,11 +140,15 @@ def _adapt(data: Any, shape: Any) -> Any:
     if isinstance(data, bytes) and "encoding" in fields:  # a record that looked like serpent's form of bytes
         return {"data": base64.b64encode(data).decode(), "encoding": "base64"}
     if isinstance(data, dict):
+        if (tag := getattr(shape, "tag", None)) is not None and data.get(shape.tag_field, tag) != tag:
+            return data  # another alternative of a union
         values = getattr(shape, "value_type", None)
         adapted = {key: _adapt(item, fields.get(key, values)) for key, item in data.items()}
         for key, field in fields.items():
             if isinstance(field, shapes.BytesType | shapes.ByteArrayType) and data.get(key, b"") is None:
                 adapted[key] = b""  # Go's nil []byte
+            elif isinstance(field, shapes.DictType) and data.get(key, {}) is None:
+                adapted[key] = {}  # and its nil map
         return adapted
     if isinstance(data, list | tuple | set) and isinstance(shape, shapes.CollectionType):
         return [_adapt(item, shape.item_type) for item in data]

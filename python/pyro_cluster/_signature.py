@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import inspect
+import json
 import typing
 from collections import abc
 from collections.abc import AsyncIterator, Awaitable, Iterator, Mapping, Sequence
@@ -15,7 +16,9 @@ from Pyro5.callcontext import current_context
 
 from ._errors import PyroError
 from ._hints import Hint
+from ._records import mark_unset, unset_fields
 
+_UNSET = "PCUS"
 _ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
 _NEVER = (typing.NoReturn, getattr(typing, "Never", typing.NoReturn))
 _UNREADABLE = "the call ran, but its result cannot be read"
@@ -40,6 +43,8 @@ class Signature:
                 self._positional.append(hint)
             if parameter.kind in (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD):
                 self._named[parameter.name] = hint
+        arguments = [*self._positional, *self._named.values(), self._more_positional, self._more_named]
+        self._takes_models = any(hint.records.has_models for hint in arguments)
         result = hints.get("return", Any)
         if typing.get_origin(result) in (abc.Awaitable, abc.Coroutine):
             result = typing.get_args(result)[-1]
@@ -51,13 +56,16 @@ class Signature:
         return zip(args, chain(self._positional, repeat(self._more_positional)), strict=False)
 
     def dump_arguments(
-        self, args: Sequence[Any], kwargs: Mapping[str, Any], serializer_id: int
+        self, args: Sequence[Any], kwargs: Mapping[str, Any], serializer_id: int, annotations: dict[str, bytes]
     ) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
         named, other = self._named, self._more_named
-        return (
+        dumped = (
             tuple([hint.dump(value, serializer_id) for value, hint in self._paired(args)]),
             kwargs and {key: named.get(key, other).dump(value, serializer_id) for key, value in kwargs.items()},
         )
+        if self._takes_models and (unset := unset_fields([args, kwargs])):
+            annotations[_UNSET] = json.dumps(unset, separators=(",", ":")).encode()
+        return dumped
 
     def load_result(self, data: object) -> Any:
         return self._result.read(data, _UNREADABLE)
@@ -73,6 +81,8 @@ class Signature:
                 kwargs = {key: self._named.get(key, self._more_named).load(value) for key, value in kwargs.items()}
         except TypeError as error:
             raise TypeError(f"{self._name}() argument {error}") from None
+        if unset := current_context.annotations.pop(_UNSET, None):
+            mark_unset([args, kwargs], json.loads(bytes(unset)))
         serializer_id = current_context.serializer_id
         result = self._accessor(obj, *args) if self._accessor else getattr(obj, self._name)(*args, **kwargs)
         return self._outcome(result, serializer_id)
@@ -132,14 +142,37 @@ def signatures_of(
 
 
 def _describe_method(cls: type, name: str) -> tuple[list[Parameter], dict[str, Any]]:
-    """An override without hints has those of the method that it overrides, as in the Protocol that it implements."""
+    """An override inherits the hints that it lacks, as from the Protocol that it implements."""
     method = getattr(cls, name)
     parameters = list(inspect.signature(method).parameters.values())
     has_self = not inspect.ismethod(method) and not isinstance(inspect.getattr_static(cls, name), staticmethod)
     if has_self and parameters and parameters[0].kind is not Parameter.VAR_POSITIONAL:
         del parameters[0]
-    versions = (_hints(cls, getattr(base, name)) for base in cls.__mro__ if callable(getattr(base, name, None)))
-    return parameters, next(filter(None, versions), {})
+    hints: dict[str, Any] = {}
+    for base in cls.__mro__:
+        if name in vars(base) and callable(version := getattr(base, name)):
+            bound = _type_arguments(cls, base, {})
+            hints = {key: _substitute(hint, bound) for key, hint in _hints(cls, version).items()} | hints
+            if "return" in hints and all(parameter.name in hints for parameter in parameters):
+                break
+    return parameters, hints
+
+
+def _type_arguments(cls: type, base: type, bound: dict[Any, Any]) -> dict[Any, Any]:
+    """Return what the type variables of a generic base stand for, given those of the class."""
+    for parent in vars(cls).get("__orig_bases__", cls.__bases__) if cls is not base else ():
+        origin = typing.get_origin(parent) or parent
+        if base in getattr(origin, "__mro__", ()):
+            pairs = zip(getattr(origin, "__parameters__", ()), typing.get_args(parent), strict=False)
+            return _type_arguments(origin, base, {variable: _substitute(hint, bound) for variable, hint in pairs})
+    return bound
+
+
+def _substitute(hint: Any, bound: dict[Any, Any]) -> Any:
+    if isinstance(hint, typing.TypeVar):
+        return bound.get(hint, hint)
+    variables = getattr(hint, "__parameters__", ())
+    return hint[tuple(bound.get(each, each) for each in variables)] if bound.keys() & variables else hint
 
 
 def _hints(cls: type, function: Any) -> dict[str, Any]:

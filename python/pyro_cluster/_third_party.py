@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import base64
 import datetime
+import enum
+import functools
 import inspect
 import sys
+import types
 import typing
 from typing import Any
 
@@ -25,9 +28,13 @@ def _is(cls: Any, module: str, name: str) -> bool:
     return isinstance(cls, type) and issubclass(cls, getattr(sys.modules.get(module), name, ()))
 
 
+def is_model(cls: Any) -> bool:
+    return _is(cls, "pydantic", "BaseModel")
+
+
 def check(cls: Any) -> None:
     """Raise TypeError unless load() can make a class that msgspec does not know."""
-    if _is(cls, "pydantic", "BaseModel"):
+    if is_model(cls):
         if "by_name" not in inspect.signature(getattr(cls, "model_validate", check)).parameters:
             raise TypeError(f"{cls.__name__} needs pydantic 2.11 or newer")
     elif cls is not object and not _is(cls, "numpy", "ndarray"):
@@ -36,12 +43,13 @@ def check(cls: Any) -> None:
 
 def dump(value: Any) -> Any:
     cls = type(value)
-    if _is(cls, "pydantic", "BaseModel"):
+    if is_model(cls):
         fields = value.model_dump(by_alias=False, round_trip=True)
         kept = (bytes, bytearray, datetime.timedelta)
         return in_seconds(msgspec.to_builtins(fields, builtin_types=kept, enc_hook=_dump_field))
     if _is(cls, "numpy", "generic"):
-        return value.item()
+        kind = value.dtype.kind
+        return (value.astype(f"{kind}8[us]") if kind in "mM" and type(value.item()) is int else value).item()
     if _is(cls, "numpy", "ndarray") and not _is(cls, "numpy.ma", "MaskedArray"):
         if value.dtype.kind not in _DTYPE_KINDS:
             raise TypeError(f"an array of {value.dtype} cannot be sent")
@@ -62,7 +70,7 @@ def dump(value: Any) -> Any:
 def dump_for_json(value: Any) -> Any:
     """pydantic would take base64 text for the bytes themselves, so they get serpent's form."""
     data = dump(value)
-    return _mark_bytes(data) if _is(type(value), "pydantic", "BaseModel") else data
+    return _mark_bytes(data) if is_model(type(value)) else data
 
 
 def _mark_bytes(data: Any) -> Any:
@@ -96,11 +104,40 @@ def load(cls: Any, data: Any) -> Any:
     if isinstance(data, bytes) and "encoding" in cls.model_fields:  # it looked like serpent's form of bytes
         data = {"data": base64.b64encode(data).decode(), "encoding": "base64"}
     try:
-        return cls.model_validate(data, strict=False, by_name=True)
+        try:
+            return cls.model_validate(data, strict=False, by_name=True)
+        except sys.modules["pydantic"].ValidationError:
+            adapted = _adapt(data, cls)
+            if adapted == data:
+                raise
+        return cls.model_validate(adapted, strict=False, by_name=True)
     except sys.modules["pydantic"].ValidationError as error:
         first = error.errors()[0]
         path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
         raise ValueError(f"{path}: {first['msg']}" if path else first["msg"]) from None
+
+
+def _adapt(data: Any, hint: Any) -> Any:
+    """Convert what pydantic does not take: the value of an enum for a Literal, and Go's nil for a dict or bytes."""
+    origin, arguments = typing.get_origin(hint) or hint, typing.get_args(hint)
+    if origin is typing.Literal:
+        return next((each for each in arguments if isinstance(each, enum.Enum) and each.value == data), data)
+    if origin is typing.Annotated:
+        return _adapt(data, arguments[0])
+    if data is None:
+        return origin() if origin in (dict, bytes) else None
+    if origin in (typing.Union, types.UnionType):
+        return functools.reduce(_adapt, arguments, data)
+    if is_model(hint):
+        fields = {name: field.annotation for name, field in hint.model_fields.items()}
+        if hint.__pydantic_root_model__:
+            return _adapt(data, fields["root"])
+        return {key: _adapt(item, fields.get(key)) for key, item in data.items()} if isinstance(data, dict) else data
+    if arguments and isinstance(data, dict):
+        return {key: _adapt(item, arguments[-1]) for key, item in data.items()}
+    if arguments and isinstance(data, list | tuple):
+        return [item if item is None else functools.reduce(_adapt, arguments, item) for item in data]
+    return data
 
 
 def _load_array(hint: Any, data: Any) -> Any:
