@@ -58,6 +58,9 @@ func (l *lessor) Run(ctx context.Context) {
 		l.wake(l.now().Sub(last))
 		if ended := l.overdue(); len(ended) > 0 {
 			c := fsm.Command{Kind: fsm.KindEndLeases, Names: ended, Reason: "the lease expired"}
+			if l.view().Format() >= fsm.KindExpireLeases.Format() {
+				c.Kind = fsm.KindExpireLeases
+			}
 			_, _ = l.apply(ctx, c) // if it failed, the next tick tries again
 			l.forget(ended)
 		}

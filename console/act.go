@@ -67,6 +67,8 @@ func (p *Page) planFor(q url.Values) (*plan, error) {
 		return planUnregister(n, q.Get("name"))
 	case "leave":
 		return planLeave(n, q.Get("name"), q.Get("member"))
+	case "drain-member", "resume-member":
+		return planDrainMember(n, q.Get("name"), q.Get("member"), do == "drain-member")
 	default:
 		return nil, fmt.Errorf("there is no change %q", do)
 	}

@@ -130,6 +130,8 @@ func (x *namePage) addMembers(g *fsm.Group) {
 			row.Called = m.ID
 		}
 		switch {
+		case m.IsDrained():
+			row.State = "drained"
 		case m.IsUnready():
 			row.State = "unready"
 		case row.Silent:

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
@@ -98,6 +99,9 @@ func (p *Page) services(ctx context.Context, n Node, now *clusterState) map[stri
 	for g := range v.Groups("") {
 		all[g.Name] = groupService(&g)
 	}
+	for g := range v.ExpiredGroups(time.Now()) {
+		all[g.Name] = service{Name: g.Name, Kind: "group", Reason: "all its servers have died"}
+	}
 	for name := range diagnosis.ReplicatedGoObjects(v) {
 		s := cmp.Or(all[name], service{Name: name, Reason: "no replica is running"})
 		s.Kind = "replicated (Go)"
@@ -137,6 +141,8 @@ func groupService(g *fsm.Group) service {
 	for _, m := range g.Members {
 		if m.Health == fsm.Alive {
 			s.Healthy++
+		} else if s.Reason == "" && m.IsDrained() {
+			s.Reason = cmp.Or(where(m.URI), m.ID) + " is drained"
 		} else if s.Reason == "" {
 			s.Reason = cmp.Or(where(m.URI), m.ID) + " is unreachable"
 		}

@@ -59,8 +59,14 @@ func (t *txn) do(c *Command) (r Result) {
 		}
 	case KindRemove:
 		r.Count = t.remove(t.present(c.Names))
+		for _, name := range c.Names {
+			r.Count += t.forgetExpired(name)
+		}
 	case KindRemovePrefix:
 		r.Count = t.remove(t.prefixed(c.Name))
+		for d := range t.Documents(expiredPrefix + c.Name) {
+			t.forgetExpired(d.Name[len(expiredPrefix):])
+		}
 	case KindSetTags:
 		r.Code = t.setTags(c.Name, normalTags(c.Tags))
 	case KindJoin, KindJoinPrimary:
@@ -99,6 +105,12 @@ func (t *txn) do(c *Command) (r Result) {
 		t.grant(c.Lease)
 	case KindEndLeases:
 		r.Count = t.endLeases(c.Names)
+	case KindExpireLeases:
+		r.Count = t.expireLeases(c.Names)
+	case KindDrainMember:
+		r.Code = t.drain(c.Name, c.Member.ID)
+	case KindResumeMember:
+		r.Code = t.resume(c.Name, c.Member.ID)
 	case KindLock:
 		r.Code, r.Text = t.lock(c)
 	case KindUnlock:

@@ -49,6 +49,7 @@ func (t *txn) setGroupTags(g *Group, tags []string) {
 // registerEntry registers a plain name.
 func (t *txn) registerEntry(c *Command, tags, groups []string) {
 	t.endGroup(c.Name)
+	t.forgetExpired(c.Name)
 	e := &Entry{Name: c.Name, URI: c.URI, Tags: t.tags.share(tags), Created: t.revision, Modified: t.revision, Lease: t.lease}
 	var old *Entry
 	if t.entries, old = t.entries.swap(c.Name, e); old != nil {
@@ -168,6 +169,10 @@ func (t *txn) join(group string, m Member) {
 	if !m.ByTag {
 		m.Lease = t.lease
 	}
+	if t.renewDrained(group, m.ID) {
+		m.Health, m.Reason = Suspect, drainedReason
+	}
+	t.forgetExpired(group)
 	old, ok := t.groups.get(group)
 	if !ok {
 		g := &Group{Name: group, Members: []Member{m}, Created: t.revision, Version: t.revision}
@@ -181,7 +186,7 @@ func (t *txn) join(group string, m Member) {
 	var before *Member // a copy, since changes outlive the slice
 	if found {
 		before = new(old.Members[i])
-		if before.sameServer(&m) && before.Health == Alive {
+		if before.sameServer(&m) && (before.Health == Alive || before.IsDrained() && m.IsDrained()) {
 			return
 		}
 		t.keep(memberOf(group, m.ID), before.Lease, m.Lease)
@@ -210,6 +215,7 @@ func (t *txn) leave(group, id string, byTag bool) int {
 	}
 	m := old.Members[i]
 	t.keep(memberOf(group, id), m.Lease, "")
+	t.renewDrained(group, id)
 	if len(old.Members) == 1 {
 		t.groups = t.groups.remove(group)
 		t.note(Change{Kind: ChangeMemberLeft, Name: group, OldMember: &m, OldEntry: old.asEntry()})
@@ -258,6 +264,9 @@ func (t *txn) judge(v *Verdict) int {
 		return 0
 	}
 	m := old.Members[i]
+	if !(Member{Health: v.Health, Reason: v.Reason}).IsDead() && t.isDrained(v.Group, v.Member) {
+		v = &Verdict{v.Group, v.Member, v.Joined, Suspect, drainedReason}
+	}
 	if m.Joined != v.Joined || m.Health == v.Health && m.Reason == v.Reason {
 		return 0
 	}

@@ -170,7 +170,7 @@ func codeFields(c coder, cmd *Command) {
 		c.str(&cmd.Member.URI)
 		c.str(&cmd.Member.Zone)
 		codeInt(c, &cmd.Member.Weight)
-	case KindLeave:
+	case KindLeave, KindDrainMember, KindResumeMember:
 		codeHeader(c, cmd, 2)
 		c.str(&cmd.Name)
 		c.str(&cmd.Member.ID)
@@ -220,7 +220,7 @@ func codeFields(c coder, cmd *Command) {
 		codeHeader(c, cmd, 2)
 		c.str(&cmd.Lease.ID)
 		c.int((*int64)(&cmd.Lease.TTL))
-	case KindEndLeases:
+	case KindEndLeases, KindExpireLeases:
 		codeHeader(c, cmd, 1)
 		c.strs(&cmd.Names)
 	case KindLock:

@@ -13,7 +13,7 @@ const (
 	// KindRegister uses Name, URI, Tags and Safe; see Command.Tags.  It overwrites an existing
 	// name.
 	KindRegister Kind = 2
-	// KindRemove uses Names.  Counts the names that were there.
+	// KindRemove uses Names.  Counts the names that were there, and the expired groups that it forgets.
 	KindRemove Kind = 3
 	// KindRemovePrefix removes all names that begin with Name.  Counts them.
 	KindRemovePrefix Kind = 4
@@ -126,17 +126,29 @@ const (
 	// age by the step.
 	KindSetClock Kind = 38
 
-	lastKind = KindSetClock
+	// The kinds below are of format 5.
+
+	// KindExpireLeases is like KindEndLeases, and remembers the groups that end: [View.ExpiredGroups].
+	KindExpireLeases Kind = 39
+	// KindDrainMember and KindResumeMember use Name, which is the group, and Member.ID.  They take the
+	// member out of service and put it back.  A drained member stays so if it rejoins within a day.  The
+	// code is [UnknownName] without such a member, and [ConditionFailed] if no other could take its calls.
+	KindDrainMember  Kind = 40
+	KindResumeMember Kind = 41
+
+	lastKind = KindResumeMember
 )
 
 // Format is the highest format of the log and of the state that this program knows.  A cluster
 // starts at format 0, and raises it (KindSetFormat) once all nodes know a higher one.  So during a
 // rolling upgrade an older node never meets data that it cannot read.
-const Format = 4
+const Format = 5
 
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {
 	switch {
+	case k >= KindExpireLeases:
+		return 5
 	case k >= KindSetClock:
 		return 4
 	case k >= KindPutDocument:

@@ -57,7 +57,7 @@ type Member struct {
 // Primary returns the active member, if any member of the group requests active/standby.  It is the
 // member that has been alive for longest.  So it changes only when the primary dies or leaves, and
 // a member that returns becomes a standby.  If no member is alive, it is the one that was alive
-// last, and an unready one comes before a dead one.
+// last, and an unready one comes before a drained one, and that before a dead one.
 //
 // AliveSince of the primary grows with each change of primary, so it can serve as a fencing token.
 // That does not hold while no member is alive.
@@ -67,13 +67,7 @@ func (g *Group) Primary() (m Member, ok bool) {
 	}
 	return slices.MinFunc(g.Members, func(a, b Member) int {
 		if a.Health == Suspect && b.Health == Suspect {
-			switch {
-			case a.IsUnready() && b.IsDead():
-				return -1
-			case a.IsDead() && b.IsUnready():
-				return 1
-			}
-			return cmp.Compare(b.Since, a.Since)
+			return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(b.Since, a.Since))
 		}
 		return cmp.Or(cmp.Compare(a.Health, b.Health), cmp.Compare(a.AliveSince, b.AliveSince))
 	}), true
@@ -97,7 +91,12 @@ func (m Member) IsUnready() bool {
 }
 
 // IsDead reports whether the member is suspect because the nodes cannot reach it.
-func (m Member) IsDead() bool { return m.Health == Suspect && !m.IsUnready() }
+func (m Member) IsDead() bool { return m.Health == Suspect && !m.IsUnready() && !m.IsDrained() }
+
+// rank orders members by their claim to calls, the best first.
+func (m Member) rank() int {
+	return slices.Index([]bool{m.Health == Alive, m.IsUnready(), m.IsDrained(), true}, true)
+}
 
 // Verdict changes the health of one member.
 type Verdict struct {

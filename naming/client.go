@@ -93,7 +93,7 @@ var nameContracts = map[string]expose.Contract{
 	"yplookup": expose.ReadOnly, "members": expose.ReadOnly, "revision": expose.ReadOnly, "list_at": expose.ReadOnly,
 	"register": expose.Idempotent, "register_all": expose.Idempotent, "set_metadata": expose.Idempotent, "remove": expose.Idempotent,
 	"join": expose.Idempotent, "leave": expose.Idempotent, "report": expose.Idempotent,
-	"leave_dead": expose.Idempotent, "groups": expose.ReadOnly, "missing_members": expose.ReadOnly,
+	"leave_dead": expose.Idempotent, "set_drained": expose.Idempotent, "groups": expose.ReadOnly, "missing_members": expose.ReadOnly,
 	"grant": expose.Idempotent, "renew": expose.Idempotent, "revoke": expose.Idempotent, "time_left": expose.ReadOnly,
 	"lock": expose.Idempotent, "unlock": expose.Idempotent, "locks": expose.ReadOnly, "holder": expose.ReadOnly, "transact": expose.Idempotent,
 }

@@ -69,6 +69,13 @@ func (c *Client) Leave(ctx context.Context, group, member string) (bool, error) 
 	return left, err
 }
 
+// SetDrained takes a member, given by id or URI, out of service or puts it back, and reports whether
+// there is such a member.  Draining fails if no other member is ready to take the calls.
+func (c *Client) SetDrained(ctx context.Context, group, member string, drained bool) (known bool, err error) {
+	err = c.write(ctx, "set_drained", &known, group, member, drained)
+	return known, oldNodesIfNoMethod(err)
+}
+
 // LeaveDead removes the members of a group that fail the name server's health checks, and returns
 // their number.  A group without members ceases to exist.  The error is [ErrUnknownName] if there
 // is no such group.

@@ -100,6 +100,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"leave":           needs("register", "g", "member"),
 			"report":          needs("register", "g", "member", map[string]any{}),
 			"missing_members": needs("register", []any{python.Tuple{"g", "member"}}),
+			"set_drained":     needs("register", "g", "m", true),
 			"leave_dead":      needs("register", "g"),
 			"remove":          needs("remove", "x"),
 

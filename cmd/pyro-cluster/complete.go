@@ -132,6 +132,7 @@ func (co completer) arguments() map[string][]suggestions {
 		"call": {co.objects, co.methods}, "describe": {co.objects}, "contract show": {co.objects}, "contract diff": {co.objects, co.objects},
 		"ns lookup": {co.registeredNames}, "ns remove": {co.registeredNames}, "ns set-metadata": {co.registeredNames},
 		"ns members": {co.registeredNames}, "ns join": {co.registeredNames}, "ns leave": {co.registeredNames},
+		"ns drain": {co.registeredNames}, "ns resume": {co.registeredNames},
 		"ns holder": {co.lockNames}, "lock": {co.lockNames}, "elect": {co.lockNames},
 		"cluster remove": {co.nodeNames},
 		"context use":    {co.contextNames}, "context show": {co.contextNames}, "context remove": {co.contextNames},

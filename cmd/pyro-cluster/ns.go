@@ -23,7 +23,7 @@ func newNS(g *globals) *cobra.Command {
 	cmd := newGroup("ns", "Names and object groups",
 		"ns reads and changes what is registered: names of objects, and object groups, which are several servers behind one name.",
 		newNSList(g), newNSLookup(g), newNSRegister(g), newNSRemove(g), newNSSetMetadata(g), newNSYPLookup(g), newNSPing(g),
-		newNSMembers(g), newNSJoin(g), newNSLeave(g), transfer.Export(), transfer.Import(), newNSWatch(g), newNSHistory(g), newNSDiff(g), newNSLocks(g), newNSHolder(g), newNSLease(g))
+		newNSMembers(g), newNSJoin(g), newNSLeave(g), newNSDrain(g), newNSResume(g), transfer.Export(), transfer.Import(), newNSWatch(g), newNSHistory(g), newNSDiff(g), newNSLocks(g), newNSHolder(g), newNSLease(g))
 	cmd.PersistentFlags().StringVar(&g.reason, "reason", "", "`text` for the history of what this command changes")
 	return cmd
 }

@@ -212,7 +212,7 @@ groups:
   - name: pyro-cluster-conditions
     rules:
       - alert: PyroObjectDown
-        expr: max by (job, condition, object) (pyro_problems{job="pyro-cluster", condition=~"group_down|replicas_down|replicated_down"}) > 0
+        expr: max by (job, condition, object) (pyro_problems{job="pyro-cluster", condition=~"group_down|group_expired|replicas_down|replicated_down"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -22,6 +22,8 @@ const (
 	TopicsFull          = "topics_full"
 	BackupFailing       = "backup_failing"
 	GroupDown           = "group_down"
+	GroupExpired        = "group_expired"
+	MemberDrained       = "member_drained"
 	ReplicasDown        = "replicas_down"
 	ReplicatedDown      = "replicated_down"
 	ReplicatedStalled   = "replicated_stalled"
@@ -48,6 +50,7 @@ var Kinds = []Kind{
 	{TopicsFull, "PyroTopicsRefuseEvents"},
 	{BackupFailing, "PyroBackupMissing"},
 	{GroupDown, "PyroObjectDown"},
+	{GroupExpired, "PyroObjectDown"},
 	{ReplicasDown, "PyroObjectDown"},
 	{ReplicatedDown, "PyroObjectDown"},
 	{ReplicatedStalled, "PyroReplicatedObjectStuck"},
@@ -56,6 +59,7 @@ var Kinds = []Kind{
 	{SubscriptionLoss, "PyroSubscriptionLosesEvents"},
 	{SubscriptionLagging, "PyroSubscriptionLags"},
 	{LoopbackMember, "PyroMembersSuspect"},
+	{MemberDrained, "PyroMembersSuspect"},
 	{WrongClock, "PyroClockWrong"},
 }
 

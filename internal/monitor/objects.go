@@ -27,7 +27,9 @@ const (
 func (c *checker) checkGroups(v *fsm.View) {
 	self, _ := v.Node(c.node.ID())
 	onNetwork := self.PyroAddress != "" && !isLocal(self.PyroAddress)
+	c.checkExpired(v)
 	for g := range v.Groups("") {
+		c.noteDrained(&g)
 		if i := slices.IndexFunc(g.Members, isDeadAndLocal); i >= 0 && onNetwork {
 			c.report(naming.Condition{
 				Kind: diagnosis.LoopbackMember, Object: g.Name, Warning: true,
@@ -39,6 +41,30 @@ func (c *checker) checkGroups(v *fsm.View) {
 			c.report(naming.Condition{
 				Kind: diagnosis.GroupDown, Object: g.Name, What: "No healthy member in " + g.Name,
 				Do: `Start a server; "pyro-cluster ns members NAME" lists the members`,
+			})
+		}
+	}
+}
+
+// checkExpired finds the groups that have ended because their servers died.
+func (c *checker) checkExpired(v *fsm.View) {
+	for g := range v.ExpiredGroups(time.Now()) {
+		if _, replicated := v.Topic(naming.ReplicatedPrefix + g.Name); !replicated { // checkReplicated has those
+			c.report(naming.Condition{
+				Kind: diagnosis.GroupExpired, Object: g.Name,
+				What: fmt.Sprintf("All servers of %s have died; the last, %.200s, expired at %s", g.Name, g.LastMember, g.Since.UTC().Format(time.RFC3339)),
+				Do:   fmt.Sprintf(`Start a server, or retire the service with "pyro-cluster ns remove %s"`, g.Name),
+			})
+		}
+	}
+}
+
+func (c *checker) noteDrained(g *fsm.Group) {
+	for _, m := range g.Members {
+		if m.IsDrained() {
+			c.report(naming.Condition{
+				Kind: diagnosis.MemberDrained, Object: g.Name, Warning: true, What: fmt.Sprintf("The member %.200s of %s is drained", m.ID, g.Name),
+				Do: `"pyro-cluster ns resume GROUP MEMBER" puts it back into service`,
 			})
 		}
 	}

@@ -184,6 +184,8 @@ func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 		action, attrs = "join", []slog.Attr{slog.String("group", c.Name), slog.String("member", c.Member.ID), slog.String("uri", c.Member.URI)}
 	case fsm.KindLeave:
 		action, attrs, counts = "leave", []slog.Attr{slog.String("group", c.Name), slog.String("member", c.Member.ID)}, true
+	case fsm.KindDrainMember, fsm.KindResumeMember:
+		action, attrs = "set_drained", []slog.Attr{slog.String("group", c.Name), slog.String("member", c.Member.ID), slog.Bool("drained", c.Kind == fsm.KindDrainMember)}
 	case fsm.KindGrantLease:
 		action, attrs = "grant", []slog.Attr{slog.String("lease", c.Lease.ID), slog.Duration("ttl", c.Lease.TTL)}
 	case fsm.KindEndLeases:

@@ -53,7 +53,7 @@ func withContract(tags []string, contract map[string]string) []string {
 func joinWithContract(v *fsm.View, join fsm.Command, contract map[string]string, renew bool) (fsm.Command, error) {
 	g, _ := v.Group(join.Name)
 	known, all := groupContract(g.Tags), make(map[string]string)
-	if slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.ID != join.Member.ID && m.Health == fsm.Alive }) {
+	if slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.ID != join.Member.ID && !m.IsDead() }) {
 		all = maps.Clone(known)
 	}
 	if lines := differences(contract, all); len(lines) > 0 && !renew {

@@ -183,13 +183,14 @@ func (s *Server) group(v *fsm.View, name string) (fsm.Group, error) {
 }
 
 // standbys returns a test for the members that get no calls: all but the primary of an active/standby
-// group, and otherwise the unready ones while another is alive.
+// group, and otherwise the unready and the drained ones while another is better.
 func standbys(g *fsm.Group) func(fsm.Member) bool {
 	if primary, ok := g.Primary(); ok {
 		return func(m fsm.Member) bool { return m.ID != primary.ID }
 	}
 	anyAlive := slices.ContainsFunc(g.Members, isHealthy)
-	return func(m fsm.Member) bool { return anyAlive && m.IsUnready() }
+	anyInService := anyAlive || slices.ContainsFunc(g.Members, fsm.Member.IsUnready)
+	return func(m fsm.Member) bool { return anyAlive && m.IsUnready() || anyInService && m.IsDrained() }
 }
 
 func isHealthy(m fsm.Member) bool { return m.Health == fsm.Alive }
@@ -208,12 +209,12 @@ func groupDict(g *fsm.Group) map[string]any {
 
 // pick chooses the member that a lookup returns.  In an active/standby group that is the primary.
 // Otherwise it is a weighted random choice among the live members, or else among the unready ones,
-// or else among all.
+// the drained ones, or all.
 func pick(g *fsm.Group) fsm.Member {
 	if m, ok := g.Primary(); ok {
 		return m
 	}
-	for _, eligible := range []func(fsm.Member) bool{isHealthy, fsm.Member.IsUnready, fsm.Member.IsDead} {
+	for _, eligible := range []func(fsm.Member) bool{isHealthy, fsm.Member.IsUnready, fsm.Member.IsDrained, fsm.Member.IsDead} {
 		total := totalWeight(g.Members, eligible)
 		if total == 0 {
 			continue

@@ -215,7 +215,7 @@ func (r *proberRun) refresh(ctx context.Context) error {
 // add adds a member of a group to its server.
 func (s *target) add(group string, m *fsm.Member, uri python.URI) {
 	health := m.Health
-	if m.IsUnready() { // only the member clears that, but it may still die
+	if !m.IsDead() { // an unready or drained member may still die
 		health = fsm.Alive
 	}
 	s.members = append(s.members, targetMember{group, m.ID, m.Joined, uri, health})

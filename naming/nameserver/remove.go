@@ -129,7 +129,7 @@ func planRemoval(v *fsm.View, names []string, spareEntries bool) removal {
 	return p
 }
 
-func isAlive(m fsm.Member) bool { return m.Health == fsm.Alive }
+func isAlive(m fsm.Member) bool { return !m.IsDead() }
 
 // isLiveMember reports whether the tags of an entry have made it a member that is alive.
 func isLiveMember(v *fsm.View, e *fsm.Entry) bool {

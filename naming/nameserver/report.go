@@ -41,7 +41,7 @@ func (s *Server) report(ctx context.Context, args []any) (any, error) {
 	m := g.Members[i]
 	// Only a change of readiness is committed, since the text may differ each time.  Whether a member
 	// is dead is for the prober to say.
-	if checked && !m.IsDead() && m.IsUnready() != (problem != "") {
+	if checked && !m.IsDead() && !m.IsDrained() && m.IsUnready() != (problem != "") {
 		if m.Health, m.Reason = fsm.Alive, ""; problem != "" {
 			m.Health, m.Reason = fsm.Suspect, fmt.Sprintf("%.*s", maxReason, fsm.UnreadyPrefix+problem)
 		}

@@ -41,6 +41,7 @@ func (s *Server) Servant() *expose.Servant {
 			must("group"), must("uri"), none("member"), optional("zone", ""), optional("weight", 1), optional("style", ""), none("lease"), none("contract"), optional("new_contract", false)),
 		write("leave", s.leave, must("group"), must("member")),
 		{Name: "report", Params: []expose.Param{must("group"), must("member"), must("status")}, Contract: expose.Idempotent, Func: s.report},
+		write("set_drained", s.setDrained, must("group"), must("member"), must("drained")),
 		write("leave_dead", s.leaveDead, must("group")),
 	}, s.directMethods(), s.leaseMethods(), s.lockMethods(), s.transactMethods(), s.historyMethods(), s.rulesMethods())}
 }

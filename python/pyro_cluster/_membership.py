@@ -89,7 +89,10 @@ class GroupMember:
         return self._standing(member) if member else Standing(member=False)
 
     def _standing(self, member: dict[str, object]) -> Standing:
-        return Standing(True, None if member["alive"] else f"the nodes cannot reach {self.uri}: {member['reason']}")
+        reason = str(member["reason"])
+        if not reason.startswith(("drained", "unready")):
+            reason = f"the nodes cannot reach {self.uri}: {reason}"
+        return Standing(True, None if member["alive"] else reason)
 
     def leave(self, timeout: float) -> None:
         run(self.client.write("leave", self.name, self.uri, timeout=min(timeout / 2, _CHECK_TIMEOUT)))

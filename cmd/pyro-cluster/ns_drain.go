@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+func newNSDrain(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use:   "drain GROUP MEMBER",
+		Short: "Take a member of an object group out of service",
+		Long: `drain takes a member, given by its id or URI, out of service until "ns resume".  Its server keeps running and finishes its calls.  It gets new ones only if
+all members in service are dead.  That outlasts a restart with the same id.  The last ready member is refused.`,
+		Example: "  pyro-cluster ns drain bank PYRO:bank@10.0.0.7:7000",
+		Args:    exactly("GROUP", "MEMBER"),
+		RunE:    g.setDrained(true, "is out of service"),
+	}
+}
+
+func newNSResume(g *globals) *cobra.Command {
+	return &cobra.Command{
+		Use:     "resume GROUP MEMBER",
+		Short:   "Put a drained member back into service",
+		Example: "  pyro-cluster ns resume bank PYRO:bank@10.0.0.7:7000",
+		Args:    exactly("GROUP", "MEMBER"),
+		RunE:    g.setDrained(false, "is no longer drained"),
+	}
+}
+
+func (g *globals) setDrained(drained bool, said string) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		group, member := args[0], args[1]
+		hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, group)
+		return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
+			switch known, err := c.SetDrained(ctx, group, member, drained); {
+			case errcode.Of(err) == errcode.ConditionFailed:
+				return &failure{exitRefused, err, hint}
+			case err != nil:
+				return err
+			case !known:
+				return &failure{exitNotFound, fmt.Errorf("group %s has no member %s", group, member), hint}
+			}
+			value := map[string]any{"group": group, "member": member, "drained": drained}
+			return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintln(w, member, said) })
+		})
+	}
+}

@@ -1,0 +1,175 @@
+package fsm
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// From format 5 on, two marks outlive a group's members.  They are stored as documents, so that a
+// snapshot needs no new records, and make no [Change] of their own.
+const (
+	marksFormat   = 5
+	marksPrefix   = "group-mark/"
+	expiredPrefix = marksPrefix + "expired/" // and the group; the text is the URI of its last member
+	drainedPrefix = marksPrefix + "drained/" // and the quoted group, and the member; the text is the group
+
+	markAge    = 24 * time.Hour // after which the mark of an absent group or member ends
+	maxExpired = 1000           // groups that are remembered; the oldest make room
+
+	drainedReason = "drained by an operator"
+)
+
+// ExpiredGroup is a group whose last member did not leave, but lost its lease.
+type ExpiredGroup struct {
+	Name       string
+	LastMember string // its URI
+	Since      time.Time
+}
+
+// ExpiredGroups yields, by name, the groups that expired in the day before now, and whose names have
+// been neither used nor removed since.
+func (v *View) ExpiredGroups(now time.Time) iter.Seq[ExpiredGroup] {
+	return func(yield func(ExpiredGroup) bool) {
+		for d := range v.Documents(expiredPrefix) {
+			g := ExpiredGroup{d.Name[len(expiredPrefix):], d.Text, time.Unix(0, d.Time)}
+			_, served := v.groups.get(g.Name) // before the format was raised again, after a restore
+			if !served && now.Sub(g.Since) < markAge && !yield(g) {
+				return
+			}
+		}
+	}
+}
+
+// IsDrained reports whether the member runs, but an operator has taken it out of service.
+func (m Member) IsDrained() bool { return m.Health == Suspect && m.Reason == drainedReason }
+
+func drainedMark(group, id string) string { return drainedPrefix + strconv.Quote(group) + id }
+
+func (t *txn) mark(name, text string) {
+	t.documents = t.documents.put(name, &Document{name, text, t.revision, t.time, t.actor})
+}
+
+func (t *txn) isMarked(name string) bool {
+	_, ok := t.documents.get(name)
+	return ok && t.format >= marksFormat
+}
+
+// forgetExpired removes the mark of an expired group, and returns 1 if there was one.
+func (t *txn) forgetExpired(group string) int {
+	if t.documents.len() == 0 || !t.isMarked(expiredPrefix+group) {
+		return 0
+	}
+	t.documents = t.documents.remove(expiredPrefix + group)
+	return 1
+}
+
+// expireLeases runs a KindExpireLeases.
+func (t *txn) expireLeases(ids []string) (n int) {
+	marked := false
+	for _, id := range ids {
+		l, ok := t.leases.get(id)
+		if !ok {
+			continue
+		}
+		var groups []*Group
+		for _, k := range l.kept.all() {
+			names := []string{k.name}
+			if e, ok := t.entries.get(k.name); ok {
+				names = groupsOf(e.Tags)
+			}
+			for _, name := range names {
+				if g, ok := t.groups.get(name); ok {
+					groups = append(groups, g)
+				}
+			}
+		}
+		n += t.endLeases([]string{id})
+		for _, g := range groups {
+			if _, ok := t.groups.get(g.Name); !ok {
+				t.mark(expiredPrefix+g.Name, g.Members[0].URI)
+				marked = true
+			}
+		}
+	}
+	if marked {
+		t.sweepMarks()
+	}
+	return n
+}
+
+// sweepMarks removes the marks that have ended.
+func (t *txn) sweepMarks() {
+	marks := slices.Collect(t.Documents(marksPrefix))
+	slices.SortStableFunc(marks, func(a, b Document) int { return cmp.Compare(b.Modified, a.Modified) })
+	expired := 0
+	for _, d := range marks {
+		ended := t.time-d.Time >= int64(markAge)
+		if id, drained := strings.CutPrefix(d.Name, drainedMark(d.Text, "")); drained {
+			ended = !t.isDrained(d.Text, id)
+		} else if expired++; expired > maxExpired {
+			ended = true
+		}
+		if ended {
+			t.documents = t.documents.remove(d.Name)
+		}
+	}
+}
+
+// isDrained reports whether a member is to stay out of service, also if it is dead or absent.
+func (t *txn) isDrained(group, id string) bool {
+	d, ok := t.documents.get(drainedMark(group, id))
+	if !ok || t.format < marksFormat {
+		return false
+	}
+	g, _ := t.Group(group)
+	_, present := g.find(id)
+	return present || t.time-d.Time < int64(markAge)
+}
+
+// renewDrained keeps the mark of a member that joins or leaves for another day, or removes one that
+// has ended.  It reports whether the member is drained.
+func (t *txn) renewDrained(group, id string) bool {
+	name, drained := drainedMark(group, id), t.isDrained(group, id)
+	if drained {
+		t.mark(name, group)
+	} else if t.isMarked(name) {
+		t.documents = t.documents.remove(name)
+	}
+	return drained
+}
+
+// drain runs a KindDrainMember.
+func (t *txn) drain(group, id string) Code {
+	g, _ := t.Group(group)
+	i, found := g.find(id)
+	if !found {
+		return UnknownName
+	}
+	m := g.Members[i]
+	takesOver := func(other Member) bool { return other.ID != id && other.rank() <= m.rank() }
+	if (m.Health == Alive || m.IsUnready()) && !slices.ContainsFunc(g.Members, takesOver) {
+		return ConditionFailed
+	}
+	t.sweepMarks()
+	t.mark(drainedMark(group, id), group)
+	t.judge(&Verdict{Group: group, Member: id, Joined: m.Joined, Health: m.Health, Reason: m.Reason})
+	return OK
+}
+
+// resume runs a KindResumeMember.
+func (t *txn) resume(group, id string) Code {
+	g, _ := t.Group(group)
+	i, found := g.find(id)
+	if !found && !t.isDrained(group, id) {
+		return UnknownName
+	}
+	t.documents = t.documents.remove(drainedMark(group, id))
+	if found && g.Members[i].IsDrained() {
+		t.judge(&Verdict{Group: group, Member: id, Joined: g.Members[i].Joined, Health: Alive})
+	}
+	return OK
+}
