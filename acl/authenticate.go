@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	nodeTimeout = 2 * time.Second
-	maxResumed  = 10_000
+	nodeTimeout   = 2 * time.Second
+	resumeTimeout = 250 * time.Millisecond // for a client that was verified before; within its timeout for connecting
+	maxResumed    = 10_000
 )
 
 // authenticator identifies the clients of an object server with the help of the nodes.
@@ -88,7 +89,11 @@ func (a *authenticator) verify(ctx context.Context, self python.URI) (naming.Aut
 	if token == "" || known && a.outage.Load() {
 		return last, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	timeout := nodeTimeout
+	if known {
+		timeout = resumeTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	verdict, err := a.nodes.Authenticate(ctx, token, self)
 	if err != nil && known {

@@ -19,9 +19,10 @@ from . import _codes, _exceptions
 from ._capacity import Capacity, Overloaded, ShuttingDown, Stalled
 from ._context import CURRENT, CallInfo, Identity
 from ._encoding import ServerCodec
-from ._expose import Interface, Operation, contain
+from ._expose import Interface, Operation
 from ._guard import Guard
 from ._interceptor import Interceptor, Invocation, arguments, run_intercepted
+from ._runner import contain
 from ._server_connection import Connection, reply_to
 from ._server_iterators import Iterators
 from ._stats import EXCEPTION, NOT_EXECUTED, OK, STATS

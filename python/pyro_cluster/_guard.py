@@ -28,6 +28,7 @@ _ADMIN = "Pyro.Cluster"
 _POLL_INTERVAL = 1.0
 _TIMEOUT = 2.0
 _ATTEMPT_TIMEOUT = 0.9  # leaves time for another node
+_RESUME_TIMEOUT = 0.25  # for a client that was verified before; within its timeout for connecting
 _MAX_CALLERS = 10_000
 
 
@@ -104,7 +105,7 @@ class Guard:
         if known and self._outage:
             return known
         try:
-            answer = self._ask("authenticate", token, audience)
+            answer = self._ask("authenticate", token, audience, timeout=_RESUME_TIMEOUT if known else _TIMEOUT)
         except (errors.PyroError, OSError, AttributeError) as error:
             if known:
                 return known
@@ -119,8 +120,8 @@ class Guard:
                 del self._verified[next(iter(self._verified))]
         return answer
 
-    def _ask(self, method: str, *args: object) -> dict[str, Any]:
-        return dict(run(self._client.read(method, *args, obj=_ADMIN, timeout=_TIMEOUT, attempt=_ATTEMPT_TIMEOUT)))
+    def _ask(self, method: str, *args: object, timeout: float = _TIMEOUT) -> dict[str, Any]:
+        return dict(run(self._client.read(method, *args, obj=_ADMIN, timeout=timeout, attempt=_ATTEMPT_TIMEOUT)))
 
     def _poll(self) -> None:
         try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import logging
 import math
@@ -11,8 +12,8 @@ from collections.abc import Callable
 
 import Pyro5.errors
 
-from ._expose import Runner
 from ._membership import GroupMember, Standing
+from ._runner import Runner
 from ._runtime import run
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -61,10 +62,16 @@ class Health:
 
     def _check(self) -> str:
         try:
-            result = self._runner.run(lambda _: self._function(), None)
+            result = self._runner.run(_bounded, self._function)
             return "" if result is None or result else f"the health check returned {result!r}"
         except BaseException as error:  # noqa: BLE001 - that is the result
             return f"the health check raised {error!r}"
+
+
+def _bounded(function: Callable[[], object]) -> object:
+    """Cancel an async check that hangs, so that the next can succeed. A thread cannot be cancelled."""
+    result = function()
+    return asyncio.wait_for(result, _TIMEOUT) if inspect.isawaitable(result) else result
 
 
 class CheckedMember:

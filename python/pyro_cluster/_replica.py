@@ -13,7 +13,8 @@ import serpent
 from Pyro5.callcontext import current_context
 
 from ._allowlist import Allowed
-from ._expose import Operation, Runner
+from ._expose import Operation
+from ._runner import Runner
 from ._state import StateCodec
 
 log = logging.getLogger("pyro_cluster.serve")

@@ -21,11 +21,12 @@ from ._cluster import Cluster
 from ._contract import announce, contract_of
 from ._daemon import MAX_CONNECTIONS, MAX_HANDSHAKE_BYTES, Daemon
 from ._dispatch import MAX_ONEWAY, Dispatcher
-from ._expose import Interface, Operation, Runner
+from ._expose import Interface, Operation
 from ._guard import Guard
 from ._interceptor import Interceptor, check_interceptors
 from ._membership import GroupMember, Membership, ReplicaMember, Role
 from ._replica import Replica
+from ._runner import Runner
 from ._runtime import reset_after_fork
 from ._server_tls import choose_tls
 from ._shared_cluster import shared_cluster

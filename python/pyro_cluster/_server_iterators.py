@@ -15,9 +15,9 @@ from Pyro5 import config, errors
 from Pyro5.callcontext import current_context
 
 from ._context import CURRENT
-from ._expose import contain
 from ._guard import Guard
 from ._reactor import REACTOR
+from ._runner import contain
 from ._server_connection import Connection
 
 _EXPIRY_INTERVAL = 1.0

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import functools
 import inspect
 import json
@@ -101,8 +103,21 @@ class Signature:
         return self._outcome(await result, serializer_id)
 
     async def _async_items(self, items: AsyncIterator[Any], serializer_id: int) -> AsyncIterator[Any]:
-        async for item in items:
-            yield self._dump(self._item, item, serializer_id)
+        """Pass cancellation and closing on, as ``yield from`` would."""
+        with contextlib.suppress(StopAsyncIteration):
+            item = await anext(items)
+            while True:
+                try:
+                    yield self._dump(self._item, item, serializer_id)
+                except BaseException as error:
+                    if not isinstance(items, abc.AsyncGenerator):
+                        raise
+                    if not isinstance(error, asyncio.CancelledError):
+                        await items.aclose()
+                        raise
+                    item = await items.athrow(error)
+                else:
+                    item = await anext(items)
 
     def _dump(self, hint: Hint, value: object, serializer_id: int) -> Any:
         try:

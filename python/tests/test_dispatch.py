@@ -20,7 +20,8 @@ from pyro_cluster._codes import code_of
 from pyro_cluster._context import Identity
 from pyro_cluster._daemon import Daemon
 from pyro_cluster._dispatch import Dispatcher
-from pyro_cluster._expose import Interface, Runner
+from pyro_cluster._expose import Interface
+from pyro_cluster._runner import Runner
 
 USER = contextvars.ContextVar("user", default=None)
 

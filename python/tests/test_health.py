@@ -1,5 +1,6 @@
 """The health check of a server. The conformance suite shows where calls go."""
 
+import asyncio
 import contextlib
 import sys
 import threading
@@ -7,8 +8,8 @@ import time
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._expose import Runner
 from pyro_cluster._health import Health
+from pyro_cluster._runner import Runner
 
 
 async def unhealthy():
@@ -52,3 +53,17 @@ def test_a_check_that_hangs_makes_the_server_unready(shared_cluster, monkeypatch
 def test_a_wrong_check_is_refused_at_the_start(wrong):
     with pytest.raises(TypeError, match="want a function without arguments"):
         pc.Server("health", [], health=wrong)
+
+
+def test_an_async_check_that_hangs_is_cancelled(monkeypatch):
+    monkeypatch.setattr("pyro_cluster._health._TIMEOUT", 0.01)
+    monkeypatch.setattr("pyro_cluster._health.INTERVAL", 0.01)
+    runs = threading.Semaphore(0)
+
+    async def hang():
+        runs.release()
+        await asyncio.Event().wait()
+
+    with contextlib.closing(Runner()) as runner, contextlib.closing(Health(hang, runner)) as health:
+        health.start()
+        assert runs.acquire(timeout=30) and runs.acquire(timeout=30)

@@ -9,8 +9,9 @@ import Pyro5.errors
 import pytest
 from pyro_cluster._daemon import Daemon
 from pyro_cluster._dispatch import Dispatcher
-from pyro_cluster._expose import Interface, Runner
+from pyro_cluster._expose import Interface
 from pyro_cluster._replica import Replica
+from pyro_cluster._runner import Runner
 
 
 class Counter:

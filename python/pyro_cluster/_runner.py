@@ -1,0 +1,159 @@
+"""Runs the application's code: plain methods in the calling thread, and async ones on an event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+import queue
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from concurrent.futures import Future
+from typing import Any
+
+import Pyro5.errors
+import Pyro5.server
+from Pyro5.callcontext import current_context
+
+from ._context import task_factory, with_pyro_context
+from ._expose import Operation
+
+_DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict})
+_CLEANUP_WAIT = 5.0  # seconds for which an async generator is awaited when it is left; its cleanup then goes on alone
+
+
+def contain(function: Callable[[Any], Any], argument: object) -> Any:
+    """Call the application's code, and replace the exceptions that would fail more than this call."""
+    try:
+        return function(argument)
+    except Pyro5.errors.CommunicationError as error:
+        # The method could not reach another service. The caller would believe that this server had failed.
+        raise Pyro5.errors.PyroError(f"{type(error).__name__} in the remote method: {error}") from error
+    except (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError) as error:
+        raise _as_exception(error) from error
+
+
+class Runner:
+    """Runs operations in the calling thread, and their coroutines on one event loop that starts on demand."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._borrowed: asyncio.AbstractEventLoop | None = None
+        self._pending: set[Future[Any]] = set()
+
+    def borrow(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Use the application's loop."""
+        self._borrowed = loop
+
+    def run(self, operation: Operation, obj: object) -> Any:
+        result = contain(operation, obj)
+        if type(result) in _DATA:
+            return result
+        if inspect.isawaitable(result):
+            result = contain(self._wait, result)
+        return self._iterate(result) if isinstance(result, AsyncIterator) else result
+
+    def close(self) -> None:
+        with self._lock:
+            loop, self._loop = self._loop, None
+        if loop is not None:
+            loop.call_soon_threadsafe(loop.stop)
+        elif self._borrowed is not None and not self._borrowed.is_closed():
+            for future in self._pending.copy():
+                future.cancel()
+
+    def _wait(self, awaitable: Awaitable[Any]) -> Any:
+        values = current_context.to_global()
+        result = self._start(awaitable, values).result()
+        current_context.from_global(values)
+        return result
+
+    def _start(self, awaitable: Awaitable[Any], values: dict[str, Any]) -> Future[Any]:
+        async def wait() -> Any:
+            try:
+                return await awaitable
+            except (SystemExit, KeyboardInterrupt) as error:
+                raise _as_exception(error) from error
+
+        async def in_context() -> Any:
+            return await with_pyro_context(wait(), values)
+
+        with self._lock:
+            if (loop := self._borrowed or self._loop) is None:
+                loop = self._loop = asyncio.new_event_loop()
+                loop.set_task_factory(task_factory)
+                threading.Thread(target=_run_loop, args=[self._loop], name="pyro-cluster methods", daemon=True).start()
+            future = asyncio.run_coroutine_threadsafe(in_context(), loop)
+            self._pending.add(future)
+        future.add_done_callback(self._pending.discard)
+        return future
+
+    def _iterate(self, items: AsyncIterator[Any]) -> Iterator[Any]:
+        """Run all steps and the cleanup in one task, to which context variables, timeouts and locks belong."""
+        values, steps = current_context.to_global(), queue.SimpleQueue[Any]()
+        task = self._start(_pump(items, steps), values)
+        task.add_done_callback(lambda _: steps.put(None))
+        while step := steps.get():
+            item, resume = step
+            current_context.from_global(values)
+            try:
+                yield item
+            except GeneratorExit:
+                with contextlib.suppress(RuntimeError, queue.Empty):  # the loop is closed; the cleanup is slow
+                    resume(False)
+                    steps.get(timeout=_CLEANUP_WAIT)
+                raise
+            values.update(current_context.to_global())
+            resume(True)
+        task.result()
+
+
+async def _pump(items: Any, steps: queue.SimpleQueue[Any]) -> None:
+    """Hand over each item, with a function by which any thread says whether it wants another."""
+    wanted, is_generator = asyncio.Queue[bool](), hasattr(items, "athrow")
+    loop = asyncio.get_running_loop()
+
+    def resume(more: bool) -> None:
+        loop.call_soon_threadsafe(wanted.put_nowait, more)
+
+    try:
+        item = await anext(items)
+        while True:
+            steps.put((item, resume))
+            try:
+                more = await wanted.get()
+            except asyncio.CancelledError as error:  # perhaps by a timeout of the generator's own
+                if not is_generator:
+                    raise
+                item = await items.athrow(error)
+                if not await wanted.get():
+                    return
+                continue
+            if not more:
+                return
+            item = await anext(items)
+    except StopAsyncIteration:
+        pass
+    finally:
+        if is_generator:
+            await items.aclose()
+
+
+def _as_exception(error: BaseException) -> Exception:
+    """Return what the caller gets for an exception that would end the connection's thread, or the event loop."""
+    return RuntimeError(f"the remote method raised {error!r}")
+
+
+def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
+    while True:
+        with contextlib.suppress(SystemExit, KeyboardInterrupt):  # from a task that a method has started
+            loop.run_forever()
+            break
+    tasks = asyncio.all_tasks(loop)
+    for task in tasks:
+        task.cancel()
+    if tasks:
+        loop.run_until_complete(asyncio.wait(tasks))
+    loop.run_until_complete(loop.shutdown_asyncgens())
+    loop.close()
