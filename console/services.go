@@ -99,7 +99,7 @@ func (p *Page) services(ctx context.Context, n Node, now *clusterState) map[stri
 	for g := range v.Groups("") {
 		all[g.Name] = groupService(&g)
 	}
-	for g := range v.ExpiredGroups(time.Now()) {
+	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
 		all[g.Name] = service{Name: g.Name, Kind: "group", Reason: "all its servers have died"}
 	}
 	for name := range diagnosis.ReplicatedGoObjects(v) {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // From format 5 on, two marks outlive a group's members.  They are stored as documents, so that a
@@ -17,8 +16,8 @@ const (
 	expiredPrefix = marksPrefix + "expired/" // and the group; the text is the URI of its last member
 	drainedPrefix = marksPrefix + "drained/" // and the quoted group, and the member; the text is the group
 
-	markAge    = 24 * time.Hour // after which the mark of an absent group or member ends
-	maxExpired = 1000           // groups that are remembered; the oldest make room
+	markAge    = 24 * 3600e9 // nanoseconds after which the mark of an absent group or member ends
+	maxExpired = 1000        // groups that are remembered; the oldest make room
 
 	drainedReason = "drained by an operator"
 )
@@ -27,17 +26,17 @@ const (
 type ExpiredGroup struct {
 	Name       string
 	LastMember string // its URI
-	Since      time.Time
+	Since      int64  // in nanoseconds since 1970
 }
 
 // ExpiredGroups yields, by name, the groups that expired in the day before now, and whose names have
 // been neither used nor removed since.
-func (v *View) ExpiredGroups(now time.Time) iter.Seq[ExpiredGroup] {
+func (v *View) ExpiredGroups(now int64) iter.Seq[ExpiredGroup] {
 	return func(yield func(ExpiredGroup) bool) {
 		for d := range v.Documents(expiredPrefix) {
-			g := ExpiredGroup{d.Name[len(expiredPrefix):], d.Text, time.Unix(0, d.Time)}
+			g := ExpiredGroup{d.Name[len(expiredPrefix):], d.Text, d.Time}
 			_, served := v.groups.get(g.Name) // before the format was raised again, after a restore
-			if !served && now.Sub(g.Since) < markAge && !yield(g) {
+			if !served && now-g.Since < markAge && !yield(g) {
 				return
 			}
 		}
@@ -107,7 +106,7 @@ func (t *txn) sweepMarks() {
 	slices.SortStableFunc(marks, func(a, b Document) int { return cmp.Compare(b.Modified, a.Modified) })
 	expired := 0
 	for _, d := range marks {
-		ended := t.time-d.Time >= int64(markAge)
+		ended := t.time-d.Time >= markAge
 		if id, drained := strings.CutPrefix(d.Name, drainedMark(d.Text, "")); drained {
 			ended = !t.isDrained(d.Text, id)
 		} else if expired++; expired > maxExpired {
@@ -127,7 +126,7 @@ func (t *txn) isDrained(group, id string) bool {
 	}
 	g, _ := t.Group(group)
 	_, present := g.find(id)
-	return present || t.time-d.Time < int64(markAge)
+	return present || t.time-d.Time < markAge
 }
 
 // renewDrained keeps the mark of a member that joins or leaves for another day, or removes one that

@@ -34,7 +34,7 @@ func (m *marked) join(group, id string) {
 func (m *marked) expire(ids ...string) { m.do(Command{Kind: KindExpireLeases, Names: ids}) }
 
 func (m *marked) expired() []ExpiredGroup {
-	return slices.Collect(m.View().ExpiredGroups(time.Unix(0, int64(m.now))))
+	return slices.Collect(m.View().ExpiredGroups(int64(m.now)))
 }
 
 func TestExpiredGroup(t *testing.T) {

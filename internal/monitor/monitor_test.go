@@ -181,6 +181,18 @@ func TestConditions(t *testing.T) {
 		"one member is left":   {func(n *fakeNode) { n.bank("", 0, dead, inSync) }, "", 0, ""},
 		"the state is unsaved": {func(n *fakeNode) { n.bank("get_state: TypeError", 0, inSync) }, diagnosis.ReplicatedError, errorGrace, "TypeError"},
 		"a call hangs":         {func(n *fakeNode) { n.bank("", 0, busy, busy) }, diagnosis.ReplicatedStalled, callGrace, "bank"},
+		"an expired group": {func(n *fakeNode) {
+			lease, join := fsm.Lease{ID: "l", TTL: time.Second}, fsm.Command{Kind: fsm.KindJoin, Name: "shop", Member: fsm.Member{URI: "u"}}
+			n.do(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}, fsm.Command{Kind: fsm.KindGrantLease, Lease: lease},
+				fsm.Command{Kind: fsm.KindTransact, Lease: lease, Steps: []fsm.Command{join}},
+				fsm.Command{Kind: fsm.KindExpireLeases, Names: []string{"l"}, Time: time.Now().UnixNano()})
+		}, diagnosis.GroupExpired, 0, "ns remove shop"},
+		"a drained member": {func(n *fakeNode) {
+			n.join("shop")
+			b := fsm.Member{ID: "b", URI: "PYRO:b@h:1"}
+			n.do(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}, fsm.Command{Kind: fsm.KindJoin, Name: "shop", Member: b},
+				fsm.Command{Kind: fsm.KindDrainMember, Name: "shop", Member: b})
+		}, diagnosis.MemberDrained, 0, "member b of shop"},
 		"nobody is answered": {func(n *fakeNode) {
 			status := conductor.Status{Object: "bank", Members: []conductor.MemberStatus{inSync}, StalledSince: time.Now()}
 			n.opts.Replicated = func() conductor.Stats { return conductor.Stats{Objects: []conductor.Status{status}} }

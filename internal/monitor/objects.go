@@ -48,11 +48,11 @@ func (c *checker) checkGroups(v *fsm.View) {
 
 // checkExpired finds the groups that have ended because their servers died.
 func (c *checker) checkExpired(v *fsm.View) {
-	for g := range v.ExpiredGroups(time.Now()) {
+	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
 		if _, replicated := v.Topic(naming.ReplicatedPrefix + g.Name); !replicated { // checkReplicated has those
 			c.report(naming.Condition{
 				Kind: diagnosis.GroupExpired, Object: g.Name,
-				What: fmt.Sprintf("All servers of %s have died; the last, %.200s, expired at %s", g.Name, g.LastMember, g.Since.UTC().Format(time.RFC3339)),
+				What: fmt.Sprintf("All servers of %s have died; the last, %.200s, expired at %s", g.Name, g.LastMember, time.Unix(0, g.Since).UTC().Format(time.RFC3339)),
 				Do:   fmt.Sprintf(`Start a server, or retire the service with "pyro-cluster ns remove %s"`, g.Name),
 			})
 		}

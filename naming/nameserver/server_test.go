@@ -353,6 +353,7 @@ func TestEveryArgumentByKeyword(t *testing.T) {
 		"remove":          {"name", "prefix", "regex"},
 		"join":            {"group", "uri", "member", "zone", "weight", "style", "lease", "contract", "new_contract"},
 		"leave":           {"group", "member"},
+		"set_drained":     {"group", "member", "drained"},
 		"leave_dead":      {"group"},
 		"groups":          {"prefix"},
 		"members":         {"group"},

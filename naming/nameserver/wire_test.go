@@ -123,7 +123,7 @@ func TestMetadataTellsContracts(t *testing.T) {
 	want := map[string]expose.Contract{
 		"count": readOnly, "entry": readOnly, "groups": readOnly, "list": readOnly, "lookup": readOnly, "members": readOnly, "ping": readOnly, "yplookup": readOnly,
 		"changes": readOnly, "members_after": readOnly, "missing_members": readOnly, "report": expose.Idempotent, "list_at": readOnly, "revision": readOnly,
-		"grant": plain, "join": plain, "leave": plain, "leave_dead": plain, "register": plain, "register_all": plain, "remove": plain, "set_metadata": plain,
+		"grant": plain, "join": plain, "leave": plain, "leave_dead": plain, "set_drained": plain, "register": plain, "register_all": plain, "remove": plain, "set_metadata": plain,
 		"renew": idempotent, "revoke": idempotent, "time_left": readOnly, "lock": plain, "unlock": idempotent, "locks": readOnly, "holder": readOnly, "transact": plain,
 		"rules": readOnly, "set_rules": plain, "explain": readOnly,
 	}
