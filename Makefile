@@ -229,6 +229,10 @@ test-helm: ## the Helm chart against the manifests, with Helm, which it installs
 	go vet -tags helm ./deploy/k8s
 	PATH="$$PATH:$(CURDIR)/.cache/helm/bin" go test -tags helm -count=1 -run TestChart ./deploy/k8s
 
+.PHONY: test-alerts
+test-alerts: ## the alert rules, with promtool, which it installs if it is missing
+	scripts/promtool.sh test rules deploy/prometheus/alerts_test.yaml
+
 .PHONY: test-power
 test-power: ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
 	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestRandomFaults|TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines

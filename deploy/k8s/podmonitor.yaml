@@ -10,4 +10,8 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: broker}
   podMetricsEndpoints:
-  - {port: http, path: /metrics, interval: 15s}
+  - port: http
+    path: /metrics
+    interval: 15s
+    relabelings: # the alerts tell clusters apart by this label and the namespace
+    - {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_name], targetLabel: pyro_cluster}

@@ -1,5 +1,6 @@
 # Alert rules for Prometheus (rule_files).  The scrape job of the nodes has to be called pyro-cluster, see prometheus.yaml; the alerts about
 # object groups work with any job.  Every threshold that is a matter of taste says what it is about.
+# Several clusters in one Prometheus must differ in a target label: pyro_cluster, namespace or cluster.  alerts_test.yaml tests each rule.
 groups:
   - name: pyro-cluster-nodes
     rules:
@@ -10,6 +11,16 @@ groups:
         annotations:
           summary: "Prometheus scrapes no node, so the other alerts cannot fire"
           description: All nodes are gone from service discovery, or their job label is not pyro-cluster. On Kubernetes, use the PodMonitor of docs/kubernetes.md.
+
+      - alert: PyroClusterDown
+        # Or, for an hour, a named cluster has gone from service discovery, as when its pods cannot be scheduled.
+        expr: >-
+          max by (job, cluster, namespace, pyro_cluster) (up{job="pyro-cluster"} or max_over_time(up{job="pyro-cluster", pyro_cluster!=""}[1h]) * 0) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "no node answers"
+          description: Names, locks, events and replicated objects are unavailable. Start the nodes, in any order.
 
       - alert: PyroNodeDown
         expr: up{job="pyro-cluster"} == 0
@@ -30,7 +41,7 @@ groups:
       - alert: PyroNoLeader
         # An election takes a second or two. The leader itself may be unreachable for Prometheus, so this asks
         # whether any node knows a leader.
-        expr: max by (job) (pyro_raft_has_leader{job="pyro-cluster"}) == 0
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_raft_has_leader{job="pyro-cluster"}) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -40,7 +51,7 @@ groups:
       - alert: PyroNoWrites
         # Lookups may still work. If only the leader's disk hangs, the leader hands over after about two seconds,
         # and this alert does not fire.
-        expr: max by (job) (pyro_raft_writes_waiting_seconds{job="pyro-cluster"}) > 10
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_raft_writes_waiting_seconds{job="pyro-cluster"}) > 10
         labels: {severity: critical}
         annotations:
           summary: "no registration was committed for {{ $value | humanizeDuration }}"
@@ -49,9 +60,9 @@ groups:
       - alert: PyroNoRedundancy
         # As many voters are left as a majority needs: the next one to fail stops the cluster.
         expr: >-
-          sum by (job) (pyro_node_ready{job="pyro-cluster"})
-          <= floor(max by (job) (pyro_raft_members{job="pyro-cluster", suffrage="voter"}) / 2) + 1
-          and max by (job) (pyro_raft_members{job="pyro-cluster", suffrage="voter"}) > 2
+          sum by (job, cluster, namespace, pyro_cluster) (pyro_node_ready{job="pyro-cluster"})
+          <= floor(max by (job, cluster, namespace, pyro_cluster) (pyro_raft_members{job="pyro-cluster", suffrage="voter"}) / 2) + 1
+          and max by (job, cluster, namespace, pyro_cluster) (pyro_raft_members{job="pyro-cluster", suffrage="voter"}) > 2
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -60,25 +71,26 @@ groups:
 
       - alert: PyroLeaderChangesOften
         # Transfers during an update of three nodes make three.
-        expr: max by (job) (increase(pyro_raft_leader_changes_total{job="pyro-cluster"}[15m])) > 5
+        expr: max by (job, cluster, namespace, pyro_cluster) (increase(pyro_raft_leader_changes_total{job="pyro-cluster"}[15m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "leadership changes again and again"
           description: Disks or the network are too slow for the profile's time-outs, or a node lacks processor time. Compare pyro_raft_log_write_duration_seconds and pyro_raft_leader_last_contact_seconds.
 
       - alert: PyroNodeLags
+        # Nodes are scraped at different moments, so each is compared with what was committed a minute ago.
         expr: >-
-          max by (job) (pyro_raft_commit_index{job="pyro-cluster"})
-          - on (job) group_right () pyro_raft_applied_index{job="pyro-cluster"} > 5000
+          max by (job, cluster, namespace, pyro_cluster) (pyro_raft_commit_index{job="pyro-cluster"} offset 1m)
+          - on (job, cluster, namespace, pyro_cluster) group_right () pyro_raft_applied_index{job="pyro-cluster"} > 1000
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} log entries behind"
+          summary: "{{ $labels.instance }} lacks {{ $value }} log entries that are over a minute old"
           description: Its disk or its network is slower than those of the others. Leaders keep 10000 entries; a node that is further behind needs a whole snapshot.
 
       - alert: PyroLogWritesSlow
         # The profile default elects a new leader after 500 ms without a word from the old one.
-        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(pyro_raft_log_write_duration_seconds_bucket{job="pyro-cluster"}[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (job, cluster, namespace, pyro_cluster, instance, le) (rate(pyro_raft_log_write_duration_seconds_bucket{job="pyro-cluster"}[5m]))) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -138,7 +150,7 @@ groups:
 
       - alert: PyroEventsDropped
         # "full": a subscriber is too slow for its queue; "link": another node is, or is away; "failed": a callback does not answer.
-        expr: sum by (job, instance, reason) (rate(pyro_events_dropped_total{job="pyro-cluster"}[5m])) > 1
+        expr: sum by (job, cluster, namespace, pyro_cluster, instance, reason) (rate(pyro_events_dropped_total{job="pyro-cluster"}[5m])) > 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -147,7 +159,7 @@ groups:
 
       - alert: PyroTopicsRefuseEvents
         # All nodes know, also when the one with the full disk has died.
-        expr: max by (job) (pyro_topics_full{job="pyro-cluster"}) == 1
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_topics_full{job="pyro-cluster"}) == 1
         labels: {severity: critical}
         annotations:
           summary: "durable topics take no events: the disk of a node is full"
@@ -155,7 +167,7 @@ groups:
 
       - alert: PyroSubscriptionLags
         # Subscribers that work once a day may take longer than a quarter of an hour: leave their subscriptions out.
-        expr: max by (job, topic, subscription) (pyro_subscription_lag_seconds{job="pyro-cluster"}) > 900
+        expr: max by (job, cluster, namespace, pyro_cluster, topic, subscription) (pyro_subscription_lag_seconds{job="pyro-cluster"}) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -164,7 +176,7 @@ groups:
 
       - alert: PyroEventsLost
         # After a restart a node may ask for its files before the others are back.
-        expr: max by (job, instance) (pyro_topic_segments_lost{job="pyro-cluster"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, instance) (pyro_topic_segments_lost{job="pyro-cluster"}) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -174,7 +186,7 @@ groups:
       - alert: PyroCertificateExpires
         # Whoever renews certificates should have done so before.  For certificates that live a few days, choose less.
         expr: >-
-          min by (job, instance, flag) (pyro_certificate_expiry_timestamp_seconds{job="pyro-cluster", flag=~"node-cert|tls-cert"})
+          min by (job, cluster, namespace, pyro_cluster, instance, flag) (pyro_certificate_expiry_timestamp_seconds{job="pyro-cluster", flag=~"node-cert|tls-cert"})
           - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
@@ -183,7 +195,7 @@ groups:
 
       - alert: PyroCertificateExpiresSoon
         expr: >-
-          min by (job, instance, flag) (pyro_certificate_expiry_timestamp_seconds{job="pyro-cluster", flag=~"node-cert|tls-cert"})
+          min by (job, cluster, namespace, pyro_cluster, instance, flag) (pyro_certificate_expiry_timestamp_seconds{job="pyro-cluster", flag=~"node-cert|tls-cert"})
           - time() < 86400
         labels: {severity: critical}
         annotations:
@@ -212,7 +224,7 @@ groups:
   - name: pyro-cluster-conditions
     rules:
       - alert: PyroObjectDown
-        expr: max by (job, condition, object) (pyro_problems{job="pyro-cluster", condition=~"group_down|group_expired|replicas_down|replicated_down"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"group_down|group_expired|replicas_down|replicated_down"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -220,7 +232,7 @@ groups:
           description: 'Calls of the object fail. Start one of its servers; "pyro-cluster cluster status" says more.'
 
       - alert: PyroReplicatedObjectStuck
-        expr: max by (job, condition, object) (pyro_problems{job="pyro-cluster", condition=~"replicated_stalled|replicated_error"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"replicated_stalled|replicated_error"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -228,7 +240,7 @@ groups:
           description: 'A call hangs on all members, or the state cannot be saved. "pyro-cluster replicate status OBJECT" says why.'
 
       - alert: PyroSubscriptionStuck
-        expr: max by (job, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_stuck"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_stuck"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -236,14 +248,14 @@ groups:
           description: '"pyro-cluster cluster status" says why, and what to do.'
 
       - alert: PyroSubscriptionLosesEvents
-        expr: max by (job, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_loss"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_loss"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.topic }} has dropped events that {{ $labels.subscription }} had not handled"
           description: Raise the retention of the topic, add subscribers, or remove the subscription. pyro_events_lost_total counts the events.
 
       - alert: PyroSeparateClusters
-        expr: max by (job, instance) (pyro_problems{job="pyro-cluster", condition="foreign_cluster"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, instance) (pyro_problems{job="pyro-cluster", condition="foreign_cluster"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -251,7 +263,7 @@ groups:
           description: 'Each cluster has names, locks and events of its own. "pyro-cluster cluster status" says what to do.'
 
       - alert: PyroClusterForming
-        expr: max by (job, instance) (pyro_problems{job="pyro-cluster", condition="forming"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, instance) (pyro_problems{job="pyro-cluster", condition="forming"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -259,14 +271,14 @@ groups:
           description: 'Start as many nodes as --expect says, and name them all in --join. The log of the node says what it waits for.'
 
       - alert: PyroNodeStalled
-        expr: max by (job, instance) (pyro_problems{job="pyro-cluster", condition="checks_stalled"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, instance) (pyro_problems{job="pyro-cluster", condition="checks_stalled"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} hangs"
           description: 'Mostly its disk does not answer. Save "pyro-cluster support bundle", then restart the node.'
 
       - alert: PyroRepairStalled
-        expr: max by (job, instance) (pyro_problems{job="pyro-cluster", condition="repair_stalled"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, instance) (pyro_problems{job="pyro-cluster", condition="repair_stalled"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -274,7 +286,7 @@ groups:
           description: 'These events have fewer copies than there are nodes. Its log says why. Start the nodes that are down.'
 
       - alert: PyroClockWrong
-        expr: max by (job) (pyro_problems{job="pyro-cluster", condition="wrong_clock"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_problems{job="pyro-cluster", condition="wrong_clock"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -284,16 +296,16 @@ groups:
   - name: pyro-cluster-groups
     rules:
       - alert: PyroMembersSuspect
-        expr: max by (job) (pyro_registry_members{health="suspect"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_registry_members{health="suspect"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} members of object groups do not answer"
+          summary: "{{ $value }} members of object groups are dead, unready or drained"
           description: '"pyro-cluster ns members GROUP" shows which and why; take out those that will not come back with "ns leave".'
 
       - alert: PyroReplicatedMemberAway
         # The others go on.  When none is left, calls fail until one is back.
-        expr: max by (job, object) (pyro_replicated_members{job="pyro-cluster", state="away"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_replicated_members{job="pyro-cluster", state="away"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -303,8 +315,8 @@ groups:
       - alert: PyroCallsToGroupFail
         # One in a hundred calls had no answer from any member.
         expr: >-
-          sum by (job, group) (rate(pyro_failover_calls_total{outcome=~"not_executed|unknown"}[5m]))
-          / sum by (job, group) (rate(pyro_failover_calls_total[5m])) > 0.01
+          sum by (job, cluster, namespace, pyro_cluster, group) (rate(pyro_failover_calls_total{outcome=~"not_executed|unknown"}[5m]))
+          / sum by (job, cluster, namespace, pyro_cluster, group) (rate(pyro_failover_calls_total[5m])) > 0.01
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -312,7 +324,7 @@ groups:
           description: No member answers some of the calls that {{ $labels.job }} makes.
 
       - alert: PyroRetriesHeldBack
-        expr: sum by (job, group) (increase(pyro_failover_budget_exhausted_total[5m])) > 0
+        expr: sum by (job, cluster, namespace, pyro_cluster, group) (increase(pyro_failover_budget_exhausted_total[5m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -6,3 +6,4 @@ scrape_configs:
     scrape_interval: 15s
     static_configs:
       - targets: [n1.example.org:9093, n2.example.org:9093, n3.example.org:9093]
+        labels: {pyro_cluster: production} # list each cluster under a name of its own

@@ -37,3 +37,17 @@ func TestConditionsHaveAlerts(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryAlertFiresInATest(t *testing.T) {
+	t.Parallel()
+	var r rules
+	strict(t, read(t, "prometheus", "alerts.yaml"), &r)
+	tests := string(read(t, "prometheus", "alerts_test.yaml"))
+	for _, g := range r.Groups {
+		for _, a := range g.Rules {
+			if !strings.Contains(tests, `alertname="`+a.Alert+`"`) {
+				t.Errorf("alerts_test.yaml never expects %s", a.Alert)
+			}
+		}
+	}
+}

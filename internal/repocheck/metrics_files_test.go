@@ -208,6 +208,7 @@ func TestPrometheusConfiguration(t *testing.T) {
 			ScrapeInterval string `yaml:"scrape_interval"`
 			StaticConfigs  []struct {
 				Targets []string
+				Labels  map[string]string
 			} `yaml:"static_configs"`
 		} `yaml:"scrape_configs"`
 	}

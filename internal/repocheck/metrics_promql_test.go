@@ -16,7 +16,7 @@ func checkExpr(all map[string]*metric, expr string) (problems []string) {
 	if err := checkBrackets(expr); err != "" {
 		complain("%s", err)
 	}
-	known := map[string]bool{"job": true, "instance": true}
+	known := map[string]bool{"job": true, "instance": true, "cluster": true, "namespace": true, "pyro_cluster": true}
 	expr = selector.ReplaceAllStringFunc(expr, func(s string) string {
 		parts := selector.FindStringSubmatch(s)
 		m := find(all, parts[1])
@@ -54,7 +54,7 @@ func checkExpr(all map[string]*metric, expr string) (problems []string) {
 			if !functions[word] {
 				complain("no function %s", word)
 			}
-		case slices.Contains([]string{"and", "or", "unless", "bool"}, word):
+		case slices.Contains([]string{"and", "or", "unless", "bool", "offset"}, word):
 		case find(all, word) == nil:
 			complain("no metric %s", word)
 		}
@@ -70,7 +70,7 @@ var (
 	grouping   = regexp.MustCompile(`\b(by|without|on|ignoring|group_left|group_right)\s*\(([^)]*)\)`)
 	identifier = regexp.MustCompile(`\b[a-zA-Z_:][a-zA-Z0-9_:]*`)
 	functions  = map[string]bool{"sum": true, "max": true, "min": true, "avg": true, "count": true, "rate": true, "increase": true,
-		"histogram_quantile": true, "time": true, "scalar": true, "floor": true, "predict_linear": true, "absent": true}
+		"histogram_quantile": true, "time": true, "scalar": true, "floor": true, "predict_linear": true, "absent": true, "max_over_time": true}
 )
 
 // find returns the metric that a name in an expression stands for; "up" is Prometheus' own.
@@ -99,7 +99,7 @@ func checkMatchers(m *metric, name, matchers string, complain func(string, ...an
 		label, value := parts[1], parts[3]
 		values := m.labels[label]
 		switch {
-		case label == "job" || label == "instance" || strings.HasPrefix(value, "$") && values != nil:
+		case label == "job" || label == "instance" || label == "pyro_cluster" || strings.HasPrefix(value, "$") && values != nil:
 		case values == nil:
 			complain("%s has no label %s, only %v", name, label, m.labelNames())
 		case closed[label]:
