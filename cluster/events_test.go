@@ -346,8 +346,23 @@ func TestFullDiskOfOneNode(t *testing.T) {
 				return nil
 			})
 		}
+		byID := fsm.Command{Kind: fsm.KindAppend, Name: "news", Events: []fsm.NewEvent{{ID: "stored"}}}
+		byKey := fsm.Command{Kind: fsm.KindAppend, Name: "news", Events: []fsm.NewEvent{{}}, Session: "client", Sequence: 1}
+		stored := map[uint64]fsm.Command{apply(t, nodes[1], byID).Number: byID, apply(t, nodes[1], byKey).Number: byKey}
 		free.Store(storage.MaxReserve - 1)
 		await(fsm.DiskFull, nodes[0].ID())
+		for offset, c := range stored {
+			if got := apply(t, nodes[1], c); got.Code != fsm.OK || got.Number != offset {
+				t.Errorf("retry of event %d: got %+v", offset, got)
+			}
+		}
+		before := nodes[1].Stats().LastIndex
+		for range 20 {
+			await(fsm.DiskFull, nodes[0].ID())
+		}
+		if got := nodes[1].Stats().LastIndex - before; got >= 10 {
+			t.Errorf("20 refused events took %d log entries", got)
+		}
 		register(t, nodes[1], "name")
 		apply(t, nodes[2], fsm.Command{Kind: fsm.KindPurge, Name: "news", Number: 2})
 		free.Store(2 * storage.MaxReserve)

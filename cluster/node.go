@@ -372,7 +372,7 @@ func (n *Node) start() {
 	disk := func() (int64, int64, error) { return n.opts.space(n.opts.DataDir) }
 	n.wg.Go(func() { storage.WatchSpace(n.ctx, n.opts.Logger, disk) })
 	r := diskAlarm{
-		ID: n.self.ID, View: n.LocalView, Apply: n.Apply, Space: disk, Grown: n.disk.Events.Grown, Log: n.opts.Logger,
+		ID: n.self.ID, View: n.LocalView, Apply: n.Apply, Space: disk, Growth: n.diskGrowth, Grown: n.disk.Events.Grown, Log: n.opts.Logger,
 	}
 	n.wg.Go(func() { r.Run(n.ctx) })
 	go n.supervise() // Close waits for it
@@ -546,6 +546,11 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	}
 	if size > most {
 		return fsm.Result{}, fmt.Errorf("cluster: command of %d bytes: want at most %d", size, most)
+	}
+	if c.Kind == fsm.KindAppend {
+		if result, answered, err := n.answerWhileFull(ctx, &command[0]); answered || err != nil {
+			return result, err
+		}
 	}
 	leading, err := n.leadership.term()
 	if err != nil {

@@ -81,9 +81,9 @@ func TestFullDisk(t *testing.T) {
 	const size = 1000
 	synctest.Test(t, func(t *testing.T) {
 		a := newSoleNode(t)
-		var free atomic.Int64
+		var free, growth atomic.Int64
 		grown := make(chan struct{}, 1)
-		r := &diskAlarm{ID: "n1", View: a.state.View, Apply: a.apply, Grown: grown, Log: slog.New(slog.DiscardHandler),
+		r := &diskAlarm{ID: "n1", View: a.state.View, Apply: a.apply, Grown: grown, Growth: growth.Load, Log: slog.New(slog.DiscardHandler),
 			Space: func() (int64, int64, error) {
 				if free.Load() < 0 {
 					return 0, 0, errors.New("no answer")
@@ -101,8 +101,6 @@ func TestFullDisk(t *testing.T) {
 				t.Errorf("%d of %d bytes free: got full %t, want %t", now, size, got, want)
 			}
 		}
-		look(50, false) // nobody cares without a topic
-		a.apply(ctx, fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
 		look(100, false)
 		look(99, true)
 		look(-1, true)
@@ -115,6 +113,12 @@ func TestFullDisk(t *testing.T) {
 		if !a.state.View().IsFull("n1") || a.count[fsm.KindDiskFull].Load() != 2 {
 			t.Errorf("after a tick: got full %t with %d commands, want true with 2", a.state.View().IsFull("n1"), a.count[fsm.KindDiskFull].Load())
 		}
+		growth.Store(300)
+		look(349, true)
+		look(350, false)
+		look(299, true)
+		growth.Store(2 * size)
+		look(550, false)
 		cancel()
 		synctest.Wait()
 	})

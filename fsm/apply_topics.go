@@ -120,6 +120,26 @@ func (t topicTxn) append(c *Command) (r Result) {
 	return r
 }
 
+// AppendWhileFull returns the result that a [KindAppend] would have, if a disk is full.  It then stores
+// nothing, and succeeds only as a retry.
+func (v *View) AppendWhileFull(c *Command) (r Result, full bool) {
+	if v.full.len() == 0 {
+		return r, false
+	}
+	t := &txn{View: *v}
+	s := t.sessions.lookup(c.Session)
+	r, done := s.results.get(c.Sequence)
+	switch {
+	case done:
+	case c.Sequence < max(s.floor, c.Floor):
+		r = Result{Code: Forgotten}
+	default:
+		r = topicTxn{t}.append(c)
+		r.Revision = v.revision
+	}
+	return r, true
+}
+
 // appendNew adds an event to a segment of a topic.
 func (t topicTxn) appendNew(topic *Topic, s *Segment, e *NewEvent) {
 	topic.Last++

@@ -23,11 +23,16 @@ const (
 func (c *checker) checkTopics(v *fsm.View) {
 	if id := v.FullNode(); id != "" {
 		node, _ := v.Node(id)
-		c.report(naming.Condition{
+		full := naming.Condition{
 			Kind: diagnosis.TopicsFull,
 			What: fmt.Sprintf("Durable topics and replicated objects take no events or calls: the disk of %s is full", cmp.Or(node.Name, id)),
 			Do:   `Free disk space there, or drop events with "pyro-cluster events purge"`,
-		})
+		}
+		if !v.HasTopics() {
+			full.What = fmt.Sprintf("The disk of %s is nearly full, and the node stops when it is full", cmp.Or(node.Name, id))
+			full.Do = "Free disk space there"
+		}
+		c.report(full)
 	}
 }
 

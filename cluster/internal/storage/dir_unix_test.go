@@ -3,6 +3,9 @@
 package storage
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 )
@@ -29,4 +32,15 @@ func TestDirectoryFreeDespiteChild(t *testing.T) {
 		t.Fatalf("after it was closed: %v", err)
 	}
 	again.Close()
+}
+
+func TestUnreadableLogIsNotDamaged(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), LogFile)
+	if err := os.Symlink(path, path); err != nil { // unlike permissions, a loop also stops root
+		t.Fatal(err)
+	}
+	if _, err := checkLogFile(path); !errors.Is(err, syscall.ELOOP) || errors.Is(err, ErrDamaged) {
+		t.Errorf("got %v, want the system's error", err)
+	}
 }

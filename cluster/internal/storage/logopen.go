@@ -164,7 +164,7 @@ func OpenLogToRead(d *Dir) (*Log, error) {
 		if err == nil {
 			s.backend = log
 		} else if !errors.Is(err, versions.ErrNewer) {
-			return Damaged(s.Path, err.Error())
+			return readError(s.Path, err)
 		}
 		return err
 	})
@@ -181,9 +181,18 @@ func checkLogFile(path string) (free int64, err error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return 0, Damaged(path, "missing")
 	case err != nil:
-		return 0, Damaged(path, err.Error())
+		return 0, readError(path, err)
 	}
 	return free, nil
+}
+
+// readError returns [ErrDamaged], unless a file exists and could not be opened: that says nothing about
+// its content.
+func readError(path string, err error) error {
+	if e, ok := errors.AsType[*fs.PathError](err); ok && e.Op == "open" && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("cluster: read log: %w", err)
+	}
+	return Damaged(path, err.Error())
 }
 
 // logFiles returns the paths of the log's files that exist, of either kind of store.

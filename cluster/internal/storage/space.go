@@ -92,3 +92,12 @@ const (
 
 // Reserve returns how much of a disk of a size must be free for events to be taken.
 func Reserve(size int64) int64 { return min(size/reserveShare, MaxReserve) }
+
+// Growth returns how much more room a node may need for its log and its next snapshot, given the sizes
+// of the log's file and of the state.
+func Growth(log, state int64) int64 {
+	const step = 16 << 20 // by which bbolt grows its file
+	// Entries keep coming while a snapshot is written, and bbolt does not fill its pages.
+	longest := 2*max(SnapshotBytes, state) + trailingBytes + trailingEvents
+	return max(longest-log, 0) + step + state
+}

@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+const diskAlarmTick = time.Second // how often a node looks at its disk; see also [diskAlarm].Grown
+
+// diskAlarm reports to the cluster when this node's disk is too full for more events, and when it
+// has room again.  No node may accept events that another one cannot store.
+type diskAlarm struct {
+	ID     string // of this node
+	View   func() *fsm.View
+	Apply  func(context.Context, fsm.Command) (fsm.Result, error)
+	Space  func() (size, free int64, err error) // of the disk
+	Growth func() int64                         // bytes that the log and snapshots may still take
+	Grown  <-chan struct{}                      // has a token whenever many events were written
+	Log    *slog.Logger
+}
+
+// Run looks at the disk until ctx ends.
+func (r *diskAlarm) Run(ctx context.Context) {
+	for {
+		select {
+		case <-deadline.Tick(diskAlarmTick):
+		case <-r.Grown:
+		case <-ctx.Done():
+			return
+		}
+		if size, free, err := r.Space(); err == nil { // else the node finds out when it writes
+			r.tell(ctx, size, free)
+		}
+	}
+}
+
+// tell tells the cluster if the disk has become full, or has room again.  If that fails, the next
+// look tries again.
+func (r *diskAlarm) tell(ctx context.Context, size, free int64) {
+	v := r.View()
+	was := v.IsFull(r.ID)
+	is := isFull(was, size, free, r.Growth())
+	if is == was || fsm.KindDiskFull.Format() > v.Format() {
+		return
+	}
+	c := fsm.Command{Kind: fsm.KindDiskFree, Node: fsm.Node{ID: r.ID}}
+	if is {
+		c.Kind = fsm.KindDiskFull
+	}
+	if result, err := r.Apply(ctx, c); err != nil || result.Code != fsm.OK {
+		return
+	}
+	room := slog.Group("disk", "free_bytes", free, "size_bytes", size)
+	if is {
+		r.Log.Warn("cluster: the disk is too full for more events, and no node takes any until it has room", room)
+	} else {
+		r.Log.Info("cluster: the disk has room for events again", room)
+	}
+}
+
+// isFull reports whether a disk is too full for events.  It keeps room for growth, but a small disk
+// still gives half of itself to events.  One that was full needs more, so that the answer does not flap.
+func isFull(was bool, size, free, growth int64) bool {
+	reserve := max(storage.Reserve(size), min(growth, size/2))
+	if was {
+		reserve += storage.Reserve(size) / 2
+	}
+	return free < reserve
+}
+
+// diskGrowth implements [diskAlarm].Growth.
+func (n *Node) diskGrowth() int64 {
+	var log int64
+	if info, err := os.Stat(n.disk.Log.Path); err == nil {
+		log = info.Size()
+	}
+	return storage.Growth(log, n.machine.stateBytes.Load())
+}
+
+// answerWhileFull answers an append by a linearizable read while a disk is full.  A refusal in the log
+// would take as much room there as the events.
+func (n *Node) answerWhileFull(ctx context.Context, c *fsm.Command) (r fsm.Result, answered bool, err error) {
+	if n.LocalView().FullNode() == "" {
+		return r, false, nil
+	}
+	v, err := n.View(ctx)
+	if err != nil {
+		return r, false, err
+	}
+	r, answered = v.AppendWhileFull(c)
+	return r, answered, nil
+}
