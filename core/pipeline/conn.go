@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync/atomic"
 	"syscall"
@@ -211,24 +212,62 @@ func (c *Conn) Wait() error {
 
 // Receive waits for the answer to the oldest request without one.
 func (c *Conn) Receive() (*Reply, error) {
-	m, err := c.wire.ReadMessage()
+	message, err := c.readReply()
 	if err != nil {
 		return nil, fmt.Errorf("pipeline: receive: %w", err)
 	}
+	c.received()
+	return ParseReply(message)
+}
+
+// ReceiveUpTo is like Receive, with a limit in place of MaxMessageBytes.  It discards a larger reply
+// to r, and returns one that raises a PyroError.  The connection stays usable.
+func (c *Conn) ReceiveUpTo(limit int, r *Request) (*Reply, error) {
+	defer func(usual int) { c.wire.Limit = usual }(c.wire.Limit)
+	c.wire.Limit = limit
+	reply, err := c.Receive()
+	unread, ok := errors.AsType[*wire.UnreadError](err)
+	if !ok || !wire.IsTooLarge(err) {
+		return reply, err
+	}
+	if err := c.wire.Discard(unread.Left); err != nil {
+		return nil, fmt.Errorf("pipeline: receive: %w", err)
+	}
+	c.received()
+	// A MessageTooLargeError is a CommunicationError, which clients would retry.
+	return r.RaisedReply(python.PyroError.New("%s has run, but its result is too large: the node's --max-message-size allows it %d bytes", r.Method(), limit))
+}
+
+func (c *Conn) received() {
 	// Stock servers leave Nagle's algorithm on, so the next reply waits until this one is
 	// acknowledged.  A delayed ACK would take 40 ms.
 	if c.unanswered.Add(-1) > 0 && c.socket != nil && c.wire.In.Buffered() == 0 {
 		acknowledge(c.socket)
 	}
+}
+
+// readReply returns the next reply, uncompressed, in memory of its own.
+func (c *Conn) readReply() ([]byte, error) {
+	head, err := c.wire.In.Peek(wire.HeaderBytes)
+	if err != nil {
+		return nil, err
+	}
+	h, err := wire.ParseHeader(head, c.wire.Limit)
+	if err == nil && h.Type == wire.MsgResult && h.Flags&wire.FlagCompressed == 0 && h.BodyLen() >= wire.LargeBytes {
+		message := make([]byte, wire.HeaderBytes+h.BodyLen()) // spares a copy
+		_, err := io.ReadFull(c.wire.In, message)
+		return message, err
+	}
+	m, err := c.wire.ReadMessage()
+	if err != nil {
+		return nil, err
+	}
 	if m.Type != wire.MsgResult {
-		return nil, fmt.Errorf("pipeline: receive: %w", wire.ErrMessageType(m.Type, "5"))
+		return nil, wire.ErrMessageType(m.Type, "5")
 	}
 	message, err := new(relay.Request).AppendReply(nil, m, true)
 	c.wire.Body = bufpool.KeepLarge(c.wire.Body) // each connection would keep its largest reply
-	if err != nil {
-		return nil, fmt.Errorf("pipeline: receive: %w", err)
-	}
-	return ParseReply(message)
+	return message, err
 }
 
 // Close ends the connection at once.  The server may still run requests that it has got.

@@ -172,7 +172,7 @@ func (s *memberSession) claimLocked(last uint64, room int, done func(*call, *pip
 				return nil, fmt.Errorf("it has no method %q, which another member has run: it waits for a saved state", method)
 			}
 			c.known = c.known || !lacks
-			work = append(work, job{request: c.request, call: c, done: func(r *pipeline.Reply, took time.Duration) {
+			work = append(work, job{request: c.request, forClient: true, call: c, done: func(r *pipeline.Reply, took time.Duration) {
 				if s.accept(c, r) {
 					done(c, r, took)
 				}
@@ -267,7 +267,8 @@ func (s *memberSession) next() (work []job, due *stateRequest, err error) {
 // readJob returns the job of a read.  If the member is lost, [member.leave] notifies the client.
 func (s *memberSession) readJob(r *readRequest) job {
 	return job{
-		request: r.Request,
+		request:   r.Request,
+		forClient: true,
 		done: func(reply *pipeline.Reply, took time.Duration) {
 			s.mu.Lock()
 			defer s.mu.Unlock()

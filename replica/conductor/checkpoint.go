@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"iter"
 	"math/rand/v2"
+	"net"
+	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -32,21 +34,29 @@ func (s *savedState) setRequest(method string) (*pipeline.Request, error) {
 // the record that nodes of log format 3 can read.
 func (s *savedState) records() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		kind, table, data := recordState, []byte(nil), s.data
+		kind, pieces := recordState, net.Buffers{s.data}
 		if !s.results.isEmpty() {
-			kind, table = recordKeyedState, varint.AppendBytes(nil, s.results.append(nil))
+			table := s.results.encode()
+			kind, pieces = recordKeyedState, slices.Concat([][]byte{varint.AppendUint(nil, uint64(totalLen(table)))}, table, [][]byte{s.data})
 		}
-		id, parts := rand.Uint64(), uint64((len(table)+len(data)+maxRecordBytes-1)/maxRecordBytes)
+		left := totalLen(pieces)
+		id, parts := rand.Uint64(), uint64((left+maxRecordBytes-1)/maxRecordBytes)
 		for part := range parts {
-			n := min(len(table), maxRecordBytes)
-			m := min(len(data), maxRecordBytes-n)
-			record := numbersRecord(kind, id, s.through, part, parts)
-			if !yield(append(append(record, table[:n]...), data[:m]...)) {
+			head := numbersRecord(kind, id, s.through, part, parts)
+			record := append(head, make([]byte, min(left, maxRecordBytes))...)
+			n, _ := pieces.Read(record[len(head):]) // its only error is io.EOF, with the last part
+			if left -= n; !yield(record) {
 				return
 			}
-			table, data = table[n:], data[m:]
 		}
 	}
+}
+
+func totalLen(pieces [][]byte) (n int) {
+	for _, p := range pieces {
+		n += len(p)
+	}
+	return n
 }
 
 // saveState appends a checkpoint to the log of an object, and returns the numbers of its first and

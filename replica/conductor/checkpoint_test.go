@@ -29,7 +29,7 @@ func TestCheckpointRoundTrip(t *testing.T) {
 			if err != nil || (got != nil) != (i == len(log)-1) {
 				t.Fatalf("%s: record %d of %d: got a checkpoint: %v, %v", name, i+1, len(log), got != nil, err)
 			}
-			if got != nil && (got.through != 9 || !bytes.Equal(got.data, state.data) || !bytes.Equal(got.results.clone().append(nil), row.results.clone().append(nil))) {
+			if got != nil && (got.through != 9 || !bytes.Equal(got.data, state.data) || !bytes.Equal(slices.Concat(got.results.clone().encode()...), slices.Concat(row.results.clone().encode()...))) {
 				t.Errorf("%s: the checkpoint has changed", name)
 			}
 		}

@@ -16,7 +16,7 @@ type chunkedReplies struct {
 	all  map[uint64][]byte
 }
 
-// chunkTTL is how long a large reply is held.
+// chunkTTL is how long a large reply is held if its last chunk is not fetched.
 const chunkTTL = 10 * time.Second
 
 // keep returns the first chunk of a reply, and a nonzero id if more chunks follow.
@@ -49,5 +49,9 @@ func (l *chunkedReplies) rest(id uint64, offset []byte) ([]byte, bool) {
 	if used <= 0 || from >= uint64(len(answer)) {
 		return nil, false
 	}
-	return answer[from:min(from+maxChunkBytes, uint64(len(answer)))], true
+	if from+maxChunkBytes < uint64(len(answer)) {
+		return answer[from : from+maxChunkBytes], true
+	}
+	delete(l.all, id)
+	return answer[from:], true
 }

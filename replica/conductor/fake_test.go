@@ -209,7 +209,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 		for _, id := range []string{"a", "b"} {
 			n := &node{world: w, id: id, service: New(Options{
 				Guard: &w.guard, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)).With("node", id),
-				Proxy: core.ProxyOptions{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+				Proxy: core.ProxyOptions{MaxMessageBytes: testMaxResult, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 					if _, cut := w.cuts.Load(id + ">" + address); cut {
 						return nil, syscall.EHOSTUNREACH
 					}
@@ -469,3 +469,6 @@ func (n *node) Send(ctx context.Context, to string, body []byte) ([]byte, error)
 	}
 	return answer, err
 }
+
+// testMaxResult is the limit of a result in every world.
+const testMaxResult = 4 << 20

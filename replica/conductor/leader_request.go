@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -267,6 +268,7 @@ func (s *Service) callNode(ctx context.Context, node string, q *leaderRequest) (
 	if r.Err() != nil {
 		return nil, fmt.Errorf("conductor: answer of node %s is cut off", node)
 	}
+	answer = slices.Grow(answer, max(int(min(size, maxMessageBytes))-len(answer), 0))
 	for uint64(len(answer)) < size {
 		rest, err := s.send(ctx, node, &leaderRequest{kind: requestChunk, number: id, request: varint.AppendUint(nil, uint64(len(answer)))})
 		if err != nil {

@@ -34,6 +34,23 @@ type job struct {
 	// nil.
 	onCrash func()
 	call    *call // the logged call, in active mode; otherwise nil
+	// forClient marks a client's call.  The reply to any other request may be a state.
+	forClient bool
+}
+
+const (
+	maxMessageBytes = 1 << 30 // as in Pyro
+	// stateFactor is how much larger than a result a state may be.  An object has many results in flight,
+	// but few states.
+	stateFactor = 4
+)
+
+// replyLimit returns the size of the largest reply to a job.
+func (s *Service) replyLimit(j *job) int {
+	if j.forClient {
+		return s.maxResult
+	}
+	return s.opts.Proxy.MaxMessageBytes
 }
 
 // memberConn is a pipelined connection to a member.  One goroutine sends and closes; running and
@@ -243,7 +260,7 @@ func (l *memberConn) receive() {
 		}
 		var reply *pipeline.Reply
 		if err == nil {
-			reply, err = l.conn.Receive()
+			reply, err = l.conn.ReceiveUpTo(l.fence.service.replyLimit(&j), j.request)
 		}
 		if err != nil {
 			l.err = err

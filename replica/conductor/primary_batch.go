@@ -174,7 +174,7 @@ func (p *primary) runOn(m *standby, l *memberConn, calls []*queuedCall) (o outco
 	keep := func(r *pipeline.Reply, took time.Duration) { replies <- timed{r, took} }
 	jobs := make([]job, 0, len(calls)+1)
 	for _, c := range calls {
-		jobs = append(jobs, job{request: c.request, done: keep})
+		jobs = append(jobs, job{request: c.request, forClient: true, done: keep})
 	}
 	if slices.ContainsFunc(calls, func(c *queuedCall) bool { return !c.read }) {
 		get, err := pipeline.NewRequest(p.definition.Get)

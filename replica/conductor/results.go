@@ -171,7 +171,7 @@ func (t *results) clone() *results {
 	return c
 }
 
-// size estimates how many bytes append writes.
+// size estimates how many bytes encode returns.
 func (t *results) size() int {
 	if t == nil {
 		return 0
@@ -179,10 +179,11 @@ func (t *results) size() int {
 	return 20*(len(t.sessions)+t.keys.Len()) + t.bytes
 }
 
-// append encodes the table: the number of sessions, id and floor of each, and then the number of
+// encode encodes the table: the number of sessions, id and floor of each, and then the number of
 // keys, and session id, sequence number and reply of each.  Both are in the order of eviction.
-func (t *results) append(b []byte) []byte {
-	b = varint.AppendUint(slices.Grow(b, t.size()), uint64(len(t.sessions)))
+// The pieces share the memory of large replies.
+func (t *results) encode() (pieces [][]byte) {
+	b := varint.AppendUint(nil, uint64(len(t.sessions)))
 	for e := t.used.Front(); e != nil; e = e.Next() {
 		s := e.Value.(*keySession)
 		b = varint.AppendUint(append(b, s.id[:]...), s.floor)
@@ -190,9 +191,14 @@ func (t *results) append(b []byte) []byte {
 	b = varint.AppendUint(b, uint64(t.keys.Len()))
 	for e := t.keys.Front(); e != nil; e = e.Next() {
 		k := e.Value.(*cachedKey)
-		b = varint.AppendBytes(varint.AppendUint(append(b, k.session.id[:]...), k.sequence), k.reply)
+		b = varint.AppendUint(append(b, k.session.id[:]...), k.sequence, uint64(len(k.reply)))
+		if len(k.reply) > maxRecordBytes {
+			pieces, b = append(pieces, b, k.reply), nil
+		} else {
+			b = append(b, k.reply...)
+		}
 	}
-	return b
+	return append(pieces, b)
 }
 
 // parseResults decodes a table.  It copies the replies, which would otherwise keep all of b in
@@ -232,7 +238,8 @@ func appendResult(delta []byte, k once.Number, reply []byte) []byte {
 	return varint.AppendBytes(varint.AppendUint(delta, k.Floor), reply)
 }
 
-// apply records the results in a delta, in their order.  It copies the replies.
+// apply records the results in a delta, in their order.  It copies the replies, except a large one
+// that makes up most of the delta.
 func (t *results) apply(delta []byte) error {
 	for d := newReader(delta); d.More(); {
 		k := once.Number{Session: readSessionID(d), Sequence: d.Uint(), Floor: d.Uint()}
@@ -240,7 +247,10 @@ func (t *results) apply(delta []byte) error {
 		if d.Err() != nil {
 			return fmt.Errorf("conductor: results of a commit: %w", d.Err())
 		}
-		t.record(k, bytes.Clone(reply))
+		if len(reply) <= max(maxRecordBytes, len(delta)/2) {
+			reply = bytes.Clone(reply)
+		}
+		t.record(k, reply)
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/once"
@@ -50,13 +51,13 @@ func TestResultsAgainstModel(t *testing.T) {
 			replies[[2]uint64{uint64(session), sequence}], floors[session] = reply, max(floors[session], k.Floor)
 		}
 		if step%50 == 0 && err == nil {
-			table, err = parseResults(table.clone().append(nil))
+			table, err = parseResults(slices.Concat(table.clone().encode()...))
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if !bytes.Equal(table.append(nil), follower.append(nil)) {
+	if !bytes.Equal(slices.Concat(table.encode()...), slices.Concat(follower.encode()...)) {
 		t.Error("the same keys have made different tables")
 	}
 }
@@ -82,7 +83,7 @@ func TestResultsAreBounded(t *testing.T) {
 	for session := range maxKeySessions {
 		table.record(testKey(session, 1, 1), []byte("r"))
 	}
-	table, err := parseResults(table.append(nil))
+	table, err := parseResults(slices.Concat(table.encode()...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +103,7 @@ func TestDamagedResults(t *testing.T) {
 	t.Parallel()
 	table := newResults()
 	table.record(testKey(1, 300, 200), []byte("reply"))
-	encoded, delta := table.append(nil), appendResult(nil, testKey(1, 300, 200), []byte("reply"))
+	encoded, delta := slices.Concat(table.encode()...), appendResult(nil, testKey(1, 300, 200), []byte("reply"))
 	for n := range len(encoded) {
 		if got, err := parseResults(encoded[:n]); err == nil {
 			t.Errorf("%d of %d bytes pass for a table with %d keys", n, len(encoded), got.keys.Len())

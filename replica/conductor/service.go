@@ -33,7 +33,7 @@ type Cluster interface {
 // Options configure a [Service].  The zero value is useful.
 type Options struct {
 	// Proxy configures the connections to members.  Only the fields that [pipeline.Dial] uses
-	// apply.
+	// apply.  MaxMessageBytes limits a result, and a state may be four times as large, up to 1 GiB.
 	Proxy core.ProxyOptions
 	// Guard authorizes the administration of objects; nil allows everything.  Calls of the objects
 	// are authorized by the caller of [Service.Forward].
@@ -78,6 +78,8 @@ func (openGuard) Allowed(context.Context, string) (func(string) bool, error) {
 // Service accepts calls of replicated objects at one node, and drives their members while the node
 // is the leader.  Its methods are safe for concurrent use.
 type Service struct {
+	maxResult int // limit of a result; opts.Proxy has that of a state
+
 	opts    Options
 	log     *slog.Logger
 	started chan struct{} // closed when cluster is set
@@ -104,8 +106,11 @@ func New(opts Options) *Service {
 		opts.Guard = openGuard{}
 	}
 	opts.PrimaryTimeout = cmp.Or(opts.PrimaryTimeout, DefaultPrimaryTimeout)
+	maxResult := cmp.Or(max(opts.Proxy.MaxMessageBytes, 0), maxMessageBytes)
+	opts.Proxy.MaxMessageBytes = stateFactor * min(maxResult, maxMessageBytes/stateFactor)
 	return &Service{
-		retryCtx: retryCtx, stopRetries: stopRetries,
+		maxResult: maxResult,
+		retryCtx:  retryCtx, stopRetries: stopRetries,
 		opts: opts, log: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)), started: make(chan struct{}),
 		conductors: make(map[string]*supervisor), appenders: make(map[string]*appender), watches: make(map[string]*interfaceWatch),
 	}
