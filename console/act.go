@@ -150,7 +150,7 @@ func (p *Page) planDrain(now *clusterState) (*plan, error) {
 		},
 	}
 	if others := slices.ContainsFunc(now.nodes, func(m member) bool { return m.ID != now.self && m.Alive && m.Ready && !m.isDrained() }); !others {
-		x.Danger = "No other node is ready: programs that search for a node will find none."
+		x.Blocked = "No other node is ready: programs that search for a node would find none."
 	}
 	if _, connected := p.traffic.now(); connected > 0 {
 		x.Now = fmt.Sprintf("It has %s. Draining closes none; the table of nodes shows how many are left.", plural(connected, "client connection"))

@@ -35,6 +35,9 @@ const (
 	DefaultBackupKeep     = 24
 )
 
+// maxClientBytes is the built-in limit of a request, and of a result of the gateway.
+const maxClientBytes = 64 << 20
+
 // Config describes a node.  DataDir is required, and a node with an empty data directory also needs
 // Expect or Join.  Everything else is optional: by default a node listens on free ports of localhost,
 // has no HTTP port and logs nothing.
@@ -58,6 +61,10 @@ type Config struct {
 	// [cluster.LogStoreBoltDB] for a new directory.  Another value migrates the log at startup.  The
 	// nodes of a cluster may differ.
 	LogStore cluster.LogStore
+	// QuorumWait is how long a graceful shutdown may wait until the other nodes have a quorum without
+	// this one.  It does not wait if all running nodes are shutting down, or if there are fewer than
+	// three voters.  Zero never waits.
+	QuorumWait time.Duration
 
 	// Host is the name or IP address that all ports are bound to.  Empty means "localhost".  A wildcard
 	// address such as 0.0.0.0 requires Advertise.  Any address but loopback requires NodeTLS or
@@ -192,6 +199,9 @@ type Limits struct {
 	// MaxRate is the number of calls per second of one client.  Further calls wait.  Zero means no
 	// limit.
 	MaxRate int
+	// MaxMessageBytes is the size of a request to the node, and of a result that passes through it.  It
+	// only lowers the built-in limits, of 64 MiB and 1 GiB, and is at least 2 MiB.  Zero keeps them.
+	MaxMessageBytes int
 }
 
 // BackupConfig describes scheduled backups.

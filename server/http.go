@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -133,7 +134,7 @@ func (n *Node) initWebUI() (err error) {
 		Ask: func(ctx context.Context, uri python.URI) (core.Metadata, *expose.Details, error) {
 			return introspect.Object(ctx, uri, n.dial)
 		},
-		Replicated: n.conductor.Stats, Value: introspect.JSON, Stage: &n.stage, Logger: n.log,
+		Replicated: n.conductor.Stats, Value: introspect.JSON, Stage: &n.stage, CheckDrain: n.checkDrain, Logger: n.log,
 		Console: console.Options{Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients, Conditions: n.monitor.Local},
 	}
 	if a := n.httpAuth; a != nil {
@@ -176,6 +177,9 @@ func (n *Node) openGateway(observer failover.Observer) error {
 	opts.Proxy.Intercept = n.spans.Call()
 	opts.Authorize, opts.Allowed = authz.Authorize(n.guard), authz.Allowed(n.guard)
 	opts.OnBehalf = n.vouch
+	if limit := n.cfg.Limits.MaxMessageBytes; limit > 0 {
+		opts.MaxResultBytes = min(cmp.Or(max(opts.MaxResultBytes, 0), maxClientBytes), limit)
+	}
 	g, err := gateway.New(n.names.Groups(), opts)
 	n.gateway.Store(g)
 	return err

@@ -76,6 +76,7 @@ func (n *Node) listenPyro(ctx context.Context, files openfiles.Limit) error {
 		MaxConnectionsPerClient: limits.MaxConnectionsPerClient,
 		MaxCallsPerClient:       limits.MaxCallsPerClient,
 		MaxMemoryPerClient:      limits.MaxMemoryPerClient,
+		MaxMessageBytes:         min(limits.MaxMessageBytes, maxClientBytes),
 		MaxRate:                 limits.MaxRate,
 		AcceptPickle:            n.cfg.AcceptPickle,
 		PollTime:                n.cfg.PollTime,

@@ -22,6 +22,7 @@ func (n *Node) messageKinds() messageTable {
 		{"console report", n.ui.Message(unknownMessage)},
 		{"monitor conditions", n.monitor.Message(unknownMessage)},
 		{"pyro-conductor/1", n.conductor.Message(unknownMessage)},
+		{drainMessage, n.handleDrain},
 		{voucherMessage, n.verifyVoucher},
 		{"", n.events.Message}, // its messages begin with a byte that is no letter
 	}

@@ -94,7 +94,7 @@ func New(cfg Config) (*Node, error) {
 		Certificate: cfg.TLS != nil && !cfg.TLSOptional && cfg.TLS().ClientAuth == tls.RequireAndVerifyClientCert,
 	}
 	n.vouchers = authn.NewVouchers()
-	n.dial = core.ProxyOptions{TLSSource: cfg.DialTLS, TLSCommonName: cfg.DialTLSCommonName}
+	n.dial = core.ProxyOptions{TLSSource: cfg.DialTLS, TLSCommonName: cfg.DialTLSCommonName, MaxMessageBytes: cfg.Limits.MaxMessageBytes}
 	if m := host.Of(cfg.DataDir); m != nil {
 		n.listenTCP, n.dial.Dial = m.Listen, m.Dial
 	}

@@ -100,12 +100,15 @@ func (n *Node) run(ctx context.Context) error {
 	case <-raft.Done():
 		cancel(cmp.Or(raft.Err(), cluster.ErrStopped))
 	}
-	failure := context.Cause(background)
 
 	// Readiness goes before anything stops working, so that load balancers and broadcast lookups turn
 	// to the other nodes.
 	n.setStage(stageStopping)
 	n.report(StateStopping, nil)
+	if n.cfg.QuorumWait > 0 && background.Err() == nil && n.aborted.Err() == nil {
+		n.awaitQuorum(background)
+	}
+	failure := context.Cause(background)
 	return errors.Join(failure, n.shutdown(group))
 }
 

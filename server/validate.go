@@ -153,6 +153,8 @@ func (c *Config) checkServices() error {
 		return invalid("Route", textf("%s with %s", field("Route"), field("NoRouter")), textf("leave out one of them"))
 	case c.PrimaryTimeout != 0 && c.PrimaryTimeout < conductor.MinPrimaryTimeout:
 		return badValue("PrimaryTimeout", c.PrimaryTimeout, "give a time of at least %v", conductor.MinPrimaryTimeout)
+	case c.QuorumWait < 0:
+		return badValue("QuorumWait", c.QuorumWait, "give a time such as 10m, or 0 not to wait")
 	case c.Autoclean != 0 && c.Autoclean < nameserver.MinAutoclean:
 		return badValue("Autoclean", c.Autoclean, "give a time of at least %v, or 0 to keep all names", nameserver.MinAutoclean)
 	}
@@ -160,6 +162,10 @@ func (c *Config) checkServices() error {
 }
 
 func (c *Config) checkLimits() error {
+	// The largest durable event has to fit in every serializer.
+	if size := c.Limits.MaxMessageBytes; size != 0 && (size < 2<<20 || size > 1<<30) {
+		return badValue("Limits.MaxMessageBytes", size, "give 2MiB to 1GiB")
+	}
 	for _, limit := range []struct {
 		field field
 		value int

@@ -43,6 +43,9 @@ func dataError(err error) error {
 	if errors.Is(err, syscall.ENOSPC) {
 		return &failure{exitFailed, err, "make room for --data-dir"}
 	}
+	if errors.Is(err, fs.ErrPermission) {
+		return &failure{exitFailed, err, "check --data-dir: the node's user must be able to read and write all of it"}
+	}
 	return &failure{exitFailed, err, "check --data-dir"}
 }
 

@@ -56,17 +56,23 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		if method == "drain" && !target.IsDrained() && !slices.ContainsFunc(nodes, func(n diagnosis.Node) bool { return n.Ready && n.ID != target.ID }) {
 			return &failure{exitFailed, errors.New("no other node is ready"), `see "pyro-cluster status"`}
 		}
-		uri, err := python.ParseURI("PYRO:" + naming.AdminID + "@" + target.PyroAddress)
-		if err != nil {
+		if target.PyroAddress == "" {
 			return &failure{exitUnreachable, fmt.Errorf("%s has not published its address yet", node), "try again"}
 		}
 		opts, err := g.nodeProxy()
 		if err != nil {
 			return err
 		}
-		admin := core.NewProxy(uri, opts)
-		defer admin.Close()
-		switch err := admin.Call(ctx, method, nil); {
+		err = callAdmin(ctx, target.PyroAddress, opts, method)
+		if errors.Is(err, python.PermissionError) {
+			// A node on this machine may permit it, and forwards it.  Earlier releases take no argument.
+			if local := localNodes(ctx, c.Addresses()); len(local) > 0 {
+				if again := callAdmin(ctx, local[0], opts, method, target.ID); again == nil || errors.Is(again, python.ValueError) {
+					err = again
+				}
+			}
+		}
+		switch {
 		case errors.Is(err, python.AttributeError):
 			return &failure{exitFailed, fmt.Errorf("%s runs an earlier release", node), "use its web UI"}
 		case isUnanswered(err):
@@ -77,4 +83,14 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		}
 		return g.print(cmd.OutOrStdout(), map[string]string{method + "ed": node}, func(w io.Writer) { fmt.Fprintf(w, "%sed %s\n", method, node) })
 	})
+}
+
+func callAdmin(ctx context.Context, address string, opts core.ProxyOptions, method string, args ...any) error {
+	uri, err := python.ParseURI("PYRO:" + naming.AdminID + "@" + address)
+	if err != nil {
+		return err
+	}
+	admin := core.NewProxy(uri, opts)
+	defer admin.Close()
+	return admin.Call(ctx, method, nil, args...)
 }

@@ -1,9 +1,16 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/server"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
 
@@ -41,4 +48,40 @@ func TestDrain(t *testing.T) {
 	other.Kill()
 	eventually(t, "readyz without a quorum", "503", func() string { return readiness()[:3] })
 	refused(leader)
+}
+
+func TestConcurrentDrains(t *testing.T) {
+	t.Parallel()
+	c := servertest.Start(t, 2)
+	// Both requests go to the first node, which forwards one.
+	call := func(method string, i int) error {
+		return callAdmin(t.Context(), c.Addrs()[0], core.ProxyOptions{}, method, c.Nodes()[i].Server().ID())
+	}
+	for range 20 {
+		first := make(chan error)
+		go func() { first <- call("drain", 0) }()
+		if errors.Join(call("drain", 1), <-first) == nil {
+			t.Fatal("both nodes were drained")
+		}
+		if err := errors.Join(call("undrain", 0), call("undrain", 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, "a forwarded drain", "<nil>", func() string { return fmt.Sprint(call("drain", 1)) })
+	if got := fetch(t, "http://"+c.Nodes()[1].HTTPAddr()+"/readyz"); !strings.Contains(got, diagnosis.Drained) {
+		t.Errorf("readyz: got %q", got)
+	}
+}
+
+func TestShutdownWaitsForQuorum(t *testing.T) {
+	t.Parallel()
+	c := servertest.Start(t, 3, func(_ int, cfg *server.Config) { cfg.QuorumWait = time.Hour })
+	down, held := c.Nodes()[0], c.Nodes()[2]
+	down.Stop()
+	var stopping sync.WaitGroup
+	stopping.Go(held.Stop)
+	eventually(t, "readyz", "503 not ready: "+diagnosis.AwaitsQuorum+"\n", func() string { return fetch(t, "http://"+held.HTTPAddr()+"/readyz") })
+	must(t, "ns", "register", "x", "PYRO:x@localhost:1", "--ns", c.Addrs()[1])
+	down.Restart()
+	stopping.Wait()
 }

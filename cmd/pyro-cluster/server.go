@@ -52,6 +52,7 @@ type serverFlags struct {
 	gateway     gatewaycmd.Flags
 	noGateway   bool
 	maxMemory   string
+	maxMessage  string
 }
 
 func newServer(g *globals) *cobra.Command {
@@ -117,6 +118,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.node.Advertise, "advertise", "", "`host[:port]` under which clients reach this node, if not --host")
 	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` under which the other nodes reach this one, if not that of --advertise")
 	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "`how long` a group member without an id of its own may be dead before it is removed; 0 keeps it.  The leader's value applies, so give all nodes the same")
+	flags.DurationVar(&f.node.QuorumWait, "quorum-wait", 0, "`how long` a shutdown may wait until the other nodes have a quorum without this one")
 	flags.DurationVar(&f.node.PrimaryTimeout, "primary-timeout", conductor.DefaultPrimaryTimeout, "`how long` the primary of a replicated Python object may answer nothing, as while a call holds the GIL, before it is replaced.  The leader's value applies")
 	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules that replace the cluster's each time the node starts; give all nodes the same")
 	flags.StringVar(&f.node.AuditLog, "audit-log", "", "`file` for the audit log: who changed what and who was refused, as hash-chained JSON lines (see pyro-cluster audit)")
@@ -139,6 +141,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.IntVar(&f.node.Limits.MaxConnectionsPerClient, "max-connections-per-client", 0, "maximum `number` of connections of one client; 0 means no limit.  A client is an authenticated name, or else a host")
 	flags.IntVar(&f.node.Limits.MaxRate, "max-rate", 0, "maximum `number` of calls per second of one client; further ones wait.  0 means no limit")
 	flags.IntVar(&f.node.Limits.MaxCallsPerClient, "max-calls-per-client", server.DefaultMaxCallsPerClient, "maximum `number` of concurrent calls of one client on multiplexed connections; further ones wait")
+	flags.StringVar(&f.maxMessage, "max-message-size", "1GiB", "maximum `size` of a request or result that passes through the node; a request never has more than 64MiB")
 	flags.StringVar(&f.maxMemory, "max-memory-per-client", "512MiB", "maximum total `size` of one client's large requests in progress; further ones wait")
 	flags.DurationVar(&f.node.PollTime, "poll-time", 50*time.Microsecond, "`time` for which the node busy-polls for a client's next request before it sleeps, which trades CPU time for latency; 0 turns it off")
 	flags.BoolVar(&f.node.AcceptPickle, "accept-pickle", false, acceptPickleUsage)

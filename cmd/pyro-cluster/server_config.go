@@ -36,6 +36,11 @@ func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) 
 		return cfg, usageError(fmt.Errorf("--max-memory-per-client is %q", f.maxMemory), "write it as 500MB or 2GiB")
 	}
 	cfg.Limits.MaxMemoryPerClient = int(memory)
+	message, err := topics.ParseSize(f.maxMessage)
+	if err != nil || message < 1 || message > math.MaxInt {
+		return cfg, usageError(fmt.Errorf("--max-message-size is %q", f.maxMessage), "write it as 16MiB")
+	}
+	cfg.Limits.MaxMessageBytes = int(message)
 	cfg.Logger, cfg.Support = nodeLog(cmd, f.logLevel, f.logFormat)
 	if err := f.configSecurity(&cfg); err != nil {
 		return cfg, err
@@ -190,6 +195,7 @@ var configFlags = map[string]string{
 	"NodeTLS": "--node-cert, --node-key and --node-ca", "NodeTLSOptional": "--node-tls optional", "Insecure": "--insecure",
 	"ACL": "--acl-file", "AuditLog": "--audit-log", "Route": "--route", "NoRouter": "--no-router", "Autoclean": "--autoclean",
 	"Limits.MaxConnectionsPerClient": "--max-connections-per-client", "Limits.MaxRate": "--max-rate",
+	"Limits.MaxMessageBytes": "--max-message-size", "QuorumWait": "--quorum-wait",
 }
 
 // nodeError rewords an error of package server in terms of flags.  code is the exit code for a

@@ -148,6 +148,9 @@ func (st settingsLoader) install(cmd *cobra.Command) {
 			if st.shows() {
 				return st.printConfig(cmd)
 			}
+			if isAdminCommand(cmd) {
+				st.g.preferLocalNodes(cmd.Context())
+			}
 			return st.g.traced(cmd, func() error { return run(cmd, args) })
 		}
 	}

@@ -28,11 +28,11 @@ var flagSections = map[string][]section{
 	"server": {
 		{"Basics (a first node needs --data-dir and --expect 1; one of several also --host and --join)", []string{"data-dir", "expect", "join", "host", "name", "config"}},
 		{"Ports and addresses", []string{"port", "udp-port", "raft-port", "http-port", "advertise", "raft-advertise"}},
-		{"Raft", []string{"profile", "log-store", "replace-dead", "replace-dead-dry-run"}},
+		{"Raft", []string{"profile", "log-store", "quorum-wait", "replace-dead", "replace-dead-dry-run"}},
 		{"Name server and router", []string{"consistency", "route", "no-router", "primary-timeout", "remove-dead", "autoclean", "poll-time"}},
 		{"HTTP gateway", []string{"gateway-expose", "gateway-key-file", "gateway-cors", "gateway-timeout", "no-gateway"}},
 		{"Backups", []string{"backup-dir", "backup-every", "backup-keep", "backup-no-events"}},
-		{"Client limits", []string{"max-connections", "max-connections-per-client", "max-calls-per-client", "max-memory-per-client", "max-rate"}},
+		{"Client limits", []string{"max-connections", "max-connections-per-client", "max-calls-per-client", "max-memory-per-client", "max-message-size", "max-rate"}},
 		{"Security between nodes", []string{"node-cert", "node-key", "node-ca", "node-uri", "node-tls", "insecure"}},
 		{"Security towards clients", []string{"tls-cert", "tls-key", "tls-client-ca", "acl-file", "tls", "tls-ca", "tls-common-name", "secret-file", "accept-pickle"}},
 		{"Logging and tracing", []string{"log-level", "log-format", "audit-log", "otlp", "pprof"}},

@@ -187,6 +187,9 @@ func (s *Status) add(what, do string) { s.Problems = append(s.Problems, Problem{
 // Drained is the prefix of the reason of a node that is not ready because it was drained.
 const Drained = "drained by "
 
+// AwaitsQuorum is the reason of a node that delays its shutdown.  Other nodes recognize the text.
+const AwaitsQuorum = Drained + "its shutdown, which waits until the other nodes have a quorum without it"
+
 // IsDrained reports whether the node is not ready because it was drained.
 func (r Node) IsDrained() bool { return r.Alive && !r.Ready && strings.HasPrefix(r.Reason, Drained) }
 
@@ -195,6 +198,8 @@ func (s *Status) addNode(r *Node) {
 	name, reason := r.title(), errtext.Plain(r.Reason)
 	switch {
 	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has said it
+	case r.Reason == AwaitsQuorum:
+		s.add(name+" was told to stop, and waits until the other nodes have a quorum without it", "Bring back the node that is down, before --quorum-wait ends")
 	case r.IsDrained():
 		s.note(`%s was %s.  Undo that with "pyro-cluster cluster undrain %s"`, name, r.Reason, r.ID)
 	case !r.Alive && s.MayFail < 0: // without a quorum it can be neither replaced nor removed

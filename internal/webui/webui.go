@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
@@ -42,6 +43,8 @@ type Options struct {
 	Value func(any) any
 	// Stage is the reason why the node itself is not ready, or empty.  Draining sets it.
 	Stage *atomic.Pointer[string]
+	// CheckDrain returns why the node must not be drained now.  Nil allows every drain.
+	CheckDrain func() error
 	// Console holds the options for authentication and authorization.  New fills in the rest.
 	Console console.Options
 	Logger  *slog.Logger
@@ -69,7 +72,7 @@ type Page struct {
 
 // New returns the web UI of a node, which shows it as starting until Run is called.
 func New(opts Options) (*Page, error) {
-	p := &Page{opts: opts, started: time.Now(), load: &load{stage: opts.Stage}}
+	p := &Page{opts: opts, started: time.Now(), load: &load{stage: opts.Stage, check: opts.CheckDrain}}
 	var err error
 	if p.events, err = newEvents(opts.Events, opts.Objects, opts.Value, opts.Logger); err != nil {
 		return nil, err
@@ -170,6 +173,8 @@ func (p *Page) describe(ctx context.Context, address string) (*console.Object, e
 type load struct {
 	stage *atomic.Pointer[string]
 	out   atomic.Pointer[string] // the stage that Drain made
+	check func() error           // may be nil
+	mu    chanlock.Mutex         // serializes Drain, so that none sees a drain that is then taken back
 }
 
 // Out implements console.Load.
@@ -180,8 +185,28 @@ func (l *load) Out() string {
 	return ""
 }
 
-// Drain implements console.Load.
+// Drain implements console.Load.  It checks again once the node is unready, so that of two nodes that
+// are drained at the same time, at least one sees the other.
 func (l *load) Drain(reason string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.check == nil || *l.stage.Load() != "" {
+		return l.setStage(reason)
+	}
+	if err := l.check(); err != nil {
+		return err
+	}
+	if err := l.setStage(reason); err != nil {
+		return err
+	}
+	err := l.check()
+	if err != nil {
+		l.Resume()
+	}
+	return err
+}
+
+func (l *load) setStage(reason string) error {
 	now := l.stage.Load()
 	if *now != "" {
 		return errors.New("the node is not ready anyway: " + *now)

@@ -20,9 +20,10 @@ type Node struct {
 
 // run is one life of a node, from a start to a stop.
 type run struct {
-	server *server.Node
-	cancel context.CancelFunc
-	done   chan struct{} // closed when Run has returned
+	server   *server.Node
+	cancel   context.CancelFunc
+	stopping atomic.Bool   // Stop was called
+	done     chan struct{} // closed when Run has returned
 }
 
 // Name returns the node's name.
@@ -60,6 +61,7 @@ func (n *Node) leads(ctx context.Context) bool {
 // It does nothing if the node is not running.
 func (n *Node) Stop() {
 	r := n.latest.Load()
+	r.stopping.Store(true)
 	r.cancel()
 	<-r.done
 }

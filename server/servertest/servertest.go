@@ -163,7 +163,7 @@ func (c *Cluster) waitReady() {
 	errs := make([]error, len(c.nodes))
 	for i, n := range c.running() {
 		waiting.Go(func() {
-			if err := n.Server().Ready(ctx); err != nil && !errors.Is(err, context.Canceled) {
+			if err := n.Server().Ready(ctx); err != nil && !errors.Is(err, context.Canceled) && !n.latest.Load().stopping.Load() {
 				errs[i] = fmt.Errorf("%s: %w", n.Name(), err)
 				fail()
 			}

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+// adminCommands, with their subcommands, prefer a node on this machine: by default, and under an ACL rule
+// for "local", only that one permits them.
+var adminCommands = []string{
+	"acl", "backup save", "replicate", "ns drain", "ns resume", "events create", "events remove", "events purge",
+	"cluster transfer", "cluster remove", "cluster drain", "cluster undrain", "cluster page",
+}
+
+// localNodeTimeout bounds the search for such a node.
+const localNodeTimeout = 2 * time.Second
+
+func isAdminCommand(cmd *cobra.Command) bool {
+	_, path, _ := strings.Cut(cmd.CommandPath(), " ")
+	return slices.ContainsFunc(adminCommands, func(c string) bool { return strings.HasPrefix(path+" ", c+" ") })
+}
+
+// preferLocalNodes narrows g.nodes to those on this machine, unless they do not work.
+func (g *globals) preferLocalNodes(ctx context.Context) {
+	if len(g.nodes) < 2 {
+		return
+	}
+	local := localNodes(ctx, g.nodes)
+	if len(local) == 0 || len(local) == len(g.nodes) {
+		return
+	}
+	c, err := g.clientOf(local)
+	if err != nil {
+		return // the command reports it
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, min(localNodeTimeout, g.timeout))
+	defer cancel()
+	if _, err := c.Nodes(ctx); err == nil {
+		g.nodes = local
+	}
+}
+
+// localNodes returns the nodes whose host has only addresses of this machine.
+func localNodes(ctx context.Context, nodes []string) []string {
+	ctx, cancel := context.WithTimeout(ctx, localNodeTimeout)
+	defer cancel()
+	own, _ := net.InterfaceAddrs() // without them only loopback is local
+	isRemote := func(ip netip.Addr) bool {
+		return !ip.IsLoopback() && !slices.ContainsFunc(own, func(a net.Addr) bool {
+			network, ok := a.(*net.IPNet)
+			return ok && network.IP.Equal(ip.AsSlice())
+		})
+	}
+	local := make([]string, len(nodes))
+	var resolving sync.WaitGroup
+	for i, node := range nodes {
+		resolving.Go(func() {
+			host, _, err := net.SplitHostPort(node)
+			if err != nil {
+				host = strings.Trim(node, "[]")
+			}
+			if ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host); err == nil && !slices.ContainsFunc(ips, isRemote) {
+				local[i] = node
+			}
+		})
+	}
+	resolving.Wait()
+	return slices.DeleteFunc(local, func(node string) bool { return node == "" })
+}

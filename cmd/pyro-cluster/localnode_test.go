@@ -1,0 +1,33 @@
+package main
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/server/servertest"
+)
+
+func TestAdminCommandsPreferLocalNode(t *testing.T) {
+	t.Parallel()
+	root := newRoot(systemEnvironment())
+	for _, path := range append([]string{"acl set"}, adminCommands...) {
+		if cmd, _, err := root.Find(strings.Fields(path)); err != nil || !isAdminCommand(cmd) {
+			t.Errorf("%q is no administrative command: %v", path, err)
+		}
+	}
+
+	local := servertest.Start(t, 1).Leader()
+	all := []string{"203.0.113.1:9090", local.Addr(), "[2001:db8::1]"} // only the local one is dialed
+	chosen := func(timeout time.Duration) string {
+		g := &globals{nodes: slices.Clone(all), timeout: timeout}
+		g.preferLocalNodes(t.Context())
+		return strings.Join(g.nodes, ",")
+	}
+	eventually(t, "the chosen nodes", local.Addr(), func() string { return chosen(time.Minute) })
+	local.Kill()
+	if got := chosen(50 * time.Millisecond); got != strings.Join(all, ",") {
+		t.Errorf("with a dead local node: got %s, want all", got)
+	}
+}

@@ -1,0 +1,83 @@
+package server
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+)
+
+const (
+	quorumPoll = 250 * time.Millisecond // least time between two checks of the other nodes
+	// quorumLostAfter is how long a node must have had no leader to conclude that there is no quorum
+	// to protect.  It is longer than an election.
+	quorumLostAfter = 10 * time.Second
+)
+
+// awaitQuorum delays a shutdown while the quorum depends on this node, for at most
+// [Config].QuorumWait.  Meanwhile the node works like a drained one.
+//
+// The node announces that it stops before the check that lets it go.  So of two nodes that decide at
+// the same time, at least one sees the other.
+func (n *Node) awaitQuorum(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.QuorumWait)
+	defer cancel()
+	defer context.AfterFunc(n.aborted, cancel)()
+	defer n.setStage(stageStopping)
+	raft := n.raft.Load()
+	needed := func() bool { return quorumNeeds(raft.ID(), raft.Health(ctx)) }
+	if !needed() {
+		return
+	}
+	n.log.Warn("the shutdown waits until the other nodes have a quorum without this one", "at_most", n.cfg.QuorumWait.String())
+	for hadQuorum := time.Now(); raft.Err() == nil && time.Since(hadQuorum) < quorumLostAfter; {
+		n.setStage(diagnosis.AwaitsQuorum)
+		if !deadline.Sleep(ctx, quorumPoll+rand.N(quorumPoll)) {
+			break
+		}
+		if !needed() {
+			if n.setStage(stageStopping); !needed() {
+				n.log.Info("the shutdown continues")
+				return
+			}
+		}
+		checking, cancel := context.WithTimeout(ctx, readyTimeout)
+		if raft.Ready(checking) == nil {
+			hadQuorum = time.Now()
+		}
+		cancel()
+	}
+	n.log.Warn("the shutdown continues, although the other nodes have no quorum")
+}
+
+// quorumNeeds reports whether the node self should keep running for the sake of the quorum.  It need
+// not in a cluster that can never spare a node, or whose running nodes were all told to stop.
+func quorumNeeds(self string, nodes []cluster.Health) bool {
+	var votes bool
+	var voters, alive, stopping, working int // all but the first count only other nodes
+	for _, h := range nodes {
+		if !h.Voter {
+			continue
+		}
+		voters++
+		if h.ID == self {
+			votes = true
+			continue
+		}
+		if h.Alive {
+			alive++
+		}
+		if h.Reason == stageStopping || h.Reason == diagnosis.AwaitsQuorum {
+			stopping++
+		}
+		if h.Ready || h.Follows != "" && strings.HasPrefix(h.Reason, diagnosis.Drained) {
+			working++
+		}
+	}
+	allStop := alive > 0 && stopping == alive
+	return votes && voters > 2 && working <= voters/2 && !allStop
+}
