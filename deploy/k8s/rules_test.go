@@ -54,6 +54,7 @@ func check(m *manifests) problems {
 		checkTLS(p, s)
 		checkProtection(p, m, w)
 		checkGrace(p, w, "../../server/run.go", "drainTimeout", "handOverTimeout")
+		p.require(quorumWait(w) > 0, "%s: no PCLUSTER_QUORUM_WAIT: an update while a node is down takes the quorum", w)
 		p.require(preStop(w) > 0, "%s: no preStop: clients come while nobody listens", w)
 	}
 	for _, d := range m.deployments {
@@ -369,6 +370,16 @@ func preStop(w workload) time.Duration {
 	return 0
 }
 
+// quorumWait is how long a node may delay its shutdown.
+func quorumWait(w workload) (d time.Duration) {
+	for _, v := range w.container().Env {
+		if v.Name == "PCLUSTER_QUORUM_WAIT" {
+			d, _ = time.ParseDuration(v.Value)
+		}
+	}
+	return d
+}
+
 // graceMargin is for what takes no time unless the machine is busy: closing files, saying so.
 const graceMargin = 5 * time.Second
 
@@ -377,7 +388,7 @@ const graceMargin = 5 * time.Second
 func checkGrace(p *problems, w workload, source string, constants ...string) {
 	text, err := os.ReadFile(source)
 	p.require(err == nil, "%v", err)
-	need := preStop(w) + graceMargin
+	need := preStop(w) + quorumWait(w) + graceMargin
 	for _, name := range constants {
 		m := regexp.MustCompile(`(?m)\b` + name + ` += (\d+) \* time\.Second\b`).FindSubmatch(text)
 		if p.require(m != nil, "%s has no %s in seconds", source, name); m != nil {

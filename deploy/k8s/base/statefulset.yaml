@@ -9,7 +9,9 @@ spec:
   # Start all nodes at once. A node is ready when it has a leader, which takes a majority, so the first
   # node would never be ready on its own.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate} # one at a time, the next when the last is ready
+  # One at a time, the next when the last is ready. With a partition, a pod that is deleted during an update
+  # returns with the new version, so an update can repair the node that it waits for.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   # Volumes hold what was acknowledged; only people delete them.
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
@@ -40,9 +42,9 @@ spec:
         whenUnsatisfiable: ScheduleAnyway # two zones are still better than one
         labelSelector:
           matchLabels: {app.kubernetes.io/name: broker}
-      # 3 s of preStop, at most 10 s until subscribers have moved and calls under way have ended, 8 s for replicated calls, and 5 s to hand
-      # leadership over; the rest is for closing files on a busy machine.
-      terminationGracePeriodSeconds: 30
+      # 3 s of preStop, at most PCLUSTER_QUORUM_WAIT, 10 s until subscribers have moved and calls under way have ended, 8 s for replicated
+      # calls, and 5 s to hand leadership over; the rest is for closing files on a busy machine.
+      terminationGracePeriodSeconds: 630
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -74,6 +76,12 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        # A rolling update ignores the disruption budget, and deletes the last pod even while the first is down. That
+        # node then keeps running until the others can spare it. Variables, unlike flags, also suit an older image.
+        - {name: PCLUSTER_QUORUM_WAIT, value: 600s}
+        # These are 1/32 and 1/8 of the container's memory limit. Raise them with it.
+        - {name: PCLUSTER_MAX_MESSAGE_SIZE, value: 16MiB}
+        - {name: PCLUSTER_MAX_MEMORY_PER_CLIENT, value: 64MiB}
         # Go's garbage collector works harder near GOMEMLIMIT, so that the kernel need not end the pod. The
         # value is the container's limit in MiB, read as MB: 95 % of the limit.
         - name: MEMORY_LIMIT_MIB
@@ -103,6 +111,7 @@ spec:
           periodSeconds: 10
           timeoutSeconds: 5
           failureThreshold: 3
+          terminationGracePeriodSeconds: 30 # a hung node is of no use to the quorum
         lifecycle:
           # Kubernetes ends a pod and takes it out of Services at the same time.  The node goes on until new connections go to the others.
           preStop: {sleep: {seconds: 3}}

@@ -16,6 +16,13 @@ resources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 512Mi} # none for CPU: a node that is throttled misses heartbeats and loses its leadership
 
+# The largest request or result, and the total of one client's large requests: 1/32 and 1/8 of the memory limit.
+maxMessageSize: 16MiB
+maxMemoryPerClient: 64MiB
+
+# How long a deleted pod keeps running while the other nodes have no quorum without it.
+quorumWaitSeconds: 600
+
 # TLS between the nodes. To switch it on in a running cluster, upgrade to "optional" first, then to
 # "required".
 tls:

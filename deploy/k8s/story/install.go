@@ -89,8 +89,10 @@ func (s *story) apply(ctx context.Context) error {
 	s.installed = true
 	if !s.opts.keep {
 		s.onUndo("removing namespace "+s.kube.namespace, func(ctx context.Context) error {
+			// Kubernetes keeps a namespace for half of the longest grace period of the pods that it finds there.
+			_, stopErr := s.kube.run(ctx, "delete", "statefulsets", "--all", "--cascade=foreground", "--timeout="+(cleanupTimeout/2).String())
 			_, err := s.kube.run(ctx, "delete", "namespace", s.kube.namespace, "--wait", "--timeout="+cleanupTimeout.String())
-			return err
+			return errors.Join(stopErr, err)
 		})
 	}
 	if _, err := s.kube.feed(ctx, strings.NewReader(manifests), "apply", "--filename=-"); err != nil {

@@ -15,6 +15,7 @@ func (s *story) steps() []step {
 		{key: "call", name: "register and call", planned: true, run: s.registerAndCall},
 		{key: "update-servers", name: "rolling update of the object servers", planned: true, run: func(ctx context.Context) (string, error) { return s.update(ctx, s.servers) }},
 		{key: "update-nodes", name: "rolling update of the nodes", planned: true, run: func(ctx context.Context) (string, error) { return s.update(ctx, s.nodes) }},
+		{key: "update-degraded", name: "rolling update while a node is down", planned: true, run: s.updateDegraded},
 		{key: "kill-leader", name: "kill the leader's pod", run: s.killLeader},
 		{key: "crash-node", name: "crash a Kubernetes node", needs: []command{s.opts.nodeCrash, s.opts.nodeStart}, run: s.crashNode},
 		{key: "drain", name: "drain a node", planned: true, run: s.drain},
@@ -269,8 +270,13 @@ func (s *story) holdPodOn(ctx context.Context, machine string) (release func(con
 	if err != nil {
 		return nil, err
 	}
+	return s.holdPod(ctx, p.Meta.Name)
+}
+
+// holdPod keeps a pod from being replaced before release is called.
+func (s *story) holdPod(ctx context.Context, name string) (release func(context.Context) error, err error) {
 	setFinalizers := func(ctx context.Context, list string) error {
-		_, err := s.kube.run(ctx, "patch", "pod", p.Meta.Name, "--type=merge", `--patch={"metadata": {"finalizers": `+list+`}}`)
+		_, err := s.kube.run(ctx, "patch", "pod", name, "--type=merge", `--patch={"metadata": {"finalizers": `+list+`}}`)
 		return err
 	}
 	var released func()
@@ -281,7 +287,7 @@ func (s *story) holdPodOn(ctx context.Context, machine string) (release func(con
 		}
 		return err
 	}
-	released = s.onUndo("releasing "+p.Meta.Name, release)
+	released = s.onUndo("releasing "+name, release)
 	return release, setFinalizers(ctx, `["pyro-cluster/story"]`)
 }
 

@@ -33,6 +33,8 @@ spec:
         env:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        # 64 MiB in place of 1 GiB. It also bounds the state, so keep it at four times the nodes' --max-message-size.
+        - {name: PYRO_MAX_MESSAGE_SIZE, value: "67108864"}
         lifecycle:
           preStop: {sleep: {seconds: 5}} # the sidecar leaves meanwhile, and calls in flight finish: allow for the slowest
         resources:

@@ -30,6 +30,11 @@ apiVersion: apps/v1
 		`        prometheus.io/scrape: "true"
         prometheus.io/port: "9093"
         prometheus.io/path: /metrics`: `        {{- include "pyro-cluster.annotations" . | nindent 8 }}`,
+		// The defaults are for "helm upgrade --reuse-values" from a chart without these values.
+		"value: 16MiB}":        "value: {{ .Values.maxMessageSize | default \"16MiB\" | quote }} }",
+		"value: 64MiB}":        "value: {{ .Values.maxMemoryPerClient | default \"64MiB\" | quote }} }",
+		"value: 600s}":         "value: {{ int (.Values.quorumWaitSeconds | default 600) }}s}",
+		"Seconds: 630":         "Seconds: {{ add (.Values.quorumWaitSeconds | default 600) 30 }}",
 		"        - --insecure": `        {{- include "pyro-cluster.args" . | indent 8 }}`,
 		"        ports:": `        {{- include "pyro-cluster.env" . | indent 8 }}
         ports:`,
