@@ -76,17 +76,17 @@ spec:
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: POD_NAMESPACE
           valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        # Go's garbage collector works harder near GOMEMLIMIT, so that the kernel need not end the pod. The
+        # value is the container's limit in MiB, read as MB: 95 % of the limit.
+        - name: MEMORY_LIMIT_MIB
+          valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: 1Mi}}
+        - {name: GOMEMLIMIT, value: $(MEMORY_LIMIT_MIB)000000}
         # A rolling update ignores the disruption budget, and deletes the last pod even while the first is down. That
         # node then keeps running until the others can spare it. Variables, unlike flags, also suit an older image.
         - {name: PCLUSTER_QUORUM_WAIT, value: 600s}
         # These are 1/32 and 1/8 of the container's memory limit. Raise them with it.
         - {name: PCLUSTER_MAX_MESSAGE_SIZE, value: 16MiB}
         - {name: PCLUSTER_MAX_MEMORY_PER_CLIENT, value: 64MiB}
-        # Go's garbage collector works harder near GOMEMLIMIT, so that the kernel need not end the pod. The
-        # value is the container's limit in MiB, read as MB: 95 % of the limit.
-        - name: MEMORY_LIMIT_MIB
-          valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: 1Mi}}
-        - {name: GOMEMLIMIT, value: $(MEMORY_LIMIT_MIB)000000}
         ports:
         - {name: pyro, containerPort: 9090}
         - {name: raft, containerPort: 9092}
