@@ -56,6 +56,7 @@ type Visitor struct {
 
 	answersPing bool
 	described   bool
+	observers   map[string]CallObserver // by method, if described
 }
 
 // Connect returns a proxy that is connected to the server at uri with the client's serializer,
@@ -103,7 +104,8 @@ func (v *Visitor) Handshake() any { return v.handshake }
 func (v *Visitor) SetHandshake(handshake any) { v.handshake = handshake }
 
 // Describe says what the object offers, for a [Forwarder] that connects to no server.  The context
-// of a slow call without a deadline then ends when the client disconnects.
+// of a slow call without a deadline then ends when the client disconnects, and the daemon's
+// [Observer] gets the calls under the object's name.
 func (v *Visitor) Describe(m Metadata) { v.meta, v.response, v.described = m, defaultHandshake, true }
 
 // Inspect makes the daemon hand every request to the [Forwarder], even if the client could
@@ -366,6 +368,9 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 	}
 	call.info.Object, call.info.Method = request.Object(), request.Method()
 	r := &Forwarded{visitor: dp.conn.forwards, request: request, id: call.stableID(), reply: dp.out}
+	if call.observation != nil && r.visitor.described && !r.IsBound() {
+		call.observation.of(r.visitor.observer(r.Method()))
+	}
 	ctx := context.Context(call)
 	if (r.IsBound() || r.visitor.described && call.deadline.IsZero()) && !r.IsOneway() { // the reply may never come
 		request.Annotations, request.Payload = bytes.Clone(m.Annotations), bytes.Clone(m.Payload)

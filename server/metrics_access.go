@@ -68,10 +68,10 @@ func withPseudonyms(g prometheus.Gatherer) prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		families, err := g.Gather()
 		for _, family := range families {
-			if strings.HasPrefix(family.GetName(), "pyro_server_") {
-				continue // its objects are the node's own services
-			}
 			for _, m := range family.Metric {
+				if strings.HasPrefix(family.GetName(), "pyro_server_") && slices.ContainsFunc(m.Label, isNodesObject) {
+					continue
+				}
 				m.Label = slices.Clone(m.Label) // collectors share them between scrapes
 				for i, label := range m.Label {
 					if isUsersName(label) {
@@ -90,7 +90,12 @@ func withPseudonyms(g prometheus.Gatherer) prometheus.Gatherer {
 	})
 }
 
+// isNodesObject reports whether a label names one of the node's own services, or no object.
+func isNodesObject(label *dto.LabelPair) bool {
+	return label.GetName() == "object" && (strings.HasPrefix(label.GetValue(), "Pyro.") || label.GetValue() == "unknown")
+}
+
 func isUsersName(label *dto.LabelPair) bool {
-	return slices.Contains([]string{"group", "object", "subscription", "topic"}, label.GetName()) &&
+	return slices.Contains([]string{"group", "method", "object", "subscription", "topic"}, label.GetName()) &&
 		label.GetValue() != "" && label.GetValue() != "other"
 }
