@@ -10,6 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/pyro-cluster/pyro-cluster/console"
+	"github.com/pyro-cluster/pyro-cluster/internal/longpoll"
 )
 
 // Traffic is a second registry with only the call metrics, so that the web UI can gather them cheaply
@@ -75,8 +76,10 @@ func (t *Traffic) total() console.Traffic {
 					method(m).Failed += uint64(m.GetCounter().GetValue())
 				}
 			case "pyro_server_call_duration_seconds":
-				spread(&total.Answered, m.GetHistogram())
 				x := method(m)
+				if !longpoll.Is(x.Object, x.Method) {
+					spread(&total.Answered, m.GetHistogram())
+				}
 				x.Count += m.GetHistogram().GetSampleCount()
 				x.Time += time.Duration(m.GetHistogram().GetSampleSum() * 1e9)
 			case "pyro_failover_calls_total":

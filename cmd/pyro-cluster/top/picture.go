@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/naming"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/longpoll"
 )
 
 // picture is the activity of all servers between two polls.
@@ -53,12 +55,6 @@ type methodRow struct {
 	Sent     float64 `json:"sent_bytes_per_second"`
 }
 
-// waits are the nodes' long polls, which say nothing about load.
-var waits = map[method]bool{
-	{"Pyro.NameServer", "changes"}: true, {"Pyro.NameServer", "members_after"}: true, {"Pyro.NameServer", "lock"}: true,
-	{"Pyro.EventService", "next_events"}: true, {"Pyro.EventService", "read_events"}: true,
-}
-
 // looked is the result of polling one server: its metrics, or an error.
 type looked struct {
 	server
@@ -94,7 +90,7 @@ func compare(before, now []looked, o options) picture {
 			old, seconds := before[i], s.at.Sub(before[i].at).Seconds()
 			row.CPU = 100 * since(s.cpu, old.cpu) / seconds
 			for m, c := range s.methods {
-				if waits[m] && !o.waiting {
+				if longpoll.Is(m.object, m.name) && !o.waiting {
 					continue
 				}
 				c := c.less(old.methods[m], seconds)

@@ -1,0 +1,26 @@
+package webui
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/console"
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/metrics"
+)
+
+func TestLongPollsHaveNoLatency(t *testing.T) {
+	t.Parallel()
+	traffic := NewTraffic()
+	served, err := metrics.NewServer(traffic.own, metrics.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	served.Method("Pyro.NameServer", "members_after").ObserveCall(core.Observation{Took: 2 * time.Second})
+	served.Method("door", "lock").ObserveCall(core.Observation{})
+	want := console.Calls{Count: 2}
+	want.Took[0] = 1
+	if got := traffic.total().Answered; got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
