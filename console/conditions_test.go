@@ -45,3 +45,25 @@ func TestReplicatedObjectsAreListed(t *testing.T) {
 		}
 	})
 }
+
+func TestPageOfReplicatedGroup(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		n.Do(fsm.Command{Kind: fsm.KindPutTopic, Name: naming.ReplicatedPrefix + "bank"})
+		addGroup(n, "bank", fsm.Alive)
+		p := n.Serve(console.Options{
+			Replicas: func(context.Context, string) ([]console.Replica, error) {
+				return []console.Replica{{Address: "PYRO:x@h:1", InStep: true}}, nil
+			},
+			Describe: func(context.Context, string) (*console.Object, error) {
+				return &console.Object{Methods: []console.Method{{Name: "deposit"}, {Name: "pc_set_state"}}}, nil
+			},
+		})
+		synctest.Wait()
+		got := textOf(get(p, "/name?name=bank").Body.String())
+		for text, want := range map[string]bool{"A replicated object": true, "in sync": true, "deposit": true, "Members": false, "pc_set_state": false} {
+			if strings.Contains(got, text) != want {
+				t.Errorf("want %q shown: %v; got %s", text, want, got)
+			}
+		}
+	})
+}

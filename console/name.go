@@ -32,6 +32,7 @@ type namePage struct {
 	Contract []contractRow // the methods that have a contract
 	Log      *logState     // nil unless the object is replicated
 	Replicas []Replica
+	GoObject bool // the group's members are the replicas of a Go object
 	Unserved bool // it is a replicated Go object without replicas
 	Offers   *offer
 	History  []naming.Change
@@ -82,6 +83,7 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 		x.Offers = p.objects.offer(p.opts.Describe, e.URI)
 	case isGroup:
 		x.Group, x.Tags, oldest = true, g.Tags, g.Created
+		x.GoObject = isGoObject(v, name)
 		x.addMembers(&g)
 		if i := slices.IndexFunc(x.Members, func(m memberRow) bool { return !m.Silent }); i >= 0 {
 			x.Offers = p.objects.offer(p.opts.Describe, x.Members[i].URI)
@@ -103,6 +105,7 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 			x.Replicas, _ = p.opts.Replicas(ctx, name)
 		}
 	}
+	x.Group = x.Group && len(x.Replicas) == 0 // which are the same servers
 	x.Forgot = (isEntry || isGroup) && oldest <= v.Oldest()
 	x.readContract()
 	f := p.frame(r, name, "names")
@@ -110,6 +113,11 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	x.MayLeave = f.Who != "" && isGroup && p.allows(r.Context(), "register", name)
 	f.Page = x
 	p.show(w, http.StatusOK, "name.html", f)
+}
+
+// IsCallable reports whether clients may call a method.  Only the nodes transfer a replica's state.
+func (x *namePage) IsCallable(method string) bool {
+	return x.Log == nil || method != "pc_get_state" && method != "pc_set_state"
 }
 
 func isGoObject(v *fsm.View, name string) bool {
