@@ -83,6 +83,9 @@ func newNSMembers(g *globals) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if err := checkNodeMembers(ctx, c, members); err != nil {
+					fmt.Fprintln(cmd.ErrOrStderr(), "Members that are nodes could not be checked:", oneLine(err.Error()))
+				}
 				rows := make([]memberRow, len(members))
 				for i, m := range members {
 					rows[i] = memberRow{m.ID, m.URI, m.Zone, max(m.Weight, 1), m.Alive, m.Standby, m.Reason}
