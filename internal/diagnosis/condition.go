@@ -23,6 +23,7 @@ const (
 	BackupFailing       = "backup_failing"
 	GroupDown           = "group_down"
 	GroupExpired        = "group_expired"
+	MemberUnready       = "member_unready"
 	MemberDrained       = "member_drained"
 	ReplicasDown        = "replicas_down"
 	ReplicatedDown      = "replicated_down"
@@ -33,6 +34,9 @@ const (
 	SubscriptionLagging = "subscription_lagging"
 	WrongClock          = "wrong_clock"
 )
+
+// GroupDownAdvice is the fix for [GroupDown].
+const GroupDownAdvice = `"pyro-cluster ns members NAME" says whether each is dead, unready or drained.  Fix or resume one, or start another`
 
 // Kind is a kind of condition, with the alert in deploy/prometheus/alerts.yaml that fires for it.
 type Kind struct{ Name, Alert string }
@@ -55,6 +59,7 @@ var Kinds = []Kind{
 	{ReplicatedDown, "PyroObjectDown"},
 	{ReplicatedStalled, "PyroReplicatedObjectStuck"},
 	{ReplicatedError, "PyroReplicatedObjectStuck"},
+	{MemberUnready, "PyroMembersSuspect"},
 	{SubscriptionStuck, "PyroSubscriptionStuck"},
 	{SubscriptionLoss, "PyroSubscriptionLosesEvents"},
 	{SubscriptionLagging, "PyroSubscriptionLags"},

@@ -233,7 +233,7 @@ func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 		names += fmt.Sprintf(" and %d more groups", n)
 	}
 	s.Problems = append(s.Problems, Problem{
-		What: "No healthy member in " + names, Do: `Start a server; "pyro-cluster ns members NAME" lists the members`, Condition: GroupDown,
+		What: "No healthy member in " + names, Do: GroupDownAdvice, Condition: GroupDown,
 	})
 }
 

@@ -187,6 +187,13 @@ func TestConditions(t *testing.T) {
 				fsm.Command{Kind: fsm.KindTransact, Lease: lease, Steps: []fsm.Command{join}},
 				fsm.Command{Kind: fsm.KindExpireLeases, Names: []string{"l"}, Time: time.Now().UnixNano()})
 		}, diagnosis.GroupExpired, 0, "ns remove shop"},
+		"an unready member": {func(n *fakeNode) {
+			n.join("shop")
+			g, _ := n.LocalView().Group("shop")
+			unready := fsm.Verdict{Group: "shop", Member: "a", Joined: g.Members[0].Joined, Health: fsm.Suspect, Reason: fsm.UnreadyPrefix + "no database"}
+			n.do(fsm.Command{Kind: fsm.KindJoin, Name: "shop", Member: fsm.Member{ID: "b", URI: "PYRO:b@h:2"}},
+				fsm.Command{Kind: fsm.KindHealth, Verdicts: []fsm.Verdict{unready}, Time: time.Now().UnixNano()})
+		}, diagnosis.MemberUnready, unreadyGrace, "PYRO:a@h:1 of shop is unready: no database"},
 		"a drained member": {func(n *fakeNode) {
 			n.join("shop")
 			b := fsm.Member{ID: "b", URI: "PYRO:b@h:1"}

@@ -16,10 +16,11 @@ import (
 )
 
 const (
-	resyncGrace  = 3 * time.Second // a new leader resyncs all members of a replicated object
-	errorGrace   = 5 * time.Second // a save that has failed is retried each second
-	callGrace    = time.Minute     // for one call, behind which all others wait
-	restartGrace = time.Minute     // for a Go replica, which replays its log before it joins its group
+	resyncGrace  = 3 * time.Second  // a new leader resyncs all members of a replicated object
+	errorGrace   = 5 * time.Second  // a save that has failed is retried each second
+	unreadyGrace = 10 * time.Second // a member may be unready while it starts
+	callGrace    = time.Minute      // for one call, behind which all others wait
+	restartGrace = time.Minute      // for a Go replica, which replays its log before it joins its group
 )
 
 // checkGroups finds object groups without a live member, and warns of a common cause: Pyro's daemons
@@ -40,7 +41,23 @@ func (c *checker) checkGroups(v *fsm.View) {
 		if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Health == fsm.Alive }) {
 			c.report(naming.Condition{
 				Kind: diagnosis.GroupDown, Object: g.Name, What: "No healthy member in " + g.Name,
-				Do: `Start a server; "pyro-cluster ns members NAME" lists the members`,
+				Do: diagnosis.GroupDownAdvice,
+			})
+		} else {
+			c.checkUnready(&g)
+		}
+	}
+}
+
+// checkUnready finds the members whose health check fails, in a group that has a healthy one.
+func (c *checker) checkUnready(g *fsm.Group) {
+	for _, m := range g.Members {
+		// Since is replicated, so a new leader does not start the grace period again.
+		if m.IsUnready() && !m.IsDrained() && time.Since(time.Unix(0, m.Since)) >= unreadyGrace {
+			c.report(naming.Condition{
+				Kind: diagnosis.MemberUnready, Object: g.Name,
+				What: fmt.Sprintf("The member %.200s of %s is unready: %.300s", m.URI, g.Name, errtext.Plain(strings.TrimPrefix(m.Reason, fsm.UnreadyPrefix))),
+				Do:   "Read its log.  It gets calls again when its health check passes",
 			})
 		}
 	}
