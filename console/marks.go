@@ -114,7 +114,7 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 	for _, of := range order[:min(len(order), 10)] { // when a machine dies, each of its groups has one
 		text := plural(counts[of], "member") + " of " + of.group
 		if of.health == fsm.Suspect {
-			text += does(counts[of], " is unreachable", " are unreachable")
+			text += does(counts[of], " is out of service", " are out of service")
 		} else {
 			text += does(counts[of], " has recovered", " have recovered")
 		}

@@ -171,7 +171,7 @@ func TestMarks(t *testing.T) {
 		})
 		_, got, _ := strings.Cut(textOf(get(p, "/").Body.String()), "In the last half hour ")
 		got = regexp.MustCompile(`\d\d:\d\d:\d\d `).ReplaceAllString(got, "| ")
-		want := "| 1 member of bank is unreachable | node2 left the cluster | node3 became the leader | node2 is back | node2 is unreachable"
+		want := "| 1 member of bank is out of service | node2 left the cluster | node3 became the leader | node2 is back | node2 is unreachable"
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
