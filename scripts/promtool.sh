@@ -6,6 +6,8 @@ PATH=$PATH:$cache/usr/bin
 if ! command -v promtool >/dev/null; then
     command -v apt-get >/dev/null || { echo "promtool.sh: put promtool on the PATH; it comes with Prometheus" >&2; exit 1; }
     mkdir -p "$cache"
-    (cd "$cache" && { apt-get download -q promtool || { apt-get update -q && apt-get download -q promtool; }; } && dpkg-deb -x promtool_*.deb .)
+    # Before Debian 13 it is part of the server's package.
+    download() { apt-get download -q promtool 2>/dev/null || apt-get download -q prometheus; }
+    (cd "$cache" && { download || { apt-get update -q && download; }; } && dpkg-deb -x prom*.deb .)
 fi
 exec promtool "$@"
