@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import collections
 import datetime
 import functools
 import re
@@ -57,6 +58,8 @@ class Hint:
     def dump(self, value: object, serializer_id: int) -> Any:
         if type(value) in _SCALARS:
             return value
+        if isinstance(value, collections.OrderedDict):
+            value = dict(value.items())  # msgspec would read it in the order of insertion
         kept: tuple[type, ...] = () if serializer_id == JSON else (bytes, bytearray, memoryview)
         hook = _third_party.dump_for_json if serializer_id == JSON else _third_party.dump
         kept += (datetime.timedelta,)
@@ -78,6 +81,7 @@ class Hint:
             except msgspec.ValidationError:
                 adapted = _adapt(data, self._shape)
                 value = msgspec.convert(adapted, self._hint, dec_hook=_third_party.load, str_keys=True)
+            self.records.restore_assigned(value, data, lambda item, hint: Hint.of(hint, self._name).load(item))
         except (msgspec.ValidationError, ArithmeticError, ValueError) as error:
             raise TypeError(self._explain(str(error))) from None
         self.records.fill_defaults(value)

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+import dataclasses
+from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import chain
-from typing import Any
+from typing import Any, get_type_hints
 
 import msgspec
 from msgspec import inspect as shapes
 
-from ._third_party import is_model
+from ._third_party import hinted_fields, is_model
 
 
 def parts(shape: Any, seen: set[int]) -> Iterator[Any]:
@@ -37,6 +38,12 @@ class Records:
         self._shape = shape
         self._classes = {id(part): cls for part in parts(shape, set()) if (cls := _record_class(part))}
         self._leading = {id(part) for part in parts(shape, set()) if any(map(_record_class, parts(part, set())))}
+        self._assigned = {key: hints for key, cls in self._classes.items() if (hints := _assigned_fields(cls))}
+        for part in parts(shape, set()):  # a set has lost the order by which its records find their data
+            if isinstance(part, shapes.SetType | shapes.FrozenSetType) and self._assigned.keys() & map(
+                id, parts(part, set())
+            ):
+                raise TypeError("a set cannot have records with init=False fields: use a list")
         self.has_models = any(map(is_model, self._classes.values()))
 
     def fill_defaults(self, value: object) -> None:
@@ -46,11 +53,23 @@ class Records:
                 for record in records if field.default is not msgspec.NODEFAULT else ():
                     object.__setattr__(record, field.name, getattr(record, field.name))
 
+    def restore_assigned(self, value: object, data: object, convert: Callable[[object, Any], object]) -> None:
+        """Give fields with ``init=False`` the values that were sent, over those of ``__post_init__``."""
+        for shape, records, dumps in self._find(self._shape, [value], [data]) if self._assigned else ():
+            for name, hint in self._assigned.get(id(shape), {}).items():
+                for record, dump in zip(records, dumps, strict=True):
+                    if isinstance(dump, dict) and name in dump:
+                        object.__setattr__(record, name, convert(dump[name], hint))
+
     def drop_unhinted(self, value: object, data: object) -> None:
         """Remove from the plain data of a value the fields that only a subclass has, such as a password's hash."""
         for shape, records, dumps in self._find(self._shape, [value], [data]):
             cls = self._classes[id(shape)]
-            for subclass in set(map(type, records)) - {cls}:
+            subclasses = set(map(type, records)) - {cls}
+            for record, whole in zip(records, dumps, strict=True) if subclasses and is_model(cls) else ():
+                if type(record) is not cls and isinstance(whole, dict | list):
+                    _keep_common(whole, hinted_fields(record, cls))
+            for subclass in subclasses:
                 for name in _field_names(subclass) - _field_names(cls):
                     for dump in dumps:
                         if isinstance(dump, dict):
@@ -84,7 +103,22 @@ class Records:
                 yield from self._find(field.type, _column(values, i, field.name), below)
 
 
+def _keep_common(data: Any, hinted: Any) -> None:
+    """Remove the keys that another dump of the same value lacks, at any depth."""
+    if isinstance(data, dict) and isinstance(hinted, dict):
+        for key in list(data):
+            if key in hinted:
+                _keep_common(data[key], hinted[key])
+            else:
+                del data[key]
+    elif isinstance(data, list) and isinstance(hinted, list):
+        for pair in zip(data, hinted, strict=False):
+            _keep_common(*pair)
+
+
 def _fits(kind: type, shape: Any, cls: Any) -> bool:
+    if is_model(cls):
+        cls = cls.__pydantic_generic_metadata__["origin"] or cls  # Page(...) for a Page[User]
     if cls or isinstance(shape, shapes.DictType | shapes.TypedDictType):
         return issubclass(kind, cls or Mapping)
     return issubclass(kind, Collection) and not issubclass(kind, str | bytes | Mapping)
@@ -108,6 +142,11 @@ def _column(rows: list[Any], index: int, name: str) -> list[Any]:
         return row.get(name) if isinstance(row, dict) else getattr(row, name, None)
 
     return list(map(cell, rows))
+
+
+def _assigned_fields(cls: Any) -> dict[str, Any]:
+    fields = dataclasses.fields(cls) if dataclasses.is_dataclass(cls) else getattr(cls, "__attrs_attrs__", ())
+    return {field.name: get_type_hints(cls).get(field.name, Any) for field in fields if not field.init}
 
 
 def _field_names(cls: Any) -> set[str]:

@@ -44,9 +44,7 @@ def check(cls: Any) -> None:
 def dump(value: Any) -> Any:
     cls = type(value)
     if is_model(cls):
-        fields = value.model_dump(by_alias=False, round_trip=True)
-        kept = (bytes, bytearray, datetime.timedelta)
-        return in_seconds(msgspec.to_builtins(fields, builtin_types=kept, enc_hook=_dump_field))
+        return _plain_fields(value.model_dump(by_alias=False, round_trip=True))
     if _is(cls, "numpy", "generic"):
         kind = value.dtype.kind
         return (value.astype(f"{kind}8[us]") if kind in "mM" and type(value.item()) is int else value).item()
@@ -65,6 +63,17 @@ def dump(value: Any) -> Any:
     if isinstance(value, typing.Sequence | typing.AbstractSet | typing.ValuesView):
         return list(value)
     raise TypeError(f"an instance of {cls.__qualname__} cannot be sent")
+
+
+def hinted_fields(model: Any, cls: Any) -> Any:
+    """Return the plain data of a model as its hinted class would dump it."""
+    fields = cls.__pydantic_serializer__.to_python(model, by_alias=False, round_trip=True, warnings=False)
+    return _plain_fields(fields)
+
+
+def _plain_fields(fields: Any) -> Any:
+    kept = (bytes, bytearray, datetime.timedelta)
+    return in_seconds(msgspec.to_builtins(fields, builtin_types=kept, enc_hook=_dump_field))
 
 
 def dump_for_json(value: Any) -> Any:
@@ -105,16 +114,33 @@ def load(cls: Any, data: Any) -> Any:
         data = {"data": base64.b64encode(data).decode(), "encoding": "base64"}
     try:
         try:
-            return cls.model_validate(data, strict=False, by_name=True)
+            return cls.model_validate(data, strict=False, by_name=True, by_alias=not _has_ambiguous_alias(cls))
         except sys.modules["pydantic"].ValidationError:
             adapted = _adapt(data, cls)
             if adapted == data:
                 raise
-        return cls.model_validate(adapted, strict=False, by_name=True)
+        return cls.model_validate(adapted, strict=False, by_name=True, by_alias=not _has_ambiguous_alias(cls))
     except sys.modules["pydantic"].ValidationError as error:
         first = error.errors()[0]
         path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
         raise ValueError(f"{path}: {first['msg']}" if path else first["msg"]) from None
+
+
+@functools.lru_cache(maxsize=1024)
+def _has_ambiguous_alias(cls: Any) -> bool:
+    """Report whether a model, or one within it, has an alias that is the name of another field."""
+    pending, seen = [cls], set()
+    while pending:
+        hint = pending.pop()
+        pending += typing.get_args(hint)
+        if is_model(hint) and hint not in seen:
+            seen.add(hint)
+            for name, field in hint.model_fields.items():
+                aliases = getattr(field.validation_alias, "choices", [field.validation_alias])
+                if any(alias != name and alias in list(hint.model_fields) for alias in aliases):
+                    return True
+                pending.append(field.annotation)
+    return False
 
 
 def _adapt(data: Any, hint: Any) -> Any:

@@ -1,6 +1,8 @@
 """Records keep their meaning in typed calls: defaults, unset fields, subclasses and tags."""
 
 import enum
+import uuid
+from collections import OrderedDict
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, Generic, Literal, TypeVar
@@ -10,6 +12,8 @@ import numpy
 import pydantic
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._hints import Hint
+from pyro_cluster._values import SERPENT
 
 T = TypeVar("T")
 
@@ -120,3 +124,43 @@ def test_an_exception_keeps_its_slots(proxy):
     with pytest.raises(SoldOut) as raised:
         proxy().buy()
     assert raised.value.sku == "tea"
+
+
+class Page(pydantic.BaseModel, Generic[T]):
+    rows: list[T]
+
+
+class StoredPage(Page[User], extra="allow"):
+    rows: list[StoredUser]
+
+
+@pytest.mark.parametrize("page", [Page(rows=[StoredUser()]), StoredPage(rows=[StoredUser()], token="secret")])
+def test_a_model_is_narrowed_at_any_depth(page):
+    assert Hint(Page[User], "result").dump(page, SERPENT) == {"rows": [{"name": "", "pays": None}]}
+
+
+@dataclass
+class Job:
+    id: uuid.UUID = field(init=False)
+
+    def __post_init__(self):
+        self.id = uuid.uuid4()
+
+
+class Row(pydantic.BaseModel):
+    id: int = pydantic.Field(alias="pk")
+    external: int = pydantic.Field(alias="id")
+
+
+@pytest.mark.parametrize(
+    ("kind", "value"), [(list[Job], [Job(), Job()]), (Page[Row], Page[Row](rows=[Row(pk=1, id=9)]))]
+)
+def test_assigned_fields_and_crossed_aliases_survive(kind, value):
+    hint = Hint(kind, "value")
+    assert hint.load(hint.dump(value, SERPENT)) == value
+
+
+def test_an_ordered_dict_keeps_its_order():
+    recent = OrderedDict(a=1, b=2)
+    recent.move_to_end("a")
+    assert list(Hint(dict[str, int], "result").dump(recent, SERPENT)) == ["b", "a"]
