@@ -10,12 +10,17 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // New returns the web UI of a node.
 func New(opts Options) *Page {
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.Members == nil {
+		opts.Members = func(string) []naming.MemberStats { return nil }
 	}
 	if opts.Replicated == nil {
 		opts.Replicated = func() map[string]ReplicatedStatus { return nil }

@@ -20,22 +20,24 @@ const (
 
 // namePage is about one name.
 type namePage struct {
-	Name     string
-	Path     []link
-	Group    bool
-	URI      string // of a single object
-	Lease    *fsm.Lease
-	Tags     []string
-	Members  []memberRow
-	Alive    int
-	Standby  bool          // the group is active/standby
-	Contract []contractRow // the methods that have a contract
-	Log      *logState     // nil unless the object is replicated
-	Replicas []Replica
-	GoObject bool // the group's members are the replicas of a Go object
-	Unserved bool // it is a replicated Go object without replicas
-	Offers   *offer
-	History  []naming.Change
+	Name       string
+	Path       []link
+	Group      bool
+	URI        string // of a single object
+	Lease      *fsm.Lease
+	Tags       []string
+	Members    []memberRow
+	Alive      int
+	Standby    bool          // the group is active/standby
+	Contract   []contractRow // the methods that have a contract
+	Log        *logState     // nil unless the object is replicated
+	Replicas   []Replica
+	Stats      []naming.MemberStats
+	ShowErrors bool // which may quote the data of callers
+	GoObject   bool // the group's members are the replicas of a Go object
+	Unserved   bool // it is a replicated Go object without replicas
+	Offers     *offer
+	History    []naming.Change
 	// Forgot reports that the name is older than the registry's history.
 	Forgot bool
 	// MayRemove and MayLeave are the user's permissions.
@@ -84,6 +86,7 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	case isGroup:
 		x.Group, x.Tags, oldest = true, g.Tags, g.Created
 		x.GoObject = isGoObject(v, name)
+		x.Stats, x.ShowErrors = p.opts.Members(name), p.allows(r.Context(), "register", name)
 		x.addMembers(&g)
 		if i := slices.IndexFunc(x.Members, func(m memberRow) bool { return !m.Silent }); i >= 0 {
 			x.Offers = p.objects.offer(p.opts.Describe, x.Members[i].URI)
@@ -137,13 +140,15 @@ func (x *namePage) addMembers(g *fsm.Group) {
 		if m.ID != m.URI {
 			row.Called = m.ID
 		}
-		switch {
+		switch i := troubled(x.Stats, m.URI); {
 		case m.IsDrained():
 			row.State = "drained"
 		case m.IsUnready():
 			row.State = "unready"
 		case row.Silent:
 			row.State = "unreachable"
+		case i >= 0:
+			row.Silent, row.State, row.Reason = true, x.Stats[i].Problem, x.Stats[i].Evidence
 		case standby && m.ID == primary.ID:
 			row.State = "healthy, active"
 		case standby:

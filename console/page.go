@@ -99,8 +99,10 @@ type Options struct {
 	// Replicated returns the replicated Python objects by name, if this node is the leader.  With
 	// nil their health is shown as unknown.
 	Replicated func() map[string]ReplicatedStatus
-	Events     Events // nil omits subscribers and live events
-	Load       Load   // nil disables draining
+	// Members returns the statistics of the members of a group; it may be nil.
+	Members func(group string) []naming.MemberStats
+	Events  Events // nil omits subscribers and live events
+	Load    Load   // nil disables draining
 
 	// Who returns the name of the signed-in user of a request, or "".  Nil disables signing in,
 	// which makes the UI read-only.

@@ -26,7 +26,8 @@ var pages embed.FS
 var functions = template.FuncMap{
 	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": plural, "rate": rate,
 	"clock": clock, "took": duration, "stamp": func(t time.Time) string { return t.Format(time.RFC3339) }, "day": day, "commands": commands,
-	"shell": shellCommand, "plain": errtext.Plain,
+	"shell": shellCommand, "plain": errtext.Plain, "where": where,
+	"seconds": func(s float64) time.Duration { return time.Duration(s) * time.Second },
 }
 
 // templates are the pages by the names of their files, each in the common frame.  They are

@@ -97,7 +97,7 @@ func (p *Page) services(ctx context.Context, n Node, now *clusterState) map[stri
 	v, leader := n.LocalView(), now.leader()
 	all := map[string]service{}
 	for g := range v.Groups("") {
-		all[g.Name] = groupService(&g)
+		all[g.Name] = groupService(&g, p.opts.Members(g.Name))
 	}
 	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
 		all[g.Name] = service{Name: g.Name, Kind: "group", Reason: "all its servers have died"}
@@ -133,13 +133,15 @@ func (p *Page) services(ctx context.Context, n Node, now *clusterState) map[stri
 	return all
 }
 
-func groupService(g *fsm.Group) service {
+func groupService(g *fsm.Group, stats []naming.MemberStats) service {
 	s := service{Name: g.Name, Kind: "group", Members: len(g.Members)}
 	if _, standby := g.Primary(); standby {
 		s.Kind = "active/standby"
 	}
 	for _, m := range g.Members {
-		if m.Health == fsm.Alive {
+		if i := troubled(stats, m.URI); i >= 0 && m.Health == fsm.Alive {
+			s.Reason = where(m.URI) + " is " + stats[i].Problem
+		} else if m.Health == fsm.Alive {
 			s.Healthy++
 		} else if s.Reason == "" && m.IsDrained() {
 			s.Reason = cmp.Or(where(m.URI), m.ID) + " is drained"
@@ -166,4 +168,9 @@ func (p *Page) replicated(ctx context.Context, n Node, leader *member) (all map[
 		return nil
 	}
 	return all
+}
+
+// troubled returns the index of a member's statistics if they show a problem, and otherwise -1.
+func troubled(stats []naming.MemberStats, uri string) int {
+	return slices.IndexFunc(stats, func(s naming.MemberStats) bool { return s.Problem != "" && s.URI == uri })
 }

@@ -1,12 +1,14 @@
 package core
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 )
 
 // Observer receives the events of proxies and daemons, for metrics; package metrics has one for
@@ -137,6 +139,8 @@ type observation struct {
 	start    time.Time
 	received int
 	outcome  CallOutcome
+	metered  memberstats.Call
+	err      error // of the call
 }
 
 // detach returns a copy of o for a call that continues asynchronously.
@@ -145,6 +149,7 @@ func (o *observation) detach() *observation {
 		return nil
 	}
 	own := *o
+	o.metered = memberstats.Call{}
 	return &own
 }
 
@@ -165,6 +170,31 @@ func (o *observation) ends(outcome CallOutcome) {
 // report tells the observer that the call has ended.
 func (o *observation) report(sent int) {
 	if o != nil {
-		o.by.ObserveCall(Observation{Took: time.Since(o.start), Outcome: o.outcome, Sent: sent, Received: o.received})
+		took := time.Since(o.start)
+		o.metered.End(took, o.outcome == CallNotExecuted, o.err)
+		o.by.ObserveCall(Observation{Took: took, Outcome: o.outcome, Sent: sent, Received: o.received})
 	}
 }
+
+// meter starts measuring the call, if its object is the member of a group.
+func (o *observation) meter(call context.Context) {
+	if o == nil {
+		return
+	}
+	if by, ok := o.by.(interface{ Meter() *memberstats.Meter }); ok && by.Meter() != nil {
+		deadline, _ := call.Deadline()
+		o.metered = by.Meter().Begin(o.start, deadline)
+	}
+}
+
+// fails records the call's exception.
+func (o *observation) fails(err error) {
+	if o != nil {
+		o.outcome, o.err = CallException, err
+	}
+}
+
+var errGoexit = errors.New("the method has called runtime.Goexit")
+
+// abandon, when deferred, ends the measurement of a call that was never reported.
+func (o *observation) abandon() { o.metered.End(0, false, errGoexit) }

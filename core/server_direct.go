@@ -97,10 +97,12 @@ func (dp *dispatcher) callDirect(r *incoming) (goesOn bool) {
 	if dp.conn.daemon.unknown != nil {
 		observed = dp.observe(r.Size)
 		observed.of(r.method.observer)
+		observed.meter(call)
+		defer observed.abandon()
 	}
 	if r.Flags&wire.FlagOneway != 0 {
-		if dp.callOneway(call, &r.args) != nil {
-			observed.ends(CallException)
+		if err := dp.callOneway(call, &r.args); err != nil {
+			observed.fails(traceback.Exception(err))
 		}
 		observed.report(0)
 		return true

@@ -52,6 +52,7 @@ func (dp *dispatcher) answer(ctx context.Context, r *incoming) bool {
 	call := dp.newCall(ctx, r.Message, s)
 	call.number = r.call
 	call.observation = dp.observe(r.Size)
+	defer dp.observation.abandon()
 	start := len(dp.out)
 	goesOn := dp.invoke(call, r.Message, s)
 	if call.observation == &dp.observation { // otherwise the call is asynchronous, or unobserved
@@ -81,6 +82,7 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 		}
 	}
 	call.observation.of(o.observed.unknown)
+	call.observation.meter(call)
 	if err := call.late(); err != nil {
 		return dp.replyError(call, m, s, err, notExecuted)
 	}
@@ -159,7 +161,7 @@ func (dp *dispatcher) startOneway(call *servedCall, o *object, r python.Request,
 		call.takeCancel()()
 		if err != nil {
 			d.callFailed(call, err)
-			call.observation.ends(CallException)
+			call.observation.fails(traceback.Exception(err))
 			d.logUnseen(call, err)
 		}
 	})

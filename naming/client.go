@@ -104,6 +104,7 @@ var nameContracts = map[string]expose.Contract{
 var adminContracts = map[string]expose.Contract{
 	"nodes": expose.ReadOnly, "leader": expose.ReadOnly, "backup": expose.ReadOnly, "remove": expose.Idempotent,
 	"call_rules": expose.ReadOnly, "authenticate": expose.Idempotent, "unenforced": expose.Idempotent,
+	"report_stats": expose.Idempotent, "member_stats": expose.ReadOnly,
 }
 
 var retriedAdminContracts = map[string]expose.Contract{"transfer": expose.Idempotent}

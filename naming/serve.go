@@ -55,6 +55,10 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	if opts.Health != nil && opts.Group == nil {
 		return errors.New("naming: serve: Health requires Group")
 	}
+	stats := newMeters(objects, opts.Daemon.Observer)
+	if opts.Group != nil {
+		opts.Daemon.Observer = stats
+	}
 	d, err := listen(ctx, cmp.Or(opts.Address, "localhost:0"), opts.Daemon)
 	if err != nil {
 		return err
@@ -67,7 +71,7 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	}
 	served := make(chan error, 1)
 	go func() { served <- d.Serve(context.WithoutCancel(ctx)) }() // serve before the names are visible
-	withdraw, err := publish(ctx, objects, uris, opts)
+	withdraw, err := publish(ctx, objects, uris, stats, opts)
 	if err == nil {
 		if opts.Ready != nil {
 			opts.Ready(uris)
@@ -122,15 +126,16 @@ func listen(ctx context.Context, address string, opts core.DaemonOptions) (*core
 
 // publish registers the objects.  withdraw removes those that joined a group, and must be called
 // even after an error.
-func publish(ctx context.Context, objects map[string]any, uris map[string]python.URI, opts ServeOptions) (withdraw func(context.Context) error, err error) {
+func publish(ctx context.Context, objects map[string]any, uris map[string]python.URI, stats *meters, opts ServeOptions) (withdraw func(context.Context) error, err error) {
 	ns, err := Locate(ctx, opts.Nodes, opts.Client)
 	if err != nil {
 		return func(context.Context) error { return nil }, err
 	}
 	leave := func(context.Context) error { return nil }
-	stopChecks := func() {}
+	stopChecks, stopStats := func() {}, func() {}
 	withdraw = func(ctx context.Context) error {
 		stopChecks()
+		stopStats()
 		return errors.Join(leave(ctx), ns.Close())
 	}
 	if opts.Group == nil {
@@ -161,6 +166,9 @@ func publish(ctx context.Context, objects map[string]any, uris map[string]python
 	} else {
 		leave = func(ctx context.Context) error { return leaveAll(ctx, ns, members) } // also if an answer is lost
 		err = joinAll(ctx, ns, members, opts.Group.Lease)
+	}
+	if err == nil {
+		stopStats = stats.start(ctx, ns, uris)
 	}
 	if err == nil && checks != nil {
 		stopChecks = checks.start(ctx)

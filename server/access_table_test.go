@@ -129,6 +129,8 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 
 			"call_rules":   needs(authenticated, "x", []string{"m"}),
 			"authenticate": needs(authenticated, "token", "audience"),
+			"member_stats": needs(authenticated, ""),
+			"report_stats": needs("register", "g", "u", map[string]any{}),
 			"unenforced":   needs(authenticated, ""),
 		},
 		"Pyro.Support": {

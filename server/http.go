@@ -134,7 +134,7 @@ func (n *Node) initWebUI() (err error) {
 		Ask: func(ctx context.Context, uri python.URI) (core.Metadata, *expose.Details, error) {
 			return introspect.Object(ctx, uri, n.dial)
 		},
-		Replicated: n.conductor.Stats, Value: introspect.JSON, Stage: &n.stage, CheckDrain: n.checkDrain, Logger: n.log,
+		Replicated: n.conductor.Stats, Members: n.statsOf, Value: introspect.JSON, Stage: &n.stage, CheckDrain: n.checkDrain, Logger: n.log,
 		Console: console.Options{Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients, Conditions: n.monitor.Local},
 	}
 	if a := n.httpAuth; a != nil {

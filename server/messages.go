@@ -23,6 +23,7 @@ func (n *Node) messageKinds() messageTable {
 		{"monitor conditions", n.monitor.Message(unknownMessage)},
 		{"pyro-conductor/1", n.conductor.Message(unknownMessage)},
 		{drainMessage, n.handleDrain},
+		{statsMessage, n.receiveStats},
 		{voucherMessage, n.verifyVoucher},
 		{"", n.events.Message}, // its messages begin with a byte that is no letter
 	}

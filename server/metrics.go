@@ -46,12 +46,13 @@ func (n *Node) initMetrics() (err error) {
 	return errors.Join(
 		metricsnode.NewCertificates(m.registry, n.certificates),
 		metricsnode.NewReplicated(m.registry, n.conductor.Stats),
+		m.registry.Register(monitor.MemberMetrics(n.statsAtLeader)),
 		metrics.RegisterProcess(m.registry, n.cfg.Version))
 }
 
 // initMonitor creates the monitor, and registers its metric.
 func (n *Node) initMonitor() error {
-	opts := monitor.Options{Name: n.cfg.Name, Replicated: n.conductor.Stats, Subscriptions: n.events.Problems, Certificates: n.certificates, Refusals: n.metrics.served}
+	opts := monitor.Options{Name: n.cfg.Name, Replicated: n.conductor.Stats, Subscriptions: n.events.Problems, Certificates: n.certificates, Refusals: n.metrics.served, Members: n.statsAtLeader}
 	if n.saver != nil {
 		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest
 	}

@@ -96,6 +96,6 @@ func isNodesObject(label *dto.LabelPair) bool {
 }
 
 func isUsersName(label *dto.LabelPair) bool {
-	return slices.Contains([]string{"group", "method", "object", "subscription", "topic"}, label.GetName()) &&
+	return slices.Contains([]string{"group", "member", "method", "object", "subscription", "topic"}, label.GetName()) &&
 		label.GetValue() != "" && label.GetValue() != "other"
 }

@@ -36,6 +36,7 @@ type Node struct {
 	cfg        Config // with defaults
 	log        *slog.Logger
 	policy     authn.Policy // credentials that clients must present
+	members    memberStats
 	vouchers   *authn.Vouchers
 	dial       core.ProxyOptions // for connections to object servers
 	listenTCP  func(ctx context.Context, address string) (net.Listener, error)

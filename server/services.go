@@ -49,6 +49,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	adminServant.Methods = append(adminServant.Methods, nameserver.IdentifyMethod(n.policy.Identify))
 	adminServant.Methods = append(adminServant.Methods, n.drainMethods()...)
 	adminServant.Methods = append(adminServant.Methods, n.guardMethods()...)
+	adminServant.Methods = append(adminServant.Methods, n.statsMethods()...)
 	for id, servant := range map[string]*expose.Servant{
 		naming.ObjectID:    n.names.Servant(),
 		naming.AdminID:     adminServant,
@@ -73,6 +74,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 func (n *Node) startBackground(ctx context.Context, group *services) {
 	raft := n.raft.Load()
 	group.Go(func() { n.installACL(ctx) })
+	group.Go(func() { n.shareStats(ctx) })
 	group.Go(func() { n.pollReady(ctx) })
 	group.Go(func() { n.ui.Run(ctx, admin{raft}) })
 	group.Go(func() { n.events.Run(ctx, raft) })

@@ -56,6 +56,8 @@ type memberRow struct {
 	Alive   bool   `json:"alive"`
 	Standby bool   `json:"standby"`
 	Reason  string `json:"reason"` // why it is not alive
+
+	Stats *naming.MemberStats `json:"stats,omitempty"`
 }
 
 // works tells which members get calls.
@@ -74,7 +76,8 @@ func newNSMembers(g *globals) *cobra.Command {
 		Use:   "members GROUP",
 		Short: "List the members of an object group",
 		Long: `members lists the servers of an object group.  ACTIVE shows which of them get calls: all that are alive, or one in an active/standby group
-(ns join --style primary).  REASON says why a member is taken for dead.`,
+(ns join --style primary).  REASON says why a member is taken for dead.
+A second table has the calls of the last half minute, for servers of pc.serve and naming.Serve.`,
 		Example: "  pyro-cluster ns members jokegen",
 		Args:    exactly("GROUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -86,15 +89,20 @@ func newNSMembers(g *globals) *cobra.Command {
 				if err := checkNodeMembers(ctx, c, members); err != nil {
 					fmt.Fprintln(cmd.ErrOrStderr(), "Members that are nodes could not be checked:", oneLine(err.Error()))
 				}
+				stats := memberStats(ctx, c, args[0], cmd.ErrOrStderr())
 				rows := make([]memberRow, len(members))
 				for i, m := range members {
-					rows[i] = memberRow{m.ID, m.URI, m.Zone, max(m.Weight, 1), m.Alive, m.Standby, m.Reason}
+					rows[i] = memberRow{m.ID, m.URI, m.Zone, max(m.Weight, 1), m.Alive, m.Standby, m.Reason, nil}
+					if j := slices.IndexFunc(stats, func(s naming.MemberStats) bool { return s.URI == m.URI }); j >= 0 {
+						rows[i].Stats = &stats[j]
+					}
 				}
 				return g.print(cmd.OutOrStdout(), rows, func(w io.Writer) {
 					row(w, "MEMBER", "URI", "ZONE", "WEIGHT", "ALIVE", "ACTIVE", "REASON")
 					for _, r := range rows {
 						row(w, r.Member, r.URI, r.Zone, r.Weight, r.Alive, r.works(), errtext.Plain(r.Reason))
 					}
+					printMemberStats(w, stats)
 				})
 			})
 		},

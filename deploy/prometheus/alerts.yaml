@@ -239,6 +239,14 @@ groups:
           summary: "the replicated object {{ $labels.object }} is stuck ({{ $labels.condition }})"
           description: 'A call hangs on all members, or the state cannot be saved. "pyro-cluster replicate status OBJECT" says why.'
 
+      - alert: PyroMemberDegraded
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition=~"member_failing|member_hung|member_slow"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "a member of {{ $labels.object }} fails, hangs or is slow"
+          description: '"pyro-cluster ns members OBJECT" shows which, with its latest error. Restart it, or take it out of service with "ns drain".'
+
       - alert: PyroSubscriptionStuck
         expr: max by (job, cluster, namespace, pyro_cluster, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_stuck"}) > 0
         for: 2m

@@ -310,3 +310,15 @@ tests:
           - {labels: '{alertname="PyroClusterForming", severity="warning", pyro_cluster="bad"}', value: 1}
           - {labels: '{alertname="PyroClockWrong", severity="warning", pyro_cluster="bad"}', value: 1}
           - {labels: '{alertname="PyroNodeStalled", severity="critical", pyro_cluster="bad"}', value: 1}
+
+  - name: one member fails
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="member_failing"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="member_failing"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroMemberDegraded", severity="warning", pyro_cluster="bad"}', value: 1}

@@ -23,6 +23,9 @@ const (
 	BackupFailing       = "backup_failing"
 	GroupDown           = "group_down"
 	GroupExpired        = "group_expired"
+	MemberFailing       = "member_failing"
+	MemberHung          = "member_hung"
+	MemberSlow          = "member_slow"
 	MemberUnready       = "member_unready"
 	MemberDrained       = "member_drained"
 	ReplicasDown        = "replicas_down"
@@ -60,6 +63,9 @@ var Kinds = []Kind{
 	{ReplicatedStalled, "PyroReplicatedObjectStuck"},
 	{ReplicatedError, "PyroReplicatedObjectStuck"},
 	{MemberUnready, "PyroMembersSuspect"},
+	{MemberFailing, "PyroMemberDegraded"},
+	{MemberHung, "PyroMemberDegraded"},
+	{MemberSlow, "PyroMemberDegraded"},
 	{SubscriptionStuck, "PyroSubscriptionStuck"},
 	{SubscriptionLoss, "PyroSubscriptionLosesEvents"},
 	{SubscriptionLagging, "PyroSubscriptionLags"},

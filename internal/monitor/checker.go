@@ -37,6 +37,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 		v := c.node.LocalView()
 		c.checkClocks(v)
 		c.checkGroups(v)
+		c.checkMembers(v)
 		c.checkReplicas(v)
 		c.checkReplicated()
 		c.checkTopics(v)

@@ -52,6 +52,7 @@ type Options struct {
 	Replicated    func() conductor.Stats           // of replicated Python objects
 	Subscriptions func() []events.Problem          // of durable subscriptions
 	Certificates  func() []metricsnode.Certificate // nil if there are none
+	Members       func() []naming.MemberStats      // of all groups; may be nil
 	Refusals      *Refusals                        // of the daemon for clients
 	// Backup returns the Unix time of the latest backup.  It is nil if the node saves none.
 	Backup      func() int64

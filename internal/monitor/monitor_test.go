@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
@@ -181,6 +182,9 @@ func TestConditions(t *testing.T) {
 		"one member is left":   {func(n *fakeNode) { n.bank("", 0, dead, inSync) }, "", 0, ""},
 		"the state is unsaved": {func(n *fakeNode) { n.bank("get_state: TypeError", 0, inSync) }, diagnosis.ReplicatedError, errorGrace, "TypeError"},
 		"a call hangs":         {func(n *fakeNode) { n.bank("", 0, busy, busy) }, diagnosis.ReplicatedStalled, callGrace, "bank"},
+		"a failing member":     {member(memberstats.Failing), diagnosis.MemberFailing, 0, "PYRO:a@h:1 of shop is failing"},
+		"a hung member":        {member(memberstats.Hung), diagnosis.MemberHung, 0, "is hung"},
+		"a slow member":        {member(memberstats.Slow), diagnosis.MemberSlow, 0, "is slow"},
 		"an expired group": {func(n *fakeNode) {
 			lease, join := fsm.Lease{ID: "l", TTL: time.Second}, fsm.Command{Kind: fsm.KindJoin, Name: "shop", Member: fsm.Member{URI: "u"}}
 			n.do(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}, fsm.Command{Kind: fsm.KindGrantLease, Lease: lease},
@@ -275,4 +279,13 @@ func TestConditionsOfPeers(t *testing.T) {
 			t.Errorf("checked: got %v, want n2 and n1", checked)
 		}
 	})
+}
+
+func member(problem string) func(*fakeNode) {
+	return func(n *fakeNode) {
+		n.join("shop")
+		n.opts.Members = func() []naming.MemberStats {
+			return []naming.MemberStats{{Group: "shop", URI: "PYRO:a@h:1", Problem: problem}}
+		}
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/monitor"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -56,6 +57,7 @@ var catalog = sync.OnceValues(func() (map[string]*metric, error) {
 	if _, err := node.NewEvents(reg, broker.New(broker.Options{})); err != nil {
 		return nil, err
 	}
+	reg.MustRegister(monitor.MemberMetrics(func() []naming.MemberStats { return []naming.MemberStats{{Group: "shop", URI: "u"}} }))
 	if err := node.NewReplicated(reg, func() conductor.Stats {
 		return conductor.Stats{Objects: []conductor.Status{{Object: "bank"}}}
 	}); err != nil {

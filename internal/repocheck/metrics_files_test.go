@@ -107,6 +107,7 @@ func TestDashboard(t *testing.T) {
 
 // notShown are metrics for which the dashboard has something better.
 var notShown = []string{
+	"pyro_member_calls_total", "pyro_member_call_seconds_total", "pyro_member_oldest_call_seconds", // in the web UI
 	"pyro_raft_has_leader", "pyro_raft_snapshot_errors_total", "pyro_disk_bytes", // in alerts
 	"pyro_backup_timestamp_seconds", "pyro_backup_interval_seconds", // in an alert
 	"pyro_problems", "pyro_events_lost_total", // in alerts, and in the web UI

@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -29,6 +30,8 @@ type Options struct {
 	Events, Objects *expose.Servant
 	// Replicated returns the statistics of that service; it may be nil.
 	Replicated func() conductor.Stats
+	// Members is that of console.Options.
+	Members func(group string) []naming.MemberStats
 	// Traffic counts the node's calls.
 	Traffic *Traffic
 	// Certificates lists the node's certificates; nil means none.
@@ -79,7 +82,7 @@ func New(opts Options) (*Page, error) {
 	}
 	c := opts.Console
 	c.Facts, c.Traffic, c.Events, c.Replicas, c.Logger = p.tell, opts.Traffic.total, p.events, p.events.replicas, opts.Logger
-	c.Load = p.load
+	c.Load, c.Members = p.load, opts.Members
 	if opts.Replicated != nil {
 		c.Replicated = func() map[string]console.ReplicatedStatus { return summarize(opts.Replicated().Objects) }
 	}

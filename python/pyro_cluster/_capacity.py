@@ -75,6 +75,9 @@ class Capacity:
                 self._finished += 1
                 self._pass_turn()
 
+    def running(self) -> list[CallInfo]:
+        return list(self._running.copy())
+
     def drain(self) -> None:
         """Refuse the waiting calls that can go to another member. Clients that send a deadline also fail over."""
         with self._lock:

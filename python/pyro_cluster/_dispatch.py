@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import contextvars
 import logging
 import marshal
@@ -25,7 +26,7 @@ from ._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from ._runner import contain
 from ._server_connection import Connection, reply_to
 from ._server_iterators import Iterators
-from ._stats import EXCEPTION, NOT_EXECUTED, OK, STATS
+from ._stats import EXCEPTION, NOT_EXECUTED, OK, STATS, Totals
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -71,6 +72,8 @@ class Dispatcher:
         if name == core.DAEMON_NAME:
             raise errors.DaemonError(f"the name {name} is reserved")
         self.activity = Activity()
+        self.totals = Totals()
+        self.latest_error = 0.0, ""  # its time and text
         self.guard = guard
         self.iterators = Iterators(self._log, guard)
         self.name, self._interface, self._run = name, interface, run
@@ -205,7 +208,9 @@ class Dispatcher:
 
     def _count(self, call: CallInfo, outcome: str, received: int, sent: int) -> None:
         if call._member is not None:
-            STATS.count_call(self.name, call._member, outcome, time.monotonic() - call._began, received, sent)
+            seconds = time.monotonic() - call._began
+            self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
+            STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
 
     def _batch(self, batch: CallInfo, target: str, calls: Any, is_lost: Callable[[], bool], size: int) -> list[Any]:
         results: list[Any] = []
@@ -246,6 +251,10 @@ class Dispatcher:
 
     def _log(self, member: str, error: Exception) -> None:
         key, now = (member, type(error).__name__), time.monotonic()
+        text = ": ".join(key)
+        with contextlib.suppress(Exception):  # from its __str__
+            text += f": {str(error)[:200]}"
+        self.latest_error = now, text.encode(errors="replace").decode()
         with self._log_lock:
             if now - self._logged.get(key, -math.inf) < _LOG_INTERVAL:
                 return

@@ -26,6 +26,7 @@ from ._guard import Guard
 from ._interceptor import Interceptor, check_interceptors
 from ._membership import GroupMember, Membership, ReplicaMember, Role
 from ._replica import Replica
+from ._reporter import Reporter
 from ._runner import Runner
 from ._runtime import reset_after_fork
 from ._server_tls import choose_tls
@@ -213,10 +214,11 @@ class Server:
             if self._acl:
                 guard = Guard(cluster._client, self.name, [*self._interface.methods, *self._interface.properties])
                 stack.callback(guard.close)
+            dispatcher = self._dispatcher(guard)
             daemon = Daemon(
                 address.listen,
                 self._port,
-                dispatcher=self._dispatcher(guard),
+                dispatcher=dispatcher,
                 deadlines=self._replica is None,  # the leader decides which calls run
                 max_connections=self._max_connections,
                 max_request_bytes=self._max_request_bytes,
@@ -243,6 +245,7 @@ class Server:
                     address.listen, self._http_port, {"/livez": lambda: None, "/readyz": lambda: membership.problem}
                 )
                 stack.callback(probes.close)
+            stack.callback(Reporter(cluster._client, self.uri, dispatcher).close)
             daemon.start()
             membership.start()
             stack.callback(self._drain, membership, daemon)

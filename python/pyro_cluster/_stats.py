@@ -9,6 +9,7 @@ import threading
 from ._runtime import reset_after_fork
 
 BUCKETS = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
+_SLOW = 0.5  # seconds, as in Go
 OK, EXCEPTION, NOT_EXECUTED = "ok", "exception", "not_executed"
 UNKNOWN = "unknown"
 """Stands for the methods that an object lacks, so that callers cannot create series."""
@@ -20,6 +21,25 @@ class MethodStats:
         self.buckets = [0] * (len(BUCKETS) + 1)  # not cumulative
         self.seconds = 0.0
         self.received = self.sent = 0
+
+
+class Totals:
+    """The calls of one server. Threads share it without a lock, and may lose a count."""
+
+    def __init__(self) -> None:
+        self._outcomes = dict.fromkeys((OK, EXCEPTION, NOT_EXECUTED), 0)
+        self._late, self._slow, self._seconds = 0, 0, 0.0
+
+    def count(self, outcome: str, seconds: float, late: bool) -> None:
+        self._outcomes[outcome] += 1
+        self._late += late and outcome != NOT_EXECUTED
+        self._slow += seconds > _SLOW
+        self._seconds += seconds
+
+    def report(self) -> dict[str, object]:
+        ok, errors, refused = self._outcomes.values()
+        counts = {"calls": ok + errors + refused, "errors": errors, "refused": refused, "slow": self._slow}
+        return {**counts, "late": self._late, "seconds": self._seconds}
 
 
 class Stats:

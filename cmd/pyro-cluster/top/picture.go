@@ -2,6 +2,7 @@ package top
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -20,6 +21,9 @@ type picture struct {
 	Clients []clientRow `json:"clients"`
 	// ClientsTrouble is the error that left the list of clients incomplete, or empty.
 	ClientsTrouble string `json:"clients_trouble"`
+	// Members are those that report to the nodes, and MembersTrouble says why they are missing.
+	Members        []naming.MemberStats `json:"members"`
+	MembersTrouble string               `json:"members_trouble"`
 }
 
 // serverRow is a node, or another server with metrics.
@@ -63,6 +67,9 @@ type looked struct {
 
 	clients    []naming.ClientInfo
 	clientsErr error
+
+	members    []naming.MemberStats // of the whole cluster; only the first server has them
+	membersErr error
 }
 
 // options say what a picture shows.
@@ -76,9 +83,13 @@ type options struct {
 // compare computes the activity between two polls.  Servers that are new, or did not answer, have no
 // figures yet.
 func compare(before, now []looked, o options) picture {
-	p := picture{At: time.Now(), Servers: []serverRow{}, Methods: []methodRow{}, Clients: []clientRow{}}
+	p := picture{At: time.Now(), Servers: []serverRow{}, Methods: []methodRow{}, Clients: []clientRow{}, Members: []naming.MemberStats{}}
 	methods := map[method]*counts{} // per second
 	for _, s := range now {
+		p.Members = append(p.Members, worstFirst(s.members)...)
+		if s.membersErr != nil && !errors.Is(s.membersErr, naming.ErrOldNodes) {
+			p.MembersTrouble = s.membersErr.Error()
+		}
 		row := serverRow{Name: s.name, Address: s.address, Role: s.role}
 		if s.err != nil {
 			row.Trouble = s.err.Error()

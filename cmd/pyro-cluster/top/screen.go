@@ -40,6 +40,7 @@ func (p *picture) lines(room size, o options) []string {
 		all = append(all, p.clientLines()...)
 	} else {
 		all[0] += "   by " + string(o.sort)
+		all = append(all, p.memberLines(room)...)
 		all = append(all, p.methodLines()...)
 	}
 	if room.height > 0 {

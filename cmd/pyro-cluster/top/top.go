@@ -48,7 +48,7 @@ const long = `top asks all nodes for their metrics, each second, and shows what 
 take longest or fail.  Calls of all servers are added up.
 
 Nodes count their own calls and those that they forward.  Calls that go straight to object servers are counted there: name those that have metrics
-with --target.  RUNNING is how many calls are in flight on average.
+with --target.  RUNNING is how many calls are in flight on average.  Members of pc.serve and naming.Serve report to the nodes: their rows cover half a minute.
 
 With --clients, or the key u, the rows are those who call the nodes, by the name in their handshakes or certificates, or else by host.  To see them you
 need permission to look up all names.
@@ -255,6 +255,9 @@ func (l *poller) look(ctx context.Context) ([]looked, error) {
 			}
 			all[i].scraped, all[i].err = l.scrape(ctx, s)
 		})
+	}
+	if len(l.nodes) > 0 {
+		all[0].members, all[0].membersErr = l.names.MemberStats(ctx, "")
 	}
 	asking.Wait()
 	return all, nil

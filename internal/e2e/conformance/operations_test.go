@@ -4,8 +4,12 @@ package conformance
 
 import (
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
 )
 
 var _ = rows(
@@ -17,6 +21,38 @@ var _ = rows(
 		})
 		w.nodes.admin(t, "ns", "remove", w.name)
 		eventually(t, "all is well", func() bool { _, well := w.nodes.status(); return well })
+	}},
+	row{rule: 10, name: "one member fails", servers: goGroup | pythonGroup, clients: blockingClient, members: 2, ownNodes: true, run: func(t *testing.T, w *world) {
+		eventually(t, "the status names the member", func() bool {
+			for range 30 {
+				w.clients[0].do("write", raiseOn(0)).want(t, succeeded, raised)
+			}
+			return w.statusSays(0, "failing")
+		})
+		for _, command := range [][]string{{"ns", "members", w.name}, {"top", "--once"}} {
+			eventually(t, command[0]+" shows the error", func() bool { return strings.Contains(w.nodes.admin(t, command...), "ValueError") })
+		}
+	}},
+	row{rule: 10, name: "one member is slow", servers: goGroup | pythonGroup, clients: blockingClient, members: 2, ownNodes: true, run: func(t *testing.T, w *world) {
+		direct := directProxy(t, w, core.ProxyOptions{})
+		eventually(t, "the status names the member", func() bool {
+			var calls sync.WaitGroup
+			for range 20 {
+				calls.Go(func() { direct.Call(t.Context(), "read", nil, newID("slow"), "sleep", 600) })
+				w.clients[0].do("write", nothing).want(t, succeeded)
+			}
+			calls.Wait()
+			return w.statusSays(0, "slow")
+		})
+	}},
+	row{rule: 10, name: "the only member hangs", servers: goGroup | pythonGroup | goPrimary, clients: goClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+		hang, open := w.gate(t)
+		defer open()
+		eventually(t, "the status names the member", func() bool {
+			_, wait := w.clients[0].begin(time.Second, "write", hang)
+			wait()
+			return w.statusSays(0, "hung")
+		})
 	}},
 	row{rule: 3, name: "a member is drained", servers: groups | goPrimary, clients: allClients &^ stockClient, members: 2, run: func(t *testing.T, w *world) {
 		for drained := range 2 {
@@ -35,3 +71,9 @@ var _ = rows(
 		}
 	}},
 )
+
+// statusSays reports whether the status has a problem of member i.
+func (w *world) statusSays(i int, problem string) bool {
+	text, well := w.nodes.status()
+	return !well && strings.Contains(text, w.uri(i)+" of "+w.name+" is "+problem)
+}

@@ -1,0 +1,39 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// memberStats returns what the members of a group have reported.  The list of members is worth
+// showing without that.
+func memberStats(ctx context.Context, c *naming.Client, group string, warnings io.Writer) []naming.MemberStats {
+	stats, err := c.MemberStats(ctx, group)
+	if err != nil && !errors.Is(err, naming.ErrOldNodes) {
+		fmt.Fprintln(warnings, "The members' statistics could not be read:", oneLine(err.Error()))
+	}
+	return stats
+}
+
+func printMemberStats(w io.Writer, stats []naming.MemberStats) {
+	if len(stats) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	row(w, "SERVER", "CALLS/S", "ERRORS/S", "REFUSED/S", "MEAN MS", "OLDEST CALL", "PROBLEM", "LATEST ERROR")
+	figure := func(f float64) string { return fmt.Sprintf("%.2f", f) }
+	for _, m := range stats {
+		latest := ""
+		if m.Total.Error != "" {
+			latest = fmt.Sprintf("%v ago: %s", time.Duration(m.Total.ErrorAge)*time.Second, oneLine(m.Total.Error))
+		}
+		address := m.URI[strings.LastIndexByte(m.URI, '@')+1:]
+		row(w, address, figure(m.Calls), figure(m.Errors), figure(m.Refused), figure(m.Mean), time.Duration(m.Total.Oldest)*time.Second, m.Problem, latest)
+	}
+}

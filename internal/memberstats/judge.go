@@ -1,0 +1,79 @@
+package memberstats
+
+import (
+	"fmt"
+	"math"
+	"slices"
+)
+
+const (
+	minCalls = 10
+	// An outlier has at least minBad bad calls, which are minShare of its calls, peerFactor times the
+	// share of its peers (or they have that many times its good ones), and minScore standard errors above that.
+	minBad     = 5
+	minShare   = 0.25
+	peerFactor = 4
+	minScore   = 4.5
+
+	maxOverdue = 10 // seconds past a call's deadline
+	maxSilent  = 60 // seconds of a call without a deadline
+)
+
+// judge sets the problems of a group's members.  Exceptions that all raise alike are the application's.
+func judge(members []Member, evidence []counts) {
+	mark := func(problem, verb string, bad func(counts) float64) {
+		// The peers are those with ordinary shares, so that several bad members do not excuse each other.
+		var all, peers share
+		for _, c := range evidence {
+			all = share{all.bad + bad(c), all.calls + c.calls}
+		}
+		for _, c := range evidence {
+			if bad(c)*all.calls <= all.bad*c.calls {
+				peers = share{peers.bad + bad(c), peers.calls + c.calls}
+			}
+		}
+		for i, c := range evidence {
+			if (share{bad(c), c.calls}).exceeds(peers, all) {
+				members[i].Problem = problem
+				members[i].Evidence = fmt.Sprintf("%.0f of its last %.0f calls %s, and %.0f of %.0f at its peers", bad(c), c.calls, verb, peers.bad, peers.calls)
+			}
+		}
+	}
+	mark(Slow, "took over half a second", func(c counts) float64 { return c.slow })
+	quickest := math.Inf(1)
+	for _, c := range evidence {
+		if c.calls > 0 {
+			quickest = min(quickest, c.seconds/c.calls)
+		}
+	}
+	for i, c := range evidence {
+		if c.seconds < peerFactor*quickest*c.calls { // it is just above the threshold, and its peers just below
+			members[i].Problem, members[i].Evidence = "", ""
+		}
+	}
+	mark(Failing, "failed or were refused", func(c counts) float64 { return c.errors + c.refused })
+
+	peerIsQuick := slices.ContainsFunc(members, func(m Member) bool { return m.Calls > 0 && m.Mean < 1000 && m.Total.Oldest < maxOverdue })
+	for i := range members {
+		switch m, c := &members[i], evidence[i]; {
+		case m.Total.Overdue >= maxOverdue:
+			m.Problem, m.Evidence = Hung, fmt.Sprintf("a call still runs %.0f s after its caller's deadline", m.Total.Overdue)
+		case m.Calls > 0 && c.late+c.refused >= max(minBad, c.calls): // Go methods and queues give up at the deadline
+			m.Problem, m.Evidence = Hung, fmt.Sprintf("none of its last %.0f calls was answered in time", c.calls)
+		case m.Total.Oldest >= maxSilent && m.Calls == 0 && peerIsQuick:
+			m.Problem, m.Evidence = Hung, fmt.Sprintf("a call has run for %.0f s, and it answers none while its peers do", m.Total.Oldest)
+		}
+	}
+}
+
+type share struct{ bad, calls float64 }
+
+// exceeds includes a two-proportion z-test, with the variance of the whole group.
+func (s share) exceeds(peers, all share) bool {
+	if s.bad < minBad || peers.calls < minCalls {
+		return false
+	}
+	own, theirs, pooled := s.bad/s.calls, peers.bad/peers.calls, all.bad/all.calls
+	deviation := math.Sqrt(pooled * (1 - pooled) * (1/s.calls + 1/peers.calls))
+	return own >= minShare && (own >= peerFactor*theirs || 1-theirs >= peerFactor*(1-own)) && own-theirs > minScore*deviation
+}

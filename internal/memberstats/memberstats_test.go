@@ -1,0 +1,136 @@
+package memberstats
+
+import (
+	"errors"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var errDatabase = errors.New("no database" + strings.Repeat(".", 1000))
+
+// group has three members, of which the first is the suspect.
+type group struct {
+	Table
+	meters [3]*Meter
+}
+
+var uris = []string{"a", "b", "c"}
+
+func newGroup() *group { return &group{meters: [3]*Meter{NewMeter(), NewMeter(), NewMeter()}} }
+
+func (g *group) call(i, n int, took time.Duration, err error) {
+	for range n {
+		c := g.meters[i].Begin(time.Now(), time.Time{})
+		c.End(took, false, err)
+	}
+}
+
+// report lets an interval pass, and returns the problems.
+func (g *group) report(t *testing.T) (problems []string) {
+	time.Sleep(Interval)
+	for i, m := range g.meters {
+		if err := g.Put("g", uris[i], new(m.Report())); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, m := range g.Group("g", uris) {
+		problems = append(problems, m.Problem)
+	}
+	return problems
+}
+
+func TestProblems(t *testing.T) {
+	hang := func(timeout time.Duration, calls int) func(*group, int) {
+		return func(g *group, round int) {
+			var deadline time.Time
+			if timeout > 0 {
+				deadline = time.Now().Add(timeout)
+			}
+			if g.call(0, calls, 0, nil); round == 0 {
+				g.meters[0].Begin(time.Now(), deadline)
+			}
+		}
+	}
+	for name, row := range map[string]struct {
+		suspect func(g *group, round int)
+		want    string
+	}{
+		"idle":  {func(*group, int) {}, ""},
+		"fails": {func(g *group, _ int) { g.call(0, 20, 0, errDatabase) }, Failing},
+		"fails its few trial calls": {func(g *group, round int) {
+			if round < 10 || round%15 == 0 {
+				g.call(0, 1, 0, errDatabase)
+			}
+		}, Failing},
+		"has recovered": {func(g *group, round int) {
+			if g.call(0, 5, 0, nil); round < 10 {
+				g.call(0, 1000, 0, errDatabase)
+			}
+		}, ""},
+		"is slow":                  {func(g *group, _ int) { g.call(0, 1, time.Second, nil) }, Slow},
+		"hangs past a deadline":    {hang(time.Second, 20), Hung},
+		"hangs without a deadline": {hang(0, 0), Hung},
+		"has one long call":        {hang(time.Hour, 20), ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup()
+			for round := range 500 {
+				row.suspect(g, round)
+				g.call(1, 20, 0, nil)
+				g.call(2, 20, 0, nil)
+				if got := g.report(t); round > 35 && !slices.Equal(got, []string{row.want, "", ""}) {
+					t.Fatalf("a member that %s, round %d: got %q, want %q", name, round, got, row.want)
+				}
+			}
+		})
+	}
+}
+
+func TestOrdinaryExceptionsAreNoProblem(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for _, share := range []float64{0.05, 0.3, 0.9, 1} {
+		for _, rate := range []int{1, 30} {
+			synctest.Test(t, func(t *testing.T) {
+				g := newGroup()
+				for round := range 1000 {
+					for range rate {
+						g.call(r.IntN(3), 1, 0, map[bool]error{true: errDatabase}[r.Float64() < share])
+					}
+					if got := g.report(t); strings.Join(got, "") != "" {
+						t.Fatalf("share %v, rate %d, round %d: got %q", share, rate, round, got)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestFiguresRestartAndExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup()
+		for range 30 {
+			g.call(0, 6, 250*time.Millisecond, nil)
+			g.call(0, 2, 250*time.Millisecond, errDatabase)
+			g.report(t)
+		}
+		if m := g.Group("g", uris)[0]; m.Calls != 4 || m.Errors != 1 || m.Mean != 250 || len(m.Total.Error) != maxError {
+			t.Errorf("got %+v", m)
+		}
+		g.meters[0] = NewMeter()
+		if g.report(t); g.Group("g", uris)[0].Calls != 0 {
+			t.Errorf("after a restart: got %+v", g.Group("g", uris)[0])
+		}
+		if g.Put("g", "a", &Report{Seconds: math.NaN()}) == nil {
+			t.Error("NaN is accepted")
+		}
+		time.Sleep(2 * staleAfter)
+		if g.Expire(); len(g.Group("g", uris)) != 0 {
+			t.Error("silent members are still listed")
+		}
+	})
+}

@@ -1,0 +1,102 @@
+package memberstats
+
+import (
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+// Meter measures the calls of one object.  It is safe for concurrent use.
+type Meter struct {
+	started time.Time
+	shards  [16]shard // so that calls on many cores seldom meet
+}
+
+type shard struct {
+	mu      sync.Mutex // guards what follows
+	counts  Report
+	failed  time.Time // of counts.Error
+	running []running // zero where free
+	free    []int
+}
+
+type running struct{ start, deadline time.Time }
+
+// Call is a running call.  The zero value is one that nobody measures.
+type Call struct {
+	shard *shard
+	slot  int
+}
+
+// NewMeter returns the meter of an object that starts now.
+func NewMeter() *Meter { return &Meter{started: time.Now()} }
+
+// Begin records the start of a call.  A zero deadline means none.
+func (m *Meter) Begin(start, deadline time.Time) Call {
+	s := &m.shards[rand.N(len(m.shards))]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.free) == 0 {
+		s.free, s.running = append(s.free, len(s.running)), append(s.running, running{})
+	}
+	slot := s.free[len(s.free)-1]
+	s.free, s.running[slot] = s.free[:len(s.free)-1], running{start, deadline}
+	return Call{s, slot}
+}
+
+// End records the end of the call, unless that was done.
+func (c *Call) End(took time.Duration, refused bool, err error) {
+	s := c.shard
+	if s == nil {
+		return
+	}
+	c.shard = nil
+	var text string
+	if err != nil {
+		text = clip(err.Error())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := &s.running[c.slot]; !refused && !r.deadline.IsZero() && r.deadline.Sub(r.start) <= took {
+		s.counts.Late++
+	}
+	s.free, s.running[c.slot] = append(s.free, c.slot), running{}
+	s.counts.Calls++
+	if s.counts.Seconds += took.Seconds(); took > slowCall {
+		s.counts.Slow++
+	}
+	if refused {
+		s.counts.Refused++
+	} else if err != nil {
+		s.counts.Errors++
+	}
+	if err != nil {
+		s.counts.Error, s.failed = text, time.Now()
+	}
+}
+
+// Report returns the statistics so far.
+func (m *Meter) Report() Report {
+	now := time.Now()
+	r := Report{Uptime: now.Sub(m.started).Seconds()}
+	var failed time.Time
+	for i := range m.shards {
+		s := &m.shards[i]
+		s.mu.Lock()
+		r.Calls, r.Errors, r.Refused = r.Calls+s.counts.Calls, r.Errors+s.counts.Errors, r.Refused+s.counts.Refused
+		r.Late, r.Slow, r.Seconds = r.Late+s.counts.Late, r.Slow+s.counts.Slow, r.Seconds+s.counts.Seconds
+		if s.failed.After(failed) {
+			failed, r.Error, r.ErrorAge = s.failed, s.counts.Error, time.Since(s.failed).Seconds()
+		}
+		for _, c := range s.running {
+			if !c.start.IsZero() {
+				r.Oldest = max(r.Oldest, now.Sub(c.start).Seconds())
+			}
+			if !c.deadline.IsZero() {
+				r.Overdue = max(r.Overdue, now.Sub(c.deadline).Seconds())
+			}
+		}
+		s.mu.Unlock()
+	}
+	return r
+}

@@ -1,0 +1,58 @@
+// Package memberstats has the statistics that the members of groups send to the nodes: how a Go
+// server measures them, and how a node keeps and compares them.  They never enter the Raft log.
+package memberstats
+
+import "time"
+
+const (
+	// Interval is the time between two reports of a member.
+	Interval = 2 * time.Second
+
+	slowCall = 500 * time.Millisecond // the Python package has the same
+	maxError = 200                    // characters
+)
+
+// Report is what a member says about itself.  The counts are those since its start.
+type Report struct {
+	Uptime  float64 `pyro:"uptime" json:"uptime_seconds"`
+	Calls   uint64  `pyro:"calls" json:"calls"` // that have ended, in whatever way
+	Errors  uint64  `pyro:"errors" json:"errors"`
+	Refused uint64  `pyro:"refused" json:"refused"` // not executed
+	Late    uint64  `pyro:"late" json:"late"`       // ended after their deadlines
+	Slow    uint64  `pyro:"slow" json:"slow"`       // took over half a second
+	Seconds float64 `pyro:"seconds" json:"seconds"` // that the calls took together
+
+	Oldest  float64 `pyro:"oldest" json:"oldest_call_seconds"` // the age of the oldest running call
+	Overdue float64 `pyro:"overdue" json:"overdue_seconds"`    // the most by which one has passed its deadline
+
+	Error    string  `pyro:"error" json:"latest_error"`
+	ErrorAge float64 `pyro:"error_age" json:"latest_error_age_seconds"`
+}
+
+// The problems of a member.
+const (
+	Failing = "failing"
+	Hung    = "hung"
+	Slow    = "slow"
+)
+
+// Member is what a node knows about a member.  The rates and the mean cover about half a minute.
+type Member struct {
+	Group string `pyro:"group" json:"group"`
+	URI   string `pyro:"uri" json:"uri"`
+	Total Report `pyro:"total" json:"total"`
+
+	Calls   float64 `pyro:"calls" json:"calls_per_second"`
+	Errors  float64 `pyro:"errors" json:"errors_per_second"`
+	Refused float64 `pyro:"refused" json:"refused_per_second"`
+	Mean    float64 `pyro:"mean" json:"mean_ms"`
+
+	Problem  string `pyro:"problem" json:"problem"`   // Failing, Hung, Slow, or empty
+	Evidence string `pyro:"evidence" json:"evidence"` // for the problem, without the text of errors
+}
+
+// clip bounds the text of an error, and makes it valid UTF-8.
+func clip(text string) string {
+	runes := []rune(text[:min(len(text), 4*maxError)])
+	return string(runes[:min(len(runes), maxError)])
+}

@@ -1,0 +1,111 @@
+package memberstats
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	maxMembers = 10_000
+	staleAfter = 10 * Interval
+
+	// In seconds of a member's uptime:
+	sampleEvery = 5
+	window      = 30
+	maxHistory  = 600
+)
+
+// Table has the reports that a node has received.  The zero value is ready, and safe for concurrent use.
+type Table struct {
+	mu      sync.Mutex
+	members map[key]*history
+}
+
+type key struct{ group, uri string }
+
+type history struct {
+	latest   Report
+	received time.Time
+	samples  []counts // the oldest first; never empty
+}
+
+// counts are those of a report, or their growth between two.
+type counts struct{ uptime, calls, errors, refused, late, slow, seconds float64 }
+
+func countsOf(r *Report) counts {
+	return counts{r.Uptime, float64(r.Calls), float64(r.Errors), float64(r.Refused), float64(r.Late), float64(r.Slow), r.Seconds}
+}
+
+func (c counts) since(o counts) counts {
+	return counts{c.uptime - o.uptime, c.calls - o.calls, c.errors - o.errors, c.refused - o.refused, c.late - o.late, c.slow - o.slow, c.seconds - o.seconds}
+}
+
+// Put records a report, and bounds its text in place.
+func (t *Table) Put(group, uri string, r *Report) error {
+	for _, seconds := range []float64{r.Uptime, r.Seconds, r.Oldest, r.Overdue, r.ErrorAge} {
+		if !(seconds >= 0 && seconds < 1e15) {
+			return errors.New("a time is negative or not finite")
+		}
+	}
+	r.Error = clip(r.Error)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h, now := t.members[key{group, uri}], countsOf(r)
+	if h == nil && len(t.members) >= maxMembers {
+		return errors.New("the node has the statistics of too many members")
+	}
+	if h == nil || r.Uptime < h.latest.Uptime || r.Calls < h.latest.Calls { // it has restarted
+		if h = (&history{samples: []counts{now}}); r.Uptime <= window {
+			h.samples[0] = counts{}
+		}
+		if t.members == nil {
+			t.members = map[key]*history{}
+		}
+		t.members[key{group, uri}] = h
+	}
+	if r.Uptime-h.samples[len(h.samples)-1].uptime >= sampleEvery {
+		h.samples = append(slices.DeleteFunc(h.samples, func(c counts) bool { return r.Uptime-c.uptime > maxHistory }), now)
+	}
+	h.latest, h.received = *r, time.Now()
+	return nil
+}
+
+// Expire forgets the members that have stopped reporting.
+func (t *Table) Expire() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.members, func(_ key, h *history) bool { return time.Since(h.received) > staleAfter })
+}
+
+// recent returns the counts of the latest window, extended as far as it takes to have that many calls.
+func (h *history) recent(calls float64) (c counts) {
+	for _, sample := range slices.Backward(h.samples) {
+		if c = countsOf(&h.latest).since(sample); c.uptime >= window && c.calls >= calls {
+			break
+		}
+	}
+	return c
+}
+
+// Group returns those of a group's members that report, each compared with the others.
+func (t *Table) Group(name string, uris []string) (members []Member) {
+	var evidence []counts
+	t.mu.Lock()
+	for _, uri := range uris {
+		if h := t.members[key{name, uri}]; h != nil {
+			c := h.recent(0)
+			seconds := max(c.uptime, 1)
+			members = append(members, Member{
+				Group: name, URI: uri, Total: h.latest,
+				Calls: c.calls / seconds, Errors: c.errors / seconds, Refused: c.refused / seconds, Mean: 1000 * c.seconds / max(c.calls, 1),
+			})
+			evidence = append(evidence, h.recent(minCalls)) // clients send few calls to a member that fails
+		}
+	}
+	t.mu.Unlock()
+	judge(members, evidence)
+	return members
+}

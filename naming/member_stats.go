@@ -1,0 +1,86 @@
+package naming
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+)
+
+// MemberStats are the statistics of one member of a group; docs/status.md lists the fields.
+type MemberStats = memberstats.Member
+
+// MemberStats returns what the members of a group have reported, or with an empty name those of all
+// groups that the caller may look up.  Only servers of [Serve] and of the Python package report.
+func (o *Operator) MemberStats(ctx context.Context, group string) (members []MemberStats, err error) {
+	err = o.client.call(ctx, o.client.admin, "member_stats", &members, group)
+	return members, oldNodesIfNoMethod(err)
+}
+
+// meters is the observer of a daemon whose objects are members.  It wraps the program's own, if any.
+type meters struct {
+	next    core.Observer
+	objects map[string]*memberstats.Meter
+}
+
+func newMeters(objects map[string]any, next core.Observer) *meters {
+	m := &meters{next, map[string]*memberstats.Meter{}}
+	for name := range objects {
+		m.objects[name] = memberstats.NewMeter()
+	}
+	return m
+}
+
+func (m *meters) ObserveConn(e core.ConnEvent) {
+	if m.next != nil {
+		m.next.ObserveConn(e)
+	}
+}
+
+func (m *meters) Method(object, method string) core.CallObserver {
+	o := &meteredMethod{meter: m.objects[object]}
+	if m.next != nil {
+		o.next = m.next.Method(object, method)
+	}
+	return o
+}
+
+type meteredMethod struct {
+	next  core.CallObserver
+	meter *memberstats.Meter
+}
+
+// Meter makes the daemon record the calls there.
+func (m *meteredMethod) Meter() *memberstats.Meter { return m.meter }
+
+func (m *meteredMethod) ObserveCall(o core.Observation) {
+	if m.next != nil {
+		m.next.ObserveCall(o)
+	}
+}
+
+// start sends the statistics to the nodes until stop is called.
+func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.URI) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		for pause := memberstats.Interval; deadline.Sleep(ctx, pause); {
+			pause = memberstats.Interval
+			for group, uri := range uris {
+				// The next report makes up for a lost one.
+				if err := ns.call(ctx, ns.admin, "report_stats", nil, group, uri.String(), m.objects[group].Report()); errors.Is(err, python.AttributeError) {
+					pause = 15 * time.Second // nodes of an earlier release
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		loop.Wait()
+	}
+}
