@@ -30,7 +30,10 @@ var _ = rows(
 			return w.statusSays(0, "failing")
 		})
 		for _, command := range [][]string{{"ns", "members", w.name}, {"top", "--once"}} {
-			eventually(t, command[0]+" shows the error", func() bool { return strings.Contains(w.nodes.admin(t, command...), "ValueError") })
+			eventually(t, command[0]+" shows the error", func() bool {
+				out, err := w.nodes.command(w.nodes.Program, command...).Output()
+				return err == nil && strings.Contains(string(out), "ValueError")
+			})
 		}
 	}},
 	row{rule: 10, name: "one member is slow", servers: goGroup | pythonGroup, clients: blockingClient, members: 2, ownNodes: true, run: func(t *testing.T, w *world) {
