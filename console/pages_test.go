@@ -498,6 +498,13 @@ func TestChanges(t *testing.T) {
 			"/change?do=unregister&name=clock", []string{"Lookups of clock will fail."}, "clock is unregistered.",
 			func(n *consoletest.Node, _ *consoletest.Load) bool { return n.LocalView().Count() == 1 },
 		},
+		"drain a member": {
+			"/change?do=drain-member&name=bank&member=b", []string{"New calls of bank go to the other members"}, "h:2 is out of service.",
+			func(n *consoletest.Node, _ *consoletest.Load) bool {
+				g, _ := n.LocalView().Group("bank")
+				return g.Members[1].IsDrained()
+			},
+		},
 		"leave": {
 			"/change?do=leave&name=bank&member=b", []string{"1 of 2 members stays, and 1 of them answers."}, "h:2 was removed from bank.",
 			func(n *consoletest.Node, _ *consoletest.Load) bool {

@@ -198,3 +198,17 @@ def test_known_clients_reconnect_without_nodes(tmp_path):
             call(JOE, "wipe")
         with pytest.raises(Pyro5.errors.CommunicationError, match="cannot verify"):
             call(JOE + "x", "who")
+
+
+def test_only_operators_of_a_group_see_its_errors(nodes):
+    with serving(nodes, "shop.stats") as server:
+        with pc.connect(nodes.address, secret=ANN, timeout=60) as cluster, pytest.raises(PermissionError):
+            cluster.proxy(server.name).fail()
+        deadline = time.monotonic() + 60
+        for node in nodes.address.split(","):  # the member has told only one
+            with stock(f"PYRO:Pyro.Cluster@{node}", ANN) as ann, stock(f"PYRO:Pyro.Cluster@{node}", JOE) as joe:
+                while not any(member["total"]["errors"] for member in ann.member_stats(server.name)):
+                    assert time.monotonic() < deadline
+                    time.sleep(0.1)
+                assert ann.member_stats(server.name)[0]["total"]["error"].startswith("fail: PermissionError")
+                assert joe.member_stats(server.name)[0]["total"]["error"] == ""
