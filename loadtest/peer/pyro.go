@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 )
 
 // PyroObject is the id of the object that the server of [Pyro] serves.
@@ -47,8 +48,16 @@ func serveDynamic(ctx context.Context, ln net.Listener, s *Service) error {
 }
 
 func serveDefault(ctx context.Context, ln net.Listener, s *Service) error {
-	return servePyro(ctx, ln, core.DaemonOptions{}, object{s}, objectOptions())
+	return servePyro(ctx, ln, core.DaemonOptions{Observer: &metered{memberstats.NewMeter()}}, object{s}, objectOptions())
 }
+
+// metered makes a daemon keep statistics, as naming.Serve does for the member of a group.
+type metered struct{ meter *memberstats.Meter }
+
+func (m *metered) Meter() *memberstats.Meter            { return m.meter }
+func (m *metered) Method(_, _ string) core.CallObserver { return m }
+func (*metered) ObserveCall(core.Observation)           {}
+func (*metered) ObserveConn(core.ConnEvent)             {}
 
 // objectOptions expose an object under the same names as the generated skeleton does.
 func objectOptions() expose.Options {
