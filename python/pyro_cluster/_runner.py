@@ -19,7 +19,12 @@ from ._context import task_factory, with_pyro_context
 from ._expose import Operation
 
 _DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict})
+_LOSS_CHECK = 0.1  # seconds
 _CLEANUP_WAIT = 5.0  # seconds for which an async generator is awaited when it is left; its cleanup then goes on alone
+
+
+class ReaderGone(Exception):
+    """Ends an iterator, and is no fault of its method."""
 
 
 def contain(function: Callable[[Any], Any], argument: object) -> Any:
@@ -94,7 +99,7 @@ class Runner:
         values, steps = current_context.to_global(), queue.SimpleQueue[Any]()
         task = self._start(_pump(items, steps), values)
         task.add_done_callback(lambda _: steps.put(None))
-        while step := steps.get():
+        while step := _next_step(steps, task):
             item, resume = step
             current_context.from_global(values)
             try:
@@ -107,6 +112,15 @@ class Runner:
             values.update(current_context.to_global())
             resume(True)
         task.result()
+
+
+def _next_step(steps: queue.SimpleQueue[Any], task: Future[Any]) -> Any:
+    """Wait for the generator, and cancel it if its reader hangs up: it would take an item that nobody gets."""
+    while not current_context.client.is_lost():
+        with contextlib.suppress(queue.Empty):
+            return steps.get(timeout=_LOSS_CHECK)
+    task.cancel()
+    raise ReaderGone("the client has hung up")
 
 
 async def _pump(items: Any, steps: queue.SimpleQueue[Any]) -> None:

@@ -17,7 +17,7 @@ from Pyro5.callcontext import current_context
 from ._context import CURRENT
 from ._guard import Guard
 from ._reactor import REACTOR
-from ._runner import contain
+from ._runner import ReaderGone, contain
 from ._server_connection import Connection
 
 _EXPIRY_INTERVAL = 1.0
@@ -59,7 +59,7 @@ class Iterators:
                 self._guard.check(step._identity, str(call._member))
             return entry.context.run(contain, next, entry.items)
         except Exception as error:
-            if not isinstance(error, StopIteration):
+            if not isinstance(error, StopIteration | ReaderGone):
                 step._member = call._member  # counts as an exception of the method
                 self._on_error(str(call._member), error)
             self.close(streamId)

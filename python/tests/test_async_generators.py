@@ -3,6 +3,7 @@
 import asyncio
 import contextvars
 import queue
+from concurrent.futures import ThreadPoolExecutor
 
 import pyro_cluster as pc
 import pytest
@@ -22,6 +23,13 @@ class Rows:
         finally:
             await asyncio.sleep(0.001)
             TENANT.reset(token)
+            self.events.put("released")
+
+    async def feed(self):
+        try:
+            self.events.put("waiting")
+            yield await asyncio.Queue().get()
+        finally:
             self.events.put("released")
 
     async def timed(self):
@@ -51,3 +59,13 @@ def test_context_cancellation_and_cleanup(shared_cluster, cls):
         assert [next(items), next(items)] == ["first", "timed out"]
         with pytest.raises(KeyError):
             next(items)
+
+
+@pytest.mark.parametrize("cls", [Rows, TypedRows])
+def test_a_waiting_generator_ends_with_its_reader(shared_cluster, cls):
+    served = cls()
+    with pc.Server("generators.feed", served, cluster=shared_cluster.address) as server, ThreadPoolExecutor() as pool:
+        with pc.connect(shared_cluster.address, timeout=60) as cluster:
+            pool.submit(next, cluster.proxy(server.uri).feed())
+            assert served.events.get(timeout=60) == "waiting"
+        assert served.events.get(timeout=30) == "released"
