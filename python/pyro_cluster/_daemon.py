@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import logging
+import os
 import socket
 import ssl
 import sys
@@ -33,6 +34,7 @@ MAX_CONNECTIONS = 10_000
 MAX_HANDSHAKE_BYTES = 64 << 10
 _HANDSHAKE_TIMEOUT = 10.0
 _REFUSAL_TIMEOUT = 1.0  # for a handshake beyond max_connections
+_SPARE_FILES = 12  # few enough for 1,000 clients within the common limit of 1,024
 _MIN_IDLE = 1.0  # seconds; on a connection that was used since, a request may be on its way
 _POLL_INTERVAL = 0.05  # while draining
 _QUIET = 0.3  # seconds without a request, after which no more are taken to be on their way
@@ -74,6 +76,7 @@ class Daemon:
         self._validate = validate
         self._connections: set[Connection] = set()
         self._draining = False
+        self._highest_fd = 0
         reset_after_fork(self)
 
     def after_fork(self) -> None:
@@ -116,6 +119,7 @@ class Daemon:
     def _accept(self) -> None:
         try:
             sock, peer = self._listener.accept()
+            self._keep_files_free(sock.fileno())
             threading.Thread(
                 target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True
             ).start()
@@ -129,6 +133,19 @@ class Daemon:
             if out_of_files or isinstance(error, RuntimeError):
                 self._close_idlest()
             time.sleep(0.1)  # the other listeners of the process would fail alike
+
+    def _keep_files_free(self, newest: int) -> None:
+        """Leave the application some files. Descriptors are the lowest free, so a high one shows a shortage."""
+        if sys.platform != "win32":
+            self._highest_fd = max(self._highest_fd, newest)
+            most = resource.getrlimit(resource.RLIMIT_NOFILE)[0] - _SPARE_FILES
+            if 0 < most <= self._highest_fd and not _raise_file_limit():
+                try:
+                    excess = len(os.listdir("/dev/fd")) - most
+                except OSError:
+                    excess = _SPARE_FILES if newest >= most else 1
+                for _ in range(excess):
+                    self._close_idlest()
 
     def _close_idlest(self) -> bool:
         """Make room for a connection. Idle ones stay until then, because stock proxies do not reconnect."""

@@ -37,7 +37,10 @@ var _ = rows(
 			idle[i] = directProxy(t, w, core.ProxyOptions{})
 			must(t, idle[i].Call(t.Context(), "echo", nil, i))
 		}
-		w.each(t, func(t *testing.T, c *client) { c.do("write", nothing).want(t, succeeded) })
+		w.each(t, func(t *testing.T, c *client) {
+			// The method opens a file.  The threads of evicted connections may need a moment to close theirs.
+			eventually(t, "a call succeeds", func() bool { return c.do("write", nothing).Outcome == succeeded })
+		})
 	}},
 	row{rule: 2, name: "large handshake", servers: pythonGroup | pythonReplicated, clients: blockingClient, members: 1, run: func(t *testing.T, w *world) {
 		p := directProxy(t, w, core.ProxyOptions{Handshake: strings.Repeat("x", 1<<20)})
