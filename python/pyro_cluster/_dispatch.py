@@ -155,7 +155,7 @@ class Dispatcher:
         except Overloaded as error:
             return NOT_EXECUTED, refusal(request, _not_admitted(error))
         except Exception as error:  # noqa: BLE001 - the caller gets it
-            return EXCEPTION, _failure(request, _with_traceback(error), server=connection.hidden_address())
+            return EXCEPTION, _failure(request, _with_traceback(error), server=connection.hidden_address(), typed=typed)
 
     def _call(
         self,
@@ -325,10 +325,11 @@ def _failure(
     annotations: Mapping[str, bytes] | None = None,
     flags: int = 0,
     server: str | None = None,
+    typed: bool = False,
 ) -> bytes:
     serializer = serializer_of(request)
     try:
-        payload = _exceptions.dump(serializer, error, server)
+        payload = _exceptions.dump(serializer, error, server, typed)
     except Exception as reason:  # noqa: BLE001 - serializers raise all kinds
         plain = errors.PyroError(f"Error serializing exception: {reason}. Original exception: {type(error)}: {error}")
         vars(plain)["_pyroTraceback"] = vars(error).get("_pyroTraceback")

@@ -19,6 +19,7 @@ from Pyro5 import errors, serializers
 
 from . import _packed, _serpent, _values
 from ._errors import RemoteError
+from ._hints import Hint
 from ._state_graph import slots
 from ._values import Serializer
 
@@ -29,8 +30,12 @@ class RemoteTraceback(Exception):
     """The ``__cause__`` of a remote exception. It makes the server's frames a part of the client's traceback."""
 
 
-def dump(serializer: Serializer, error: BaseException, server: str | None = None) -> bytes:
+def dump(serializer: Serializer, error: BaseException, server: str | None = None, typed: bool = False) -> bytes:
     described = _describe(error)
+    if typed and isinstance(described, dict):
+        with contextlib.suppress(Exception):
+            return dump(serializer, error, server)
+        described = Hint.of(Any, "exception").dump(described, serializer.serializer_id)  # such as UUIDs as keys
     if server and isinstance(described, dict):
         described["server"] = server
     if isinstance(described, dict) and "slots" in described:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence, ValuesView
 from itertools import chain
 from typing import Any, get_type_hints
 
@@ -45,6 +45,11 @@ class Records:
             ):
                 raise TypeError("a set cannot have records with init=False fields: use a list")
         self.has_models = any(map(is_model, self._classes.values()))
+
+    def is_foreign(self, value: object) -> bool:
+        """Report whether the value is a record, and of none of the hint's classes."""
+        own = (_fits(type(value), None, cls) for cls in self._classes.values())
+        return bool(self._classes and _field_names(type(value))) and not any(own)
 
     def fill_defaults(self, value: object) -> None:
         """msgspec leaves the default of a dataclass in its class, where it is neither sent on nor pickled."""
@@ -175,11 +180,15 @@ def mark_unset(value: Any, unset: Any) -> None:
 
 def _children(value: Any) -> Iterator[tuple[str, Any]]:
     items: Any
-    if isinstance(value, dict):
+    if isinstance(value, Mapping):
         items = value.items()
-    elif isinstance(value, list | tuple):
+    elif isinstance(value, Sequence | ValuesView):
         items = enumerate(value)
     else:
         names = getattr(value, "__struct_fields__", None) or _field_names(type(value))
         items = ((name, getattr(value, name, None)) for name in names)
-    return ((str(key), item) for key, item in items if not isinstance(item, str | int | float | None))
+    return (
+        (str(key), item)
+        for key, item in items
+        if not isinstance(item, str | bytes | bytearray | memoryview | int | float | None)
+    )

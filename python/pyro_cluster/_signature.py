@@ -137,23 +137,46 @@ def signatures_of(
 ) -> dict[tuple[str, str], Signature]:
     """Return the signatures by the method of a request, and the member that it names."""
     found = {}
-    for name, member in {**methods, **properties}.items():
+    for name in *methods, *properties:
         try:
             if name in methods:
                 found[name, name] = Signature(name, *_describe_method(cls, name))
                 continue
-            getter = member.func if isinstance(member, functools.cached_property) else member.fget
-            hint = _hints(cls, getter).get("return", Any) if getter else Any
+            hint, assigned = _describe_property(cls, name)
             found["__getattr__", name] = Signature(name, [], {"return": hint}, getattr)
-            if setter := getattr(member, "fset", None):
-                hint = _hints(cls, setter).get(list(inspect.signature(setter).parameters)[-1], hint)
             value = Parameter("value", Parameter.POSITIONAL_ONLY)
-            found["__setattr__", name] = Signature(name, [value], {"value": hint}, setattr)
+            found["__setattr__", name] = Signature(name, [value], {"value": assigned}, setattr)
         except NameError as error:
             raise NameError(f"{cls.__qualname__}.{name}: its type hints must exist at run time: {error}") from None
         except (TypeError, ValueError) as error:
             raise TypeError(f"{cls.__qualname__}.{name}: {error}") from None
     return found
+
+
+def _describe_property(cls: type, name: str) -> tuple[Any, Any]:
+    """Return the hints for reading and for setting. Each comes from the nearest class that has one."""
+    read, assigned = [], []
+    for base in cls.__mro__:
+        member, bound = vars(base).get(name), _type_arguments(cls, base, {})
+        getter = member.func if isinstance(member, functools.cached_property) else getattr(member, "fget", None)
+        if getter and "return" in (hints := _hints(cls, getter)):
+            read.append(_substitute(hints["return"], bound))
+        if setter := getattr(member, "fset", None):
+            assigned += [_substitute(hint, bound) for key, hint in _hints(cls, setter).items() if key != "return"][-1:]
+        if read:
+            break
+    return [*read, Any][0], [*assigned, *read, Any][0]
+
+
+def _renames(old: Any, new: Any) -> dict[str, str]:
+    """Return the positional parameters that an override calls by other names."""
+    before, now = inspect.signature(old).parameters, inspect.signature(new).parameters
+    pairs = zip(before.values(), now.values(), strict=False)
+    return {
+        a.name: b.name
+        for a, b in pairs
+        if max(a.kind, b.kind) <= Parameter.POSITIONAL_OR_KEYWORD and a.name not in now and b.name not in before
+    }
 
 
 def _describe_method(cls: type, name: str) -> tuple[list[Parameter], dict[str, Any]]:
@@ -167,7 +190,9 @@ def _describe_method(cls: type, name: str) -> tuple[list[Parameter], dict[str, A
     for base in cls.__mro__:
         if name in vars(base) and callable(version := getattr(base, name)):
             bound = _type_arguments(cls, base, {})
-            hints = {key: _substitute(hint, bound) for key, hint in _hints(cls, version).items()} | hints
+            own = _hints(cls, version)
+            renamed = _renames(version, method) if own else {}
+            hints = {renamed.get(key, key): _substitute(hint, bound) for key, hint in own.items()} | hints
             if "return" in hints and all(parameter.name in hints for parameter in parameters):
                 break
     return parameters, hints

@@ -36,7 +36,8 @@ def check(cls: Any) -> None:
     """Raise TypeError unless load() can make a class that msgspec does not know."""
     if is_model(cls):
         if "by_name" not in inspect.signature(getattr(cls, "model_validate", check)).parameters:
-            raise TypeError(f"{cls.__name__} needs pydantic 2.11 or newer")
+            raise TypeError(f"{cls.__name__} needs pydantic 2.11 or newer, and a model_validate that takes by_name")
+        _check_aliases(cls)
     elif cls is not object and not _is(cls, "numpy", "ndarray"):
         raise TypeError(f"{cls!r} is no dataclass, attrs class, pydantic model or supported standard type")
 
@@ -129,18 +130,41 @@ def load(cls: Any, data: Any) -> Any:
 @functools.lru_cache(maxsize=1024)
 def _has_ambiguous_alias(cls: Any) -> bool:
     """Report whether a model, or one within it, has an alias that is the name of another field."""
-    pending, seen = [cls], set()
+    return any(
+        alias != name and alias in list(model.model_fields)
+        for model in _models(cls)
+        for name, field in model.model_fields.items()
+        for alias in getattr(field.validation_alias, "choices", [field.validation_alias])
+    )
+
+
+def _models(cls: Any) -> set[Any]:
+    """Return a model and those within it."""
+    pending, found = [cls], set[Any]()
     while pending:
         hint = pending.pop()
         pending += typing.get_args(hint)
-        if is_model(hint) and hint not in seen:
-            seen.add(hint)
-            for name, field in hint.model_fields.items():
-                aliases = getattr(field.validation_alias, "choices", [field.validation_alias])
-                if any(alias != name and alias in list(hint.model_fields) for alias in aliases):
-                    return True
-                pending.append(field.annotation)
-    return False
+        if is_model(hint) and hint not in found:
+            found.add(hint)
+            pending += [field.annotation for field in hint.model_fields.values()]
+    return found
+
+
+def _check_aliases(cls: Any) -> None:
+    """pydantic forgets ``by_name`` below an ``__init__``, and before 2.14 below a wrap validator."""
+    old = tuple(map(int, sys.modules["pydantic"].VERSION.split(".")[:2])) < (2, 14)
+    for outer in _models(cls):
+        decorators = outer.__pydantic_decorators__
+        validators = [*decorators.model_validators.values(), *decorators.field_validators.values()]
+        if outer.__pydantic_custom_init__ or (old and any(each.info.mode == "wrap" for each in validators)):
+            for model in _models(outer):
+                by_name = model.model_config.get("validate_by_name") or model.model_config.get("populate_by_name")
+                aliased = any(field.validation_alias not in (None, name) for name, field in model.model_fields.items())
+                if aliased and not by_name:
+                    raise TypeError(
+                        f"the aliased fields of {model.__name__} would be lost in the __init__ or a wrap validator "
+                        f"of {outer.__name__}: set validate_by_name=True in its configuration"
+                    )
 
 
 def _adapt(data: Any, hint: Any) -> Any:

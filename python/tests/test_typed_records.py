@@ -62,6 +62,17 @@ class Repository(Generic[T]):
     def classes(self, items: list[T]) -> list[str]:
         return [type(item).__name__ for item in items]
 
+    @property
+    def last(self) -> T:
+        return CostedLine(self._sku)
+
+    @last.setter
+    def last(self, item: T) -> None:
+        self._sku = item.sku
+
+    def class_of(self, item: T) -> str:
+        raise NotImplementedError
+
 
 @pc.typed
 class Shop(Repository[Line]):
@@ -76,6 +87,12 @@ class Shop(Repository[Line]):
 
     def durations(self) -> Any:
         return [timedelta(seconds=90), numpy.timedelta64(10**9, "ns")]
+
+    def class_of(self, renamed):
+        return type(renamed).__name__
+
+    def reserve(self, counts: dict[uuid.UUID, int]) -> None:
+        raise LookupError(counts)
 
     def buy(self) -> None:
         raise SoldOut(sku="tea")
@@ -105,6 +122,7 @@ def test_a_nil_map_of_go_is_empty(proxy):
 def test_unset_fields_stay_unset(proxy):
     users, want = [User(name="bo"), User(pays=Card(number=4))], [{"name": "bo"}, {"pays": {"number": 4}}]
     assert proxy(Shop).patch(users) == proxy(Shop).patch(users=users) == want
+    assert proxy(Shop).patch(dict(enumerate(users)).values()) == want
 
 
 def test_a_subclass_keeps_its_own_fields_back(proxy):
@@ -164,3 +182,37 @@ def test_an_ordered_dict_keeps_its_order():
     recent = OrderedDict(a=1, b=2)
     recent.move_to_end("a")
     assert list(Hint(dict[str, int], "result").dump(recent, SERPENT)) == ["b", "a"]
+
+
+def test_a_property_inherits_its_hint(proxy):
+    proxy(Shop).last = Line("tea")
+    assert proxy().last == TEA
+
+
+def test_a_renamed_parameter_inherits_its_hint(proxy):
+    assert proxy().class_of(TEA) == "Line"
+
+
+def test_an_exception_with_typed_keys_keeps_its_class(proxy):
+    with pytest.raises(LookupError, match=str(key := uuid.uuid4())):
+        proxy(Shop).reserve({key: 1})
+
+
+def test_aliases_that_would_be_lost_are_refused():
+    class Order(pydantic.BaseModel):
+        credit: int = pydantic.Field(0, alias="giftCredit")
+
+        def __init__(self, **fields):
+            super().__init__(**fields)
+
+    class ByName(Order, validate_by_name=True):
+        pass
+
+    with pytest.raises(TypeError, match="validate_by_name"):
+        Hint(Page[Order], "order")
+    assert Hint(ByName, "order").load({"credit": 25}).credit == 25
+
+
+def test_an_event_of_another_class_is_refused(cluster):
+    with pytest.raises(TypeError, match="Card"):
+        cluster.publish("records", Card(), type=User)
