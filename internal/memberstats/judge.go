@@ -27,8 +27,8 @@ func judge(members []Member, evidence []counts) {
 		for _, c := range evidence {
 			all = share{all.bad + bad(c), all.calls + c.calls}
 		}
-		for _, c := range evidence {
-			if bad(c)*all.calls <= all.bad*c.calls {
+		for i, c := range evidence {
+			if members[i].Calls > 0 && bad(c)*all.calls <= all.bad*c.calls {
 				peers = share{peers.bad + bad(c), peers.calls + c.calls}
 			}
 		}

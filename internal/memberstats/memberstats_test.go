@@ -134,3 +134,23 @@ func TestFiguresRestartAndExpiry(t *testing.T) {
 		}
 	})
 }
+
+// An idle member, such as a drained one, says nothing about how calls fare now.
+func TestOldCallsAreNoEvidence(t *testing.T) {
+	for _, errs := range [][2]error{{nil, errDatabase}, {errDatabase, nil}} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup()
+			for round := range 200 {
+				err := errs[min(round/50, 1)]
+				if round < 10 {
+					g.call(0, 20, 0, err)
+				}
+				g.call(1, 20, 0, err)
+				g.call(2, 20, 0, err)
+				if got := g.report(t); strings.Join(got, "") != "" {
+					t.Fatalf("round %d: got %q", round, got)
+				}
+			}
+		})
+	}
+}

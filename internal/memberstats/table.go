@@ -15,6 +15,7 @@ const (
 	// In seconds of a member's uptime:
 	sampleEvery = 5
 	window      = 30
+	maxIdle     = 60 // after which its calls are no evidence; clients try a failing member twice as often
 	maxHistory  = 600
 )
 
@@ -29,6 +30,7 @@ type key struct{ group, uri string }
 type history struct {
 	latest   Report
 	received time.Time
+	active   float64  // the uptime at which the calls last grew
 	samples  []counts // the oldest first; never empty
 }
 
@@ -69,6 +71,9 @@ func (t *Table) Put(group, uri string, r *Report) error {
 	if r.Uptime-h.samples[len(h.samples)-1].uptime >= sampleEvery {
 		h.samples = append(slices.DeleteFunc(h.samples, func(c counts) bool { return r.Uptime-c.uptime > maxHistory }), now)
 	}
+	if r.Calls > h.latest.Calls {
+		h.active = r.Uptime
+	}
 	h.latest, h.received = *r, time.Now()
 	return nil
 }
@@ -102,7 +107,10 @@ func (t *Table) Group(name string, uris []string) (members []Member) {
 				Group: name, URI: uri, Total: h.latest,
 				Calls: c.calls / seconds, Errors: c.errors / seconds, Refused: c.refused / seconds, Mean: 1000 * c.seconds / max(c.calls, 1),
 			})
-			evidence = append(evidence, h.recent(minCalls)) // clients send few calls to a member that fails
+			if h.latest.Uptime-h.active < maxIdle {
+				c = h.recent(minCalls) // clients send few calls to a member that fails
+			}
+			evidence = append(evidence, c)
 		}
 	}
 	t.mu.Unlock()
