@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"log/slog"
-	"os"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
@@ -76,11 +75,7 @@ func isFull(was bool, size, free, growth int64) bool {
 
 // diskGrowth implements [diskAlarm].Growth.
 func (n *Node) diskGrowth() int64 {
-	var log int64
-	if info, err := os.Stat(n.disk.Log.Path); err == nil {
-		log = info.Size()
-	}
-	return storage.Growth(log, n.machine.stateBytes.Load())
+	return storage.Growth(storage.LogBytes(n.disk.Log.Path), n.machine.stateBytes.Load())
 }
 
 // answerWhileFull answers an append by a linearizable read while a disk is full.  A refusal in the log

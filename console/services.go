@@ -145,6 +145,8 @@ func groupService(g *fsm.Group, stats []naming.MemberStats) service {
 			s.Healthy++
 		} else if s.Reason == "" && m.IsDrained() {
 			s.Reason = cmp.Or(where(m.URI), m.ID) + " is drained"
+		} else if s.Reason == "" && m.IsUnready() {
+			s.Reason = cmp.Or(where(m.URI), m.ID) + " is unready"
 		} else if s.Reason == "" {
 			s.Reason = cmp.Or(where(m.URI), m.ID) + " is unreachable"
 		}

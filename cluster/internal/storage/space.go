@@ -4,7 +4,9 @@ import (
 	"context"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 )
@@ -94,10 +96,21 @@ const (
 func Reserve(size int64) int64 { return min(size/reserveShare, MaxReserve) }
 
 // Growth returns how much more room a node may need for its log and its next snapshot, given the sizes
-// of the log's file and of the state.
+// of the log's files and of the state.
 func Growth(log, state int64) int64 {
 	const step = 16 << 20 // by which bbolt grows its file
 	// Entries keep coming while a snapshot is written, and bbolt does not fill its pages.
 	longest := 2*max(SnapshotBytes, state) + trailingBytes + trailingEvents
 	return max(longest-log, 0) + step + state
+}
+
+// LogBytes returns the size of the log at path, with the journals of its write-ahead log.
+func LogBytes(path string) (total int64) {
+	files, _ := os.ReadDir(filepath.Dir(path)) // too small a result only makes the reserve larger
+	for _, file := range files {
+		if info, err := file.Info(); err == nil && strings.HasPrefix(file.Name(), filepath.Base(path)) {
+			total += info.Size()
+		}
+	}
+	return total
 }

@@ -67,3 +67,16 @@ func TestDiskSpace(t *testing.T) {
 		t.Errorf("looked again too early: got %d bytes, want 5", got)
 	}
 }
+
+func TestLogBytesIncludeJournals(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for _, name := range []string{"raft.db", "raft.db.journal0", "raft.db.journal31", "node.json"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("x"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := LogBytes(filepath.Join(dir, "raft.db")); got != 3 {
+		t.Errorf("got %d bytes, want 3", got)
+	}
+}

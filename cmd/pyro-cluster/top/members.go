@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -18,8 +19,9 @@ var memberColumns = []column{
 
 // worstFirst returns the members with a problem, and then the busiest.
 func worstFirst(members []naming.MemberStats) []naming.MemberStats {
+	severity := []string{memberstats.Slow, memberstats.Failing, memberstats.Hung}
 	return slices.SortedStableFunc(slices.Values(members), func(a, b naming.MemberStats) int {
-		return cmp.Or(cmp.Compare(b.Problem, a.Problem), cmp.Compare(b.Calls, a.Calls))
+		return cmp.Or(cmp.Compare(slices.Index(severity, b.Problem), slices.Index(severity, a.Problem)), cmp.Compare(b.Calls, a.Calls))
 	})
 }
 
@@ -37,7 +39,7 @@ func (p *picture) memberLines(room size) (lines []string) {
 			break
 		}
 		address := m.URI[strings.LastIndexByte(m.URI, '@')+1:]
-		rows = append(rows, []string{m.Group, address, rate(m.Calls), rate(m.Errors), rate(m.Refused), rate(m.Mean), rate(m.Total.Oldest), m.Problem, m.Total.Error})
+		rows = append(rows, []string{m.Group, address, rate(m.Calls), rate(m.Errors), rate(m.Refused), rate(m.Mean), rate(m.Total.Oldest), m.Problem, strings.Join(strings.Fields(m.Total.Error), " ")})
 	}
 	return append(table(memberColumns, rows), "")
 }

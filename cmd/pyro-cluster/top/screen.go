@@ -36,7 +36,7 @@ func (p *picture) lines(room size, o options) []string {
 	}
 	all := []string{fmt.Sprintf("%s  %d servers, %s calls/s, %s failed/s", p.At.Format("15:04:05"), len(p.Servers), rate(calls), rate(failed)), ""}
 	if len(p.Members) > 0 && p.Members[0].Problem != "" {
-		all[0] += "; a member is " + clean(p.Members[0].Problem)
+		all[0] += "; members have problems"
 	}
 	all = append(append(all, table(serverColumns, servers)...), "")
 	if o.byClient {
