@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -187,10 +188,15 @@ func (o *observation) meter(call context.Context) {
 	}
 }
 
-// fails records the call's exception.
-func (o *observation) fails(err error) {
-	if o != nil {
-		o.outcome, o.err = CallException, err
+// fails records the exception of a call of an object.  The ACL's denial of that call says nothing
+// about the member.
+func (o *observation) fails(object string, e *python.Exception) {
+	if o == nil {
+		return
+	}
+	o.outcome, o.err = CallException, e
+	if e.Is(python.PermissionError) && strings.Contains(e.Text(), " may not call:"+object+".") {
+		o.metered.Discard()
 	}
 }
 

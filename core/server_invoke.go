@@ -161,7 +161,7 @@ func (dp *dispatcher) startOneway(call *servedCall, o *object, r python.Request,
 		call.takeCancel()()
 		if err != nil {
 			d.callFailed(call, err)
-			call.observation.fails(traceback.Exception(err))
+			call.observation.fails(call.info.Object, traceback.Exception(err))
 			d.logUnseen(call, err)
 		}
 	})

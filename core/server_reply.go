@@ -102,7 +102,7 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 		err, a = refusal.Err, notExecuted
 	}
 	e := traceback.Exception(err, dp.conn.daemon.sourceOf(call)...)
-	call.observation.fails(e)
+	call.observation.fails(call.info.Object, e)
 	if _, rejected := a[wire.AnnotationNotExecuted]; rejected {
 		call.observation.ends(CallNotExecuted)
 		if !dp.conn.native {

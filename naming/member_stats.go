@@ -73,7 +73,7 @@ func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.U
 			pause = memberstats.Interval
 			for group, uri := range uris {
 				// The next report makes up for a lost one.
-				if err := ns.call(ctx, ns.admin, "report_stats", nil, group, uri.String(), m.objects[group].Report()); errors.Is(err, python.AttributeError) {
+				if err := ns.call(ctx, ns.admin, "report_stats", nil, group, uri.String(), memberstats.AddSerial(ctx, m.objects[group].Report())); errors.Is(err, python.AttributeError) {
 					pause = 15 * time.Second // nodes of an earlier release
 				}
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -114,7 +115,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		p.isChosen = chosen(ns, name, &opts.ServeOptions)
 		group.Primary, e = true, p
 	}
-	return serve(ctx, name, servant, e, opts.ServeOptions, logger)
+	return serve(memberstats.WithSerial(ctx, &state.running), name, servant, e, opts.ServeOptions, logger)
 }
 
 // serve serves a replica that e runs.

@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/paniclog"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
@@ -39,6 +40,7 @@ type state struct {
 	object  Object
 	methods map[string]*expose.Method // the methods that change the object
 	panics  paniclog.Log
+	running memberstats.Serial
 	// intercept is the object's interceptor, or nil.  Only unintercepted calls pass it here.
 	intercept func(ctx context.Context, member string, run func(context.Context) error) error
 
@@ -110,6 +112,8 @@ func (s *state) call(ctx context.Context, c *call) (result any, err error) {
 			result, err = nil, python.RuntimeError.New("panic: %v", p)
 		}
 	}()
+	s.running.Enter()
+	defer s.running.Leave()
 	m := s.methods[c.method]
 	format := c.format()
 	if m.Ordered {

@@ -56,6 +56,8 @@ func judge(members []Member, evidence []counts) {
 	peerIsQuick := slices.ContainsFunc(members, func(m Member) bool { return m.Calls > 0 && m.Mean < 1000 && m.Total.Oldest < maxOverdue })
 	for i := range members {
 		switch m, c := &members[i], evidence[i]; {
+		case m.Total.Blocked >= maxSilent:
+			m.Problem, m.Evidence = Hung, fmt.Sprintf("one call has blocked it for %.0f s", m.Total.Blocked)
 		case m.Total.Overdue >= maxOverdue:
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("a call still runs %.0f s after its caller's deadline", m.Total.Overdue)
 		case m.Calls > 0 && c.late+c.refused >= max(minBad, c.calls): // Go methods and queues give up at the deadline

@@ -154,3 +154,20 @@ func TestOldCallsAreNoEvidence(t *testing.T) {
 		})
 	}
 }
+
+func TestBlockedObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table Table
+		var serial Serial
+		ctx, meter := WithSerial(t.Context(), &serial), NewMeter()
+		serial.Enter()
+		time.Sleep(time.Minute)
+		for _, want := range []string{Hung, ""} {
+			err := table.Put("g", "a", new(AddSerial(ctx, meter.Report())))
+			if got := table.Group("g", uris); err != nil || got[0].Problem != want {
+				t.Errorf("got %+v, %v, want %q", got, err, want)
+			}
+			serial.Leave()
+		}
+	})
+}

@@ -75,6 +75,15 @@ func (c *Call) End(took time.Duration, refused bool, err error) {
 	}
 }
 
+// Discard ends the call without counting it.
+func (c *Call) Discard() {
+	if s := c.shard; s != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		c.shard, s.free, s.running[c.slot] = nil, append(s.free, c.slot), running{}
+	}
+}
+
 // Report returns the statistics so far.
 func (m *Meter) Report() Report {
 	now := time.Now()

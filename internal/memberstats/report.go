@@ -24,6 +24,7 @@ type Report struct {
 
 	Oldest  float64 `pyro:"oldest" json:"oldest_call_seconds"` // the age of the oldest running call
 	Overdue float64 `pyro:"overdue" json:"overdue_seconds"`    // the most by which one has passed its deadline
+	Blocked float64 `pyro:"blocked" json:"blocked_seconds"`    // the age of one behind which all others wait
 
 	Error    string  `pyro:"error" json:"latest_error"`
 	ErrorAge float64 `pyro:"error_age" json:"latest_error_age_seconds"`

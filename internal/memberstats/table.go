@@ -47,7 +47,7 @@ func (c counts) since(o counts) counts {
 
 // Put records a report, and bounds its text in place.
 func (t *Table) Put(group, uri string, r *Report) error {
-	for _, seconds := range []float64{r.Uptime, r.Seconds, r.Oldest, r.Overdue, r.ErrorAge} {
+	for _, seconds := range []float64{r.Uptime, r.Seconds, r.Oldest, r.Overdue, r.Blocked, r.ErrorAge} {
 		if !(seconds >= 0 && seconds < 1e15) {
 			return errors.New("a time is negative or not finite")
 		}

@@ -177,6 +177,7 @@ class Dispatcher:
         call._member = member
         if self.guard:
             self.guard.check(call._identity, member)
+        call._permitted = True
         self.capacity.acquire(call, is_lost, mid_batch)
         try:
             if self._interceptors:
@@ -209,7 +210,8 @@ class Dispatcher:
     def _count(self, call: CallInfo, outcome: str, received: int, sent: int) -> None:
         if call._member is not None:
             seconds = time.monotonic() - call._began
-            self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
+            if call._permitted:  # denials and unknown methods say nothing about this member
+                self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
             STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
 
     def _batch(self, batch: CallInfo, target: str, calls: Any, is_lost: Callable[[], bool], size: int) -> list[Any]:

@@ -60,7 +60,7 @@ class Iterators:
             return entry.context.run(contain, next, entry.items)
         except Exception as error:
             if not isinstance(error, StopIteration | ReaderGone):
-                step._member = call._member  # counts as an exception of the method
+                step._member, step._permitted = call._member, True  # counts as an exception of the method
                 self._on_error(str(call._member), error)
             self.close(streamId)
             raise

@@ -202,6 +202,8 @@ def test_known_clients_reconnect_without_nodes(tmp_path):
 
 def test_only_operators_of_a_group_see_its_errors(nodes):
     with serving(nodes, "shop.stats") as server:
+        with pc.connect(nodes.address, secret=JOE, timeout=60) as cluster, pytest.raises(PermissionError):
+            cluster.proxy(server.name).wipe()
         with pc.connect(nodes.address, secret=ANN, timeout=60) as cluster, pytest.raises(PermissionError):
             cluster.proxy(server.name).fail()
         deadline = time.monotonic() + 60
@@ -212,3 +214,4 @@ def test_only_operators_of_a_group_see_its_errors(nodes):
                     time.sleep(0.1)
                 assert ann.member_stats(server.name)[0]["total"]["error"].startswith("fail: PermissionError")
                 assert joe.member_stats(server.name)[0]["total"]["error"] == ""
+                assert joe.member_stats(server.name)[0]["total"]["calls"] == 1  # without the denied one
