@@ -171,3 +171,23 @@ func TestBlockedObject(t *testing.T) {
 		}
 	})
 }
+
+func TestLateReportIsNoRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup()
+		var late Report
+		for round := range 30 {
+			g.call(0, 1, 0, errDatabase)
+			g.call(1, 20, 0, nil)
+			if g.report(t); round == 27 {
+				late = g.meters[0].Report()
+			}
+		}
+		if err := g.Put("g", "a", &late); err != nil {
+			t.Fatal(err)
+		}
+		if got := g.report(t); got[0] != Failing {
+			t.Errorf("got %q", got)
+		}
+	})
+}

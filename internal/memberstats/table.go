@@ -59,6 +59,9 @@ func (t *Table) Put(group, uri string, r *Report) error {
 	if h == nil && len(t.members) >= maxMembers {
 		return errors.New("the node has the statistics of too many members")
 	}
+	if h != nil && r.Uptime < h.latest.Uptime && r.Uptime > (time.Since(h.received)+Interval).Seconds() {
+		return nil // a paused node has delayed it: a server that has restarted since would be younger
+	}
 	if h == nil || r.Uptime < h.latest.Uptime || r.Calls < h.latest.Calls { // it has restarted
 		if h = (&history{samples: []counts{now}}); r.Uptime <= window {
 			h.samples[0] = counts{}

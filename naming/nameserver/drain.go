@@ -2,6 +2,8 @@ package nameserver
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -30,6 +32,11 @@ func (s *Server) setDrained(ctx context.Context, args []any) (any, error) {
 	}
 	g, _ := v.Group(group)
 	c.Member.ID = memberID(g, id)
+	isNamed := func(m fsm.Member) bool { return m.ID == c.Member.ID }
+	there := slices.DeleteFunc(slices.Clone(g.Members), func(m fsm.Member) bool { return !strings.HasSuffix(m.URI, "@"+id) })
+	if len(there) == 1 && !slices.ContainsFunc(g.Members, isNamed) {
+		c.Member.ID = there[0].ID
+	}
 	r, err := s.commit(ctx, c)
 	if err == nil && r.Code == fsm.ConditionFailed {
 		err = errcode.ConditionFailed.New("no other member of %s is ready to take the calls", group)

@@ -70,7 +70,7 @@ var _ = rows(
 					return true
 				})
 			})
-			w.nodes.admin(t, "ns", "resume", w.name, w.uri(drained))
+			w.nodes.admin(t, "ns", "resume", w.name, strings.Split(w.uri(drained), "@")[1])
 		}
 	}},
 )
