@@ -16,6 +16,7 @@ const (
 	minScore   = 4.5
 
 	maxOverdue = 10 // seconds past a call's deadline
+	minPiledUp = 3  // calls without a deadline; one may be a long job, beside which clients send none
 	maxSilent  = 60 // seconds of a call without a deadline
 )
 
@@ -62,8 +63,8 @@ func judge(members []Member, evidence []counts) {
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("a call still runs %.0f s after its caller's deadline", m.Total.Overdue)
 		case m.Calls > 0 && c.late+c.refused >= max(minBad, c.calls): // Go methods and queues give up at the deadline
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("none of its last %.0f calls was answered in time", c.calls)
-		case m.Total.Oldest >= maxSilent && m.Calls == 0 && peerIsQuick:
-			m.Problem, m.Evidence = Hung, fmt.Sprintf("a call has run for %.0f s, and it answers none while its peers do", m.Total.Oldest)
+		case m.Total.Oldest >= maxSilent && m.Total.Running >= minPiledUp && m.Calls == 0 && peerIsQuick:
+			m.Problem, m.Evidence = Hung, fmt.Sprintf("%d calls have run for up to %.0f s, and it answers none while its peers do", m.Total.Running, m.Total.Oldest)
 		}
 	}
 }

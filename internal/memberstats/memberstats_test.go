@@ -74,7 +74,8 @@ func TestProblems(t *testing.T) {
 		}, ""},
 		"is slow":                  {func(g *group, _ int) { g.call(0, 1, time.Second, nil) }, Slow},
 		"hangs past a deadline":    {hang(time.Second, 20), Hung},
-		"hangs without a deadline": {hang(0, 0), Hung},
+		"hangs without a deadline": {func(g *group, _ int) { hang(0, 0)(g, 0) }, Hung},
+		"runs only one long job":   {hang(0, 0), ""},
 		"has one long call":        {hang(time.Hour, 20), ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {

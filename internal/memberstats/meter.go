@@ -99,6 +99,7 @@ func (m *Meter) Report() Report {
 		}
 		for _, c := range s.running {
 			if !c.start.IsZero() {
+				r.Running++
 				r.Oldest = max(r.Oldest, now.Sub(c.start).Seconds())
 			}
 			if !c.deadline.IsZero() {

@@ -22,6 +22,7 @@ type Report struct {
 	Slow    uint64  `pyro:"slow" json:"slow"`       // took over half a second
 	Seconds float64 `pyro:"seconds" json:"seconds"` // that the calls took together
 
+	Running uint64  `pyro:"running" json:"running"`
 	Oldest  float64 `pyro:"oldest" json:"oldest_call_seconds"` // the age of the oldest running call
 	Overdue float64 `pyro:"overdue" json:"overdue_seconds"`    // the most by which one has passed its deadline
 	Blocked float64 `pyro:"blocked" json:"blocked_seconds"`    // the age of one behind which all others wait

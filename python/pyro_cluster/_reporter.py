@@ -34,6 +34,7 @@ class Reporter:
         now = time.monotonic()
         stats = dispatcher.totals.report() | {
             "uptime": now - self._started,
+            "running": len(running),
             "oldest": max([0.0, *(now - call._began for call in running)]),
             "overdue": max([0.0, *(now - call._deadline for call in running)]),
             "error": text,

@@ -59,7 +59,10 @@ var _ = rows(
 	}},
 	row{rule: 3, name: "a member is drained", servers: groups | goPrimary, clients: allClients &^ stockClient, members: 2, run: func(t *testing.T, w *world) {
 		for drained := range 2 {
-			w.nodes.admin(t, "ns", "drain", w.name, w.uri(drained))
+			w.nodes.admin(t, "ns", "drain", w.name, w.uri(drained), "--reason", "incident 7")
+			if history := w.nodes.admin(t, "ns", "history", w.name); !strings.Contains(history, "incident 7") {
+				t.Errorf("the history lacks the reason:\n%s", history)
+			}
 			w.each(t, func(t *testing.T, c *client) {
 				eventually(t, "ten calls in a row avoid the member", func() bool {
 					for range 10 {

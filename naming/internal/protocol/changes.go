@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"cmp"
+
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
@@ -138,6 +140,9 @@ func RecordOf(c *fsm.Change) ChangeRecord {
 			d.Action = "suspected"
 		}
 		d.Reason = m.Reason
+		if c.Reason != "" && (m.IsDrained() || m.Health == fsm.Alive && c.OldMember != nil && c.OldMember.IsDrained()) {
+			d.Reason = cmp.Or(m.Reason, "resumed") + ": " + c.Reason
+		}
 	default:
 		return d
 	}
