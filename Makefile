@@ -81,7 +81,7 @@ chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSI
 RACE = GOGC=400 CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 suppressions="$(CURDIR)/scripts/race-suppressions.txt"'
 RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
-QUICK = -m 'not faults and not install and not releases'
+QUICK = -m 'not faults and not install and not releases and not postgres'
 # The race detector makes these ten times slower.  The first has it in "make test-faults"; the others have no goroutines.
 UNRACED = ./internal/e2e/simulation ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
@@ -117,7 +117,7 @@ test-conformance: build venv ## what every call can rely on, for each kind of se
 test-pythons: test-python-oldest test-python-newest ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
 test-python-oldest test-python-newest: test-python-%: build
 	@scripts/python.sh $*
-	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) --ignore python/tests/releases --ignore python/tests/replicate
+	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) --ignore python/tests/releases --ignore python/tests/replicate --ignore python/tests/postgres
 
 .PHONY: test-faults
 test-faults: build venv ## nodes, servers and hosts of agents as real processes that are killed and paused
@@ -170,6 +170,11 @@ demo: build venv ## real programs calling each other while replicas and nodes ar
 .PHONY: test-applications
 test-applications: ## the applications of examples/README.md, while parts of them are killed, two minutes
 	@set -e; for run in examples/*/run.sh; do echo "== $$run"; $$run; done
+
+.PHONY: test-postgres
+test-postgres: build venv ## examples/postgres while its servers and database are killed, PostgreSQL is installed if it is missing
+	@scripts/postgres.sh >/dev/null
+	$(PYTEST) -m postgres python/tests/postgres
 
 .PHONY: test-examples
 test-examples: build venv ## Pyro5's own examples with our name server, with servers in Go, and through a router, four minutes (EXAMPLES='-run banks')
