@@ -77,7 +77,7 @@ func (r *run) baseline(ctx context.Context, name string) (report.Baseline, error
 		return report.Baseline{}, err
 	}
 	total := rec.Record().Total
-	b := report.Baseline{Name: name, Rate: rate(total.Good, total.To-total.From), Counts: countsOf(total.Counts)}
+	b := report.Baseline{Name: name, Rate: total.Rate, Counts: countsOf(total.Counts)}
 	if total.Good == 0 {
 		return b, fmt.Errorf("no call succeeded: %v", total.Errors)
 	}

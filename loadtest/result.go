@@ -39,10 +39,9 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 	for _, i := range m.record.Intervals {
 		rep.Intervals = append(rep.Intervals, interval(i))
 	}
-	length := m.record.Total.To - m.record.Total.From
 	for _, w := range c.works {
 		counts := m.record.Works[w.String()]
-		rep.Works = append(rep.Works, report.Work{Name: w.String(), Rate: rate(counts.Good, length), Counts: countsOf(counts)})
+		rep.Works = append(rep.Works, report.Work{Name: w.String(), Rate: counts.Rate, Counts: countsOf(counts)})
 	}
 	rep.MeasureRecovery()
 	r.doubts(m)
@@ -67,10 +66,17 @@ func (r *run) doubts(m *measurement) {
 	if n := total.Errors[counter.ErrStale.Error()]; n > 0 {
 		r.problem(true, "the counter is not linearizable: %d replies missed an acknowledged call", n)
 	}
-	if last := finalPhase(m.record.Phases); last.Good == 0 {
+	if last := finalPhase(m.record.Phases); last.Good == 0 && (last.Rate == 0 || total.Good == 0) {
 		r.overload("no call succeeded in the last %v", (last.To - last.From).Round(10*time.Millisecond))
 	}
-	if s := m.summary; !s.Kept() {
+	switch s := m.summary; {
+	case s.Growth > 0:
+		why := "lower --rate"
+		if s.Begun < s.Due {
+			why += fmt.Sprintf(", or raise --callers: only %d of %d calls had begun when the load ended", s.Begun, s.Due)
+		}
+		r.overload("the offered rate was not sustained: the backlog grew, and latency with it by %.0f ms each second: %s", 1e3*s.Growth, why)
+	case !s.Kept():
 		why := "lower --rate, or raise --callers"
 		if len(total.Errors) > 0 {
 			why = "calls failed, and callers waited for them"
@@ -93,7 +99,7 @@ func (r *run) load() report.Load {
 	c := r.cfg
 	l := report.Load{
 		Mode: "closed", Callers: c.Callers, Connections: c.Connections, DurationS: c.Length().Seconds(), WarmupS: c.Warmup.Seconds(),
-		Seed: c.Seed, Contract: c.Contract, Serializer: c.Serializer, Generators: 1,
+		SettleS: c.Settle.Seconds(), Seed: c.Seed, Contract: c.Contract, Serializer: c.Serializer, Generators: 1,
 	}
 	if c.pythonClients() {
 		l.Clients = c.Client
@@ -117,7 +123,7 @@ func (r *run) load() report.Load {
 
 func generator(m *measurement, warmup time.Duration) report.Generator {
 	s := m.summary
-	g := report.Generator{Due: s.Due, Begun: s.Begun, Unsent: s.Unsent, Kept: s.Kept(), Lag: report.LatencyOf(s.Lag, false), CPUS: m.cpu.Seconds()}
+	g := report.Generator{Due: s.Due, Begun: s.Begun, Unsent: s.Unsent, Kept: s.Kept(), Growth: s.Growth, Lag: report.LatencyOf(s.Lag, false), CPUS: m.cpu.Seconds()}
 	if length := m.record.Total.To - m.record.Total.From; length > 0 {
 		g.CPUFrac = m.cpu.Seconds() / (warmup + length).Seconds() / float64(runtime.GOMAXPROCS(0))
 	}
@@ -133,12 +139,12 @@ func phase(p traffic.Phase) report.Phase {
 		p.Gap = max(p.Gap, p.To-p.From) // a wait that went on after it
 	}
 	return report.Phase{
-		Name: p.Name, From: p.From.Seconds(), To: p.To.Seconds(), Rate: rate(p.Good, p.To-p.From), Counts: countsOf(p.Counts), FirstGoodMS: first,
+		Name: p.Name, From: p.From.Seconds(), To: p.To.Seconds(), Rate: p.Rate, Counts: countsOf(p.Counts), FirstGoodMS: first,
 	}
 }
 
 func interval(i traffic.Interval) report.Interval {
-	return report.Interval{From: i.From.Seconds(), To: i.To.Seconds(), Phase: i.Phase, Rate: rate(i.Good, i.To-i.From), Counts: countsOf(i.Counts)}
+	return report.Interval{From: i.From.Seconds(), To: i.To.Seconds(), Phase: i.Phase, Rate: i.Rate, Counts: countsOf(i.Counts)}
 }
 
 func countsOf(c traffic.Counts) report.Counts {
@@ -149,13 +155,6 @@ func countsOf(c traffic.Counts) report.Counts {
 	l := report.LatencyOf(c.Hist, true)
 	// A histogram rounds up.
 	return report.Counts{Good: c.Good, Errors: errs, Latency: l, GapMS: max(millis(c.Gap), l.Max/1000)}
-}
-
-func rate(n int64, d time.Duration) float64 {
-	if d <= 0 {
-		return 0
-	}
-	return float64(n) / d.Seconds()
 }
 
 // compareBaselines sets the run's first phase, in which nothing was broken yet, against each

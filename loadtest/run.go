@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -215,6 +216,9 @@ func (r *run) checkLedger(ctx context.Context, members []failover.Member) error 
 	if why == "" && r.world == nil && r.topic == nil {
 		if err := r.target.hasLedger(ctx, members); err != nil {
 			why = err.Error()
+		} else {
+			r.target.ledgers = &remoteLedgers{run: ^r.id, open: r.target.direct}
+			r.target.ledgers.meet(ctx, members)
 		}
 	}
 	if why == "" {
@@ -378,6 +382,7 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 	if r.journal != nil || r.counter != nil {
 		r.stage("reading the ledgers")
 		rep.Ledger = r.judgeLedger(ctx, rep)
+		r.checkGuarantees(rep.Ledger)
 	}
 	if err := r.removeTopic(ctx); err != nil {
 		r.problem(false, "%v", err)
@@ -395,9 +400,28 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 	}
 }
 
+// checkGuarantees fails a run whose ledger shows what the contract rules out.  A condition of the SLO
+// on a count replaces the check of that count.
+func (r *run) checkGuarantees(l *report.Ledger) {
+	mayRepeat := r.counter == nil && (r.cfg.Contract == contractIdempotent || r.cfg.Contract == contractReadOnly)
+	for _, count := range []struct {
+		name, text string
+		calls      int64
+		excused    bool
+	}{
+		{"twice", "ran more than once", l.Twice, mayRepeat},
+		{"lost", "were acknowledged and never ran", l.Lost, !l.Complete},
+		{"phantom", "were reported as not executed, and ran", l.Phantom, false},
+	} {
+		limited := slices.ContainsFunc(r.cfg.slo, func(c report.Condition) bool { return c.Figure() == count.name })
+		if count.calls > 0 && !count.excused && !limited {
+			r.problem(true, "%d of %d calls %s (%s)", count.calls, l.Calls, count.text, count.name)
+		}
+	}
+}
+
 // judgeLedger returns the ledger's verdict.  For a topic it also sets rep.Delivery.
 func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledger {
-	ledgers := r.target.ledgers
 	if r.topic != nil {
 		received, delivery := r.topic.Drain(context.WithoutCancel(ctx))
 		rep.Delivery = delivery
@@ -418,7 +442,7 @@ func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledge
 		return r.ledger(verdict, err)
 	}
 	_, _ = r.target.members(ctx) // those that joined meanwhile have a ledger, too; without an answer those that are known have to do
-	verdict, err := r.journal.Judge(ledgers(context.WithoutCancel(ctx))...)
+	verdict, err := r.journal.Judge(r.target.ledgers.read(context.WithoutCancel(ctx)))
 	return r.ledger(verdict, err)
 }
 

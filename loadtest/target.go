@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"sync"
 	"time"
@@ -13,9 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -28,6 +25,8 @@ type target struct {
 	group  failover.Resolver
 	names  *naming.Client // nil without a name server
 	proxy  core.ProxyOptions
+
+	ledgers *remoteLedgers // nil unless the members' ledgers will be read; set before the load
 
 	mu    sync.Mutex             // protects what follows
 	links map[string]*link.Proxy // by the address behind them; of a target that runs elsewhere, with faults of connections
@@ -174,6 +173,9 @@ func (t *target) members(ctx context.Context) ([]failover.Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	if t.ledgers != nil {
+		t.ledgers.meet(ctx, g.Members)
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range g.Members {
@@ -209,21 +211,9 @@ func (t *target) hasLedger(ctx context.Context, members []failover.Member) error
 	return nil
 }
 
-// ledgers returns the ledgers of all members that were met.
-func (t *target) ledgers(ctx context.Context) []iter.Seq2[ledger.ID, error] {
-	var all []iter.Seq2[ledger.ID, error]
-	for _, uri := range t.seen {
-		all = append(all, func(yield func(ledger.ID, error) bool) {
-			p := core.NewProxy(uri, t.cfg.object())
-			defer p.Close()
-			for id, err := range servant.ReadLedger(ctx, p) {
-				if !yield(id, err) {
-					return
-				}
-			}
-		})
-	}
-	return all
+// direct returns a proxy of one member, which bypasses the injected network faults.
+func (t *target) direct(uri python.URI) core.Caller {
+	return &bounded{core.NewProxy(uri, t.cfg.object()), t.cfg.Timeout}
 }
 
 func (t *target) close() {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,13 +14,17 @@ import (
 )
 
 func newLoadtestCompare(g *globals) *cobra.Command {
+	var strict bool
 	cmd := &cobra.Command{
 		Use:   "compare A.json... [vs] B.json...",
 		Short: "Show the significant differences between runs",
 		Long: `compare compares B with A, phase by phase, and exits with 1 if B has a regression.
 
 Give three or more runs for each side, separated by "vs". A difference then counts only if it exceeds the variation between runs (a t-test at
-the 1% level). With one run for each side, only the variation within the runs is known, which is usually smaller.`,
+the 1% level). With one run for each side, only the variation within the runs is known, which is usually smaller. Errors are
+compared by the pooled counts of each side's runs.
+
+A figure is "same" only if the runs show that it is close. If they vary too much to tell, it is "inconclusive", which fails with --strict.`,
 		Example: `  pyro-cluster loadtest compare old-*.json vs new-*.json
   pyro-cluster loadtest compare yesterday.json today.json`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -34,9 +39,10 @@ the 1% level). With one run for each side, only the variation within the runs is
 			if err := refusal(err); err != nil {
 				return err
 			}
-			return g.compare(cmd.OutOrStdout(), reports[:len(a)], reports[len(a):])
+			return g.compare(cmd.OutOrStdout(), reports[:len(a)], reports[len(a):], strict)
 		},
 	}
+	cmd.Flags().BoolVar(&strict, "strict", false, "also exit with 1 if a figure is inconclusive or could not be compared")
 	return without(cmd, append(securityFlags, "ns", "timeout")...)
 }
 
@@ -51,7 +57,7 @@ func comparedSides(args []string) (a, b []string) {
 	return nil, nil
 }
 
-func (g *globals) compare(w io.Writer, a, b []*report.Report) error {
+func (g *globals) compare(w io.Writer, a, b []*report.Report, strict bool) error {
 	differences, err := report.CompareRuns(a, b)
 	if err != nil {
 		return usageError(err, "")
@@ -64,14 +70,23 @@ func (g *globals) compare(w io.Writer, a, b []*report.Report) error {
 	if err != nil {
 		return err
 	}
-	var worse []string
+	var worse, undecided, reasons []string
 	for _, d := range differences {
-		if d.Verdict == report.Worse {
-			worse = append(worse, fmt.Sprintf("%s of %q", d.Figure, cmp.Or(d.Phase, "whole run")))
+		switch name := fmt.Sprintf("%s of %q", d.Figure, cmp.Or(d.Phase, "whole run")); {
+		case d.Verdict == report.Worse:
+			worse = append(worse, name)
+		case strict && !d.Verdict.Decided():
+			undecided = append(undecided, name)
 		}
 	}
 	if len(worse) > 0 {
-		return &failure{exitFailed, fmt.Errorf("worse in B: %s", strings.Join(worse, ", ")), ""}
+		reasons = append(reasons, "worse in B: "+strings.Join(worse, ", "))
+	}
+	if len(undecided) > 0 {
+		reasons = append(reasons, "cannot tell: "+strings.Join(undecided, ", "))
+	}
+	if len(reasons) > 0 {
+		return &failure{exitFailed, errors.New(strings.Join(reasons, "; ")), ""}
 	}
 	return nil
 }

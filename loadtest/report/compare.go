@@ -14,12 +14,17 @@ type Verdict string
 
 // The verdicts of a comparison.
 const (
-	Same     Verdict = "same"       // they differ by no more than their own spread
+	Same     Verdict = "same"       // they are known to be close
 	Better   Verdict = "better"     // B is better
 	Worse    Verdict = "worse"      // B is worse
 	OnlyOne  Verdict = "only one"   // the other run has no such phase
 	NotKnown Verdict = "not judged" // for the reason that is given
+	// Inconclusive means that the runs vary too much to show either a difference or its absence.
+	Inconclusive Verdict = "inconclusive"
 )
+
+// Decided reports whether the verdict is same, better or worse.
+func (v Verdict) Decided() bool { return v == Same || v == Better || v == Worse }
 
 // Difference is one figure of two runs.
 type Difference struct {
@@ -35,14 +40,28 @@ type Difference struct {
 
 // The rules of Compare.
 const (
-	minIntervals = 5    // in a phase, to know a spread
-	minChange    = 0.02 // of a median
-	errorSigmas  = 3    // standard deviations
-	errorCalls   = 3    // calls
-	errorFactor  = 1.5  // between the shares
+	minIntervals = 5     // in a phase, to know a spread
+	minChange    = 0.02  // of a median
+	errorSigmas  = 3     // standard deviations
+	errorCalls   = 3     // calls
+	errorFactor  = 1.5   // between the shares
+	errorMargin  = 0.001 // difference of the shares that is always close
+	errorPoints  = 0.05  // difference of the shares that is never close
 	gapFactor    = 2
 	gapMillis    = 100
 )
+
+// margin returns the factor within which two values of a figure are close.  It is wider for the
+// figures that few calls decide.
+func margin(figure string) float64 {
+	switch figure {
+	case "rate", "p50", "delivery-p50":
+		return 1.1
+	case "gap":
+		return gapFactor
+	}
+	return 1.25
+}
 
 // Compare compares two runs phase by phase, phases being matched by name (those of the same name in
 // their order).  Runs that were not asked for the same are an error that says what differs: the
@@ -53,17 +72,18 @@ const (
 // It is a question of what two single runs can tell, so a difference has to be larger than what
 // each run does on its own:
 //
-//   - rate, p50 and p99 are medians of the intervals in a phase, without those that a phase cut to
-//     less than half, and for quantiles without those in which no call succeeded.  The spread of a
-//     run is the distance between the quartiles of these values.  B differs if the medians are
-//     further apart than the larger spread and than 2 % of A's.  It is deaf to small shifts in
-//     noisy runs, and in return two runs of the same thing are told apart hardly ever.  With fewer
+//   - rate, p50 and p99 are those of the phase.  Their spread is the distance between the quartiles
+//     of the phase's intervals, without those that a phase cut to less than half, and for quantiles
+//     without those in which no call succeeded.  B differs if the medians of the intervals are
+//     further apart than the larger spread, and both they and the phases by more than 2 %.  Otherwise
+//     it is the same if the phases are within 10 % (p99: 25 %), and else inconclusive.  With fewer
 //     than 5 such intervals on a side it is not judged.
 //   - errors is the share of failed calls.  B differs if the shares are more than 3 standard
 //     deviations apart (of the difference of two shares, were they the same, every call failing by
-//     itself), by more than a factor of 1.5, and if the side with more has at least 3 failed calls.
-//     The factor is there because calls do not fail by themselves: a fault fails all that are under
-//     way.
+//     itself), by more than a factor of 1.5 or 5 percentage points, and if the side with more has at
+//     least 3 failed calls.  The tolerance is there because calls do not fail by themselves: a fault
+//     fails all that are under way.  B is the same if the difference plus 2 standard deviations is
+//     within that tolerance or 0.1 percentage points, and else inconclusive.
 //   - gap is one value, an extreme one: it differs by more than a factor of 2 and by more than 100
 //     ms, or not at all.
 //   - twice, lost and phantom are over the whole run and have no tolerance: one more is worse.
@@ -143,7 +163,7 @@ func faultSpecs(r *Report) string {
 func comparePhases(a *Report, i int, b *Report, j int) []Difference {
 	pa, pb := a.Phases[i], b.Phases[j]
 	found := []Difference{
-		compareIntervals("rate", a.values(i, func(v Interval) (float64, bool) { return v.Rate, true }),
+		compareIntervals("rate", pa.Rate, pb.Rate, a.values(i, func(v Interval) (float64, bool) { return v.Rate, true }),
 			b.values(j, func(v Interval) (float64, bool) { return v.Rate, true }), true),
 	}
 	if (pa.ended() == 0) != (pb.ended() == 0) {
@@ -156,7 +176,7 @@ func comparePhases(a *Report, i int, b *Report, j int) []Difference {
 			of   func(Latency) float64
 		}{{"p50", func(l Latency) float64 { return l.P50 }}, {"p99", func(l Latency) float64 { return l.P99 }}} {
 			value := func(v Interval) (float64, bool) { return q.of(v.Latency), v.Latency.Count > 0 }
-			found = append(found, compareIntervals(q.name, a.values(i, value), b.values(j, value), false))
+			found = append(found, compareIntervals(q.name, q.of(pa.Latency), q.of(pb.Latency), a.values(i, value), b.values(j, value), false))
 		}
 		found = append(found, compareErrors(pa.Counts, pb.Counts), compareGaps(pa.Counts, pb.Counts))
 	}
@@ -183,9 +203,9 @@ func (r *Report) values(phase int, value func(Interval) (float64, bool)) []float
 	return found
 }
 
-// compareIntervals takes sorted values.
-func compareIntervals(figure string, a, b []float64, higherIsBetter bool) Difference {
-	d := Difference{Figure: figure, A: quantile(a, 0.5), B: quantile(b, 0.5), Verdict: NotKnown}
+// compareIntervals takes the values of the two phases, and the sorted ones of their intervals.
+func compareIntervals(figure string, phaseA, phaseB float64, a, b []float64, higherIsBetter bool) Difference {
+	d := Difference{Figure: figure, A: phaseA, B: phaseB, Verdict: NotKnown}
 	d.SpreadA = quantile(a, 0.75) - quantile(a, 0.25)
 	d.SpreadB = quantile(b, 0.75) - quantile(b, 0.25)
 	for _, side := range []struct {
@@ -197,9 +217,14 @@ func compareIntervals(figure string, a, b []float64, higherIsBetter bool) Differ
 			return d
 		}
 	}
-	d.Verdict = Same
-	if math.Abs(d.A-d.B) > max(d.SpreadA, d.SpreadB, minChange*d.A) {
+	change, shift := d.B-d.A, quantile(b, 0.5)-quantile(a, 0.5)
+	switch {
+	case math.Abs(shift) > max(d.SpreadA, d.SpreadB) && min(math.Abs(shift), math.Abs(change)) > minChange*d.A && shift*change > 0:
 		d.Verdict = verdict(d.A, d.B, higherIsBetter)
+	case max(d.A, d.B) <= margin(figure)*min(d.A, d.B):
+		d.Verdict = Same
+	default:
+		d.Verdict = Inconclusive
 	}
 	return d
 }
@@ -241,8 +266,11 @@ func compareErrors(a, b Counts) Difference {
 	if d.B > d.A {
 		more = fb
 	}
-	if math.Abs(d.A-d.B) > errorSigmas*sigma && max(d.A, d.B) > errorFactor*min(d.A, d.B) && more >= errorCalls {
+	switch apart, tolerance := math.Abs(d.A-d.B), min((errorFactor-1)*min(d.A, d.B), errorPoints); {
+	case apart > errorSigmas*sigma && apart > tolerance && more >= errorCalls:
 		d.Verdict = verdict(d.A, d.B, false)
+	case apart+2*sigma > max(tolerance, errorMargin):
+		d.Verdict = Inconclusive
 	}
 	return d
 }
@@ -344,6 +372,9 @@ func WriteRunsComparison(w io.Writer, a, b []*Report, d []Difference) error {
 	for _, reason := range reasons {
 		writeWrapped(&text, "", fmt.Sprintf("%s, as %s: %s.", NotKnown, reason, strings.Join(notJudged[reason], ", ")))
 	}
+	if numbers[Inconclusive] > 0 {
+		writeWrapped(&text, "", "inconclusive: the figure varies too much to tell. Make more runs, or longer ones.")
+	}
 	writeWrapped(&text, "", summary(numbers))
 	_, err := io.WriteString(w, text.String())
 	return err
@@ -380,14 +411,17 @@ func (d Difference) change() string {
 
 func summary(numbers map[Verdict]int) string {
 	text := "B is not worse than A"
+	undecided := numbers[Inconclusive] + numbers[NotKnown] + numbers[OnlyOne]
 	switch {
 	case numbers[Worse] > 0:
 		text = fmt.Sprintf("B is WORSE than A in %d of %d figures", numbers[Worse], total(numbers))
-	case numbers[Same]+numbers[Better] == 0:
+	case numbers[Same]+numbers[Better]+numbers[Inconclusive] == 0:
 		text = "nothing could be compared"
+	case undecided > 0:
+		text = fmt.Sprintf("CANNOT TELL whether B is worse than A in %d of %d figures", undecided, total(numbers))
 	}
 	var parts []string
-	for _, v := range []Verdict{Better, Same, NotKnown, OnlyOne} {
+	for _, v := range []Verdict{Better, Same, Inconclusive, NotKnown, OnlyOne} {
 		if n := numbers[v]; n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", n, v))
 		}

@@ -11,8 +11,15 @@ import (
 //
 // Otherwise each run contributes one value for each figure of each phase, and for the slowest
 // recovery and the delivery latency.  A [Difference] has each side's median, and as its spread the
-// range.  B differs if Student's t-test says so at the 1 % level, and the medians are over 2 % apart.
-// The test uses logarithms, because the noise of a latency grows with its size.  For twice, lost and
+// range.  The tests use logarithms, because the noise of a latency grows with its size.
+//
+//   - B differs if the medians are over 2 % apart, and either Student's t-test says so at the 1 % level,
+//     or a factor of 2 separates all runs of B from all of A.
+//   - B is the same if the 90 % confidence interval of the ratio lies within 10 % for rate and p50, a
+//     factor of 2 for gap, and 25 % for the others (two one-sided tests, TOST).
+//   - Otherwise the verdict is [Inconclusive].
+//
+// Errors are compared as by [Compare], with the calls of each side's runs pooled.  For twice, lost and
 // phantom the worst run of each side counts, without tolerance.
 func CompareRuns(a, b []*Report) ([]Difference, error) {
 	switch {
@@ -42,7 +49,12 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 	}
 	var found []Difference
 	for _, m := range order {
-		found = append(found, m.compare(values[m][0], values[m][1]))
+		d := m.compare(values[m][0], values[m][1])
+		if m.figure == "errors" && d.Verdict != OnlyOne {
+			pooled := compareErrors(m.pool(a), m.pool(b))
+			d.A, d.B, d.Verdict, d.Reason = pooled.A, pooled.B, pooled.Verdict, pooled.Reason
+		}
+		found = append(found, d)
 	}
 	return append(found, compareLedgers(worstLedger(a), worstLedger(b))...), nil
 }
@@ -85,11 +97,24 @@ func (r *Report) eachMetric(visit func(metric, float64)) {
 	}
 }
 
+// pool adds up the successful and the failed calls of the metric's phase in all runs.
+func (m metric) pool(runs []*Report) Counts {
+	sum := Counts{Errors: map[string]int64{}}
+	for _, r := range runs {
+		named := slices.DeleteFunc(slices.Clone(r.Phases), func(p Phase) bool { return p.Name != m.phase })
+		if m.occurrence <= len(named) {
+			sum.Good += named[m.occurrence-1].Good
+			sum.Errors["all"] += named[m.occurrence-1].Failed()
+		}
+	}
+	return sum
+}
+
 func (m metric) compare(a, b []float64) Difference {
 	slices.Sort(a)
 	slices.Sort(b)
 	d := Difference{
-		Phase: m.phase, Figure: m.figure, Verdict: Same,
+		Phase: m.phase, Figure: m.figure, Verdict: Inconclusive,
 		A: quantile(a, 0.5), SpreadA: quantile(a, 1) - quantile(a, 0),
 		B: quantile(b, 0.5), SpreadB: quantile(b, 1) - quantile(b, 0),
 	}
@@ -98,23 +123,46 @@ func (m metric) compare(a, b []float64) Difference {
 		d.Verdict = OnlyOne
 	case len(a)+len(b) == 2:
 		d.Verdict, d.Reason = NotKnown, "only one run of each side has a value"
-	case math.Abs(d.A-d.B) > max(minChange*d.A, m.resolution) && m.significant(a, b):
+	case math.Abs(d.A-d.B) > max(minChange*d.A, m.resolution) && (m.significant(a, b) || m.separated(a, b)):
 		d.Verdict = verdict(d.A, d.B, m.figure == "rate")
+	case m.equivalent(a, b):
+		d.Verdict = Same
 	}
 	return d
 }
 
-// criticalT has the two-sided 1 % critical values of Student's t for 1, 2, … degrees of freedom.
-// The last one is conservative for more.
-var criticalT = []float64{63.66, 9.925, 5.841, 4.604, 4.032, 3.707, 3.499, 3.355, 3.250, 3.169, 3.106, 3.055, 3.012, 2.977, 2.947}
+// The critical values of Student's t for 1, 2, … degrees of freedom, two-sided.  The last one is
+// conservative for more.
+var (
+	criticalT1  = []float64{63.66, 9.925, 5.841, 4.604, 4.032, 3.707, 3.499, 3.355, 3.250, 3.169, 3.106, 3.055, 3.012, 2.977, 2.947} // 1 %
+	criticalT10 = []float64{6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895, 1.860, 1.833, 1.812, 1.796, 1.782, 1.771, 1.761, 1.753} // 10 %
+)
 
-// significant is a two-sample t-test.  It pools the variances, so one side may have a single run.
 func (m metric) significant(a, b []float64) bool {
+	distance, radius := m.confidence(a, b, criticalT1)
+	return distance > radius
+}
+
+func (m metric) equivalent(a, b []float64) bool {
+	distance, radius := m.confidence(a, b, criticalT10)
+	return distance+radius <= math.Log(margin(m.figure))
+}
+
+// separated reports whether a factor of 2 lies between the sorted values of two sides with several
+// runs each.  The t-test misses that if a regression is erratic, since its variance acquits it.
+func (m metric) separated(a, b []float64) bool {
+	below := func(low, high []float64) bool { return 2*(low[len(low)-1]+m.resolution) < high[0]+m.resolution }
+	return min(len(a), len(b)) > 1 && (below(a, b) || below(b, a))
+}
+
+// confidence returns the distance between the means of the logarithms, and the radius of its
+// confidence interval.  It pools the variances, so one side may have a single run.
+func (m metric) confidence(a, b, critical []float64) (distance, radius float64) {
 	meanA, squaresA := m.logMoments(a)
 	meanB, squaresB := m.logMoments(b)
 	freedom := len(a) + len(b) - 2
 	standardError := math.Sqrt((squaresA + squaresB) / float64(freedom) * (1/float64(len(a)) + 1/float64(len(b))))
-	return math.Abs(meanA-meanB) > criticalT[min(freedom, len(criticalT))-1]*standardError
+	return math.Abs(meanA - meanB), critical[min(freedom, len(critical))-1] * standardError
 }
 
 // logMoments returns the mean of the logarithms, and the sum of their squared deviations.  Adding

@@ -22,15 +22,15 @@ func TestCompareRunsErrorRates(t *testing.T) {
 	for _, test := range []struct {
 		a, b   int
 		factor float64
-		want   Verdict
-	}{{3, 3, 1, Same}, {5, 1, 1, Same}, {3, 3, 2.2, Worse}, {10, 10, 0.75, Better}} {
+		want   Verdict // empty: neither better nor worse
+	}{{3, 3, 1, ""}, {5, 1, 1, ""}, {50, 50, 1, Same}, {3, 3, 2.2, Worse}, {10, 10, 0.75, Better}} {
 		wrong := 0
 		for range 200 {
 			d, err := CompareRuns(noisyRuns(rng, test.a, 1000), noisyRuns(rng, test.b, 1000*test.factor))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if find(t, d, "run", "p50").Verdict != test.want {
+			if got := find(t, d, "run", "p50").Verdict; test.want != "" && got != test.want || test.want == "" && (got == Better || got == Worse) {
 				wrong++
 			}
 		}
@@ -55,5 +55,46 @@ func TestCompareRunsChecksEachRun(t *testing.T) {
 	a[0].Run, a[1].Run = "1", "1"
 	if _, err := CompareRuns(a, b); err == nil || !strings.Contains(err.Error(), "given twice") {
 		t.Errorf("the same run: got %v", err)
+	}
+}
+
+// The variance of an erratic regression must not acquit it.
+func TestCompareRunsErratic(t *testing.T) {
+	t.Parallel()
+	runs := func(figure string, values [3]float64) (all []*Report) {
+		for _, v := range values {
+			c := Counts{Good: 200, Latency: Latency{P50: v * 1e3}}
+			if figure == "errors" {
+				c = Counts{Good: 200 - int64(v), Errors: map[string]int64{"x": int64(v)}}
+			}
+			all = append(all, &Report{Schema: Schema, Phases: []Phase{{Name: "run", Counts: c}}})
+		}
+		return all
+	}
+	for _, test := range []struct {
+		figure  string
+		a, b    [3]float64
+		want    Verdict
+		summary string
+	}{
+		{"errors", [3]float64{0, 0, 0}, [3]float64{66, 0, 100}, Worse, "B is WORSE"},
+		{"errors", [3]float64{0, 0, 0}, [3]float64{0, 0, 100}, Worse, "B is WORSE"},
+		{"errors", [3]float64{0, 0, 0}, [3]float64{0, 2, 0}, Inconclusive, "CANNOT TELL"},
+		{"errors", [3]float64{0, 0, 0}, [3]float64{0, 0, 0}, Same, "B is not worse"},
+		{"p50", [3]float64{20, 21, 20}, [3]float64{60, 250, 500}, Worse, "B is WORSE"},
+		{"p50", [3]float64{20, 21, 20}, [3]float64{20, 250, 500}, Inconclusive, "CANNOT TELL"},
+		{"p50", [3]float64{20, 21, 20}, [3]float64{20, 20, 500}, Inconclusive, "CANNOT TELL"},
+		{"p50", [3]float64{20, 21, 20}, [3]float64{21, 20, 20.5}, Same, "B is not worse"},
+	} {
+		a, b := runs(test.figure, test.a), runs(test.figure, test.b)
+		d, err := CompareRuns(a, b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var text strings.Builder
+		err = WriteRunsComparison(&text, a, b, d)
+		if got := find(t, d, "run", test.figure).Verdict; err != nil || got != test.want || !strings.Contains(text.String(), test.summary) {
+			t.Errorf("%+v: got %q, %v, and\n%s", test, got, err, &text)
+		}
 	}
 }

@@ -66,10 +66,15 @@ func TestCompareRules(t *testing.T) {
 		{"a hundred, and none", "errors", func(a, b *Report) { a.Phases[0].Errors = map[string]int64{"x": 100} }, Better, ""},
 		{"three failed calls, and four", "errors", func(a, b *Report) {
 			a.Phases[0].Errors, b.Phases[0].Errors = map[string]int64{"x": 3}, map[string]int64{"x": 4}
-		}, Same, ""},
+		}, Inconclusive, ""},
 		{"three failed calls, and six: by chance", "errors", func(a, b *Report) {
 			a.Phases[0].Errors, b.Phases[0].Errors = map[string]int64{"x": 3}, map[string]int64{"x": 6}
-		}, Same, ""},
+		}, Inconclusive, ""},
+		{"no failed call", "errors", func(a, b *Report) {}, Same, ""},
+		{"30 % failed, and 40 %", "errors", func(a, b *Report) {
+			a.Phases[0].Errors, b.Phases[0].Errors = map[string]int64{"x": 1714}, map[string]int64{"x": 2667}
+		}, Worse, ""},
+		{"a stall, which few intervals show", "p99", func(a, b *Report) { b.Phases[0].Latency.P99 *= 16 }, Inconclusive, ""},
 		{"a gap ten times as long", "gap", func(a, b *Report) { a.Phases[0].GapMS, b.Phases[0].GapMS = 50, 500 }, Worse, ""},
 		{"a gap a little longer", "gap", func(a, b *Report) { a.Phases[0].GapMS, b.Phases[0].GapMS = 10, 90 }, Same, ""},
 		{"too few intervals", "rate", func(a, b *Report) { b.Intervals = b.Intervals[:4] }, NotKnown, "B has 4 of at least 5 intervals"},

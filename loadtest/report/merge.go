@@ -120,6 +120,7 @@ func (m *merger) load() {
 		g.Begun += o.Begun
 		g.Unsent += o.Unsent
 		g.Kept = g.Kept && o.Kept
+		g.Growth = max(g.Growth, o.Growth)
 		g.CPUS += o.CPUS
 		g.CPUFrac = max(g.CPUFrac, o.CPUFrac) // each has a machine of its own, and the busiest tells
 	}
@@ -262,8 +263,9 @@ func collect[T any](reports []*Report, of func(*Report) T) []T {
 func (m *merger) intervals() error {
 	s := m.sum
 	parts := make([][]Counts, len(s.Intervals))
+	replies := make([]int64, len(s.Intervals))
 	for i, v := range s.Intervals {
-		parts[i] = []Counts{v.Counts}
+		parts[i], replies[i] = []Counts{v.Counts}, v.replies()
 	}
 	for _, r := range m.reports[1:] {
 		for _, v := range r.Intervals {
@@ -272,6 +274,7 @@ func (m *merger) intervals() error {
 			}
 			i := s.intervalAt((v.From+v.To)/2, v.Phase)
 			parts[i] = append(parts[i], v.Counts)
+			replies[i] += v.replies()
 		}
 	}
 	for i := range s.Intervals {
@@ -281,7 +284,7 @@ func (m *merger) intervals() error {
 			return fmt.Errorf("interval %d: %w", i, err)
 		}
 		if length := v.To - v.From; length > 0 {
-			v.Rate = min(float64(v.Good)/length, maxNumber)
+			v.Rate = min(float64(replies[i])/length, maxNumber)
 		}
 	}
 	return nil

@@ -104,14 +104,14 @@ func (r *Report) timeSeries() timeSeries {
 // noise.
 func (r *Report) smoothed(i int, usual float64) (good, failed int64, length float64) {
 	v := r.Intervals[i]
-	good, failed, length = v.Good, v.Failed(), v.To-v.From
+	good, failed, length = v.replies(), v.Failed(), v.To-v.From
 	if length >= usual/2 {
 		return good, failed, length
 	}
 	for _, j := range []int{i - 1, i + 1} {
 		if j >= 0 && j < len(r.Intervals) && r.Intervals[j].Phase == v.Phase {
 			n := r.Intervals[j]
-			return good + n.Good, failed + n.Failed(), length + n.To - n.From
+			return good + n.replies(), failed + n.Failed(), length + n.To - n.From
 		}
 	}
 	return good, failed, length

@@ -11,17 +11,21 @@ const (
 	p99SlackMicros = 10_000 // scheduling noise that does not count as degradation
 	gapSlackMillis = 100
 	stableSeconds  = 1
-	minExpected    = 4 // calls that an interval must expect for its throughput to count
+	minExpected    = 4    // calls that an interval must expect for its throughput to count
+	byChance       = 1e-6 // probability below which failed calls are not those of the normal error rate
+	inFlight       = 0.05 // seconds; a fault also delays calls that began just before it
 )
 
-// MeasureRecovery sets the RecoveryMS of each fault: the time from its injection until service is
-// normal again for a second, or up to the next fault or the end of the run.  Its resolution is one
-// interval.
+// MeasureRecovery sets the RecoveryMS of each fault: the time from its injection until the end of the
+// last degraded interval that belongs to it.  Those are the ones until the fault is healed and has
+// settled, since a restarted server may be cold, and all that follow until service has been normal for
+// a second, or up to the next fault.  Its resolution is one interval.
 //
 // The intervals before the first fault define what is normal; without a successful call in them,
 // recovery is not measured.  An interval is degraded if its p99, longest gap or error rate is over
-// twice the normal one, or its throughput under half.  An open loop counts latency from when a call
-// was due, so intervals stay degraded until the backlog is gone.
+// twice the normal one, or its throughput under half.  If calls fail normally, what they can cause by
+// chance does not count.  An open loop counts latency from when a call was due, so intervals stay
+// degraded until the backlog is gone.
 func (r *Report) MeasureRecovery() {
 	limits, known := r.normalLimits()
 	degraded := slices.DeleteFunc(slices.Clone(r.Intervals), func(v Interval) bool { return limits.hold(v, r.Load) })
@@ -35,18 +39,19 @@ func (r *Report) MeasureRecovery() {
 
 // serviceLimits separate normal intervals from degraded ones.
 type serviceLimits struct {
-	p99Micros, gapMillis, errorRate float64
-	closedRate                      float64 // normal throughput of a closed loop
+	p99Micros, gapMillis float64
+	errorRate            float64 // normal share of failed calls
+	closedRate           float64 // normal throughput of a closed loop
 }
 
 func (r *Report) normalLimits() (limits serviceLimits, known bool) {
 	var p99s, gaps []float64
-	var good, failed, length float64
+	var good, failed, replies, length float64
 	for _, v := range r.Intervals {
 		if len(r.Faults) == 0 || v.To > r.Faults[0].At {
 			break
 		}
-		good, failed, length = good+float64(v.Good), failed+float64(v.Failed()), v.To
+		good, failed, replies, length = good+float64(v.Good), failed+float64(v.Failed()), replies+float64(v.replies()), v.To
 		if v.Good > 0 {
 			p99s, gaps = append(p99s, v.Latency.P99), append(gaps, v.GapMS)
 		}
@@ -59,31 +64,57 @@ func (r *Report) normalLimits() (limits serviceLimits, known bool) {
 		normal := quantile(values, 0.9) // not the maximum, which one outlier would set
 		return max(normal*degradedFactor, normal+slack)
 	}
-	return serviceLimits{
+	limits = serviceLimits{
 		p99Micros: limit(p99s, p99SlackMicros), gapMillis: limit(gaps, gapSlackMillis),
-		errorRate: degradedFactor * failed / (good + failed), closedRate: good / length,
-	}, true
+		errorRate: failed / (good + failed), closedRate: replies / length,
+	}
+	if failed > 0 { // several calls in a row may fail by chance, and their gap is normal
+		spacing := quantile(p99s, 0.5) / 1e3
+		if offered := r.Load.asked(0); offered != nil && *offered > 0 {
+			spacing = 1e3 / *offered
+		}
+		limits.gapMillis += spacing * math.Log(byChance) / math.Log(limits.errorRate)
+	}
+	return limits, true
 }
 
 func (l serviceLimits) hold(v Interval, load Load) bool {
 	rate := l.closedRate
 	if offered := load.asked((v.From + v.To) / 2); offered != nil {
-		rate = *offered
+		rate = *offered * (1 - l.errorRate)
 	}
 	length := min(v.To, load.DurationS) - v.From
 	// A new phase can cut off a sliver, in which no call needs to end.
-	starved := length*1e6 > l.p99Micros && rate*length >= minExpected && float64(v.Good) < rate*length/degradedFactor
-	return !starved && v.Latency.P99 <= l.p99Micros && v.GapMS <= l.gapMillis && float64(v.Failed()) <= l.errorRate*float64(v.ended())
+	starved := length*1e6 > l.p99Micros && rate*length >= minExpected && float64(v.replies()+l.normalFailures(v)) < rate*length/degradedFactor
+	return !starved && v.Latency.P99 <= l.p99Micros && v.GapMS <= l.gapMillis && l.normalFailures(v) == v.Failed()
+}
+
+// normalFailures returns the failed calls of an interval if the normal error rate explains them, and
+// otherwise 0.
+func (l serviceLimits) normalFailures(v Interval) int64 {
+	calls, p := float64(v.ended()), l.errorRate
+	share := float64(v.Failed()) / calls
+	if v.Failed() == 0 || share <= degradedFactor*p {
+		return v.Failed()
+	}
+	// The Chernoff bound of the binomial distribution's tail.
+	divergence := share * math.Log(share/p)
+	if share < 1 {
+		divergence += (1 - share) * math.Log((1-share)/(1-p))
+	}
+	if math.Exp(-calls*divergence) > byChance {
+		return v.Failed()
+	}
+	return 0
 }
 
 // recovery follows the chain of degraded intervals that starts at a fault.
 func (r *Report) recovery(f Fault, degraded []Interval) float64 {
-	end, injected := f.At, f.At+f.TookMS/1e3
-	stable := r.stableAt(injected)
+	end, stable := f.At, r.settledAt(f)
 	for _, v := range degraded {
 		// A call is recorded when it ends, so the degradation began when its caller began to wait.
 		if began := min(v.From, v.To-v.GapMS/1e3); v.To > end && began < stable {
-			end, stable = v.To, r.stableAt(max(v.To, injected))
+			end, stable = v.To, max(stable, r.stableAt(v.To))
 		}
 	}
 	if end > f.At && end >= min(r.Total.To, r.Load.DurationS) {
@@ -92,9 +123,20 @@ func (r *Report) recovery(f Fault, degraded []Interval) float64 {
 	return math.Round((end - f.At) * 1e3)
 }
 
+// settledAt returns the time up to which all degradation is attributed to a fault.
+func (r *Report) settledAt(f Fault) float64 {
+	over := max(f.At+f.TookMS/1e3, f.Healed)
+	settled := over + max(r.Load.SettleS, stableSeconds)
+	for _, next := range r.Faults {
+		if next.At-inFlight > f.At && next.At >= over {
+			settled = min(settled, next.At-inFlight)
+		}
+	}
+	return settled
+}
+
 // stableAt returns the time up to which service that is normal at from must stay so.
 func (r *Report) stableAt(from float64) float64 {
-	const inFlight = 0.05 // seconds; a fault also delays calls that began just before it
 	for _, next := range r.Faults {
 		if at := next.At - inFlight; at > from {
 			return min(at, from+stableSeconds)

@@ -7,6 +7,7 @@
 package report
 
 import (
+	"math"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
@@ -69,6 +70,7 @@ type Load struct {
 	Steps       []Step   `json:"steps"`       // of an open loop
 	DurationS   float64  `json:"duration_s"`
 	WarmupS     float64  `json:"warmup_s"`
+	SettleS     float64  `json:"settle_s"` // time after a fault's end that still belongs to it
 	Seed        uint64   `json:"seed"`
 	Works       []string `json:"works"` // with their weights: "add=3"
 	Contract    string   `json:"contract"`
@@ -86,11 +88,13 @@ type Step struct {
 
 // Generator reports how well the load generator kept up.
 type Generator struct {
-	Due    int64   `json:"due"`
-	Begun  int64   `json:"begun"`
-	Unsent int64   `json:"unsent"`
-	Kept   bool    `json:"kept"` // the asked rate
-	Lag    Latency `json:"lag"`  // how late calls began although a caller was free
+	Due    int64 `json:"due"`
+	Begun  int64 `json:"begun"`
+	Unsent int64 `json:"unsent"`
+	Kept   bool  `json:"kept"` // the asked rate was sustained
+	// Growth is how fast the backlog grew, in seconds of latency per second of load; 0 if it did not.
+	Growth float64 `json:"backlog_growth"`
+	Lag    Latency `json:"lag"` // how late calls began although a caller was free
 	// CPUS is the CPU time that the generator's process used, warm-up included, and CPUFrac what
 	// part that is of all CPUs, 0 to 1.
 	CPUS    float64 `json:"cpu_s"`
@@ -122,7 +126,7 @@ type Phase struct {
 	Name string  `json:"name"`
 	From float64 `json:"from_s"`
 	To   float64 `json:"to_s"`
-	Rate float64 `json:"rate"` // successful calls a second
+	Rate float64 `json:"rate"` // successful calls a second that ended before the load did, those of the warm-up included
 	Counts
 	// FirstGoodMS is the time from the start of the phase to the end of the first successful call begun
 	// in it; -1 if there was none.
@@ -144,6 +148,10 @@ type Interval struct {
 	Rate  float64 `json:"rate"`
 	Counts
 }
+
+// replies is the number of successful calls that ended in the interval.  Unlike Good it includes
+// those that were due in the warm-up.
+func (v Interval) replies() int64 { return max(v.Good, int64(math.Round(v.Rate*(v.To-v.From)))) }
 
 // Fault is a fault that was injected.
 type Fault struct {

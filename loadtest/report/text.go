@@ -120,6 +120,9 @@ func (g Generator) describe(mode string) string {
 		if !g.Kept {
 			kept = "RATE NOT SUSTAINED"
 		}
+		if g.Growth > 0 {
+			kept += ", the backlog grew"
+		}
 		text = fmt.Sprintf("%s: %s of %s calls sent in time, %s unsent; scheduling lag p99 %s, max %s; ", kept,
 			formatInt(g.Begun), formatInt(g.Due), formatInt(g.Unsent), formatMicros(g.Lag.P99), formatMicros(g.Lag.Max))
 	} else {

@@ -30,6 +30,10 @@ func recordIn(h *hdrhistogram.Histogram, d time.Duration) {
 
 // Counts are the calls that ended in a span of time, and the latency of the successful ones.
 type Counts struct {
+	// Rate is the throughput: the successful calls that ended in the span, per second.  Unlike the
+	// other fields it includes calls that were due in the warm-up.  Of a phase, a work and the total it
+	// leaves out the time after the load, in which the last calls drain.
+	Rate   float64
 	Good   int64
 	Errors map[string]int64 // failed calls by kind; nil if there were none; at most 33 kinds, the last of which is "other"
 	// Hist is the latency of successful calls in nanoseconds, capped at 10 minutes.  It is never
@@ -42,6 +46,34 @@ type Counts struct {
 	// count as one caller that waits whenever a call has failed.  An outage that never ended
 	// belongs to the last span.
 	Gap time.Duration
+
+	replies replies
+}
+
+// replies are the successful calls that ended in a span, whenever they were due.
+type replies struct {
+	all     int64
+	drained int64 // those that ended after the load
+}
+
+func (r *replies) add(other replies) {
+	r.all += other.all
+	r.drained += other.drained
+}
+
+// rate returns the replies per second of a span.  If the load ended within it, it is cut there.
+func (r replies) rate(from, to, loadEnd time.Duration) float64 {
+	if from < loadEnd && loadEnd < to {
+		return perSecond(r.all-r.drained, loadEnd-from)
+	}
+	return perSecond(r.all, to-from)
+}
+
+func perSecond(n int64, d time.Duration) float64 {
+	if d <= 0 {
+		return 0
+	}
+	return float64(n) / d.Seconds()
 }
 
 // Interval is a short span of a run, the same for all; a new phase cuts it short, and the last one
@@ -73,15 +105,16 @@ type Record struct {
 
 // tally is a Counts that calls are added to.
 type tally struct {
-	good   int64
-	errors map[string]int64
-	hist   *hdrhistogram.Histogram
-	gap    time.Duration
+	good    int64
+	errors  map[string]int64
+	hist    *hdrhistogram.Histogram
+	gap     time.Duration
+	replies replies
 }
 
 func newTally() tally { return tally{errors: make(map[string]int64), hist: newDense()} }
 
-func (t *tally) empty() bool { return t.good == 0 && len(t.errors) == 0 && t.gap == 0 }
+func (t *tally) empty() bool { return t.replies.all == 0 && len(t.errors) == 0 && t.gap == 0 }
 
 // counts returns the contents in compact form, for keeping.
 func (t *tally) counts() Counts {
@@ -97,12 +130,13 @@ func (t *tally) clear() {
 		t.hist.Reset()
 	}
 	clear(t.errors)
-	t.good, t.gap = 0, 0
+	t.good, t.gap, t.replies = 0, 0, replies{}
 }
 
 // add adds what was counted.
 func (t *tally) add(c *Counts) {
 	t.good += c.Good
+	t.replies.add(c.replies)
 	t.gap = max(t.gap, c.Gap)
 	for kind, n := range c.Errors {
 		t.errors[kind] += n
@@ -116,6 +150,7 @@ func (c *Counts) addTally(t *tally, scratch *hdrhistogram.PackedHistogram) {
 		return
 	}
 	c.Good += t.good
+	c.replies.add(t.replies)
 	c.Gap = max(c.Gap, t.gap)
 	c.addErrors(t.errors)
 	if t.good == 0 {
@@ -131,6 +166,7 @@ func (c *Counts) addTally(t *tally, scratch *hdrhistogram.PackedHistogram) {
 // merge adds other to c.
 func (c *Counts) merge(other *Counts) {
 	c.Good += other.Good
+	c.replies.add(other.replies)
 	c.Gap = max(c.Gap, other.Gap)
 	c.addErrors(other.Errors)
 	c.Hist.Merge(other.Hist)

@@ -19,7 +19,8 @@ type Load struct {
 	Steps []Step
 	For   time.Duration // not looked at if there are Steps
 	// Warmup precedes the recording, at the load of the first step.  Its calls are only in the
-	// journal.
+	// journal, and in [Counts].Rate if they end after it.  The callers of a closed loop start one after
+	// another during it.
 	Warmup time.Duration
 	// Drain is how long an open loop keeps sending its backlog of overdue calls at the end.
 	Drain time.Duration

@@ -109,6 +109,9 @@ func (r *Recorder) open(callers int) error {
 // some time after that, by close.
 func (r *Recorder) begin(start time.Time, end time.Duration) {
 	r.end = end
+	for i := range r.shards {
+		r.shards[i].end = end
+	}
 	r.start.Store(&start)
 	go r.collect()
 }
@@ -217,9 +220,12 @@ func (r *Recorder) finish() {
 	now := max(0, r.cutLocked(lastCut))
 	r.over = true
 	total := Phase{To: now, Counts: r.total.counts(), FirstGood: first}
+	total.Rate = total.replies.rate(0, now, r.end)
 	r.record = Record{Phases: r.phases, Intervals: r.intervals, Total: total, Works: make(map[string]Counts)}
 	for i, name := range r.opts.Works {
-		r.record.Works[name] = r.works[i].counts()
+		work := r.works[i].counts()
+		work.Rate = work.replies.rate(0, now, r.end)
+		r.record.Works[name] = work
 	}
 }
 
@@ -313,6 +319,7 @@ func (r *Recorder) addUpLocked(now time.Duration) Interval {
 		in.merge(&work)
 	}
 	in.Hist.Compact()
+	in.Rate = perSecond(in.replies.all, in.To-in.From)
 	r.phase.add(&in.Counts)
 	r.total.add(&in.Counts)
 	return in
@@ -321,6 +328,7 @@ func (r *Recorder) addUpLocked(now time.Duration) Interval {
 // endPhaseLocked ends the phase at now; first is when its first successful call ended.
 func (r *Recorder) endPhaseLocked(now, first time.Duration) {
 	p := Phase{Name: r.phaseName, From: r.phaseFrom, To: now, Counts: r.phase.counts(), FirstGood: never}
+	p.Rate = p.replies.rate(p.From, p.To, r.end)
 	if first != never {
 		p.FirstGood = first - r.phaseFrom
 	}

@@ -344,7 +344,7 @@ func TestIntervals(t *testing.T) {
 				works := takes(30 * ms)
 				rec := NewRecorder(RecorderOptions{Works: names(works)})
 				begin(t, rec, tt.phases...)
-				if _, err := Run(t.Context(), Load{Callers: 2, For: tt.length, Warmup: time.Second}, works, rec, nil); err != nil {
+				if _, err := Run(t.Context(), Load{Callers: 1, For: tt.length, Warmup: time.Second}, works, rec, nil); err != nil {
 					t.Fatal(err)
 				}
 				var got []time.Duration

@@ -21,19 +21,22 @@ type Summary struct {
 	// generator's own delay, as from an overloaded machine or a coarse timer.  It is never nil, and
 	// empty for a closed loop.
 	Lag *hdrhistogram.PackedHistogram
+	// Growth is how fast the backlog of an open loop grew, in seconds of latency per second of load.
+	// It is 0 unless latency rose steadily, by more than 0.02, over the load or its second half.
+	Growth float64
 }
 
-// Kept reports whether the generator kept the asked rate: at least 99 % of the calls that were due
-// had begun when the load ended.
-func (s Summary) Kept() bool { return float64(s.Begun) >= 0.99*float64(s.Due) }
+// Kept reports whether the asked rate was sustained: at least 99 % of the calls that were due had
+// begun when the load ended, and the backlog did not grow.
+func (s Summary) Kept() bool { return float64(s.Begun) >= 0.99*float64(s.Due) && s.Growth == 0 }
 
 // Run generates the load and records it; rec and journal may be nil.  The options of rec must name
 // all works.
 //
-// Calls that were due in the warm-up are not recorded, even if they end later.  The end of the load
-// cancels no call: Run returns when every call has ended.  If ctx ends first, Run returns its
-// cause, and rec keeps what was recorded, without the calls that the cancellation failed.  A panic
-// of a Work is not recovered.
+// Calls that were due in the warm-up count only for the throughput, and only if they end later.  The
+// end of the load cancels no call: Run returns when both the load and every call have ended.  If ctx
+// ends first, Run returns its cause, and rec keeps what was recorded, without the calls that the
+// cancellation failed.  A panic of a Work is not recovered.
 func Run(ctx context.Context, load Load, works []Work, rec *Recorder, journal *ledger.Journal) (Summary, error) {
 	if err := validate(load, works, rec); err != nil {
 		return Summary{Lag: newPacked()}, err
@@ -86,6 +89,7 @@ type generator struct {
 	journal *ledger.Journal
 	run     uint64 // of the ids
 	callers []caller
+	backlog *backlog // nil in a closed loop
 }
 
 func newGenerator(load Load, works []Work, rec *Recorder, journal *ledger.Journal) *generator {
@@ -153,9 +157,22 @@ func (g *generator) openLoop(ctx context.Context) Summary {
 	}
 	p := newPacer(ctx, g)
 	defer p.close()
+	g.backlog = &backlog{length: g.end}
 	g.begin()
 	g.each(func(c *caller) { c.openLoop(ctx, p) })
-	return p.summary(g.now())
+	g.sleepUntil(ctx, g.end) // at a low rate the last call ends well before, which would inflate the throughput
+	s := p.summary(g.now())
+	s.Growth = g.backlog.growth()
+	return s
+}
+
+// sleepUntil returns at the given time, or when ctx ends.
+func (g *generator) sleepUntil(ctx context.Context, at time.Duration) {
+	if d := at - g.now(); d > 0 {
+		w := newTimerWaiter(ctx)
+		defer w.close()
+		w.sleep(d)
+	}
 }
 
 // caller makes one call at a time.
@@ -181,6 +198,10 @@ func (c *caller) init(g *generator, index int, gap *gap) {
 
 // closedLoop makes calls until the end of the load or of ctx.
 func (c *caller) closedLoop(ctx context.Context) {
+	// Callers that start together get the replies of a slow target in bursts, and the throughput
+	// would depend on whether the last burst falls within the load.
+	warmup := c.g.load.Warmup
+	c.g.sleepUntil(ctx, warmup/time.Duration(len(c.g.callers))*time.Duration(c.index)-warmup)
 	for c.again(ctx) {
 	}
 }
@@ -220,7 +241,13 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 		c.g.journal.Note(id, res.Fate)
 	}
 	if due < 0 { // warm-up
+		if end > 0 && c.shard != nil && res.failure() == "" {
+			c.shard.warm(c.g.names[work], end)
+		}
 		return end
+	}
+	if c.g.backlog != nil && ctx.Err() == nil {
+		c.g.backlog.add(due, end)
 	}
 	c.recorded++
 	if c.shard != nil {

@@ -69,7 +69,7 @@ func TestEdges(t *testing.T) {
 		{"across the end of the warm-up", Load{Callers: 1, Warmup: 1500 * time.Millisecond, For: 3 * time.Second},
 			time.Second, 5, 3, 3500 * time.Millisecond},
 		{"open, across both ends", Load{Callers: 9, Warmup: time.Second, Steps: []Step{{1, 3 * time.Second}}}, 1200 * time.Millisecond, 4, 3, 3200 * time.Millisecond},
-		{"open, one call", Load{Callers: 9, Steps: []Step{{0.001, 3 * time.Second}}}, time.Second, 1, 1, time.Second},
+		{"open, one call", Load{Callers: 9, Steps: []Step{{0.001, 3 * time.Second}}}, time.Second, 1, 1, 3 * time.Second},
 		{"open, overdue from the warm-up", Load{Callers: 1, Warmup: 2 * time.Second, Steps: []Step{{1, 2 * time.Second}}, Drain: time.Hour},
 			3 * time.Second, 4, 2, 10 * time.Second},
 	}
@@ -250,7 +250,7 @@ func TestJournal(t *testing.T) {
 			return pause(ctx, 100*time.Millisecond)
 		}}}
 		journal := ledger.NewJournal(42, 3)
-		load := Load{Callers: 3, Warmup: time.Second, For: 2 * time.Second}
+		load := Load{Callers: 3, Warmup: 900 * time.Millisecond, For: 2400 * time.Millisecond} // they start 300 ms apart
 		if _, err := Run(t.Context(), load, works, nil, journal); err != nil {
 			t.Fatal(err)
 		}

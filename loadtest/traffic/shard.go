@@ -11,6 +11,7 @@ const never = time.Duration(-1)
 // shard is what some of the callers record into.
 type shard struct {
 	mu      sync.Mutex
+	end     time.Duration // of the load
 	tallies []tally       // by work
 	spare   []tally       // empty; changes places with tallies
 	from    time.Duration // start of the phase
@@ -34,11 +35,25 @@ func (s *shard) good(work int, begin, end, latency, gap time.Duration) {
 	defer s.mu.Unlock()
 	t := &s.tallies[work]
 	t.good++
+	s.replyLocked(t, end)
 	recordIn(t.hist, latency)
 	t.gap = max(t.gap, gap)
 	s.first = earlier(s.first, end)
 	if begin >= s.from {
 		s.inPhase = earlier(s.inPhase, end)
+	}
+}
+
+// warm records a successful call that was due in the warm-up, and ended after it.
+func (s *shard) warm(work int, end time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.replyLocked(&s.tallies[work], end)
+}
+
+func (s *shard) replyLocked(t *tally, end time.Duration) {
+	if t.replies.all++; end > s.end {
+		t.replies.drained++
 	}
 }
 

@@ -1,0 +1,70 @@
+package traffic
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// The rules of [backlog.growth].
+const (
+	backlogBins = 40
+	minGrowth   = 0.02 // seconds of latency per second of load
+	risingShare = 0.85 // of all pairs of bins; a single step in latency raises at most about half
+	trendSigmas = 3
+)
+
+// backlog detects a growing queue in an open loop, whether calls wait in the generator or in the
+// target.  If calls are due x % faster than the target ends them, their latency grows by x % of the
+// time that passes.  Unlike the number of open calls, latency does not also grow while a slow target
+// fills up at the start.
+type backlog struct {
+	length time.Duration // of the load
+	// bins are equal spans of the load.  They sum up the calls that were due in them, failed ones too.
+	bins [backlogBins]struct{ calls, dueMicros, latencyMicros atomic.Int64 }
+}
+
+// add records a call that was due within the load.
+func (b *backlog) add(due, end time.Duration) {
+	i := min(due*backlogBins/b.length, backlogBins-1)
+	bin := &b.bins[i]
+	bin.calls.Add(1)
+	bin.dueMicros.Add((due - b.start(int(i))).Microseconds()) // relative, or a long run would overflow
+	bin.latencyMicros.Add((end - due).Microseconds())
+}
+
+func (b *backlog) start(bin int) time.Duration { return b.length * time.Duration(bin) / backlogBins }
+
+// growth returns by how many seconds per second the latency kept growing, over the whole load or
+// its second half.  It is 0 if there is no such trend.  A stall, a step and noise are none.
+func (b *backlog) growth() float64 { return max(b.trend(0), b.trend(backlogBins/2)) }
+
+// trend is the Mann-Kendall test with the Theil-Sen slope, over the bins from first on.
+func (b *backlog) trend(first int) float64 {
+	type point struct{ due, latency float64 }
+	var points []point
+	var slopes []float64
+	var rising float64
+	for i := first; i < backlogBins; i++ {
+		bin := &b.bins[i]
+		calls := float64(bin.calls.Load())
+		if calls == 0 {
+			continue
+		}
+		p := point{float64(b.start(i).Microseconds()) + float64(bin.dueMicros.Load())/calls, float64(bin.latencyMicros.Load()) / calls}
+		for _, earlier := range points {
+			slope := (p.latency - earlier.latency) / max(p.due-earlier.due, 1)
+			if slopes = append(slopes, slope); slope > minGrowth {
+				rising++
+			}
+		}
+		points = append(points, p)
+	}
+	n, pairs := float64(len(points)), float64(len(slopes))
+	if sigma := math.Sqrt(n * (n - 1) * (2*n + 5) / 18); rising < risingShare*pairs || 2*rising-pairs <= trendSigmas*sigma {
+		return 0
+	}
+	slices.Sort(slopes)
+	return slopes[len(slopes)/2]
+}
