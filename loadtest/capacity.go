@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/search"
@@ -27,11 +28,20 @@ type CapacityOptions struct {
 	// Precision ends a search once a failing rate is within this fraction of a passing one.  It is
 	// 0.01 to 1; zero means [DefaultPrecision].
 	Precision float64
+	// Overload adds trials without faults beyond the capacity, up to this multiple of it.  It is above
+	// 1 and at most 10; zero means none.
+	Overload float64
 }
+
+const (
+	maxOverload   = 10
+	minTrialCalls = 20 // of a trial below one call per second, so that a growing backlog shows
+)
 
 func (o CapacityOptions) search(c *Config) search.Options {
 	opts := search.Options{
 		Start: DefaultStartRate, Max: cmp.Or(o.MaxRate, DefaultMaxRate), Precision: cmp.Or(o.Precision, DefaultPrecision), Callers: c.Callers,
+		Min: min(max(search.Round(minTrialCalls/c.Length().Seconds()), 0.01), 1),
 	}
 	if len(c.steps) > 0 {
 		opts.Start = c.steps[0].Rate
@@ -52,9 +62,10 @@ func (o CapacityOptions) Check(c *Config) error {
 	condition, needsFaults := c.slo.NeedsFaults()
 	refuse(len(c.slo) == 0, "no --slo: give the conditions that must hold, such as --slo 'p99<50ms'")
 	refuse(needsFaults && len(c.faults) == 0, "--slo has %s, which needs a --fault", condition)
-	refuse(len(c.steps) > 1 || opts.Start < search.MinRate, "--rate is %q: give one rate of at least %d, at which the search starts", c.Rate, search.MinRate)
-	refuse(!(opts.Max >= search.MinRate && opts.Max <= DefaultMaxRate), "--max-rate is %v: give %d to %d", opts.Max, search.MinRate, DefaultMaxRate)
+	refuse(len(c.steps) > 1 || opts.Start < opts.Min, "--rate is %q: give one rate of at least %g, at which the search starts", c.Rate, opts.Min)
+	refuse(!(opts.Max >= opts.Min && opts.Max <= DefaultMaxRate), "--max-rate is %v: give %g to %d", opts.Max, opts.Min, DefaultMaxRate)
 	refuse(!(opts.Precision >= 0.01 && opts.Precision <= 1), "--precision is %.3g%%: give 1%% to 100%%", 100*opts.Precision)
+	refuse(o.Overload != 0 && !(o.Overload > 1 && o.Overload <= maxOverload), "--overload is %v: give a multiple of the capacity above 1, and at most %d", o.Overload, maxOverload)
 	refuse(len(c.Baseline) > 0, "a capacity search measures no baseline: remove that setting")
 	refuse(c.Control != "", "a capacity search has no control object: remove that setting")
 	for _, f := range c.faults {
@@ -65,8 +76,8 @@ func (o CapacityOptions) Check(c *Config) error {
 }
 
 // FindCapacity searches for the highest rate at which the SLO holds: first without faults, and then
-// with those of cfg, if any.  It starts at the rate of cfg.  Each trial is a [Run], so a spawned
-// target starts afresh each time.
+// with those of cfg, if any, up to the capacity without them.  It starts at the rate of cfg.  Each
+// trial is a [Run], so a spawned target starts afresh each time.
 //
 // The report is nil if no trial could run.  Later errors, and the end of ctx, become problems of a
 // report with the trials so far.
@@ -80,65 +91,134 @@ func FindCapacity(ctx context.Context, cfg *Config, opts CapacityOptions, progre
 			return nil, err
 		}
 	}
-	c := &capacitySearch{cfg: cfg, progress: progress, result: &report.Capacity{
-		Schema: report.CapacitySchema, Name: cfg.Name, Command: cfg.Command, Problems: []string{},
-	}}
-	bounds := opts.search(cfg)
-	rate, err := c.search(ctx, nil, bounds)
-	if err == nil && len(cfg.faults) > 0 {
-		bounds.Start = rate
-		_, err = c.search(ctx, cfg.faults, bounds)
+	execute := func(cfg *Config) (*run, *report.Report, error) {
+		r := newRun(cfg, withoutStages{progress})
+		rep, err := r.execute(ctx)
+		return r, rep, err
 	}
-	if c.trials == 0 {
-		return nil, err
-	}
-	if err != nil {
-		c.result.Problems = append(c.result.Problems, err.Error())
-	}
-	c.result.OK = err == nil
-	return c.result, nil
+	return (&capacitySearch{cfg: cfg, progress: progress, execute: execute}).find(opts)
 }
 
 // capacitySearch is the state of [FindCapacity].
 type capacitySearch struct {
 	cfg      *Config
 	progress Progress
+	execute  func(*Config) (*run, *report.Report, error)
 	result   *report.Capacity
 	trials   int // number of runs that gave a report
 }
 
-// search adds the search under the given faults to the result, and returns the rate that it found.
-func (c *capacitySearch) search(ctx context.Context, faults []fault.Spec, opts search.Options) (rate float64, err error) {
+func (c *capacitySearch) find(opts CapacityOptions) (*report.Capacity, error) {
+	c.result = &report.Capacity{Schema: report.CapacitySchema, Name: c.cfg.Name, Command: c.cfg.Command, Problems: []string{}}
+	bounds := opts.search(c.cfg)
+	err := c.search(nil, bounds)
+	found := err == nil
+	if found && len(c.cfg.faults) > 0 {
+		err = c.searchWithFaults(bounds)
+	}
+	// Overload comes last, since an external target may need long to work it off.
+	if found && opts.Overload > 0 && (err == nil || errors.Is(err, errNoRate)) {
+		err = errors.Join(err, c.overload(opts.Overload, bounds))
+	}
+	if c.trials == 0 {
+		return nil, err
+	}
+	if err != nil {
+		c.result.Problems = append(c.result.Problems, strings.Split(err.Error(), "\n")...)
+	}
+	c.result.OK = err == nil
+	return c.result, nil
+}
+
+var errNoRate = errors.New("no rate meets the SLO")
+
+// configure returns the configuration of the trials under the given faults, and their empty search.
+func (c *capacitySearch) configure(faults []fault.Spec) (Config, report.Search, error) {
 	cfg := *c.cfg
 	// Both searches use the fault-injecting proxy if one needs it, so that only the faults differ.
 	cfg.faults, cfg.proxied = faults, c.cfg.linkFaults()
-	if cfg.slo, err = cfg.slo.ForCapacity(len(faults) > 0); err != nil {
-		return 0, err
-	}
-	s := report.Search{Faults: texts(faults), SLO: strings.Join(texts(cfg.slo), ","), Trials: []report.Trial{}}
-	err = search.Run(&s, opts, func(rate float64) (report.Trial, error) {
-		name := fmt.Sprintf("trial %d, %.0f calls/s %s", c.trials+1, rate, s.Title())
-		c.progress.Stage(name)
-		t, err := c.trial(ctx, cfg, rate)
-		if err != nil {
-			return t, fmt.Errorf("%s: %w", name, err)
-		}
-		c.progress.Stage("  " + t.String())
-		return t, nil
-	})
-	c.result.Searches = append(c.result.Searches, s)
-	if err == nil && s.Rate == 0 {
-		err = fmt.Errorf("no rate meets the SLO %s: %s", s.Title(), s.Detail)
-	}
-	return s.Rate, err
+	var err error
+	cfg.slo, err = cfg.slo.ForCapacity(len(faults) > 0)
+	return cfg, report.Search{
+		Faults: texts(faults), SLO: strings.Join(texts(cfg.slo), ","), DeadlineMS: millis(cfg.deadline()), Trials: []report.Trial{},
+	}, err
 }
 
-// trial runs the load at one rate.  Overload only fails the trial.  Anything else that fails the run
+// deadline is the latency up to which a call is answered in time.
+func (c *Config) deadline() time.Duration {
+	if limit, ok := c.slo.Deadline(); ok {
+		return limit
+	}
+	return c.Timeout
+}
+
+// search adds the search under the given faults to the result.
+func (c *capacitySearch) search(faults []fault.Spec, opts search.Options) error {
+	cfg, s, err := c.configure(faults)
+	if err != nil {
+		return err
+	}
+	err = search.Run(&s, opts, func(rate float64) (report.Trial, error) { return c.trial(cfg, s.Title(), rate) })
+	c.result.Searches = append(c.result.Searches, s)
+	if err == nil && s.Rate == 0 {
+		err = fmt.Errorf("%w %s: %s", errNoRate, s.Title(), s.Detail)
+		if opts.Min == 1 {
+			err = fmt.Errorf("%w; lower rates need a --duration above %ds", err, minTrialCalls)
+		}
+	}
+	return err
+}
+
+// searchWithFaults adds the second search.  Faults add no capacity, so it stays within the first's.
+func (c *capacitySearch) searchWithFaults(opts search.Options) error {
+	without := c.result.Searches[0]
+	opts.Start, opts.Max = without.Rate, without.Rate
+	if err := c.search(c.cfg.faults, opts); err != nil {
+		return err
+	}
+	if s := &c.result.Searches[1]; s.Limit == report.LimitMaxRate {
+		s.Limit, s.Detail = without.Limit, fmt.Sprintf("the SLO holds at %s calls/s, the result without faults", search.Format(s.Rate))
+	}
+	return nil
+}
+
+// overload adds trials beyond the capacity to the search without faults.
+func (c *capacitySearch) overload(factor float64, opts search.Options) error {
+	cfg, _, err := c.configure(nil)
+	if err != nil {
+		return err
+	}
+	s := &c.result.Searches[0]
+	if s.Rate*factor > opts.Max {
+		c.result.Problems = append(c.result.Problems, fmt.Sprintf("--max-rate ends the overload before %g times the capacity", factor))
+	}
+	for _, rate := range search.Overload(s.Rate, factor, opts) {
+		t, err := c.trial(cfg, "in overload", rate)
+		if err != nil {
+			return err
+		}
+		s.Trials = append(s.Trials, t)
+	}
+	return nil
+}
+
+// trial runs the load at one rate, and reports its progress.
+func (c *capacitySearch) trial(cfg Config, title string, rate float64) (report.Trial, error) {
+	name := fmt.Sprintf("trial %d, %s calls/s %s", c.trials+1, search.Format(rate), title)
+	c.progress.Stage(name)
+	t, err := c.measure(cfg, rate)
+	if err != nil {
+		return t, fmt.Errorf("%s: %w", name, err)
+	}
+	c.progress.Stage("  " + t.String())
+	return t, nil
+}
+
+// measure makes the run of a trial.  Overload only fails the trial.  Anything else that fails the run
 // is an error: a search must not hide a lost call by settling for a lower rate.
-func (c *capacitySearch) trial(ctx context.Context, cfg Config, rate float64) (report.Trial, error) {
+func (c *capacitySearch) measure(cfg Config, rate float64) (report.Trial, error) {
 	cfg.steps = []traffic.Step{{Rate: rate, For: cfg.Length()}}
-	r := newRun(&cfg, withoutStages{c.progress})
-	rep, err := r.execute(ctx)
+	r, rep, err := c.execute(&cfg)
 	if err != nil {
 		return report.Trial{}, err
 	}
@@ -153,7 +233,9 @@ func (c *capacitySearch) trial(ctx context.Context, cfg Config, rate float64) (r
 			return report.Trial{}, fmt.Errorf("the ledger violates %s: got %s", check.Want, check.Got)
 		}
 	}
-	return rep.Trial(rate), nil
+	t := rep.Trial(rate)
+	t.Goodput, err = rep.Goodput(cfg.deadline())
+	return t, err
 }
 
 // withoutStages drops the stages of a run, which are the same in each trial.

@@ -1,83 +1,25 @@
 package loadtest
 
 import (
-	"context"
 	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/search"
-	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
-// queueModel runs the generator, in simulated time, against four workers that take 100 ms for each
-// call: 40 calls/s.  After 2 s the workers stall for the given time.
-func queueModel(t *testing.T, rate float64, callers int, stall time.Duration, conditions string) (rep *report.Report) {
-	synctest.Test(t, func(t *testing.T) {
-		workers, fault := make(chan struct{}, 4), time.Now().Add(2*time.Second)
-		work := traffic.Work{Name: workAdd, Weight: 1, Call: func(context.Context, ledger.ID) traffic.Result {
-			workers <- struct{}{}
-			defer func() { <-workers }()
-			if !time.Now().Before(fault) {
-				time.Sleep(time.Until(fault.Add(stall)))
-			}
-			time.Sleep(100 * time.Millisecond)
-			return traffic.Result{Fate: ledger.Acked}
-		}}
-		cfg := &Config{Settings: Settings{Callers: callers}, steps: []traffic.Step{{Rate: rate, For: 10 * time.Second}}}
-		rec := traffic.NewRecorder(traffic.RecorderOptions{Interval: 250 * time.Millisecond, Works: []string{workAdd}})
-		summary, err := traffic.Run(t.Context(), cfg.load(), []traffic.Work{work}, rec, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if cfg.slo, err = report.ParseSLO(conditions); err != nil {
-			t.Fatal(err)
-		}
-		r := &run{cfg: cfg, target: &target{}, faults: []report.Fault{{At: 2}}}
-		rep = r.report(t.Context(), &measurement{record: rec.Record(), summary: summary}, nil)
-		r.judge(t.Context(), rep)
-	})
-	return rep
-}
-
-// A stall of 2 s at half the capacity leaves a backlog that takes another 2 s.
-func TestRecoveryIncludesBacklog(t *testing.T) {
+func TestCapacityLimitedByCallers(t *testing.T) {
 	t.Parallel()
-	rep := queueModel(t, 20, 16, 2*time.Second, "errors=0")
-	if got := *rep.Faults[0].RecoveryMS; math.Abs(got-4000) > 250 {
-		t.Errorf("got %v ms, want 4,000 within one interval", got)
-	}
-}
-
-func TestCapacityOfQueueModel(t *testing.T) {
-	tier.Long(t)
-	t.Parallel()
-	for _, test := range []struct {
-		callers int
-		stall   time.Duration
-		slo     string
-		rate    float64
-		limit   report.Limit
-	}{
-		{16, 0, "p99<200ms", 40, report.LimitSLO},
-		{16, 2 * time.Second, "recovery<=4s", 20, report.LimitSLO},
-		{3, 0, "p99<200ms", 30, report.LimitGenerator},
-	} {
-		var s report.Search
-		err := search.Run(&s, search.Options{Start: 7, Max: 1000, Precision: 0.02, Callers: test.callers}, func(rate float64) (report.Trial, error) {
-			return queueModel(t, rate, test.callers, test.stall, test.slo).Trial(rate), nil
-		})
-		if err != nil || math.Abs(s.Rate-test.rate) > 1 || s.Limit != test.limit {
-			t.Errorf("%+v: got %v calls/s, %s, %v", test, s.Rate, s.Detail, err)
-		}
+	cfg := modelConfig(t, 7, func(s *Settings) { s.SLO, s.Callers = "p99<200ms", 3 })
+	got := model{service: 100 * time.Millisecond, workers: 4}.search(t, cfg, CapacityOptions{Precision: 0.02}).Searches[0]
+	if math.Abs(got.Rate-30) > 1 || got.Limit != report.LimitGenerator {
+		t.Errorf("got %v calls/s, %s; want 30, limited by the generator", got.Rate, got.Detail)
 	}
 }
 

@@ -48,7 +48,7 @@ func (c *Config) checkClients() error {
 		{"a target that is not PYRONAME:NAME", c.ref.Protocol != "" && c.ref.Protocol != "PYRONAME"},
 		{"--work lookup or register", slices.ContainsFunc(c.works, func(w Work) bool { return w.kind().names })},
 		{"a network fault without --spawn", c.Spawn == "" && c.linkFaults()},
-		{"TLS or a secret", c.Nodes.TLSSource != nil || c.Nodes.Handshake != nil},
+		{"TLS or a secret without Settings.PythonEnv", (c.Nodes.TLSSource != nil || c.Nodes.Handshake != nil) && c.PythonEnv == nil},
 		{"--via-router", c.ViaRouter},
 		{"--pick", c.Pick != ""},
 		{"--no-hedging", c.NoHedging},
@@ -69,7 +69,7 @@ func (r *run) startClients(ctx context.Context, nodes []string) (caller, error) 
 	if !c.pythonClients() {
 		return r.target.object, nil
 	}
-	opts := pyclient.Options{Python: c.Python, Nodes: nodes, Name: c.ref.Object, Callers: c.Callers, Timeout: c.Timeout, Contracts: c.contracts()}
+	opts := pyclient.Options{Python: c.Python, Env: c.PythonEnv, Nodes: nodes, Name: c.ref.Object, Callers: c.Callers, Timeout: c.Timeout, Contracts: c.contracts()}
 	turns := new(roundRobin)
 	for _, name := range c.Client {
 		if name == clientGo {

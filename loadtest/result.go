@@ -43,6 +43,7 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		counts := m.record.Works[w.String()]
 		rep.Works = append(rep.Works, report.Work{Name: w.String(), Rate: counts.Rate, Counts: countsOf(counts)})
 	}
+	r.target.breakdown.Fill(rep)
 	rep.MeasureRecovery()
 	r.doubts(m)
 	return rep

@@ -176,12 +176,12 @@ func (r *run) start(ctx context.Context) error {
 	return err
 }
 
-// check makes every kind of call once, so that what cannot work is an error before the load starts.
+// check tries every kind of call, so that what cannot work is an error before the load starts.
 func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 	t := r.target
 	on := endpoints{
 		object: r.client, counter: r.counter, python: len(r.pythons) > 0, failed: r.onFailure, names: t.names, run: r.id, method: r.cfg.method, args: r.cfg.args,
-		topic: r.topic,
+		topic: r.topic, breakdown: &t.breakdown,
 	}
 	members, err := t.members(ctx)
 	if err != nil {
@@ -196,8 +196,13 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 		}
 	}
 	on.uri = members[0].URI
+	if !r.cfg.ViaRouter && slices.ContainsFunc(r.cfg.works, func(w Work) bool { return !w.kind().names && w.Kind != workPublish }) {
+		for _, m := range members {
+			t.breakdown.Expect(m.URI)
+		}
+	}
 	for _, w := range r.cfg.works {
-		if err := w.kind().make(w, on)(ctx, ledger.ID{}); err != nil {
+		if err := preflight(ctx, r.cfg.Timeout, w.kind().make(w, on)); err != nil {
 			if e, ok := errors.AsType[*python.Exception](err); ok && e.Is(python.AttributeError) && w.Kind != workCall {
 				err = fmt.Errorf("%w: use --replicated if and only if the target is the replicated counter, and --call for your own object", err)
 			}

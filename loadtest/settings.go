@@ -61,6 +61,9 @@ type Settings struct {
 	// nodes and objects.
 	Nodes   core.ProxyOptions `yaml:"-"`
 	Objects core.ProxyOptions `yaml:"-"`
+	// PythonEnv are variables for Python clients, as NAME=VALUE.  These clients cannot use Nodes and
+	// Objects, and take their credentials from the PCLUSTER_TLS_* variables and PCLUSTER_SECRET_FILE.
+	PythonEnv []string `yaml:"-"`
 }
 
 // Defaults returns the default settings.

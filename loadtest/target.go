@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/breakdown"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -26,7 +27,8 @@ type target struct {
 	names  *naming.Client // nil without a name server
 	proxy  core.ProxyOptions
 
-	ledgers *remoteLedgers // nil unless the members' ledgers will be read; set before the load
+	breakdown breakdown.Collector
+	ledgers   *remoteLedgers // nil unless the members' ledgers will be read; set before the load
 
 	mu    sync.Mutex             // protects what follows
 	links map[string]*link.Proxy // by the address behind them; of a target that runs elsewhere, with faults of connections
@@ -76,6 +78,7 @@ func (c *Config) open(ref python.Reference, nodes []string) (*target, error) {
 	}
 	t.object = failover.New(ref.Object, called, failover.Options{
 		Contracts: c.contracts(), SilenceTimeout: c.Silence, CallTimeout: c.Timeout, Proxy: t.proxy, Pick: pick, NoHedging: c.NoHedging,
+		Observer: &t.breakdown,
 	})
 	return t, nil
 }
@@ -130,11 +133,16 @@ type bounded struct {
 
 var _ core.Caller = (*bounded)(nil)
 
-// Call implements [core.Caller].
+// Call implements [core.Caller].  It fills in a receipt, as the proxy of a group does.
 func (b *bounded) Call(ctx context.Context, method string, out any, args ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
-	return b.Proxy.Call(ctx, method, out, args...)
+	start := time.Now()
+	err := b.Proxy.Call(ctx, method, out, args...)
+	if r := failover.ReceiptFrom(ctx); r != nil {
+		r.Tries = []failover.Try{{Member: b.URI(), Took: time.Since(start), Err: err}}
+	}
+	return err
 }
 
 // resolveOnce is a group of the one object that a PYROMETA URI stands for at the moment.

@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/arguments"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/breakdown"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyclient"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/topic"
@@ -181,16 +182,17 @@ func (c *Config) parseWorks() ([]Work, error) {
 
 // endpoints are what works are done with.
 type endpoints struct {
-	object  caller
-	counter *counter.Client              // calls object; nil unless that is a replicated counter
-	python  bool                         // some calls are made in Python
-	failed  func(kind string, err error) // hears of each failed call; may be nil
-	names   *naming.Client               // nil if no work needs it
-	uri     python.URI                   // of an object, to register
-	run     uint64
-	method  string // of --call
-	args    *arguments.List
-	topic   *topic.Topic // nil unless the workload is publish
+	object    caller
+	counter   *counter.Client              // calls object; nil unless that is a replicated counter
+	python    bool                         // some calls are made in Python
+	failed    func(kind string, err error) // hears of each failed call; may be nil
+	breakdown *breakdown.Collector         // nil: calls are not broken down
+	names     *naming.Client               // nil if no work needs it
+	uri       python.URI                   // of an object, to register
+	run       uint64
+	method    string // of --call
+	args      *arguments.List
+	topic     *topic.Topic // nil unless the workload is publish
 }
 
 // errWrongAnswer is the answer of a servant that does not do what it should.
@@ -260,13 +262,13 @@ func makeCall(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 func (w Work) traffic(on endpoints) traffic.Work {
 	kind := w.kind()
 	call := kind.make(w, on)
-	return traffic.Work{Name: w.String(), Weight: w.Weight, NeedsDue: w.Kind == workPublish, Call: func(ctx context.Context, id ledger.ID) traffic.Result {
+	return traffic.Work{Name: w.String(), Weight: w.Weight, NeedsDue: true, Call: func(ctx context.Context, id ledger.ID) traffic.Result {
 		if kind.ledger && on.counter == nil {
 			if ctx = core.WithCorrelationID(ctx, id); on.python {
 				ctx = pyclient.WithCorrelationID(ctx, id)
 			}
 		}
-		err := call(ctx, id)
+		err := explained(ctx, id, call, on.breakdown)
 		r := traffic.Result{Fate: fate(err), Error: errorKind(err)}
 		if err == nil && kind.oneway {
 			r.Fate = ledger.Sent
@@ -279,6 +281,21 @@ func (w Work) traffic(on endpoints) traffic.Work {
 		}
 		return r
 	}}
+}
+
+// explained makes a call, and adds its attempts to the breakdown unless it is of the warm-up or was
+// cut short.
+func explained(ctx context.Context, id ledger.ID, call func(context.Context, ledger.ID) error, b *breakdown.Collector) error {
+	if _, recorded := traffic.Due(ctx); !recorded || b == nil {
+		return call(ctx, id)
+	}
+	b.Start()
+	var receipt failover.Receipt
+	err := call(failover.WithReceipt(ctx, &receipt), id)
+	if err == nil || ctx.Err() == nil {
+		b.Add(&receipt, err)
+	}
+	return err
 }
 
 // fate is what a caller knows of a call that ended with err.

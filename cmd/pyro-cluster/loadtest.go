@@ -78,7 +78,8 @@ TERM, STOP, CONT) and {action} (kill, stop, start, restart, pause, resume). Acti
 'start=ssh {host} systemctl start pyro'. A fault with a duration is healed even if the run ends early. --dry-run prints the commands.
 
 SLO: p50 p90 p99 p99.9 p99.99 max gap errors rate, for the whole run or for phases (p99[before]<1ms); and twice lost phantom recovery
-delivery-p50 delivery-p99 delivery-max. Each takes < <= = >= or >. The exit code is 1 if a condition fails.
+delivery-p50 delivery-p99 delivery-max. Each takes < <= = >= or >. The exit code is 1 if a condition fails, if the rate is not
+sustained, or if the ledger shows lost or duplicated calls that neither --contract nor a condition allows.
 
 --control localhost:9094 serves PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a phase and returns
 the results of the previous one, and stop() ends the load.
@@ -258,8 +259,9 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 		s.Seed = loadtest.NewSeed()
 	}
 	var insecure error
-	s.Nodes, insecure = g.secureFor(s.NS).client()
-	s.Objects = withoutSecret(s.Nodes)
+	secure := g.secureFor(s.NS)
+	s.Nodes, insecure = secure.client()
+	s.Objects, s.PythonEnv = withoutSecret(s.Nodes), pythonEnv(secure)
 	parse := callFlags{allText: f.allText}
 	cfg, err := s.Config(parse.value)
 	if err := errors.Join(f.checkDryRun(s), insecure, err); err != nil {
@@ -270,6 +272,15 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 	}
 	cfg.Command, cfg.Version = append([]string{"pyro-cluster"}, os.Args[1:]...), programVersion()
 	return cfg, nil
+}
+
+// pythonEnv returns the variables that give a Python client the same credentials.  Empty ones replace
+// those of this process, which a flag may have overridden.
+func pythonEnv(s *security) []string {
+	return []string{
+		"PCLUSTER_TLS_CA=" + s.ca, "PCLUSTER_TLS_CERT=" + s.cert, "PCLUSTER_TLS_KEY=" + s.key,
+		fmt.Sprint("PCLUSTER_TLS_COMMON_NAME=", s.commonName), "PCLUSTER_SECRET_FILE=" + s.secretFile,
+	}
 }
 
 func (f *runFlags) checkDryRun(s loadtest.Settings) error {

@@ -17,6 +17,7 @@ type capacityFlags struct {
 	runFlags
 	maxRate   int
 	precision string
+	overload  float64
 }
 
 func newLoadtestCapacity(g *globals) *cobra.Command {
@@ -30,9 +31,12 @@ scenario files are those of "loadtest run".
 Each trial is an open-loop run of --duration. The search doubles the rate until the SLO is missed, bisects, and repeats the two final rates to
 rule out noise. Expect 10 to 20 trials for each search. It overloads the target on purpose: protect a shared deployment with --max-rate.
 
+--overload 4 adds trials at up to four times the capacity. The report plots the calls answered in time, within the SLO's latency limit or else
+--timeout, against the calls offered. Set --callers to the highest rate times --timeout, or calls queue in the generator.
+
 Unless the SLO limits errors, errors<1% is added. The report says if the generator, not the target, was the bottleneck.
 
-The exit code is 1 if no rate meets the SLO, or if any trial violates a condition on twice, lost or phantom.`,
+The exit code is 1 if no rate meets the SLO, or if any trial loses or duplicates calls.`,
 		Example: `  pyro-cluster loadtest capacity --spawn nodes=3,replicas=3 --slo 'p99<50ms,lost=0' --fault kill:replica@2s+2s,every=5s --html capacity.html
   pyro-cluster loadtest capacity --call 'PYRONAME:bank balance user{{random:1000}}' --slo 'p99<20ms' --max-rate 5000`,
 		Args: optionalTarget,
@@ -44,12 +48,13 @@ The exit code is 1 if no rate meets the SLO, or if any trial violates a conditio
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of each trial, without the warm-up")
 	flags.IntVar(&f.maxRate, "max-rate", 0, "highest rate to try, in `calls per second` (default: no limit)")
 	flags.StringVar(&f.precision, "precision", fmt.Sprintf("%g%%", 100*loadtest.DefaultPrecision), "stop when a failing rate is within this `percentage` of a passing one")
+	flags.Float64Var(&f.overload, "overload", 0, "after the search, go on to this `multiple` of the capacity, at most 10")
 	return cmd
 }
 
 func (f *capacityFlags) options(cfg *loadtest.Config) (loadtest.CapacityOptions, error) {
 	percent, err := strconv.ParseFloat(strings.TrimSpace(strings.TrimSuffix(f.precision, "%")), 64)
-	opts := loadtest.CapacityOptions{MaxRate: float64(f.maxRate), Precision: percent / 100}
+	opts := loadtest.CapacityOptions{MaxRate: float64(f.maxRate), Precision: percent / 100, Overload: f.overload}
 	switch {
 	case err != nil || percent == 0:
 		return opts, fmt.Errorf("--precision is %q: give 1%% to 100%%", f.precision)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 )
@@ -29,12 +30,13 @@ type Capacity struct {
 
 // Search is a series of trials under the same faults.
 type Search struct {
-	Faults []string `json:"faults"`
-	SLO    string   `json:"slo"`
-	Rate   float64  `json:"rate"` // highest rate at which the SLO held; 0 if there is none
-	Limit  Limit    `json:"limit"`
-	Detail string   `json:"detail"` // evidence for Limit, as a sentence
-	Trials []Trial  `json:"trials"`
+	Faults     []string `json:"faults"`
+	SLO        string   `json:"slo"`
+	Rate       float64  `json:"rate"` // highest rate at which the SLO held; 0 if there is none
+	Limit      Limit    `json:"limit"`
+	Detail     string   `json:"detail"`      // evidence for Limit, as a sentence
+	DeadlineMS float64  `json:"deadline_ms"` // latency up to which a call counts for a trial's Goodput
+	Trials     []Trial  `json:"trials"`
 }
 
 // Limit is what kept a search from finding a higher rate.
@@ -50,13 +52,16 @@ const (
 
 // Trial is the summary of one run at a constant rate.
 type Trial struct {
-	Rate       float64   `json:"rate"`       // offered calls per second
-	Throughput float64   `json:"throughput"` // successful calls per second
-	Failed     int64     `json:"failed"`
-	Latency    Latency   `json:"latency"`
-	Generator  Generator `json:"generator"`
-	Missed     []string  `json:"missed"` // reasons why it is not OK
-	OK         bool      `json:"ok"`
+	Rate       float64 `json:"rate"`       // offered calls per second
+	Throughput float64 `json:"throughput"` // successful calls per second
+	// Goodput is the calls per second that were due in the trial, and succeeded within the deadline of
+	// its search.
+	Goodput   float64   `json:"goodput"`
+	Failed    int64     `json:"failed"`
+	Latency   Latency   `json:"latency"`
+	Generator Generator `json:"generator"`
+	Missed    []string  `json:"missed"` // reasons why it is not OK
+	OK        bool      `json:"ok"`
 }
 
 // Trial summarizes a run at the given rate.
@@ -82,9 +87,21 @@ func (r *Report) Trial(rate float64) Trial {
 	return t
 }
 
+// Goodput returns the calls per second that were due in the run, and succeeded within the deadline.
+func (r *Report) Goodput(deadline time.Duration) (float64, error) {
+	h, err := r.Total.Latency.Decode()
+	if h == nil || r.Load.DurationS == 0 {
+		return 0, err
+	}
+	// The histogram has no cumulative counts, but its quantiles ascend.
+	calls := int(h.TotalCount())
+	inTime := sort.Search(calls, func(i int) bool { return h.ValueAtPercentile(100*float64(i+1)/float64(calls)) > int64(deadline) })
+	return float64(inTime) / r.Load.DurationS, nil
+}
+
 // String returns the result of the trial in one line.
 func (t Trial) String() string {
-	return fmt.Sprintf("p50 %s, p99 %s, %s failed: %s", formatMicros(t.Latency.P50), formatMicros(t.Latency.P99), formatInt(t.Failed), t.outcome())
+	return fmt.Sprintf("%s/s in time, p50 %s, p99 %s, %s failed: %s", formatRate(t.Goodput), formatMicros(t.Latency.P50), formatMicros(t.Latency.P99), formatInt(t.Failed), t.outcome())
 }
 
 func (t Trial) outcome() string {
@@ -139,7 +156,24 @@ func (c *Capacity) caveats() []string {
 	if len(c.Load.Clients) > 0 {
 		caveats = append(caveats, "Each Python client is one process, which may saturate before the target does.")
 	}
+	if rate := c.queuedFrom(); rate > 0 {
+		caveats = append(caveats, fmt.Sprintf("From %s calls/s on, calls queued in the generator, where the target cannot shed them. "+
+			"To overload the target itself, raise --callers (%d) to the rate times --timeout.", formatNumber(rate), c.Load.Callers))
+	}
 	return caveats
+}
+
+// queuedFrom returns the lowest rate above the capacity without faults at which the generator ran
+// out of callers; 0 if there is none.
+func (c *Capacity) queuedFrom() float64 {
+	for _, s := range c.Searches[:min(len(c.Searches), 1)] {
+		for _, t := range s.byRate() {
+			if t.Rate > s.Rate && float64(t.Generator.Begun) < 0.99*float64(t.Generator.Due) {
+				return t.Rate
+			}
+		}
+	}
+	return 0
 }
 
 // Write writes the JSON.
@@ -161,11 +195,11 @@ func (c *Capacity) WriteText(w io.Writer) error {
 	writeWrapped(&b, "started    ", fmt.Sprintf("%s, seed %d", c.Started.Format(time.RFC3339), c.Load.Seed))
 	for _, s := range c.Searches {
 		b.WriteByte('\n')
-		writeWrapped(&b, "", plain(s.Title()+", SLO "+s.SLO))
+		writeWrapped(&b, "", plain(s.Title()+", SLO "+s.SLO+"; in time is within "+formatMillis(s.DeadlineMS)))
 		t := table{}
-		t.add("SLO", "offered/s", "ok/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "failed", "generator CPU")
+		t.add("SLO", "offered/s", "ok/s", "in time/s", "p50", "p90", "p99", "p99.9", "p99.99", "max", "failed", "generator CPU")
 		for _, v := range s.byRate() {
-			row := append([]string{okOrMissed(v.OK), formatNumber(v.Rate), formatRate(v.Throughput)}, v.Latency.cells()...)
+			row := append([]string{okOrMissed(v.OK), formatNumber(v.Rate), formatRate(v.Throughput), formatRate(v.Goodput)}, v.Latency.cells()...)
 			t.add(append(row, formatInt(v.Failed), formatShare(v.Generator.CPUFrac))...)
 		}
 		t.write(&b, "")
@@ -183,7 +217,7 @@ func (c *Capacity) WriteText(w io.Writer) error {
 	return err
 }
 
-// WriteHTML writes a self-contained page that plots latency against rate.
+// WriteHTML writes a self-contained page that plots goodput and latency against the offered rate.
 func (c *Capacity) WriteHTML(w io.Writer) error {
 	parts := loadParts()
 	p := struct {

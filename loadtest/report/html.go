@@ -163,6 +163,12 @@ func (r *Report) tiles() []tile {
 		{Label: "longest gap", Value: latency(t.GapMS * 1e3)},
 		failed,
 	}
+	if a := r.Attempts; a != nil && a.Retries > 0 {
+		tiles = append(tiles, tile{Label: "retries", Value: formatInt(a.Retries)})
+	}
+	if a := r.Attempts; a != nil && a.Hedges > 0 {
+		tiles = append(tiles, tile{Label: "hedges", Value: formatInt(a.Hedges), Note: "hide slow members"})
+	}
 	if l := r.Ledger; l != nil {
 		tiles = append(tiles,
 			tile{Label: "ran twice", Value: formatInt(l.Twice), Bad: l.Twice > 0}, tile{Label: "lost", Value: formatInt(l.Lost), Bad: l.Lost > 0})
@@ -171,7 +177,10 @@ func (r *Report) tiles() []tile {
 }
 
 func (r *Report) facts() []fact {
-	e := r.Environment
+	e, unledgered := r.Environment, ""
+	if r.Ledger == nil {
+		unledgered = "The target has no ledger, so duplicated and lost calls are not counted."
+	}
 	facts := []fact{
 		{"command", shellCommand(r.Command)},
 		{"seed", fmt.Sprint(r.Load.Seed)},
@@ -180,6 +189,8 @@ func (r *Report) facts() []fact {
 		{"members", strings.Join(r.Target.Members, ", ")},
 		{"load", r.Load.describe()},
 		{"generator", r.Generator.describe(r.Load.Mode)},
+		{"attempts", r.describeAttempts()},
+		{"ledger", unledgered},
 		{"machine", machine(e)},
 		{"system", strings.TrimSpace(e.OS + " " + e.Kernel)},
 		{"versions", versions(e)},

@@ -231,8 +231,8 @@ func TestOneFailure(t *testing.T) {
 	for i := range 10 {
 		r.Intervals = append(r.Intervals, Interval{From: float64(i) * 10, To: float64(i+1) * 10, Rate: 10_000, Counts: Counts{Good: 100_000}})
 	}
-	if page := html(t, r); !strings.Contains(page, "No call failed.") || strings.Contains(page, `id="failures"`) {
-		t.Error("no call failed, and the page does not say so")
+	if page := html(t, r); strings.Contains(page, "<h2>Errors</h2>") || strings.Contains(page, `id="failures"`) {
+		t.Error("no call failed, and the page has an empty card")
 	}
 	one := map[string]int64{"unknown: connection reset": 1}
 	r.Intervals[3].Errors, r.Phases[0].Errors, r.Total.Errors = one, one, one
@@ -253,12 +253,14 @@ func TestOneFailure(t *testing.T) {
 func TestWriteHTMLSaysWhatThereIsNot(t *testing.T) {
 	t.Parallel()
 	page := html(t, samples(t)["nothing"])
-	for _, want := range []string{"<p class=\"note\">None.</p>", "The target has no ledger", "<td>never</td>"} {
+	for _, want := range []string{"The target has no ledger", "<td>never</td>"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("nothing ran, and the page has no %q", want)
 		}
 	}
-	for _, not := range []string{"<h2>Faults</h2>", "<h2>SLO</h2>", "<h2>Baselines</h2>", "<h2>Workloads</h2>"} {
+	for _, not := range []string{"<h2>Faults</h2>", "<h2>SLO</h2>", "<h2>Baselines</h2>", "<h2>Workloads</h2>",
+		"<h2>Failed calls</h2>", "<h2>Ledger</h2>", "<h2>Latency</h2>", "<h2>Members</h2>", "<h2>Most frequent",
+	} {
 		if strings.Contains(page, not) {
 			t.Errorf("nothing ran, and the page has %q", not)
 		}

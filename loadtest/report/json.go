@@ -65,7 +65,7 @@ func (r *Report) complete() *Report {
 	c.Command, c.Problems = notNil(c.Command), notNil(c.Problems)
 	c.Target.Members = notNil(c.Target.Members)
 	c.Load.Steps, c.Load.Works = notNil(c.Load.Steps), notNil(c.Load.Works)
-	c.SLO = notNil(c.SLO)
+	c.SLO, c.Members, c.Messages = notNil(c.SLO), notNil(c.Members), notNil(c.Messages)
 	c.Total.complete()
 	c.Phases = completed(c.Phases, func(p *Phase) { p.complete() })
 	c.Works = completed(c.Works, func(w *Work) { w.complete() })

@@ -43,7 +43,7 @@ func Merge(reports ...*Report) (*Report, error) {
 	m.ledgers()
 	m.faults()
 	m.problems()
-	if err := errors.Join(m.counts(), m.deliveries()); err != nil {
+	if err := errors.Join(m.counts(), m.deliveries(), m.breakdown()); err != nil {
 		return nil, fmt.Errorf("report: merge: %w", err)
 	}
 	m.sum.MeasureRecovery()

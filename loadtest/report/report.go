@@ -30,6 +30,9 @@ type Report struct {
 	Total       Phase       `json:"total"`
 	Phases      []Phase     `json:"phases"`
 	Works       []Work      `json:"works"`
+	Members     []Member    `json:"members"`
+	Messages    []Message   `json:"messages"`           // the most frequent errors
+	Attempts    *Attempts   `json:"attempts,omitempty"` // nil: they were not counted
 	Faults      []Fault     `json:"faults"`
 	Ledger      *Ledger     `json:"ledger,omitempty"`   // nil: the target has none
 	Delivery    *Delivery   `json:"delivery,omitempty"` // nil unless the workload is publish

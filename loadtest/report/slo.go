@@ -40,9 +40,10 @@ func (c Condition) Figure() string { return c.figure.name }
 
 // figure is something that a condition can be on.
 type figure struct {
-	name   string
-	unit   unit
-	ledger func(*Ledger) int64 // exactly one of ledger, run and phase is set
+	name    string
+	unit    unit
+	latency bool                // it is a quantile of the calls' latency
+	ledger  func(*Ledger) int64 // exactly one of ledger, run and phase is set
 	// run returns a value of the whole run in microseconds, or why it is unknown.
 	run func(*Report) (v float64, unknown string)
 	// phase returns the value for a phase, in microseconds, calls or calls a second; without ok it
@@ -95,7 +96,7 @@ func gapMicros(p Phase) float64 { return math.Round(p.GapMS*nanosPerMilli) / nan
 const nanosPerMilli = 1e6
 
 func latencyFigure(name string, quantile func(Latency) float64) figure {
-	return figure{name: name, unit: unitTime, phase: func(p Phase) (float64, bool) { return quantile(p.Latency), p.Latency.Count > 0 }}
+	return figure{name: name, unit: unitTime, latency: true, phase: func(p Phase) (float64, bool) { return quantile(p.Latency), p.Latency.Count > 0 }}
 }
 
 func findFigure(name string) (*figure, error) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // ForCapacity returns the conditions for the trials of a capacity search, with faults or without.
@@ -45,6 +46,21 @@ func (s SLO) NeedsFaults() (Condition, bool) {
 
 func (c Condition) onFaults() bool {
 	return c.figure.name == figureRecovery || strings.HasPrefix(c.phase, "during") || strings.HasPrefix(c.phase, "after")
+}
+
+// Deadline returns the highest upper limit that a condition sets on the latency of the whole run, and
+// false if none does.
+func (s SLO) Deadline() (time.Duration, bool) {
+	var limits []float64
+	for _, c := range s {
+		if c.all && c.figure.latency && strings.HasPrefix(c.op, "<") {
+			limits = append(limits, c.limit)
+		}
+	}
+	if limits == nil {
+		return 0, false
+	}
+	return time.Duration(slices.Max(limits) * nanosPerMicro), true
 }
 
 // OnLedger returns the conditions on twice, lost and phantom.

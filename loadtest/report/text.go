@@ -11,7 +11,7 @@ import (
 )
 
 // WriteText writes the summary for the end of a run: the requested load, a table of phases,
-// workloads, faults, errors, ledger, baselines, SLO and problems.  Empty sections are omitted.
+// workloads, faults, members, errors, ledger, baselines, SLO and problems.  Empty sections are omitted.
 // Lines have at most 120 columns, unless a word is longer.
 func (r *Report) WriteText(w io.Writer) error {
 	var b strings.Builder
@@ -19,7 +19,9 @@ func (r *Report) WriteText(w io.Writer) error {
 	r.textPhases(&b)
 	r.textWorks(&b)
 	r.textFaults(&b)
+	r.textMembers(&b)
 	r.textErrors(&b)
+	r.textMessages(&b)
 	r.textDelivery(&b)
 	r.textLedger(&b)
 	r.textBaselines(&b)

@@ -3,9 +3,12 @@
 //	{{counter}}    0, 1, 2, …: the number of the call
 //	{{random:N}}   a uniformly distributed integer from 0 to N-1
 //	{{line:FILE}}  the next line of FILE that is not blank; after the last one, the first
+//
+// Inside a JSON string a line is escaped, so that it arrives unchanged.
 package arguments
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -23,6 +26,7 @@ const maxFileBytes = 256 << 20
 
 var (
 	placeholderPattern = regexp.MustCompile(`\{\{ *(?:counter|random|line) *(?::[^{}]*)?\}\}`)
+	escapePattern      = regexp.MustCompile(`\\.`)
 	wordPattern        = regexp.MustCompile(`(?:` + placeholderPattern.String() + `|[^\s\pZ])+`)
 )
 
@@ -70,10 +74,44 @@ func Parse(words []string, seed uint64, value func(string) any) (*List, error) {
 		if len(t.placeholders) == 0 {
 			l.constants[i] = value(word)
 		} else {
+			if value(`""`) == "" { // otherwise arguments are sent as text
+				t = t.escaped()
+			}
 			l.templates = append(l.templates, t)
 		}
 	}
 	return l, nil
+}
+
+// escaped returns the template with JSON escapes for the placeholders inside of strings.  If that
+// does not give JSON, the argument is text, and the template is returned as it is.
+func (t template) escaped() template {
+	e := t
+	e.placeholders = slices.Clone(t.placeholders)
+	inString := false
+	for i, p := range t.placeholders {
+		if strings.Count(escapePattern.ReplaceAllString(t.literals[i], ""), `"`)%2 == 1 {
+			inString = !inString
+		}
+		if inString {
+			e.placeholders[i] = func(call uint64, rng *rand.Rand) string {
+				quoted, _ := json.Marshal(p(call, rng)) // a string cannot fail
+				return string(quoted[1 : len(quoted)-1])
+			}
+		}
+	}
+	if !json.Valid([]byte(e.expand(0, rand.New(rand.NewPCG(0, 0))))) {
+		return t
+	}
+	return e
+}
+
+func (t template) expand(call uint64, rng *rand.Rand) string {
+	text := t.literals[0]
+	for i, p := range t.placeholders {
+		text += p(call, rng) + t.literals[i+1]
+	}
+	return text
 }
 
 func parsePlaceholder(text string) (placeholder, error) {
@@ -110,11 +148,7 @@ func (l *List) Next() []any {
 	rng := rand.New(rand.NewPCG(l.seed, call)) // one for each call, so that callers share no lock
 	args := slices.Clone(l.constants)
 	for _, t := range l.templates {
-		text := t.literals[0]
-		for i, p := range t.placeholders {
-			text += p(call, rng) + t.literals[i+1]
-		}
-		args[t.index] = l.value(text)
+		args[t.index] = l.value(t.expand(call, rng))
 	}
 	return args
 }

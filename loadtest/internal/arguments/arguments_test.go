@@ -1,10 +1,12 @@
 package arguments
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -70,6 +72,42 @@ func TestNoPlaceholderRemains(t *testing.T) {
 		}
 		if l, err := parseText(text, 1); err == nil && l.Suspect == nil && strings.Contains(fmt.Sprint(l.Next()), "{{") {
 			t.Errorf("%q: got %q", text, l.Next())
+		}
+	}
+}
+
+func TestLineInJSONString(t *testing.T) {
+	t.Parallel()
+	const line = `a", "b\n` + "\t<é>"
+	file := filepath.Join(t.TempDir(), "lines")
+	if err := os.WriteFile(file, []byte(line), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	asText := func(s string) any { return s }
+	asJSON := func(s string) (v any) {
+		if json.Unmarshal([]byte(s), &v) != nil {
+			return s
+		}
+		return v
+	}
+	for _, test := range []struct {
+		word  string
+		value func(string) any
+		want  any
+	}{
+		{`"LINE"`, asJSON, line},
+		{`["LINE"]`, asJSON, []any{line}},
+		{`{"\"\\":"LINE","n":{{counter}},"LINE":"xLINE"}`, asJSON, map[string]any{`"\`: line, "n": 0.0, line: "x" + line}},
+		{`LINE`, asJSON, line},
+		{`say"LINE"`, asJSON, `say"` + line + `"`},
+		{`["LINE"]`, asText, `["` + line + `"]`},
+	} {
+		l, err := Parse([]string{strings.ReplaceAll(test.word, "LINE", "{{line:"+file+"}}")}, 1, test.value)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := l.Next()[0]; !reflect.DeepEqual(got, test.want) {
+			t.Errorf("%s: got %#v, want %#v", test.word, got, test.want)
 		}
 	}
 }

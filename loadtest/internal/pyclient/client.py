@@ -4,9 +4,11 @@ Requests come on standard input and replies go to standard output, a line of JSO
 """
 
 import asyncio
+import contextvars
 import json
 import sys
 import threading
+import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
@@ -16,6 +18,45 @@ from Pyro5.api import current_context
 
 Message = dict[str, Any]
 writing = threading.Lock()
+current: contextvars.ContextVar[Message] = contextvars.ContextVar("request")
+
+
+def trace_attempts(name: str) -> None:
+    """Adds each attempt at the object to the "tries" of the current request.
+
+    The package's interceptors see only whole calls, so this wraps two private methods. If the installed
+    version lacks them, calls have no tries, and the report says so.
+    """
+    group: Any = getattr(sys.modules.get("pyro_cluster._group"), "Group", None)
+    if not hasattr(group, "_send") or not hasattr(group, "_conclude"):
+        return
+    send_attempt, conclude = group._send, group._conclude
+
+    def tries(self: Any, call: Any) -> list[Message]:
+        request = current.get(None)  # the package's own calls, such as lookups, are not the request's
+        return request["tries"] if request and (self.name, call.name) == (name, request["method"]) else []
+
+    async def traced_send(self: Any, call: Any, member: Any, *args: Any) -> Any:
+        uri = member.uri
+        entry = {"host": uri.host, "port": uri.port, "socket": uri.sockname, "began": time.monotonic()}
+        entry |= {"location": member.location, "outcome": "failed"}
+        tries(self, call).append(entry)
+        oneway = await send_attempt(self, call, member, *args)
+        entry |= {"outcome": "ok" if oneway else "open", "seconds": time.monotonic() - entry["began"]}
+        return oneway
+
+    def traced_conclude(self: Any, call: Any, attempt: Any) -> Any:
+        so_far = tries(self, call)
+        entry = next((t for t in so_far if (t["location"], t["outcome"]) == (attempt.member.location, "open")), None)
+        if entry is None:
+            return conclude(self, call, attempt)
+        entry |= {"outcome": "failed", "seconds": time.monotonic() - entry["began"]}
+        so_far.sort(key=lambda t: t is entry)  # the attempt that decides the call comes last
+        result = conclude(self, call, attempt)
+        entry["outcome"] = "ok"
+        return result
+
+    group._send, group._conclude = traced_send, traced_conclude
 
 
 def send(reply: Message) -> None:
@@ -27,13 +68,16 @@ def send(reply: Message) -> None:
 
 def begin(proxy: Any, request: Message) -> Any:
     """Returns the result of the call, or with asyncio what has to be awaited for it."""
+    request["tries"] = []
+    current.set(request)
     correlation = request.get("correlation")
     current_context.correlation_id = uuid.UUID(correlation) if correlation else None
     return getattr(proxy, request["method"])(*request["args"] or ())
 
 
 def succeeded(request: Message, result: object) -> Message:
-    return {"id": request["id"], "outcome": "ok", "result": result if request["want_result"] else None}
+    result = result if request["want_result"] else None
+    return {"id": request["id"], "outcome": "ok", "result": result, "tries": request["tries"]}
 
 
 def failed(request: Message, error: Exception) -> Message:
@@ -42,7 +86,7 @@ def failed(request: Message, error: Exception) -> Message:
         outcome = "not executed"
     elif hasattr(error, "_pyroTraceback") and not isinstance(error, pc.OutcomeUnknown):
         outcome, name = "raised", f"{type(error).__module__}.{name}"
-    return {"id": request["id"], "outcome": outcome, "class": name, "text": str(error)}
+    return {"id": request["id"], "outcome": outcome, "class": name, "text": str(error), "tries": request["tries"]}
 
 
 def interface(marks: dict[str, str]) -> type | None:
@@ -87,6 +131,7 @@ async def with_asyncio(settings: Message) -> None:
 
 def main() -> None:
     settings = json.loads(sys.argv[1])
+    trace_attempts(settings["name"])
     if settings["asyncio"]:
         asyncio.run(with_asyncio(settings))
     else:

@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
@@ -39,6 +40,7 @@ const (
 // Options configure a [Process].
 type Options struct {
 	Python    string   // the interpreter, which has pyro_cluster
+	Env       []string // variables that it gets in addition, as NAME=VALUE
 	Nodes     []string // host:port of each
 	Name      string   // of the object or group
 	Asyncio   bool     // calls are tasks of one event loop; otherwise threads share a proxy
@@ -75,6 +77,34 @@ type reply struct {
 	Result  json.RawMessage `json:"result"`
 	Class   string          `json:"class"`
 	Text    string          `json:"text"`
+	Tries   []try           `json:"tries"`
+}
+
+// try is one attempt of a call.
+type try struct {
+	Host    string  `json:"host"`
+	Port    int     `json:"port"`
+	Socket  string  `json:"socket"`
+	Seconds float64 `json:"seconds"`
+	Outcome string  `json:"outcome"` // ok, failed, or open if the call ended first
+}
+
+var errAttempt = errors.New("the attempt failed")
+
+// receipt returns the attempts as a Go proxy reports them.
+func (r reply) receipt() failover.Receipt {
+	var receipt failover.Receipt
+	for _, t := range r.Tries {
+		try := failover.Try{Member: python.URI{Host: t.Host, Port: t.Port, Socket: t.Socket}, Took: time.Duration(t.Seconds * float64(time.Second))}
+		switch answered := r.Outcome == "ok" || r.Outcome == "raised"; {
+		case t.Outcome == "open" && answered:
+			try.Err = context.Canceled
+		case t.Outcome != "ok":
+			try.Err = errAttempt
+		}
+		receipt.Tries = append(receipt.Tries, try)
+	}
+	return receipt
 }
 
 // Process is a Python client.  It is safe for concurrent use.
@@ -114,6 +144,7 @@ func Start(ctx context.Context, name string, opts Options) (*Process, error) {
 	ready := make(chan reply, 1)
 	p := &Process{name: name, timeout: opts.Timeout, ended: make(chan struct{}), pending: map[uint64]chan reply{0: ready}}
 	p.cmd = exec.Command(opts.Python, "-B", "-c", source, string(settings))
+	p.cmd.Env = append(p.cmd.Environ(), opts.Env...)
 	p.cmd.Stderr, p.cmd.SysProcAttr = &p.stderr, spawn.NoOrphan()
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return nil, err
@@ -164,7 +195,7 @@ func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
 
 // Call calls a method, and stores its result in out unless that is nil.  Both arguments and result
 // must be values that JSON has.  The error is a [python.Exception] if the object raised one, and
-// otherwise an [Error].
+// otherwise an [Error].  It fills in the members, times and errors of a [failover.WithReceipt].
 func (p *Process) Call(ctx context.Context, method string, out any, args ...any) error {
 	q := request{Method: method, WantResult: out != nil}
 	q.Correlation, _ = ctx.Value(correlationKey{}).(string)
@@ -173,6 +204,9 @@ func (p *Process) Call(ctx context.Context, method string, out any, args ...any)
 		return &Error{p.name, core.CallNotExecuted, "bad arguments", err.Error()}
 	}
 	r, err := p.exchange(ctx, q)
+	if receipt := failover.ReceiptFrom(ctx); receipt != nil {
+		*receipt = r.receipt()
+	}
 	switch {
 	case err != nil:
 		return err

@@ -3,6 +3,7 @@ package search
 import (
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
@@ -11,10 +12,13 @@ import (
 // saturated is the utilization from which the generator's CPUs or callers count as the bottleneck.
 const saturated = 0.85
 
+// Format returns a rate with all its digits, and no exponent.
+func Format(rate float64) string { return strconv.FormatFloat(rate, 'f', -1, 64) }
+
 // limit explains why the trials at the rate high failed.
 func limit(trials []report.Trial, high float64, opts Options) (report.Limit, string) {
 	if math.IsInf(high, 1) {
-		return report.LimitMaxRate, fmt.Sprintf("the SLO holds at %.0f calls/s, the highest rate allowed", opts.Max)
+		return report.LimitMaxRate, fmt.Sprintf("the SLO holds at %s calls/s, the highest rate allowed", Format(opts.Max))
 	}
 	var failed report.Trial
 	var unloaded float64 // lowest p50 of a passing trial, in microseconds
@@ -26,7 +30,7 @@ func limit(trials []report.Trial, high float64, opts Options) (report.Limit, str
 			unloaded = t.Latency.P50
 		}
 	}
-	missed := fmt.Sprintf("missed at %.0f calls/s (%s)", high, strings.Join(failed.Missed, ", "))
+	missed := fmt.Sprintf("missed at %s calls/s (%s)", Format(high), strings.Join(failed.Missed, ", "))
 	// Little's law.  An overloaded target occupies all callers too, so this takes the latency without
 	// queueing.
 	inFlight := high * unloaded / 1e6

@@ -8,21 +8,19 @@ package search
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
-
-// MinRate is the lowest rate that is tried, in calls per second.
-const MinRate = 1
 
 // maxTrials ends a search on a target whose capacity keeps changing.
 const maxTrials = 60
 
 // Options configure a search.
 type Options struct {
-	Start, Max float64 // first and highest rate
-	Precision  float64 // distance of the final bounds, as a fraction of the lower one
-	Callers    int     // generator's limit of calls in flight
+	Start, Min, Max float64 // first, lowest and highest rate
+	Precision       float64 // distance of the final bounds, as a fraction of the lower one
+	Callers         int     // generator's limit of calls in flight
 }
 
 // Run calls try for one rate after another, and records the trials and the result in s.  After an
@@ -80,11 +78,11 @@ func (t tally) bounds() (low, high float64) {
 func (t tally) next(last float64, opts Options) float64 {
 	low, high := t.bounds()
 	bounded := !math.IsInf(high, 1)
-	switch middle := round((low + high) / 2); {
+	switch middle := max(Round((low+high)/2), opts.Min); {
 	case t[last].passed == t[last].failed:
 		return last
 	case !bounded && low < opts.Max:
-		return min(round(2*low), opts.Max)
+		return min(Round(2*low), opts.Max)
 	case bounded && high > low*(1+opts.Precision) && low < middle && middle < high:
 		return middle
 	case bounded && t[high].failed < 2:
@@ -95,8 +93,26 @@ func (t tally) next(last float64, opts Options) float64 {
 	return 0
 }
 
-// round returns a whole number with at most three significant digits.
-func round(rate float64) float64 {
+// Round returns a rate with at most three significant digits.  From 20 on it is a whole number, and
+// from 2 on it has one decimal.
+func Round(rate float64) float64 {
+	switch {
+	case rate < 2:
+		return math.Round(rate*100) / 100
+	case rate < 20:
+		return math.Round(rate*10) / 10
+	}
 	unit := math.Pow(10, max(math.Floor(math.Log10(rate))-2, 0))
-	return max(math.Round(rate/unit)*unit, MinRate)
+	return math.Round(rate/unit) * unit
+}
+
+// Overload returns ascending rates beyond a capacity, up to the given factor and opts.Max.
+func Overload(capacity, factor float64, opts Options) []float64 {
+	var rates []float64
+	for _, step := range []float64{1.25, 1.5, 2, 3, 4, 6, 8, factor} {
+		if rate := min(Round(capacity*min(step, factor)), opts.Max); rate > capacity {
+			rates = append(rates, rate)
+		}
+	}
+	return slices.Compact(rates)
 }

@@ -87,6 +87,7 @@
 
   function draw(id, height, options, columns) {
     const place = document.getElementById(id);
+    if (!place) return; // the page omits a plot without data
     place.textContent = "";
     if (columns[0].length < 2) {
       const p = document.createElement("p");
@@ -142,7 +143,6 @@
   // that failed has a bar of some pixels.
   function failures() {
     const s = data.series;
-    if (!document.getElementById("failures")) return;
     const bars = line("failed calls", color("c2"), null, {
       fill: color("c2"), width: 0, paths: uPlot.paths.bars({ size: [1, Infinity, 4] }),
       value: (u, v, series, at) => (at == null ? "–" : (v || 0).toLocaleString("en")),
@@ -226,19 +226,24 @@
     }, columns);
   }
 
-  // capacity plots p99 and p50 against the offered rate, in one colour for each search.
+  // capacity plots the goodput, and p99 and p50, against the offered rate, in one colour for each search.
   function capacity() {
     const rates = [...new Set(data.searches.flatMap((s) => s.trials.map((t) => t.rate)))].sort((a, b) => a - b);
-    const columns = [rates], series = [], hue = (i) => color("c" + (i + 1));
+    const hue = (i) => color("c" + (i + 1));
     const median = (vs) => (vs.length ? (vs[(vs.length - 1) >> 1] + vs[vs.length >> 1]) / 2 : null);
+    const goodput = { columns: [rates, rates], series: [line("offered", color("c7"), rate, { dash: [6, 4], width: 1.25, auto: false })] };
+    const latency = { columns: [rates], series: [] };
     data.searches.forEach((s, i) => {
-      for (const [name, dash] of [["p99", []], ["p50", [5, 4]]]) {
-        const at = (r) => s.trials.filter((t) => t.rate === r && t.latency.count).map((t) => t.latency[name + "_us"]);
-        columns.push(rates.map((r) => median(at(r).sort((a, b) => a - b))));
-        series.push(line(name + (s.faults.length ? " with faults" : " without faults"), hue(i), time, {
+      const add = (plot, name, format, dash, value) => {
+        const at = (r) => s.trials.filter((t) => t.rate === r).map(value).filter((v) => v != null);
+        plot.columns.push(rates.map((r) => median(at(r).sort((a, b) => a - b))));
+        plot.series.push(line(name + (s.faults.length ? " with faults" : " without faults"), hue(i), format, {
           dash, spanGaps: true, points: { show: true, size: 6, fill: hue(i) },
         }));
-      }
+      };
+      add(goodput, "in time", rate, [], (t) => t.goodput);
+      add(latency, "p99", time, [], (t) => t.latency.p99_us || null);
+      add(latency, "p50", time, [5, 4], (t) => t.latency.p50_us || null);
     });
     const marks = (u) => data.searches.forEach((s, i) => {
       if (!s.rate || s.limit === "unfinished") return;
@@ -249,15 +254,17 @@
       ctx.fillText(rate(s.rate), x - 4 * dpr, u.bbox.top - above);
       ctx.restore();
     });
-    draw("capacity", 400, {
-      scales: { x: { time: false, range: (u, min, max) => [0, max * 1.03] }, y: logarithmic },
+    const byRate = (id, plot, scale, y) => draw(id, 340, {
+      scales: { x: { time: false, range: (u, min, max) => [0, max * 1.03] }, y: scale },
       cursor: { drag: { x: false, y: false } },
       legend: { markers: { dash: (u, i) => (u.series[i].dash.length ? "dashed" : "solid") } },
       padding: [labelRows * labelRow + 6, 22, 0, 0],
-      axes: [axis({ size: xHeight, space: 80, values: (u, vs) => vs.map(rate) }), axis(timeAxis())],
+      axes: [axis({ size: xHeight, space: 80, values: (u, vs) => vs.map(rate) }), axis(y)],
       hooks: { draw: [marks] },
-      series: [{ label: "offered rate", value: (u, v) => rate(v) }, ...series],
-    }, columns);
+      series: [{ label: "offered rate", value: (u, v) => rate(v) }, ...plot.series],
+    }, plot.columns);
+    byRate("goodput", goodput, { range: (u, min, max) => [0, max * 1.3 || 1] }, { size: yWidth, values: (u, vs) => vs.map(rate) });
+    byRate("capacity", latency, logarithmic, timeAxis());
   }
 
   function drawAll() {

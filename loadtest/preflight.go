@@ -1,0 +1,43 @@
+package loadtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+)
+
+const (
+	preflightTries     = 20
+	preflightSlowTries = 3 // if they outlast the timeout
+	preflightPause     = 25 * time.Millisecond
+)
+
+// preflight makes a call until it succeeds, so that a target that fails some of its calls can be
+// measured, and one that fails all is an error before the load starts.
+func preflight(ctx context.Context, timeout time.Duration, call func(context.Context, ledger.ID) error) error {
+	start := time.Now()
+	for try := 1; ; try++ {
+		err := call(ctx, ledger.ID{})
+		if err == nil || ctx.Err() != nil || errors.Is(err, core.ErrAccessDenied) || errors.Is(err, counter.ErrStale) {
+			return err
+		}
+		// A call that was not executed within the timeout has been tried at every member.
+		late := time.Since(start) >= timeout && (try >= preflightSlowTries || core.OutcomeOf(err) == core.CallNotExecuted)
+		switch {
+		case late && try == 1:
+			return err
+		case late || try == preflightTries:
+			return fmt.Errorf("all %d calls failed: %w", try, err)
+		}
+		select {
+		case <-time.After(preflightPause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
