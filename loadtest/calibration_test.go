@@ -184,6 +184,7 @@ func TestCalibrateDefaults(t *testing.T) {
 		{model{service: 1500 * time.Millisecond, workers: 64}, 0, 64 / 1.5},
 		{model{service: 2 * time.Second, workers: 64}, 0, 32},
 		{model{service: 2 * time.Second, workers: 64}, 20, 20},
+		{model{service: time.Second, workers: 64, spread: 1}, 0, 64}, // the drain tapers off
 		{model{service: time.Millisecond, workers: 1}, 1, 1},
 	} {
 		_, rep := test.run(t, modelConfig(t, test.rate, func(s *Settings) { s.Interval = time.Second }))

@@ -43,7 +43,9 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		counts := m.record.Works[w.String()]
 		rep.Works = append(rep.Works, report.Work{Name: w.String(), Rate: counts.Rate, Counts: countsOf(counts)})
 	}
-	r.target.breakdown.Fill(rep)
+	if r.target.breakdown.Fill(rep); rep.Attempts == nil && c.pythonClients() {
+		r.problem(false, "the Python package did not report its attempts, so members and retries are left out: install that of this version")
+	}
 	rep.MeasureRecovery()
 	r.doubts(m)
 	return rep

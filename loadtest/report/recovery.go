@@ -18,8 +18,8 @@ const (
 
 // MeasureRecovery sets the RecoveryMS of each fault: the time from its injection until the end of the
 // last degraded interval that belongs to it.  Those are the ones until the fault is healed and has
-// settled, since a restarted server may be cold, and all that follow until service has been normal for
-// a second, or up to the next fault.  Its resolution is one interval.
+// settled, since a restarted server may be cold; all that follow until service has been normal for a
+// second; and all with errors up to the next fault.  Its resolution is one interval.
 //
 // The intervals before the first fault define what is normal; without a successful call in them,
 // recovery is not measured.  An interval is degraded if its p99, longest gap or error rate is over
@@ -32,7 +32,7 @@ func (r *Report) MeasureRecovery() {
 	for i, f := range r.Faults {
 		r.Faults[i].RecoveryMS = nil
 		if known {
-			r.Faults[i].RecoveryMS = new(r.recovery(f, degraded))
+			r.Faults[i].RecoveryMS = new(r.recovery(f, degraded, limits))
 		}
 	}
 }
@@ -109,11 +109,21 @@ func (l serviceLimits) normalFailures(v Interval) int64 {
 }
 
 // recovery follows the chain of degraded intervals that starts at a fault.
-func (r *Report) recovery(f Fault, degraded []Interval) float64 {
-	end, stable := f.At, r.settledAt(f)
+func (r *Report) recovery(f Fault, degraded []Interval, limits serviceLimits) float64 {
+	over := max(f.At+f.TookMS/1e3, f.Healed)
+	next := math.Inf(1) // from when on trouble may be that of a later fault
+	for _, other := range r.Faults {
+		if other.At-inFlight > f.At && other.At >= over {
+			next = min(next, other.At-inFlight)
+		}
+	}
+	end, stable := f.At, min(over+max(r.Load.SettleS, stableSeconds), next)
 	for _, v := range degraded {
 		// A call is recorded when it ends, so the degradation began when its caller began to wait.
-		if began := min(v.From, v.To-v.GapMS/1e3); v.To > end && began < stable {
+		began := min(v.From, v.To-v.GapMS/1e3)
+		// Clients avoid a failing member, so its errors may be seconds apart.  Unlike latency, they are no noise.
+		failing := v.To <= next && limits.normalFailures(v) < v.Failed()
+		if v.To > end && (began < stable || failing) {
 			end, stable = v.To, max(stable, r.stableAt(v.To))
 		}
 	}
@@ -121,18 +131,6 @@ func (r *Report) recovery(f Fault, degraded []Interval) float64 {
 		return -1
 	}
 	return math.Round((end - f.At) * 1e3)
-}
-
-// settledAt returns the time up to which all degradation is attributed to a fault.
-func (r *Report) settledAt(f Fault) float64 {
-	over := max(f.At+f.TookMS/1e3, f.Healed)
-	settled := over + max(r.Load.SettleS, stableSeconds)
-	for _, next := range r.Faults {
-		if next.At-inFlight > f.At && next.At >= over {
-			settled = min(settled, next.At-inFlight)
-		}
-	}
-	return settled
 }
 
 // stableAt returns the time up to which service that is normal at from must stay so.

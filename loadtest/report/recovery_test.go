@@ -46,18 +46,23 @@ func TestRecovery(t *testing.T) {
 // A restarted server may fail although service was normal while it was down.
 func TestRecoveryAfterHealing(t *testing.T) {
 	t.Parallel()
-	// One character for each 500 ms.  The fault lasts from 1 s to 4 s, and settles until 6 s.
+	// One character for each 500 ms, as above.  The fault lasts from 1 s to 4 s, and settles until 6 s.
 	for timeline, want := range map[string]float64{
 		"..e.................": 500,
 		"..e.....eeeeee......": 6000,
 		"...........eee......": 6000,
-		"..e...........e.....": 500, // unrelated noise
+		"...........s........": 5000,
+		"..e...........e.....": 6500,
+		"..e...........s.....": 500, // unrelated noise
 	} {
 		r := &Report{Load: Load{DurationS: 10, SettleS: 2}, Total: Phase{To: 10}, Faults: []Fault{{At: 1, Healed: 4}}}
 		for i, c := range timeline {
 			v := Interval{From: float64(i) / 2, To: float64(i+1) / 2, Counts: Counts{Good: 100}}
-			if c == 'e' {
+			switch c {
+			case 'e':
 				v.Errors = map[string]int64{"failed": 1}
+			case 's':
+				v.Latency.P99 = 50e3
 			}
 			r.Intervals = append(r.Intervals, v)
 		}

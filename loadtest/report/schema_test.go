@@ -27,7 +27,7 @@ func TestSchemaDocument(t *testing.T) {
 		}
 	}
 	for _, v := range []any{
-		Report{}, Environment{}, Target{}, Load{}, Step{}, Generator{}, Latency{}, Phase{}, Work{}, Interval{}, Fault{}, Ledger{}, Baseline{}, Check{},
+		Report{}, Environment{}, Target{}, Load{}, Step{}, Generator{}, Latency{}, Counts{}, Phase{}, Work{}, Interval{}, Fault{}, Ledger{}, Baseline{}, Check{},
 		Member{}, Message{}, Attempts{}, Delivery{}, Capacity{}, Search{}, Trial{},
 	} {
 		typ := reflect.TypeOf(v)
@@ -44,6 +44,9 @@ func TestSchemaDocument(t *testing.T) {
 func jsonFields(typ reflect.Type) []string {
 	var names []string
 	for f := range typ.Fields() {
+		if f.Type == reflect.TypeFor[Counts]() {
+			continue // it has a section of its own
+		}
 		if f.Anonymous {
 			names = append(names, jsonFields(f.Type)...)
 			continue

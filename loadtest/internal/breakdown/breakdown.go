@@ -173,7 +173,8 @@ func (c *Collector) addMessageLocked(member, text, pattern string) {
 	m.Count++
 }
 
-// Fill sets the members, messages and attempts of a report.
+// Fill sets the members, messages and attempts of a report.  If a call had no receipt, as a batched
+// publish, it sets only the messages.
 func (c *Collector) Fill(rep *report.Report) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -185,7 +186,6 @@ func (c *Collector) Fill(rep *report.Report) {
 	})
 	rep.Messages = rep.Messages[:min(len(rep.Messages), shownMessages)]
 	if c.untraced {
-		rep.Problems = append(rep.Problems, "a client did not report its attempts, so members and retries are left out: use the Python package of this version")
 		return
 	}
 	rep.Attempts = &report.Attempts{Retries: c.retries.Load(), Hedges: c.hedges.Load()}

@@ -35,8 +35,8 @@ func TestClientWithoutAttempts(t *testing.T) {
 	c.Expect(at(1))
 	c.Add(&failover.Receipt{}, nil)
 	var rep report.Report
-	if c.Fill(&rep); rep.Attempts != nil || rep.Members != nil || len(rep.Problems) != 1 {
-		t.Errorf("got %+v, want a problem in place of zeros", rep)
+	if c.Fill(&rep); rep.Attempts != nil || rep.Members != nil {
+		t.Errorf("got %+v, want no attempts in place of zeros", rep)
 	}
 }
 
