@@ -38,7 +38,7 @@ def trace_attempts(name: str) -> None:
 
     async def traced_send(self: Any, call: Any, member: Any, *args: Any) -> Any:
         uri = member.uri
-        entry = {"host": uri.host, "port": uri.port, "socket": uri.sockname, "began": time.monotonic()}
+        entry = {"host": uri.host, "port": uri.port, "address": uri.sockname, "began": time.monotonic()}
         entry |= {"location": member.location, "outcome": "failed"}
         tries(self, call).append(entry)
         oneway = await send_attempt(self, call, member, *args)

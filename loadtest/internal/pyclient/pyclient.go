@@ -84,7 +84,7 @@ type reply struct {
 type try struct {
 	Host    string  `json:"host"`
 	Port    int     `json:"port"`
-	Socket  string  `json:"socket"`
+	Socket  string  `json:"address"` // of a Unix socket
 	Seconds float64 `json:"seconds"`
 	Outcome string  `json:"outcome"` // ok, failed, or open if the call ended first
 }
