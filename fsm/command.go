@@ -142,7 +142,7 @@ const (
 // Format is the highest format of the log and of the state that this program knows.  A cluster
 // starts at format 0, and raises it (KindSetFormat) once all nodes know a higher one.  So during a
 // rolling upgrade an older node never meets data that it cannot read.
-const Format = 5
+const Format = 6
 
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {

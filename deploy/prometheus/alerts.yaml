@@ -239,6 +239,14 @@ groups:
           summary: "the replicated object {{ $labels.object }} is stuck ({{ $labels.condition }})"
           description: 'A call hangs on all members, or the state cannot be saved. "pyro-cluster replicate status OBJECT" says why.'
 
+      - alert: PyroReplicatedStateLarge
+        expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"state_large|tables_near_limit"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the state of the replicated object {{ $labels.object }} is large ({{ $labels.condition }})"
+          description: 'Each change saves over 1 MiB, or its tables are near their limit. "pyro-cluster replicate status OBJECT" shows the sizes.'
+
       - alert: PyroMemberDegraded
         expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition=~"member_failing|member_hung|member_slow"}) > 0
         for: 2m

@@ -32,11 +32,16 @@ const (
 	ReplicatedDown      = "replicated_down"
 	ReplicatedStalled   = "replicated_stalled"
 	ReplicatedError     = "replicated_error"
+	StateLarge          = "state_large"
+	TablesNearLimit     = "tables_near_limit"
 	SubscriptionStuck   = "subscription_stuck"
 	SubscriptionLoss    = "subscription_loss"
 	SubscriptionLagging = "subscription_lagging"
 	WrongClock          = "wrong_clock"
 )
+
+// LargeStateBytes is the size from which a state that each change saves whole is [StateLarge].
+const LargeStateBytes = 1 << 20
 
 // GroupDownAdvice is the fix for [GroupDown].
 const GroupDownAdvice = `"pyro-cluster ns members NAME" says whether each is dead, unready or drained.  Fix or resume one, or start another`
@@ -62,6 +67,7 @@ var Kinds = []Kind{
 	{ReplicatedDown, "PyroObjectDown"},
 	{ReplicatedStalled, "PyroReplicatedObjectStuck"},
 	{ReplicatedError, "PyroReplicatedObjectStuck"},
+	{TablesNearLimit, "PyroReplicatedStateLarge"},
 	{MemberUnready, "PyroMembersSuspect"},
 	{MemberFailing, "PyroMemberDegraded"},
 	{MemberHung, "PyroMemberDegraded"},
@@ -71,6 +77,7 @@ var Kinds = []Kind{
 	{SubscriptionLagging, "PyroSubscriptionLags"},
 	{LoopbackMember, "PyroMembersSuspect"},
 	{MemberDrained, "PyroMembersSuspect"},
+	{StateLarge, "PyroReplicatedStateLarge"},
 	{WrongClock, "PyroClockWrong"},
 }
 

@@ -148,6 +148,12 @@ func TestConditions(t *testing.T) {
 	refusedAt := func(after time.Duration) func(*fakeNode) {
 		return func(n *fakeNode) { time.AfterFunc(after, func() { n.opts.Refusals.ObserveConn(core.ConnRefused) }) }
 	}
+	sized := func(plain, tables int) func(*fakeNode) {
+		s := conductor.Status{Object: "bank", Members: []conductor.MemberStatus{inSync}, PlainBytes: plain, TableBytes: tables, MaxTableBytes: 100 << 20}
+		return func(n *fakeNode) {
+			n.opts.Replicated = func() conductor.Stats { return conductor.Stats{Objects: []conductor.Status{s}} }
+		}
+	}
 	covered := map[string]bool{}
 	for name, row := range map[string]struct {
 		set   func(*fakeNode)
@@ -182,6 +188,9 @@ func TestConditions(t *testing.T) {
 		"one member is left":   {func(n *fakeNode) { n.bank("", 0, dead, inSync) }, "", 0, ""},
 		"the state is unsaved": {func(n *fakeNode) { n.bank("get_state: TypeError", 0, inSync) }, diagnosis.ReplicatedError, errorGrace, "TypeError"},
 		"a call hangs":         {func(n *fakeNode) { n.bank("", 0, busy, busy) }, diagnosis.ReplicatedStalled, callGrace, "bank"},
+		"a large state":        {sized(2<<20, 0), diagnosis.StateLarge, 0, "saves 2.0 MiB"},
+		"large tables":         {sized(100, 80<<20), "", 0, ""},
+		"nearly full tables":   {sized(100, 95<<20), diagnosis.TablesNearLimit, 0, "95.0 MiB in its tables"},
 		"a failing member":     {member(memberstats.Failing), diagnosis.MemberFailing, 0, "PYRO:a@h:1 of shop is failing"},
 		"a hung member":        {member(memberstats.Hung), diagnosis.MemberHung, 0, "is hung"},
 		"a slow member":        {member(memberstats.Slow), diagnosis.MemberSlow, 0, "is slow"},

@@ -111,6 +111,8 @@ func (c *checker) checkReplicas(v *fsm.View) {
 	}
 }
 
+func mebibytes(n int) float64 { return float64(n) / (1 << 20) }
+
 // checkReplicated checks the replicated Python objects.
 func (c *checker) checkReplicated() {
 	for _, o := range c.Replicated().Objects {
@@ -119,6 +121,15 @@ func (c *checker) checkReplicated() {
 				Kind: kind, Object: o.Object, What: "The replicated object " + o.Object + " " + fmt.Sprintf(format, args...),
 				Do: fmt.Sprintf(`%s; "pyro-cluster replicate status %s" shows its members`, do, o.Object),
 			}
+		}
+		if o.PlainBytes > diagnosis.LargeStateBytes {
+			note := condition(diagnosis.StateLarge, "Keep its records in a pc.Table", "saves %.1f MiB at each change", mebibytes(o.PlainBytes))
+			note.Warning = true
+			c.report(note)
+		}
+		if o.MaxTableBytes > 0 && o.TableBytes >= o.MaxTableBytes/10*9 {
+			c.report(condition(diagnosis.TablesNearLimit, "Delete entries, or raise max_table_bytes and the servers' memory",
+				"has %.1f MiB in its tables, and fails the calls that pass %.1f MiB", mebibytes(o.TableBytes), mebibytes(o.MaxTableBytes)))
 		}
 		inSync := slices.DeleteFunc(slices.Clone(o.Members), func(m conductor.MemberStatus) bool { return !m.InStep })
 		if len(inSync) == 0 {

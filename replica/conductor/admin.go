@@ -59,7 +59,11 @@ func (s *Service) callState(ctx context.Context, args []any) (any, error) {
 	}
 	d := newReader(answer)
 	through, trouble := d.Uint(), string(d.Bytes())
-	reply, err := pipeline.ParseReply(d.Rest())
+	data := d.Rest()
+	if len(data) > 0 && recordKind(data[0]) == recordChainState { // a Pyro message begins otherwise
+		return s.describeChain(name, data[1:], trouble, python.Truth(args[1]))
+	}
+	reply, err := pipeline.ParseReply(data)
 	if err = errors.Join(d.Err(), err); err != nil {
 		return nil, python.PyroError.New("the state of %s: %v", name, err)
 	}

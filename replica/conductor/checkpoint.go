@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -17,7 +18,8 @@ import (
 // event number.  Both modes store it in the same records.  It is immutable.
 type savedState struct {
 	through uint64   // number of the last event that the checkpoint covers
-	data    []byte   // the reply of the state getter, as a Pyro message
+	data    []byte   // the reply of the state getter, as a Pyro message; nil if chain is set
+	chain   *chain   // only in primary mode
 	results *results // idempotency keys of these calls; nil if there are none
 }
 
@@ -35,9 +37,14 @@ func (s *savedState) setRequest(method string) (*pipeline.Request, error) {
 func (s *savedState) records() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		kind, pieces := recordState, net.Buffers{s.data}
-		if !s.results.isEmpty() {
-			table := s.results.encode()
-			kind, pieces = recordKeyedState, slices.Concat([][]byte{varint.AppendUint(nil, uint64(totalLen(table)))}, table, [][]byte{s.data})
+		if s.chain != nil {
+			kind, pieces = recordChainState, net.Buffers{s.chain.encode()}
+		} else if !s.results.isEmpty() {
+			kind = recordKeyedState
+		}
+		if kind != recordState {
+			table := cmp.Or(s.results, newResults()).encode()
+			pieces = slices.Concat([][]byte{varint.AppendUint(nil, uint64(totalLen(table)))}, table, pieces)
 		}
 		left := totalLen(pieces)
 		id, parts := rand.Uint64(), uint64((left+maxRecordBytes-1)/maxRecordBytes)
@@ -92,7 +99,7 @@ type partialState struct {
 // maxReserved bounds the memory that the first part of a checkpoint reserves for the others.
 const maxReserved = 1 << 30
 
-// add takes the next record for which [isStatePart] holds.  It returns the checkpoint if the record
+// add takes the next record for which [isStatePart] holds, or a [recordChainState].  It returns the checkpoint if the record
 // completes one, and otherwise nil.  It ignores checkpoints that cover less than atLeast, and those
 // whose first parts were purged: a later one has replaced them.
 func (r *stateReader) add(record []byte, atLeast uint64) (*savedState, error) {
@@ -117,12 +124,19 @@ func (r *stateReader) add(record []byte, atLeast uint64) (*savedState, error) {
 	}
 	clear(r.partial)
 	state := &savedState{through: p.through, data: partial.data}
-	if recordKind(record[0]) == recordKeyedState {
+	kind := recordKind(record[0])
+	if kind != recordState {
 		d := newReader(partial.data)
 		if state.results, err = parseResults(d.Bytes()); err != nil || d.Err() != nil {
 			return nil, fmt.Errorf("conductor: idempotency keys of a checkpoint: %w", fsm.ErrCorrupt)
 		}
 		state.data = d.Rest()
+	}
+	if kind == recordChainState {
+		if state.chain, err = parseChain(state.data); err != nil {
+			return nil, fmt.Errorf("conductor: chain of a checkpoint: %w", err)
+		}
+		state.data = nil
 	}
 	return state, nil
 }

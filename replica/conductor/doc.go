@@ -27,6 +27,11 @@
 //     named one, it waits for orphaned requests to finish before the resync, and again if a batch
 //     shows that calls take longer than that wait.
 //
+// An object of the Python package that has tables commits deltas in place of its state.  Standbys follow
+// them, a rollback drops those that are not committed, and a snapshot is copied from a member in the
+// background when the deltas outweigh the last one.  chain.go has the records, and chain_member.go the
+// protocol with the servers.
+//
 // # Active mode
 //
 // Every member runs every call (state machine replication; Schneider, Implementing fault-tolerant

@@ -41,17 +41,13 @@ func (v *supervisor) leaveStates(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	state, err := pipeline.ParseReply(last.data)
-	if err != nil {
-		return err
-	}
 	term, err := v.newTerm(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx)) // a member may hang
 	defer cancel()
-	errs := forEachMember(v.endpoints, func(m endpoint) error { return v.leaveState(ctx, m, term, state) })
+	errs := forEachMember(v.endpoints, func(m endpoint) error { return v.leaveState(ctx, m, term, last) })
 	if err := errors.Join(errs...); !slices.Contains(errs, nil) {
 		return err
 	} else if err != nil {
@@ -76,7 +72,14 @@ func (v *supervisor) hasMemberInSync(ctx context.Context) bool {
 }
 
 // leaveState sets a member to the state, and checks that a new connection still finds it.
-func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, state *pipeline.Reply) error {
+func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, last *savedState) error {
+	if last.chain != nil {
+		return v.giveChain(ctx, m, term, last.chain)
+	}
+	state, err := pipeline.ParseReply(last.data)
+	if err != nil {
+		return err
+	}
 	d := &v.settings
 	x := v.fence.inspect(ctx, m, term, d.Get)
 	defer x.close()

@@ -3,6 +3,7 @@ package conductor
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -73,6 +74,7 @@ type assignment struct {
 	// logChanged has size 1, and is signaled after the object's topic has changed.  Only one
 	// goroutine of the engine may receive from it.
 	logChanged <-chan struct{}
+	pinned     *atomic.Uint64 // see [supervisor]
 }
 
 // topic returns the object's log as this node has applied it, or false if the object has ended.

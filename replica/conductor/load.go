@@ -111,7 +111,11 @@ func (v *supervisor) load(ctx context.Context, upload uint64) error {
 	if err != nil {
 		return fmt.Errorf("%s is unchanged: %s", v.object, plainText(err))
 	}
-	next := &savedState{through: last.through, data: state.Message, results: last.results}
+	return v.replaceState(&savedState{through: last.through, data: state.Message, results: last.results})
+}
+
+// replaceState appends a checkpoint while no engine runs.
+func (v *supervisor) replaceState(next *savedState) error {
 	for record := range next.records() {
 		if err := v.appendAsLeader(record); err != nil {
 			return err

@@ -22,7 +22,7 @@ const (
 	requestSuspend requestKind = 17
 	requestResume  requestKind = 18
 	requestEnd     requestKind = 19
-	requestState   requestKind = 20 // the latest checkpoint: through, why it is stale, and its data
+	requestState   requestKind = 20 // the latest checkpoint: through, why it is stale, and its data or its chain
 	requestSave    requestKind = 21
 	requestSkip    requestKind = 22 // the reply is the method of the skipped call
 	requestLoad    requestKind = 23 // replace the state by an uploaded one
@@ -33,6 +33,7 @@ type operationArgs struct {
 	Timeout    time.Duration `json:"timeout"`
 	Definition *Definition   `json:"definition,omitempty"`
 	Upload     uint64        `json:"upload,omitempty"`
+	Parts      *upload       `json:"parts,omitempty"` // in place of Upload
 }
 
 // operation is an administrative operation on an object.  It outlives the request that started it.
@@ -171,12 +172,18 @@ func (v *supervisor) do(ctx context.Context, kind requestKind, o operationArgs) 
 	case requestEnd:
 		return nil, v.end(ctx)
 	case requestLoad:
+		if o.Parts != nil {
+			return nil, v.loadParts(ctx, o.Parts)
+		}
 		return nil, v.load(ctx, o.Upload)
 	case requestState:
 		return v.latestState(ctx)
 	case requestSave:
 		err = v.withEngine(ctx, func(e engine) error {
 			_, err := e.save(ctx)
+			if p, ok := e.(*primary); ok && err == nil {
+				err = p.compact(ctx)
+			}
 			return err
 		})
 	case requestSkip:
@@ -202,6 +209,9 @@ func (v *supervisor) latestState(ctx context.Context) (answer []byte, err error)
 			return err
 		}
 		answer = append(varint.AppendBytes(varint.AppendUint(nil, state.through), textOf(err)), state.data...)
+		if state.chain != nil {
+			answer = append(append(answer, byte(recordChainState)), state.chain.encode()...)
+		}
 		return nil
 	})
 	return answer, err

@@ -26,6 +26,7 @@ import (
 //	primary_pace.go     how long a batch may be
 //	primary_member.go   connections, resyncs, and the choice of the primary
 //	primary_log.go      reading and writing the log
+//	primary_chain.go    deltas and snapshots, for an object with tables
 //	primary_history.go  the records, and the state that they add up to
 type primary struct {
 	*assignment
@@ -34,6 +35,9 @@ type primary struct {
 	begun chan struct{} // closed when the engine's first record is in the log
 	work  chan struct{} // size 1; wakes the goroutine that runs batches
 	stale chan struct{} // size 1; signaled when a standby may lack the latest state
+
+	outweighed   chan struct{} // size 1; signaled when a chain needs a snapshot
+	snapshotLock chan struct{} // a semaphore of size 1, which is acquired before logLock
 
 	admission admission.Queue
 
@@ -58,6 +62,9 @@ type primary struct {
 	lastErr  error
 	changed  notify.Broadcast // woken when a member or the primary changes
 
+	sizes       stateSizes // of a chain, as a member has last reported them
+	snapshotErr error      // of the last attempt to take a snapshot of a chain
+
 	members     []*standby
 	leavers     []*standby           // former members that are still in use
 	meta        core.Metadata        // of the latest primary
@@ -80,6 +87,7 @@ func newPrimary(a *assignment) *primary {
 	p := &primary{
 		assignment: a, fence: newFence(a.Service, a.object, a.until),
 		begun: make(chan struct{}), work: make(chan struct{}, 1), stale: make(chan struct{}, 1), logLock: make(chan struct{}, 1),
+		outweighed: make(chan struct{}, 1), snapshotLock: make(chan struct{}, 1),
 		version: 1, vacantSince: time.Now(),
 		orphans: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall), abandoned: make(map[once.Number]int),
 	}
@@ -112,6 +120,7 @@ func (p *primary) run() error {
 	close(p.begun)
 	p.wg.Go(p.followLog)
 	p.wg.Go(p.refreshStandbys)
+	p.wg.Go(p.keepChainShort)
 	for m := p.elect(); m != nil; m = p.elect() {
 		p.runBatches(m)
 		p.stepDown(m)
@@ -128,7 +137,7 @@ func (p *primary) beginLogLocked() error {
 	if err := p.catchUpLogLocked(); err != nil {
 		return err
 	}
-	if p.history.state == nil {
+	if !p.history.hasState() {
 		return errNoCheckpoint
 	}
 	return p.recordUseLogLocked(true)
@@ -251,7 +260,13 @@ func (p *primary) status() *Status {
 	h := &p.history
 	s := &Status{
 		Object: p.object, Mode: ModePrimary, Different: []string{}, Trouble: textOf(p.lastErr),
-		Changes: h.through, Answered: h.through, Saved: h.through, StateBytes: len(h.state),
+		Changes: h.through, Answered: h.through, Saved: h.through, StateBytes: h.size(), PlainBytes: len(h.state),
+	}
+	if h.chain != nil {
+		s.PlainBytes, s.TableBytes, s.MaxTableBytes = p.sizes.plain, p.sizes.tables, p.sizes.limit
+		if s.Trouble == "" && p.snapshotErr != nil {
+			s.Trouble = "no snapshot, so the log grows: " + textOf(p.snapshotErr)
+		}
 	}
 	for _, m := range p.members {
 		s.Members = append(s.Members, m.statusLocked())
@@ -299,8 +314,8 @@ func (p *primary) seal(ctx context.Context) (*savedState, error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		var committed *savedState
-		if h := &p.history; p.started {
-			committed = &savedState{through: h.through, data: h.state, results: h.results.clone()}
+		if p.started {
+			committed = p.history.saved()
 		}
 		return committed, fmt.Errorf("a call of %s is still running: %w", p.object, err)
 	}

@@ -3,6 +3,7 @@ package conductor
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -41,7 +42,7 @@ type batch struct {
 // outcome is the result of running a batch on the primary.
 type outcome struct {
 	replies []*pipeline.Reply // replies to a prefix of the calls; to all unless err is set
-	state   []byte            // state after the calls; nil if all are reads, or err is set
+	change  change            // zero if all calls are reads, or err is set
 	err     error             // an errUnsavable, or why the member is lost
 	took    time.Duration
 	times   []time.Duration // service times of the replies
@@ -74,7 +75,7 @@ func (p *primary) runBatches(m *standby) {
 			return
 		}
 		o := p.execute(m, b)
-		b.afterReads, afterReads = afterReads, o.state == nil
+		b.afterReads, afterReads = afterReads, o.change.isZero()
 		switch {
 		case !previous.wait(): // b has run on a state that is rolled back
 			p.requeue(b.calls)
@@ -90,7 +91,7 @@ func (p *primary) runBatches(m *standby) {
 		go func() {
 			defer close(c.done)
 			began := time.Now()
-			if c.ok = p.commitBatch(b.calls, o.replies, o.state); c.ok {
+			if c.ok = p.commitBatch(b.calls, o.replies, o.change); c.ok {
 				p.measure(&o, time.Since(began))
 			}
 		}()
@@ -106,7 +107,7 @@ func (p *primary) measure(o *outcome, commit time.Duration) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.pace.tail.add(tail); o.state != nil {
+	if p.pace.tail.add(tail); !o.change.isZero() {
 		p.pace.overhead.add(o.took - o.times[0] - tail + commit)
 	}
 }
@@ -176,9 +177,11 @@ func (p *primary) runOn(m *standby, l *memberConn, calls []*queuedCall) (o outco
 	for _, c := range calls {
 		jobs = append(jobs, job{request: c.request, forClient: true, done: keep})
 	}
+	var deltaID uint64
 	if slices.ContainsFunc(calls, func(c *queuedCall) bool { return !c.read }) {
-		get, err := pipeline.NewRequest(p.definition.Get)
-		if err != nil {
+		var get *pipeline.Request
+		var err error
+		if get, deltaID, err = p.stateRequest(); err != nil {
 			return outcome{err: err}
 		}
 		jobs = append(jobs, job{request: get, done: keep})
@@ -193,11 +196,7 @@ func (p *primary) runOn(m *standby, l *memberConn, calls []*queuedCall) (o outco
 	case n > len(calls):
 		state := o.replies[n-1]
 		o.replies, o.times = o.replies[:n-1], o.times[:n-1]
-		if err := state.Err(); errors.Is(err, python.ConnectionClosedError) { // the server is shutting down
-			o.err = err
-		} else if o.err = checkState(state, p.definition.Get, l.call); o.err == nil {
-			o.state = state.Message
-		}
+		o.change, o.err = p.changeIn(state, deltaID, l)
 	case n > 0 && m.token == "" && endsConnection(o.replies[n-1]): // the package keeps the connection
 		o.err = errClosedByCall
 	}
@@ -211,9 +210,39 @@ func (p *primary) runOn(m *standby, l *memberConn, calls []*queuedCall) (o outco
 	return o
 }
 
+// stateRequest returns the request that ends a batch, and the id of its delta unless it asks for none.
+func (p *primary) stateRequest() (get *pipeline.Request, deltaID uint64, err error) {
+	if p.definition.Get != joinedGet || p.cluster.LocalView().Format() < chainFormat {
+		get, err = pipeline.NewRequest(p.definition.Get)
+		return get, 0, err
+	}
+	p.mu.Lock()
+	c := p.history.chain
+	p.mu.Unlock()
+	deltaID = rand.Uint64() | 1
+	get, err = deltaRequest(deltaID, c)
+	return get, deltaID, err
+}
+
+// changeIn checks the reply to a stateRequest.
+func (p *primary) changeIn(reply *pipeline.Reply, deltaID uint64, l *memberConn) (change, error) {
+	if err := reply.Err(); errors.Is(err, python.ConnectionClosedError) { // the server is shutting down
+		return change{}, err
+	}
+	if deltaID != 0 {
+		if d, err := deltaIn(reply, deltaID); d != nil || err != nil {
+			return change{delta: d}, err
+		}
+	}
+	if err := checkState(reply, p.definition.Get, l.call); err != nil {
+		return change{}, err
+	}
+	return change{state: reply.Message}, nil
+}
+
 // commitBatch commits a batch and answers its calls.  If it reports false, the calls have failed or
 // were requeued, and the primary must step down.
-func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, state []byte) bool {
+func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, change change) bool {
 	var results []byte
 	for i, c := range calls {
 		if !c.read {
@@ -223,7 +252,7 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, st
 	answer := func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if state != nil {
+		if !change.isZero() {
 			p.lastErr = nil
 		}
 		for i, c := range calls {
@@ -242,7 +271,7 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, st
 		}
 	} else {
 		err = p.withLogLock(p.ctx, func() error {
-			compacted, err := p.commitLogLocked(results, state)
+			compacted, err := p.commitLogLocked(results, change)
 			if err != nil {
 				return err
 			}
@@ -315,7 +344,7 @@ func (p *primary) abort(m *standby, b *batch, o *outcome) {
 	p.mu.Unlock()
 	p.requeue(again)
 	if len(failed) > 0 {
-		p.commitBatch(failed, replies, nil)
+		p.commitBatch(failed, replies, change{})
 	}
 }
 

@@ -35,11 +35,15 @@ func usedRecord(term uint64, members []string) []byte {
 // history is the committed state of an object in primary mode, as computed from its log.
 type history struct {
 	state   []byte // as [savedState].data; nil before the first checkpoint
+	chain   *chain // in place of state, for an object with tables
 	through uint64 // number of the last commit, or what the checkpoint after it covers
 	results *results
-	tail    int  // bytes of the records after the last checkpoint
+	tail    int  // bytes of the records after the last checkpoint, or after the snapshot of the chain
 	changed bool // there is a commit after the last checkpoint
 	parts   stateReader
+	// early has the results that came before their recordDelta, whose id is earlyID.
+	early   []byte
+	earlyID uint64
 
 	// The engine consumes and clears the next two fields.
 	used []string // members that other leaders have used, as in a recordUsed
@@ -56,7 +60,7 @@ func (h *history) add(e *fsm.Event) error {
 	h.tail += len(e.Data)
 	d := newReader(e.Data[1:])
 	switch kind := recordKind(e.Data[0]); {
-	case isStatePart(e.Data):
+	case isStatePart(e.Data), kind == recordChainState:
 		state, err := h.parts.add(e.Data, h.through)
 		if state != nil {
 			h.adopt(state)
@@ -71,6 +75,13 @@ func (h *history) add(e *fsm.Event) error {
 			h.state = d.Rest()
 		}
 		h.through, h.changed = e.Number, true
+	case kind == recordResults:
+		if id := d.Uint(); id != h.earlyID {
+			h.early, h.earlyID = nil, id
+		}
+		h.early = append(h.early, d.Rest()...)
+	case kind == recordDelta && h.chain != nil:
+		return h.addDelta(e)
 	case kind == recordUsed:
 		h.used = nil
 		for d.Uint(); d.More(); {
@@ -86,12 +97,56 @@ func (h *history) add(e *fsm.Event) error {
 	return d.Err()
 }
 
+func (h *history) addDelta(e *fsm.Event) error {
+	r, _, err := parseDelta(e.Data)
+	if err != nil {
+		return err
+	}
+	if r.id == h.earlyID {
+		r.results = append(h.early, r.results...)
+	}
+	next := *h.chain
+	next.head = mark{r.id, e.Number}
+	h.chain, h.through, h.changed, h.early = &next, e.Number, true, nil
+	return h.results.apply(r.results)
+}
+
 // lastRecordKind is the highest kind that this version has reserved.
-const lastRecordKind = 24
+const lastRecordKind = recordChainState
+
+func (h *history) hasState() bool { return h.state != nil || h.chain != nil }
+
+func (h *history) beginsLike(c *chain) bool { return h.chain != nil && h.chain.snapshot == c.snapshot }
+
+// size returns how many bytes a new member gets.
+func (h *history) size() int {
+	if h.chain != nil {
+		return h.chain.size + h.tail
+	}
+	return len(h.state)
+}
+
+// needsSnapshot reports whether the deltas of a chain outweigh its snapshot.
+func (h *history) needsSnapshot() bool {
+	return h.chain != nil && h.tail > max(compactBytes, h.chain.size+h.results.size())
+}
+
+// saved returns a checkpoint of the committed state.
+func (h *history) saved() *savedState {
+	s := &savedState{through: h.through, data: h.state, results: h.results.clone()}
+	if h.chain != nil {
+		s.chain = new(*h.chain)
+		s.chain.tail = h.tail
+	}
+	return s
+}
 
 // adopt replaces the state and the results with those of a checkpoint.
 func (h *history) adopt(s *savedState) {
 	h.state, h.through, h.results = s.data, s.through, s.results.clone()
-	h.tail, h.changed = 0, false
+	h.chain, h.tail, h.changed = s.chain, 0, false
+	if s.chain != nil {
+		h.tail = s.chain.tail
+	}
 	h.strays = slices.DeleteFunc(h.strays, func(e fsm.Event) bool { return e.Number <= s.through })
 }

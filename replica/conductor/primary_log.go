@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -164,6 +165,16 @@ func (p *primary) retryAppendLogLocked(record []byte, valid func() error) error 
 	}
 }
 
+// addLogLocked appends a record as [primary.retryAppendLogLocked] does, and applies it to the history.
+func (p *primary) addLogLocked(record []byte, valid func() error) error {
+	if err := p.retryAppendLogLocked(record, valid); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.history.add(&fsm.Event{Number: p.next - 1, Data: record})
+}
+
 // recordUse makes sure that the log names the members that are in use.  The engine calls it before
 // it sends anything to a member that the log does not name.
 func (p *primary) recordUse() error {
@@ -189,43 +200,61 @@ func (p *primary) recordUseLogLocked(evenIfSame bool) error {
 	}
 }
 
-// commitLogLocked commits the results of a batch, and the state after it unless that is nil.  It
-// reports whether it wrote a checkpoint, after which the caller calls purgeLogLocked.
-func (p *primary) commitLogLocked(results, state []byte) (compacted bool, err error) {
-	valid := func() error {
-		if p.outdated || p.closed {
-			return errOutdated
-		}
-		return nil
+// change is the state after a batch: either all of it, or a delta.  Both are nil if the batch has only reads.
+type change struct {
+	state []byte // as [savedState].data
+	delta *delta
+}
+
+func (c change) isZero() bool { return c.state == nil && c.delta == nil }
+
+// mayCommitLocked returns errOutdated if the primary's batches must not be committed.
+func (p *primary) mayCommitLocked() error {
+	if p.outdated || p.closed {
+		return errOutdated
 	}
-	h := &p.history
-	if bytes.Equal(state, h.state) {
-		state = nil
+	return nil
+}
+
+// commitLogLocked commits the results of a batch, and its change unless that is zero.  It reports
+// whether it wrote a checkpoint, after which the caller calls purgeLogLocked.
+func (p *primary) commitLogLocked(results []byte, c change) (compacted bool, err error) {
+	if bytes.Equal(c.state, p.history.state) {
+		c.state = nil
 	}
-	compacted = len(results)+len(state) > maxRecordBytes || h.tail > max(compactBytes, compactFactor*(len(h.state)+h.results.size()))
-	if compacted {
-		next := &savedState{data: h.state, results: h.results.clone()}
-		if state != nil {
-			next.data = state
-		}
-		if err = next.results.apply(results); err == nil {
-			err = p.checkpointLogLocked(next, valid)
-		}
-	} else {
-		record := commitRecord(p.term, results, state)
-		if err = p.retryAppendLogLocked(record, valid); err == nil {
-			p.mu.Lock()
-			err = h.add(&fsm.Event{Number: p.next - 1, Data: record})
-			p.mu.Unlock()
-		}
+	switch {
+	case c.delta != nil:
+		compacted, err = p.commitDeltaLogLocked(results, c.delta)
+	case c.state == nil && p.history.chain != nil:
+		compacted, err = p.commitDeltaLogLocked(results, &delta{id: rand.Uint64()})
+	default:
+		compacted, err = p.commitStateLogLocked(results, c.state)
 	}
-	if err == nil && state != nil {
+	if err == nil && !c.isZero() {
 		p.mu.Lock()
-		p.version++
+		if p.version++; c.delta != nil {
+			p.sizes = c.delta.sizes
+		}
 		p.mu.Unlock()
 		signal(p.stale)
 	}
 	return compacted, err
+}
+
+// commitStateLogLocked is commitLogLocked for a plain state, which is nil if it is unchanged.
+func (p *primary) commitStateLogLocked(results, state []byte) (compacted bool, err error) {
+	h := &p.history
+	if h.chain == nil && len(results)+len(state) <= maxRecordBytes && h.tail <= max(compactBytes, compactFactor*(len(h.state)+h.results.size())) {
+		return false, p.addLogLocked(commitRecord(p.term, results, state), p.mayCommitLocked)
+	}
+	next := &savedState{data: h.state, results: h.results.clone()}
+	if state != nil {
+		next.data = state
+	}
+	if err = next.results.apply(results); err == nil {
+		err = p.checkpointLogLocked(next, p.mayCommitLocked)
+	}
+	return true, err
 }
 
 // checkpointLogLocked writes a checkpoint that covers the whole log.  It takes effect when its last
@@ -247,6 +276,12 @@ func (p *primary) checkpointLogLocked(s *savedState, valid func() error) error {
 // next checkpoint makes up for it.
 func (p *primary) purgeLogLocked() {
 	before := p.history.through + 1
+	if c := p.history.chain; c != nil {
+		before = c.first()
+	}
+	if pinned := p.pinned.Load(); pinned != 0 {
+		before = min(before, pinned)
+	}
 	err := p.recordUseLogLocked(true) // the purge removes the last recordUsed too
 	if err == nil {
 		_, err = p.cluster.Apply(p.ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(p.object), Number: before})
@@ -260,7 +295,7 @@ func (p *primary) purgeLogLocked() {
 // final, that checkpoint covers every event.
 func (p *primary) saveLogLocked(final bool) (*savedState, error) {
 	h := &p.history
-	s := &savedState{through: h.through, data: h.state, results: h.results.clone()}
+	s := h.saved()
 	if !h.changed && !final {
 		return s, nil
 	}

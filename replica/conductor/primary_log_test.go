@@ -45,7 +45,7 @@ func startEngine(w *tills, term uint64) *loneEngine {
 	s.cluster = e.faults
 	t, _ := s.cluster.LocalView().Topic(topicOf("till"))
 	ctx, cancel := context.WithCancel(w.Context())
-	a := &assignment{Service: s, ctx: ctx, object: "till", created: t.Created, term: 1000 + term}
+	a := &assignment{Service: s, ctx: ctx, object: "till", created: t.Created, term: 1000 + term, pinned: new(atomic.Uint64)}
 	a.until = func(context.Context) (time.Time, error) { return time.Now().Add(time.Second), nil }
 	a.definition, _ = definitionIn(&t)
 	for _, text := range a.definition.Members {

@@ -176,21 +176,19 @@ func (m *standby) resync(link *memberLink) error {
 		return err
 	}
 	p.mu.Lock()
-	state, version, began := savedState{data: p.history.state}, p.version, time.Now()
+	state, version, began := savedState{data: p.history.state, chain: p.history.chain}, p.version, time.Now()
 	orphaned := p.orphans[m.uri.String()]
 	p.mu.Unlock()
-	request, err := state.setRequest(p.definition.Set)
-	if err != nil {
+	sizes, err := m.setState(link, &state)
+	if errors.Is(err, errChainPurged) && !p.hasChain(state.chain) { // serve tries again with the new one
+		return nil
+	} else if err != nil {
 		return err
-	}
-	reply, err := link.call(request)
-	if err != nil {
-		return err
-	}
-	if err := reply.Err(); err != nil {
-		return fmt.Errorf("%s: %w", p.definition.Set, err)
 	}
 	p.mu.Lock()
+	if p.current == nil || p.sizes == (stateSizes{}) {
+		p.sizes = sizes
+	}
 	if !m.inSync {
 		m.since = time.Now()
 	}
@@ -209,6 +207,26 @@ func (m *standby) resync(link *memberLink) error {
 		p.report(err)
 	}
 	return nil
+}
+
+// setState returns sizes only for a chain.
+func (m *standby) setState(link *memberLink, state *savedState) (sizes stateSizes, err error) {
+	if state.chain != nil {
+		return link.follow(m.ctx, state.chain)
+	}
+	set := m.engine.definition.Set
+	request, err := state.setRequest(set)
+	if err != nil {
+		return sizes, err
+	}
+	reply, err := link.call(request)
+	if err != nil {
+		return sizes, err
+	}
+	if err := reply.Err(); err != nil {
+		return sizes, fmt.Errorf("%s: %w", set, err)
+	}
+	return sizes, nil
 }
 
 // orphanLocked reports whether the member may still be running an orphaned request: one of an
@@ -349,7 +367,8 @@ func (p *primary) mayHaveOverlapped(m *standby, took time.Duration) bool {
 }
 
 // refreshStandbys keeps the standbys near the committed state until the engine stops.  It resyncs
-// one at a time, so that a new leader finds a member that this leader was not using.
+// one at a time, so that a new leader finds a member that this leader was not using.  Those of a chain
+// need only deltas, and follow closely.
 func (p *primary) refreshStandbys() {
 	for pause := refreshPause; ; {
 		select {
@@ -357,19 +376,27 @@ func (p *primary) refreshStandbys() {
 		case <-p.ctx.Done():
 			return
 		}
-		if !deadline.Sleep(p.ctx, pause) {
+		if !deadline.Sleep(p.ctx, followPause) {
 			return
 		}
 		p.mu.Lock()
-		var oldest *standby
-		for _, m := range p.members {
-			if m != p.current && m.inSync && !m.syncing && m.version != p.version && (oldest == nil || m.version < oldest.version) {
-				oldest = m
-			}
+		isChain := p.history.chain != nil
+		p.mu.Unlock()
+		if !isChain && !deadline.Sleep(p.ctx, pause-followPause) {
+			return
 		}
-		if oldest != nil && !p.sealed {
-			oldest.refresh = true
-			pause = max(refreshPause, refreshShare*oldest.syncTook)
+		p.mu.Lock()
+		due := slices.DeleteFunc(slices.Clone(p.members), func(m *standby) bool {
+			return m == p.current || !m.inSync || m.syncing || m.version == p.version
+		})
+		if len(due) > 0 && !p.sealed {
+			if !isChain {
+				due = []*standby{slices.MinFunc(due, func(a, b *standby) int { return cmp.Compare(a.version, b.version) })}
+				pause = max(refreshPause, refreshShare*due[0].syncTook)
+			}
+			for _, m := range due {
+				m.refresh = true
+			}
 			p.notifyLocked()
 			signal(p.stale)
 		}

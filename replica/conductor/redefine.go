@@ -34,6 +34,9 @@ func (v *supervisor) checkChange(ctx context.Context, d *Definition) error {
 	if err != nil {
 		return nil
 	}
+	if state.chain != nil {
+		return fmt.Errorf("%s is unchanged, since its state has tables, which need the state methods of pc.serve", v.object)
+	}
 	if err := v.tryStateMethods(ctx, members[i], d, state.data); err != nil {
 		return fmt.Errorf("%s is unchanged, since --state %s,%s fails at %s: %w", v.object, d.Get, d.Set, members[i].uri, err)
 	}

@@ -31,6 +31,10 @@ const BeginTimeout = 8 * time.Second
 //   - state(name) returns None or a dict: "state" in Python's marshal format and, if that is not up
 //     to date, why ("trouble") and the later "calls" as Pyro messages.
 //   - load(name, file, discard_calls=False) replaces the state by that in a file of "replicate state".
+//   - A state with tables travels in parts.  state(name, in_parts=True) has a "cursor" in place of "state".
+//     read_part(name, cursor) returns a "part" and the next "cursor", which is empty at the end, or raises
+//     KeyError if the reader must start again.  write_part(name, part, upload) returns the upload for the next
+//     part, which is None at first, and load_parts(name, upload) is load.
 //   - join(name, uri, lease, token), member(name, uri) and leave(name, uri) are for servers that join
 //     by themselves.
 func (s *Service) Servant() *expose.Servant {
@@ -43,10 +47,13 @@ func (s *Service) Servant() *expose.Servant {
 		{Name: "end", Params: []expose.Param{name, {Name: "force", Optional: true, Default: false}}, Contract: expose.Idempotent, Func: s.callEnd},
 		{Name: "suspend", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callSuspend},
 		{Name: "resume", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callResume},
-		{Name: "state", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callState},
+		{Name: "state", Params: []expose.Param{name, {Name: "in_parts", Optional: true, Default: false}}, Contract: expose.Idempotent, Func: s.callState},
 		{Name: "save", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callSave},
 		{Name: "skip", Params: []expose.Param{name}, Func: s.callSkip},
 		{Name: "load", Params: []expose.Param{name, {Name: "file"}, {Name: "discard_calls", Optional: true, Default: false}}, Func: s.callLoad},
+		{Name: "read_part", Params: []expose.Param{name, {Name: "cursor"}}, Contract: expose.ReadOnly, Func: s.callReadPart},
+		{Name: "write_part", Params: []expose.Param{name, {Name: "part"}, {Name: "upload"}}, Func: s.callWritePart},
+		{Name: "load_parts", Params: []expose.Param{name, {Name: "upload"}}, Func: s.callLoadParts},
 		{Name: "join", Params: []expose.Param{name, uri, {Name: "lease"}, {Name: "token"}}, Contract: expose.Idempotent, Func: s.callJoin},
 		{Name: "member", Params: []expose.Param{name, uri}, Contract: expose.ReadOnly, Func: s.callMember},
 		{Name: "leave", Params: []expose.Param{name, uri}, Contract: expose.Idempotent, Func: s.callLeave},

@@ -17,6 +17,11 @@ type Status struct {
 	Changes    uint64 `json:"changes"`
 	Saved      uint64 `json:"saved"`
 	StateBytes int    `json:"state_bytes"`
+	// In primary mode, PlainBytes is the part of the state that each change saves whole.  TableBytes is
+	// the size of the entries of its tables, and MaxTableBytes their limit.
+	PlainBytes    int `json:"plain_bytes,omitempty"`
+	TableBytes    int `json:"table_bytes,omitempty"`
+	MaxTableBytes int `json:"max_table_bytes,omitempty"`
 	// Answered is the number of the last event whose call a member has answered to the present
 	// leader.
 	Answered uint64 `json:"answered"`

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -37,6 +38,7 @@ type supervisor struct {
 	queue      chan *operation
 	ended      chan struct{} // closed when no member is in use any more
 	stall      stallClock
+	pinned     atomic.Uint64 // an event that a load needs, and that must not be purged; or 0
 
 	mu         sync.Mutex // guards what follows, which only the goroutine of run replaces
 	settings   settings
@@ -214,7 +216,7 @@ func (v *supervisor) runEngine(r *engineRun, unsaved bool) error {
 	v.mu.Lock()
 	a := &assignment{
 		Service: v.Service, ctx: ctx, object: v.object, created: v.created, definition: s.Definition,
-		endpoints: v.endpoints, term: term, until: v.fence.until, logChanged: v.logChanged,
+		endpoints: v.endpoints, term: term, until: v.fence.until, logChanged: v.logChanged, pinned: &v.pinned,
 	}
 	var e engine
 	if s.mode() == ModePrimary {

@@ -2,6 +2,7 @@ package conductor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -21,7 +22,11 @@ const (
 // switchMode carries out the switch that the settings request, or rolls it back.
 func (v *supervisor) switchMode(ctx context.Context) error {
 	s := v.settings
-	if _, err := v.seal(ctx); err != nil {
+	last, err := v.seal(ctx)
+	if err == nil && last.chain != nil {
+		err = errors.New("it has tables, which only primary mode supports")
+	}
+	if err != nil {
 		if done, failed := v.recoverSwitch(v.ctx, s); done || failed != nil {
 			return failed
 		}

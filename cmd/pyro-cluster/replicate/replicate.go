@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
@@ -120,10 +121,11 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 	return cmd
 }
 
-// contracts mark the methods that may be retried at another node: all but skip and load.
+// contracts mark the methods that may be retried at another node: all but skip and those that load.
 var contracts = map[string]expose.Contract{
 	"replicate": expose.Idempotent, "define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
 	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent, "leave": expose.Idempotent,
+	"read_part": expose.ReadOnly,
 }
 
 // call calls a method of any node.
@@ -193,6 +195,8 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 		}{
 			{!s.StalledSince.IsZero(), "no call has been answered since " + s.StalledSince.Format(time.RFC3339)},
 			{s.Group != "", "the members are those of the group " + s.Group},
+			{s.MaxTableBytes > 0, fmt.Sprintf("its tables have %.1f of at most %.1f MiB", float64(s.TableBytes)/(1<<20), float64(s.MaxTableBytes)/(1<<20))},
+			{s.PlainBytes > diagnosis.LargeStateBytes, fmt.Sprintf("each change saves %.1f MiB: keep records in a pc.Table (docs/state.md)", float64(s.PlainBytes)/(1<<20))},
 			{s.Trouble != "", s.Trouble},
 			{s.Repaired > 0, fmt.Sprintf("members had another state than the others, and got theirs: %d times", s.Repaired)},
 			{len(s.Different) > 0, "methods that members answered differently: " + strings.Join(s.Different, ", ")},

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -17,31 +18,46 @@ import (
 // savedState is the answer of the method state.
 type savedState struct {
 	State   []byte   `pyro:"state"`   // in Python's marshal format
+	Cursor  []byte   `pyro:"cursor"`  // in place of State, for one that is read in parts
 	Calls   [][]byte `pyro:"calls"`   // Pyro messages that the state lacks
 	Trouble string   `pyro:"trouble"` // why the state may not be the latest
 }
 
 // write creates a file with two marshal values, the state and the list of calls, and syncs it.
-func (s *savedState) write(path string) error {
+func (p Program) write(cmd *cobra.Command, name string, s *savedState, path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	if s.Cursor != nil {
+		err = p.writeParts(cmd, name, s, f)
+	} else {
+		err = s.writeTo(f)
+	}
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		os.Remove(path) // it is incomplete, and would block another attempt
+	}
+	return err
+}
+
+func (s *savedState) writeTo(w io.Writer) error {
 	calls := make([]any, len(s.Calls))
 	for i, c := range s.Calls {
 		calls[i] = c
 	}
 	data, err := python.Marshal{}.AppendValue(s.State, calls)
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = w.Write(data)
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	return errors.Join(err, f.Sync(), f.Close())
+	return err
 }
 
 // state returns the latest state of an object, or nil if it has never had one.
 func (p Program) state(cmd *cobra.Command, name string) (s *savedState, err error) {
-	if err := p.call(cmd, "state", &s, name); err != nil {
+	if err = p.call(cmd, "state", &s, name); errors.Is(err, python.ValueError) { // earlier nodes refuse the second argument
+		err = p.call(cmd, "state", &s, name, true)
+	}
+	if err != nil {
 		return nil, err
 	}
 	if s != nil && s.Trouble != "" {
@@ -68,7 +84,17 @@ func (p Program) newState() *cobra.Command {
 			case s == nil:
 				return fmt.Errorf("%s has no state yet", args[0])
 			case file != "":
-				return s.write(file)
+				return p.write(cmd, args[0], s, file)
+			case s.Cursor != nil:
+				var all []byte
+				err := p.copyParts(cmd, args[0], s, func() error { all = nil; return nil }, func(part []byte) error {
+					all = append(all, part...)
+					return nil
+				})
+				if err != nil {
+					return err
+				}
+				return p.PrintValue(cmd, all)
 			}
 			value, err := python.Marshal{}.ParseValue(s.State)
 			if err != nil {
@@ -143,9 +169,18 @@ the state.  load first saves the present state to a file.  Stop the clients befo
 		Args:    p.Exactly("NAME", "FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := args[0]
-			data, err := os.ReadFile(args[1])
+			f, err := os.Open(args[1])
 			if err != nil {
 				return err
+			}
+			defer f.Close()
+			var data []byte
+			file := bufio.NewReader(f)
+			inParts := hasParts(file)
+			if !inParts {
+				if data, err = io.ReadAll(file); err != nil {
+					return err
+				}
 			}
 			present, err := p.state(cmd, name)
 			if err != nil {
@@ -153,10 +188,13 @@ the state.  load first saves the present state to a file.  Stop the clients befo
 			}
 			if present != nil {
 				backup = cmp.Or(backup, defaultFile(name+"-replaced"))
-				if err := present.write(backup); err != nil {
+				if err := p.write(cmd, name, present, backup); err != nil {
 					return fmt.Errorf("save the present state: %w", err)
 				}
 				fmt.Fprintln(cmd.ErrOrStderr(), "saved the present state to", backup)
+			}
+			if inParts {
+				return p.loadParts(cmd, name, file)
 			}
 			return p.status(cmd, "load", name, data, discard)
 		},
@@ -169,7 +207,7 @@ the state.  load first saves the present state to a file.  Stop the clients befo
 // rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.
 func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
 	// A file that cannot be written must not cost the object its availability.
-	if err := new(savedState).write(path); err != nil {
+	if err := p.write(cmd, name, new(savedState), path); err != nil {
 		return "", err
 	}
 	if err := os.Remove(path); err != nil {
@@ -183,7 +221,7 @@ func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
 		return "", nil
 	}
 	if err == nil {
-		err = s.write(path)
+		err = p.write(cmd, name, s, path)
 	}
 	if err != nil {
 		return "", fmt.Errorf(`%s is suspended and not ended; "pyro-cluster replicate resume %[1]s" starts it again: %w`, name, err)

@@ -77,6 +77,7 @@ var machineFaults = []fault{
 var memberFaults = []fault{
 	{"members are killed", false, func(t target) func() { return each(some(t.dice, 1, 3, t.members), (*member).kill) }},
 	{"a member stops gracefully", false, stopMember},
+	{"a snapshot replaces the deltas", false, saveTables},
 	{"an object switches its mode", false, switchMode},
 	{"connections to a member are reset", false, func(t target) func() {
 		t.net.Reset(simnet.Path{From: t.m.ip, To: pick(t.dice, t.members...).uri.Host})

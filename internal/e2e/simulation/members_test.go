@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/deltas"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
@@ -76,6 +77,34 @@ func (o *object) SetState(state string) error {
 	return o.shared.Restore([]byte(state))
 }
 
+// tablesObject is the name of the object that commits deltas.
+const tablesObject = "tables"
+
+// withTables stands in for an object of the Python package that has tables.
+type withTables struct {
+	*object
+	deltas deltas.Member
+}
+
+func newWithTables(o *object) *withTables {
+	return &withTables{o, deltas.Member{Save: o.shared.Snapshot, Restore: o.shared.Restore, PieceBytes: 500}}
+}
+
+func (o *withTables) PcGetState(ctx context.Context, args ...any) (any, error) {
+	defer o.lock()()
+	return o.deltas.GetState(ctx, args...)
+}
+
+func (o *withTables) PcSetState(args ...any) (any, error) {
+	defer o.lock()()
+	o.resyncs++
+	result, err := o.deltas.SetState(args...)
+	if errors.Is(err, deltas.ErrMismatch) {
+		o.member.w.t.Errorf("member %s: %v", o.member.uri, err)
+	}
+	return result, err
+}
+
 // member is the server of an object.  It restarts with the initial state.
 type member struct {
 	w      *world
@@ -109,7 +138,12 @@ func (m *member) startLocked() error {
 		return err
 	}
 	m.stop = func() { sockets.Kill(); daemon.Close() }
-	_, err = daemon.Register(m.uri.Object, &object{shared: workload.NewShared(), member: m}, expose.Options{})
+	o := &object{shared: workload.NewShared(), member: m}
+	var served any = o
+	if m.object == tablesObject {
+		served = newWithTables(o)
+	}
+	_, err = daemon.Register(m.uri.Object, served, expose.Options{})
 	m.w.running.Go(func() { daemon.Serve(context.Background()) })
 	return err
 }
@@ -142,19 +176,33 @@ func (w *world) startGroups() {
 	w.clients.StartGroups()
 }
 
-// startReplicated starts a replicated object that is named after its first mode, and its callers.
-func (w *world) startReplicated(mode conductor.Mode) {
-	w.startMembers(string(mode))
-	d := w.definition(string(mode), nil)
+// startReplicated starts a replicated object and its callers.  A plain one is named after its first mode.
+func (w *world) startReplicated(name string, mode conductor.Mode) {
+	w.startMembers(name)
+	d := w.definition(name, nil)
 	d.Mode = mode
-	w.must("replicate", w.replicate(w.t.Context(), w.machines[0], string(mode), d))
-	w.clients.StartCalls(string(mode), 3)
-	w.replicated = append(w.replicated, string(mode))
+	w.must("replicate", w.replicate(w.t.Context(), w.machines[0], name, d))
+	w.clients.StartCalls(name, 3)
+	w.replicated = append(w.replicated, name)
+}
+
+// saveTables has a snapshot replace the deltas, which never grow enough by themselves.  Other faults
+// overlap with it.
+func saveTables(t target) func() {
+	ctx, cancel := context.WithTimeout(t.t.Context(), 5*time.Second)
+	defer cancel()
+	p := core.NewProxy(python.URI{Protocol: "PYRO", Object: conductor.ObjectID, Host: t.m.ip, Port: pyroPort}, t.config.Proxy)
+	defer p.Close()
+	t.log.Info("save", "err", p.Call(ctx, "save", nil, tablesObject))
+	return nil
 }
 
 // definition lists the members of an object, except one that may be nil.
 func (w *world) definition(object string, without *member) conductor.Definition {
 	d := conductor.Definition{Get: "state", Set: "set_state", Read: []string{"count", "read", "balances"}}
+	if object == tablesObject {
+		d.Get, d.Set = "pc_get_state", "pc_set_state"
+	}
 	for _, m := range w.members {
 		if m.object == object && m != without {
 			d.Members = append(d.Members, m.uri.String())

@@ -55,8 +55,9 @@ var workloads = []func(*world){
 	func(w *world) { w.clients.StartNewTopics() },
 	func(w *world) { w.clients.StartConsumers() },
 	(*world).startGroups,
-	func(w *world) { w.startReplicated(conductor.ModeActive) },
-	func(w *world) { w.startReplicated(conductor.ModePrimary) },
+	func(w *world) { w.startReplicated("active", conductor.ModeActive) },
+	func(w *world) { w.startReplicated("primary", conductor.ModePrimary) },
+	func(w *world) { w.startReplicated(tablesObject, conductor.ModePrimary) },
 	func(w *world) { w.startGoReplicas("go-active", replica.Options{SnapshotCalls: 50}) },
 	func(w *world) { w.startGoReplicas("go-primary", replica.Options{Primary: true}) },
 }

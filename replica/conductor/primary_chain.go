@@ -1,0 +1,228 @@
+package conductor
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+// followPause is the interval at which standbys get the deltas of a chain.
+const followPause = 200 * time.Millisecond
+
+// commitDeltaLogLocked is [primary.commitLogLocked] for a delta.
+func (p *primary) commitDeltaLogLocked(results []byte, d *delta) (compacted bool, err error) {
+	h := &p.history
+	r := deltaRecord{id: d.id, results: results, data: d.data}
+	chunks := span{id: d.id}
+	if d.isSnapshot || len(results)+len(d.data) > maxRecordBytes {
+		if err := p.appendChunksLogLocked(&chunks, d.data, p.mayCommitLocked); err != nil {
+			return false, err
+		}
+		r.firstChunk, r.data = chunks.first, nil
+	}
+	if d.isSnapshot {
+		next := &savedState{chain: newChain(chunks, len(d.data), chunks.last), results: h.results.clone()}
+		if err := next.results.apply(results); err != nil {
+			return false, err
+		}
+		return true, p.checkpointLogLocked(next, p.mayCommitLocked)
+	}
+	if h.chain == nil {
+		return false, errors.New("conductor: the member has returned a delta, but the log has no snapshot")
+	}
+	for ; len(r.results) > maxRecordBytes; r.results = r.results[maxRecordBytes:] {
+		if err := p.addLogLocked(partRecord(recordResults, d.id, r.results[:maxRecordBytes]), p.mayCommitLocked); err != nil {
+			return false, err
+		}
+	}
+	if err := p.addLogLocked(r.encode(), p.mayCommitLocked); err != nil {
+		return false, err
+	}
+	if h.needsSnapshot() {
+		signal(p.outweighed)
+	}
+	return false, nil
+}
+
+// appendChunksLogLocked adds data to the chunks of a span.
+func (p *primary) appendChunksLogLocked(s *span, data []byte, valid func() error) error {
+	for part := range slices.Chunk(data, maxRecordBytes) {
+		if err := p.addLogLocked(partRecord(recordChunk, s.id, part), valid); err != nil {
+			return err
+		}
+		if s.last = p.next - 1; s.first == 0 {
+			s.first = s.last
+		}
+	}
+	return nil
+}
+
+// keepChainShort takes a snapshot whenever the deltas outweigh the last one, until the engine stops.
+func (p *primary) keepChainShort() {
+	for retry := backoff.New(time.Second, time.Minute); ; {
+		select {
+		case <-p.outweighed:
+		case <-p.ctx.Done():
+			return
+		}
+		err := p.takeSnapshot(p.ctx, (*history).needsSnapshot)
+		if errors.Is(err, errOutdated) { // the chain has been replaced
+			err = nil
+		}
+		p.mu.Lock()
+		repeated := p.snapshotErr != nil
+		p.snapshotErr = err
+		p.mu.Unlock()
+		if err == nil {
+			retry.Reset()
+			continue
+		}
+		if !repeated && p.ctx.Err() == nil {
+			p.log.Warn("conductor: take a snapshot", "object", p.object, "error", err)
+		}
+		signal(p.outweighed)
+		if !retry.Wait(p.ctx) {
+			return
+		}
+	}
+}
+
+// compact replaces the deltas of a chain by a snapshot.
+func (p *primary) compact(ctx context.Context) error {
+	return p.takeSnapshot(ctx, func(h *history) bool { return h.chain != nil && h.chain.base != h.chain.head })
+}
+
+// takeSnapshot copies the state of a member to the log, in pieces between the commits, and purges the deltas
+// before it.  It does nothing unless isDue holds.
+func (p *primary) takeSnapshot(ctx context.Context, isDue func(*history) bool) error {
+	select {
+	case p.snapshotLock <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() { <-p.snapshotLock }()
+	p.mu.Lock()
+	due, old, covered := isDue(&p.history), p.history.chain, p.history.tail
+	p.mu.Unlock()
+	if !due {
+		return nil
+	}
+	valid := func() error {
+		if p.closed || !p.history.beginsLike(old) {
+			return errOutdated
+		}
+		return nil
+	}
+	source, base, err := p.freezeState(ctx, old.head)
+	if err != nil {
+		return err
+	}
+	chunks, size := span{id: rand.Uint64()}, 0
+	for {
+		piece, err := p.askBetweenBatches(ctx, source, "next")
+		if err != nil {
+			return err
+		}
+		if len(piece) == 0 {
+			break
+		}
+		size += len(piece)
+		began := time.Now()
+		if err := p.withLogLock(ctx, func() error { return p.appendChunksLogLocked(&chunks, piece, valid) }); err != nil {
+			return err
+		}
+		if !deadline.Sleep(ctx, time.Since(began)) { // leaves the log to the calls for most of the time
+			return context.Cause(ctx)
+		}
+	}
+	return p.withLogLock(ctx, func() error {
+		h := &p.history
+		if !h.beginsLike(old) {
+			return errOutdated
+		}
+		switch known, err := p.chainHas(p.ctx, p.object, h.chain, base); {
+		case err != nil:
+			return err
+		case !known || size == 0:
+			return errors.New("conductor: the snapshot of the member is not of a committed state")
+		}
+		head := h.chain.head
+		next := &chain{snapshot: chunks, base: base, head: head, size: size, tail: max(h.tail-covered-size, 0)}
+		err := p.checkpointLogLocked(&savedState{chain: next, results: h.results.clone()}, func() error {
+			if err := valid(); err != nil || h.chain.head == head {
+				return err
+			}
+			return errOutdated
+		})
+		if err == nil {
+			p.purgeLogLocked()
+		}
+		return err
+	})
+}
+
+// freezeState has a member begin a snapshot at or after a mark, and returns the snapshot's mark.
+func (p *primary) freezeState(ctx context.Context, least mark) (*memberLink, mark, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("no member is in sync"))
+	defer cancel()
+	for {
+		p.mu.Lock()
+		source, head := p.snapshotSourceLocked(), least
+		if c := p.history.chain; c != nil {
+			head = c.head
+		}
+		p.mu.Unlock()
+		if source != nil {
+			b, err := p.askBetweenBatches(ctx, source, "snapshot", head.bytes())
+			if at := parseMark(b); err != nil || at.number >= least.number {
+				return source, at, err
+			}
+		}
+		if !deadline.Sleep(ctx, followPause) {
+			return nil, mark{}, context.Cause(ctx)
+		}
+	}
+}
+
+// snapshotSourceLocked returns the connection to a member in sync, or nil.  A standby spares the primary.
+func (p *primary) snapshotSourceLocked() (source *memberLink) {
+	for _, i := range rand.Perm(len(p.members)) {
+		if m := p.members[i]; m.statusLocked().InStep && !m.leaving && (source == nil || m != p.current) {
+			source = m.link
+		}
+	}
+	return source
+}
+
+// askBetweenBatches has the member's goroutine run one step of a snapshot.  A batch may wait behind it
+// unwatched, so a member that does not answer is disconnected.
+func (p *primary) askBetweenBatches(ctx context.Context, link *memberLink, step string, args ...any) (b []byte, err error) {
+	done := make(chan struct{})
+	task := func() error {
+		defer close(done)
+		defer time.AfterFunc(p.opts.PrimaryTimeout, link.disconnect).Stop()
+		b, err = link.stepBytes(joinedGet, step, args...)
+		return err
+	}
+	select {
+	case link.tasks <- task:
+		<-done
+		return b, err
+	case <-link.ended:
+		return nil, link.err
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// hasChain reports whether the committed state still begins with the snapshot of c.
+func (p *primary) hasChain(c *chain) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.history.beginsLike(c)
+}
