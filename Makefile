@@ -162,6 +162,10 @@ chaos: ## random faults on real processes and their network until a promise brea
 	$(NAMESPACE) --net go test -count 1 -v -timeout 0 -run TestRandomFaults -artifacts -outputdir $(CURDIR)/bin/chaos ./internal/e2e/chaos \
 	  -chaos.machines -chaos.duration $(DURATION) -chaos.seed $(SEED) -chaos.profile $(PROFILE)
 
+.PHONY: soak-tables
+soak-tables: build venv ## a ledger of 100,000 accounts in a pc.Table under random faults (DURATION=30m; SEED=n repeats the faults)
+	SOAK_DURATION=$(DURATION) SOAK_SEED=$(SEED) SOAK_ACCOUNTS=100000 $(PYTEST) -s -o faulthandler_timeout=0 python/tests/test_table_ledger.py
+
 .PHONY: demo
 demo: build venv ## real programs calling each other while replicas and nodes are killed, 30 s
 	go build -o bin/demo ./examples/demo

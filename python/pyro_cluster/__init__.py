@@ -24,6 +24,7 @@ from ._proxy import Proxy
 from ._serve import Server, serve
 from ._stream import Stream
 from ._subscribe import Event
+from ._table import Table
 
 __all__ = [
     "CallInfo",
@@ -46,6 +47,7 @@ __all__ = [
     "SerializeError",
     "Server",
     "Stream",
+    "Table",
     "aio",
     "connect",
     "current_call",

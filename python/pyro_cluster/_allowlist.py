@@ -53,6 +53,7 @@ _STANDARD = {
     "pydantic.types": "ByteSize SecretBytes SecretStr",
     "pydantic_core._pydantic_core": "MultiHostUrl TzInfo Url",
     "Pyro5.core": "URI",
+    "pyro_cluster": "Table",
 }
 
 
@@ -66,6 +67,7 @@ class AllowList:
     def __init__(self, served: type, allow: Iterable[Allowed] = ()) -> None:
         self._package = served.__module__.partition(".")[0]
         self._packages: list[str] = []
+        self._owned: dict[type, bool] = {}
         self._resolved: dict[tuple[str, str], Any] = {("builtins", "getattr"): _restricted_getattr}
         if isinstance(allow, str) or not isinstance(allow, Iterable):
             raise TypeError(f"allow is {allow!r}: want a list of classes, functions and names of packages")
@@ -102,6 +104,12 @@ class AllowList:
 
     def _is_listed(self, module: str) -> bool:
         return (module + ".").startswith(tuple(self._packages))
+
+    def owns(self, cls: type) -> bool:
+        """Report whether a class belongs to the application."""
+        if cls not in self._owned:
+            self._owned[cls] = self._is_application(cls.__module__)
+        return self._owned[cls]
 
     def _is_application(self, module: str) -> bool:
         package = module.partition(".")[0]

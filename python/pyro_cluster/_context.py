@@ -26,7 +26,7 @@ class Identity(NamedTuple):
 class CallInfo:
     """The result of :func:`current_call`."""
 
-    __slots__ = ("_began", "_deadline", "_id", "_identity", "_member", "_permitted", "_suffix", "caller")
+    __slots__ = ("_began", "_deadline", "_id", "_identity", "_member", "_permitted", "_reads", "_suffix", "caller")
 
     caller: str | None
     """The authenticated user. In a group without ``acl=True``, the name in the certificate of the client or router."""
@@ -35,7 +35,7 @@ class CallInfo:
         self.caller, self._identity = identity.name, identity
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
         self._member: str | None = UNKNOWN  # under which it is counted
-        self._permitted = False
+        self._permitted = self._reads = False
 
     def __repr__(self) -> str:
         return f"CallInfo(id={self.id!r}, caller={self.caller!r}, time_left={self.time_left!r})"

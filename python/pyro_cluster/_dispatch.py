@@ -19,6 +19,7 @@ from Pyro5.callcontext import current_context
 from . import _codes, _exceptions
 from ._capacity import Capacity, Overloaded, ShuttingDown, Stalled
 from ._context import CURRENT, CallInfo, Identity
+from ._contract import Contract, contract_of
 from ._encoding import ServerCodec
 from ._expose import Interface, Operation
 from ._guard import Guard
@@ -77,6 +78,9 @@ class Dispatcher:
         self.guard = guard
         self.iterators = Iterators(self._log, guard)
         self.name, self._interface, self._run = name, interface, run
+        self._reads = {"__getattr__"} | {
+            name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
+        }
         self.capacity = capacity or Capacity(None)
         self._interceptors = interceptors
         self._oneway = threading.Semaphore(max_oneway)
@@ -174,7 +178,7 @@ class Dispatcher:
         if target != self.name:
             raise AttributeError(f"{target} has no attribute {method!r}")
         member, operation = self._interface.operation(method, args, kwargs)
-        call._member = member
+        call._member, call._reads = member, method in self._reads
         if self.guard:
             self.guard.check(call._identity, member)
         call._permitted = True

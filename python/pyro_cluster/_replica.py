@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import logging
 import secrets
 import threading
@@ -9,15 +11,25 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 import Pyro5.errors
+import Pyro5.serializers
 import serpent
 from Pyro5.callcontext import current_context
 
 from ._allowlist import Allowed
+from ._context import CURRENT
 from ._expose import Operation
+from ._replica_state import MAX_TABLE_BYTES, ReplicaState
 from ._runner import Runner
-from ._state import StateCodec
+from ._table import Table
+from ._table_store import PIECE_BYTES
 
 log = logging.getLogger("pyro_cluster.serve")
+
+_DELTA = "PCTB"  # the annotation by which the leader asks for a delta: its id, and the mark of the latest commit
+_ID_BYTES = 8
+
+# A table in a result arrives as a dict.
+Pyro5.serializers.SerializerBase.register_class_to_dict(Table, lambda table: dict(table._scan(table, keep=False)))
 
 
 class _Leader(NamedTuple):
@@ -25,17 +37,29 @@ class _Leader(NamedTuple):
     term: int
 
 
+class _Credentials(NamedTuple):
+    leader: _Leader
+    serial: int  # of the connection
+
+
 class Replica:
     """Runs one call at a time, and saves and loads the object for the nodes."""
 
-    def __init__(self, name: str, initial: object, runner: Runner, allow: Iterable[Allowed] = ()) -> None:
+    def __init__(
+        self,
+        name: str,
+        initial: object,
+        runner: Runner,
+        allow: Iterable[Allowed] = (),
+        max_table_bytes: int = MAX_TABLE_BYTES,
+    ) -> None:
         self._name = name
         self._runner = runner
-        self._codec = StateCodec(initial, allow)
-        self._call_lock = threading.Lock()  # guards the object and the codec
-        # Even the first member works on a copy, so that it behaves like one that has taken over.
-        self._object = self._codec.load(self._codec.dump(initial))
+        self._call_lock = threading.Lock()  # guards the next two
+        self._state = ReplicaState(name, initial, allow, max_table_bytes)
+        self._last_resync = 0  # serial of its connection
         self._leader_lock = threading.Lock()  # a lock of its own, so that a slow call delays no handshake
+        self._serials = itertools.count()
         self._leader = _Leader(self.new_token(), 0)
 
     def new_token(self) -> str:
@@ -48,7 +72,7 @@ class Replica:
             self._token = secrets.token_urlsafe(32)
             return self._token
 
-    def admit(self, handshake: Any) -> _Leader | None:
+    def admit(self, handshake: Any) -> _Credentials | None:
         """Check the handshake of a connection. Without a token it may connect, as health checks do, but not call."""
         if not isinstance(handshake, dict) or "token" not in handshake:
             return None
@@ -61,35 +85,49 @@ class Replica:
             if token == self._leader.token and term < self._leader.term:
                 raise Pyro5.errors.SecurityError(f"the leader of term {term} was deposed in term {self._leader.term}")
             self._leader = _Leader(token, term)
-            return self._leader
+            return _Credentials(self._leader, next(self._serials))
 
     def run(self, operation: Operation) -> Any:
         with self._call_lock:
             self._check_caller()
-            result = self._runner.run(operation, self._object)
+            result = self._state.call(lambda obj: self._runner.run(operation, obj), CURRENT.get()._reads)
         if isinstance(result, Iterator):
             raise TypeError(
                 "a method of a replicated object cannot return an iterator, which would stay on one server: return a list"
             )
         return result
 
-    def get_state(self) -> bytes:
-        with self._call_lock:
-            self._check_caller()
-            try:
-                return self._codec.dump(self._object)
-            except TypeError as error:
-                log.error("%s: %s", self._name, error)
-                raise
+    def get_state(self, step: str | None = None, committed: bytes = b"") -> Any:
+        """Return the state, a delta, or a step of a snapshot. replica/conductor/chain_member.go has the protocol."""
+        connection = current_context.client
+        with self._locked():
+            if step == "next":
+                return _next_piece(connection.snapshot)
+            if step == "snapshot":
+                mark, connection.snapshot = self._state.snapshot(committed)
+                return mark
+            if asked := bytes(current_context.annotations.get(_DELTA, b"")):
+                return self._state.delta(asked[:_ID_BYTES], asked[_ID_BYTES:])
+            return self._state.dump()
 
-    def set_state(self, state: Any) -> None:
+    def set_state(self, state: Any, *args: Any) -> Any:
+        """Replace the state. With more arguments, the first one names a step of following the deltas."""
+        with self._locked():
+            self._last_resync = current_context.client.credentials.serial
+            if not args:
+                return self._state.load(bytes(serpent.tobytes(state)))
+            if state == "rewind":
+                return self._state.rewind(*args)
+            self._state.apply(*args)
+            return self._state.sizes()
+
+    @contextlib.contextmanager
+    def _locked(self) -> Iterator[None]:
         with self._call_lock:
             self._check_caller()
             try:
-                loaded = self._codec.load(bytes(serpent.tobytes(state)))
-                self._codec.discard(self._object)
-                self._object = loaded
-            except ValueError as error:
+                yield
+            except (TypeError, ValueError) as error:
                 log.error("%s: %s", self._name, error)
                 raise
 
@@ -99,7 +137,15 @@ class Replica:
             raise Pyro5.errors.SecurityError(
                 f"this server is a member of a replicated object, and only nodes may call it: call {self._name!r} by its name"
             )
-        if connection.credentials != self._leader:
+        # A connection that the leader has given up may still have calls in its buffer, which it has rolled back.
+        if connection.credentials.leader != self._leader or connection.credentials.serial < self._last_resync:
             # An exception could be taken for the answer of the method. A lost connection cannot.
             connection.hang_up()
             raise Pyro5.errors.ConnectionClosedError("the caller is no longer the leader")
+
+
+def _next_piece(frames: Iterator[bytes]) -> bytes:
+    piece = b""
+    while len(piece) < PIECE_BYTES and (frame := next(frames, None)):
+        piece += frame
+    return piece

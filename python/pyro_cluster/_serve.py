@@ -26,6 +26,7 @@ from ._guard import Guard
 from ._interceptor import Interceptor, check_interceptors
 from ._membership import GroupMember, Membership, ReplicaMember, Role
 from ._replica import Replica
+from ._replica_state import MAX_TABLE_BYTES
 from ._reporter import Reporter
 from ._runner import Runner
 from ._runtime import reset_after_fork
@@ -59,6 +60,7 @@ def serve(
     max_abandoned: int = MAX_ABANDONED,
     interceptors: Iterable[Interceptor] = (),
     health: Callable[[], object] | None = None,
+    max_table_bytes: int = MAX_TABLE_BYTES,
 ) -> None:
     """Serve the public methods and properties of ``obj`` until SIGTERM or SIGINT, then drain and return.
 
@@ -88,6 +90,7 @@ def serve(
         max_abandoned=max_abandoned,
         interceptors=interceptors,
         health=health,
+        max_table_bytes=max_table_bytes,
     )
     # The handler is restored before the drain, so that a second signal ends the process at once.
     with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _SigtermInterrupts():
@@ -113,6 +116,7 @@ class Server:
     overloaded while ``max_abandoned`` of its calls run past their deadlines.
     Each of the ``interceptors`` takes an :class:`Invocation`, and returns a context manager that surrounds the call.
     While ``health()`` returns False, raises or hangs, the server is not ready, and calls go to other members.
+    A call fails if it would grow the entries of a replicated object's tables beyond ``max_table_bytes``.
     """
 
     uri: str
@@ -143,6 +147,7 @@ class Server:
         max_abandoned: int = MAX_ABANDONED,
         interceptors: Iterable[Interceptor] = (),
         health: Callable[[], object] | None = None,
+        max_table_bytes: int = MAX_TABLE_BYTES,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -154,6 +159,8 @@ class Server:
             raise ValueError(f"ttl is {ttl} and drain_timeout {drain_timeout}: want at least 1 and 0 seconds")
         if allow and not replicated:
             raise ValueError("allow is for the state of a replicated object: add replicated=True")
+        if max_table_bytes != MAX_TABLE_BYTES and not replicated:
+            raise ValueError("max_table_bytes is for the state of a replicated object: add replicated=True")
         if new_contract and replicated:
             raise ValueError("new_contract is for groups that are not replicated")
         if health is not None and replicated:
@@ -166,6 +173,7 @@ class Server:
             raise TypeError(f"acl is {acl!r}: want True or False, and set the rules with `pyro-cluster acl set`")
         _check_limit("max_connections", max_connections)
         _check_limit("max_handshake_bytes", max_handshake_bytes, least=1024)  # room for that of a node
+        _check_limit("max_table_bytes", max_table_bytes)
         _check_limit("max_oneway", max_oneway)
         _check_limit("max_abandoned", max_abandoned)
         for option, limit in ("max_concurrency", max_concurrency), ("max_request_bytes", max_request_bytes):
@@ -186,7 +194,7 @@ class Server:
         self._interface = Interface.of(type(obj))
         self._runner = Runner()
         self._health = None if health is None else _health.Health(health, self._runner)
-        self._replica = Replica(name, obj, self._runner, allow) if replicated else None
+        self._replica = Replica(name, obj, self._runner, allow, max_table_bytes) if replicated else None
         self._cluster, self._host, self._port, self._advertise, self._http_port = (
             cluster,
             host,

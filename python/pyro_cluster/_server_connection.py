@@ -30,6 +30,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.fresh_ids = _random_ids()
         self._received = b""
         self.credentials: object = None  # what the validator made of the handshake
+        self.snapshot: Iterator[bytes] = iter(())  # the frames that a leader has yet to fetch from a replica
         self.packs = False  # whether the handshake has allowed packed messages
         self.idle_since: float | None = time.monotonic()  # None during a request
         subject = (self.getpeercert() or {}).get("subject", ())

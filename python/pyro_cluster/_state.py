@@ -9,14 +9,25 @@ import json
 import pickle
 import sys
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, NamedTuple
 
 from ._allowlist import Allowed, AllowList
 from ._state_graph import attributes, is_mutable, reachable, rebind
-from ._state_pickle import dumps
+from ._state_pickle import Pickle, dumps, reducers
 from ._state_records import check_rename, layout, upgrade
+from ._table import Table
 
 _FORMAT = 1
+
+Opener = Callable[[int], Table[Any, Any]]
+"""Returns the table that a pickle refers to by number."""
+
+
+class References(NamedTuple):
+    """Lets a pickle refer to tables by number, in place of containing their entries."""
+
+    number: Callable[[Table[Any, Any]], int]
+    open: Opener
 
 
 class StateCodec:
@@ -29,11 +40,12 @@ class StateCodec:
     def __init__(self, initial: object, allow: Iterable[Allowed] = ()) -> None:
         self._initial = initial
         self._class = type(initial)
-        self._allowed = AllowList(self._class, allow)
+        self.module = self._class.__module__
+        self.allowed = AllowList(self._class, allow)
         self._verified = b""  # the latest pickle that is known to load
         self._fields: dict[str, list[str]] = {}  # the layouts of the classes in it
         self._local: set[str] = set()
-        pristine, _ = self._unpickle(self._pickle(initial))
+        pristine, _ = self._unpickle_object(self._pickle(initial, None).data)
         self._pristine = attributes(pristine)
         self._local = attributes(initial).keys() - self._pristine.keys()
         self._linked: set[str] = set()  # local attributes that refer to the state, and are rebound at each load
@@ -43,15 +55,19 @@ class StateCodec:
 
     def dump(self, obj: object) -> bytes:
         """Return the state of ``obj``. Raises TypeError unless it loads again."""
-        pickled = self._pickle(obj)
+        return self.dump_with(obj, None)[0]
+
+    def dump_with(self, obj: object, tables: References | None) -> tuple[bytes, Pickle]:
+        """Like ``dump``, and also return the pickle in the state."""
+        pickled = self._pickle(obj, tables)
         self._check_shared(obj)
         self._check_shared(self._initial)
-        header = {"format": _FORMAT, "module": self._class.__module__, "attributes": sorted(self._pristine)}
+        header = {"format": _FORMAT, "module": self.module, "attributes": sorted(self._pristine)}
         if self._fields:
             header["fields"] = self._fields
-        return json.dumps(header).encode() + b"\n" + pickled
+        return json.dumps(header).encode() + b"\n" + pickled.data, pickled
 
-    def load(self, state: bytes) -> Any:
+    def load(self, state: bytes, open_table: Opener | None = None) -> Any:
         """Return a new object. Raises ValueError if this version of the class cannot load the state."""
         line, _, pickled = state.partition(b"\n")
         try:
@@ -62,16 +78,19 @@ class StateCodec:
         if version != _FORMAT:
             raise ValueError(f"the state has format {version}: upgrade pyro_cluster on this server")
         try:
-            obj, classes = self._unpickle(pickled, module)
+            obj, classes = self._unpickle_object(pickled, module, open_table)
             upgrade(obj, {cls: header.get("fields", {}).get(name) for name, cls in classes.items()})
             self._check_shared(obj)
             self._complete(obj, known)
         except Exception as error:
-            problem = _describe(error)
-            if isinstance(error, AttributeError | ImportError):
-                problem += ": keep what stored objects have, give a renamed class an alias, or migrate in __setstate__"
-            raise ValueError(f"cannot load the state as {self._class.__qualname__}: {problem}") from error
+            raise self.cannot_load(error) from error
         return obj
+
+    def cannot_load(self, error: Exception) -> ValueError:
+        problem = describe(error)
+        if isinstance(error, AttributeError | ImportError):
+            problem += ": keep what stored objects have, give a renamed class an alias, or migrate in __setstate__"
+        return ValueError(f"cannot load the state as {self._class.__qualname__}: {problem}")
 
     def discard(self, obj: object) -> None:
         """Take the local attributes from a loaded object, so that its ``__del__`` cannot close them."""
@@ -80,41 +99,49 @@ class StateCodec:
             if present[name] is initial.get(name):
                 object.__delattr__(obj, name)
 
-    def _pickle(self, obj: object) -> bytes:
+    def _pickle(self, obj: object, tables: References | None) -> Pickle:
         try:
-            pickled = dumps(obj)
-            if pickled != self._verified:
-                _, classes = self._unpickle(pickled)
+            pickled = _pickle_with(obj, tables)
+            if pickled.data != self._verified:
+                _, classes = self._unpickle_object(pickled.data, None, tables.open if tables else None)
                 self._fields = {name: layout(cls) for name, cls in classes.items() if layout(cls)}
         except Exception as error:
             name = self._class.__qualname__
-            where = ", ".join(f"{name}.{attribute}" for attribute in self._unsavable(obj)) or name
+            where = ", ".join(f"{name}.{attribute}" for attribute in self._unsavable(obj, tables)) or name
             raise TypeError(
-                f"cannot save {where}: {_describe(error)}. What is not state can be left out by __getstate__"
+                f"cannot save {where}: {describe(error)}. What is not state can be left out by __getstate__"
             ) from error
-        self._verified = pickled
+        self._verified = pickled.data
         return pickled
 
-    def _unpickle(self, pickled: bytes, writer: str | None = None) -> tuple[Any, dict[str, Any]]:
-        """Return the object in a pickle, and the classes by their names there.
+    def unpickle(
+        self, pickled: bytes, writer: str | None = None, open_table: Opener | None = None
+    ) -> tuple[Any, dict[str, Any]]:
+        """Return the value in a pickle, and the classes and functions by their names there.
 
         ``writer`` is the module that the served class had where the pickle was written.
         """
-        here = self._class.__module__
-        classes = {}
+        here = self.module
+        named = {}
 
         def resolve(module: str, name: str) -> Any:
             # The module has another name when a script has become part of a package, or is imported.
             moved = module == writer != here and hasattr(sys.modules[here], name.partition(".")[0])
-            found = self._allowed.resolve(here if moved else module, name)
-            if isinstance(found, type):
-                classes[f"{module}.{name}"] = found
+            found = self.allowed.resolve(here if moved else module, name)
+            if found is Table:
+                return open_table or Table
+            named[f"{module}.{name}"] = found
             return found
 
-        obj = _Unpickler(pickled, resolve).load()
+        return _Unpickler(pickled, resolve).load(), named
+
+    def _unpickle_object(
+        self, pickled: bytes, writer: str | None = None, open_table: Opener | None = None
+    ) -> tuple[Any, dict[str, type]]:
+        obj, named = self.unpickle(pickled, writer, open_table)
         if type(obj) is not self._class:
             raise pickle.UnpicklingError(f"it is an instance of {type(obj).__module__}.{type(obj).__qualname__}")
-        return obj, classes
+        return obj, {name: found for name, found in named.items() if isinstance(found, type)}
 
     def _complete(self, obj: object, known: list[str]) -> None:
         """Give a loaded object the attributes that its state cannot have.
@@ -182,16 +209,16 @@ class StateCodec:
                 return True
         return dumps(self._copy(one)) == dumps(self._copy(other))
 
-    def _copy(self, value: object) -> Any:
-        return _Unpickler(dumps(value), self._allowed.resolve).load()
+    def _copy(self, value: object, tables: References | None = None) -> Any:
+        return self.unpickle(_pickle_with(value, tables).data, None, tables.open if tables else None)[0]
 
-    def _unsavable(self, obj: object) -> list[str]:
+    def _unsavable(self, obj: object, tables: References | None) -> list[str]:
         """Name the attributes that are to blame for a failed save."""
         culprits = []
         for name, value in attributes(obj).items():
             try:
                 if name not in self._local:
-                    self._copy(value)
+                    self._copy(value, tables)
             except Exception:  # noqa: BLE001 - __reduce__ and __setstate__ may raise anything
                 culprits.append(name)
         return culprits
@@ -206,5 +233,11 @@ class _Unpickler(pickle.Unpickler):
         return self._resolve(module, name)
 
 
-def _describe(error: Exception) -> str:
+def _pickle_with(value: object, tables: References | None) -> Pickle:
+    if tables is None:
+        return Pickle(value)
+    return Pickle(value, reducers({Table: lambda table: (Table, (tables.number(table),))}))
+
+
+def describe(error: Exception) -> str:
     return str(error) if isinstance(error, pickle.PickleError) else f"{type(error).__name__}: {error}"

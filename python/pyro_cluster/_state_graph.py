@@ -9,6 +9,8 @@ import types
 from collections.abc import Mapping
 from typing import Any
 
+from ._table import Table
+
 _SCALARS = frozenset({str, bytes, int, float, bool, type(None)})
 _GLOBAL = (type, types.ModuleType, types.FrameType, logging.Logger)  # these lead to the whole program
 
@@ -29,7 +31,10 @@ def slots(cls: type) -> list[str]:
 
 
 def reachable(root: object, stop: object = None) -> dict[int, Any]:
-    """Return ``root`` and the objects to which it leads, by id, without scalars, globals and ``stop``."""
+    """Return ``root`` and the objects to which it leads, by id, without scalars, globals and ``stop``.
+
+    The entries of a table are left out too.
+    """
     found: dict[int, Any] = {}
     stack = [root]
     while stack:
@@ -40,7 +45,7 @@ def reachable(root: object, stop: object = None) -> dict[int, Any]:
         found[id(obj)] = obj
         if type(obj) is types.FunctionType:
             stack += (obj.__closure__, obj.__defaults__, obj.__kwdefaults__)
-        else:
+        elif kind is not Table:
             stack += gc.get_referents(obj)
     return found
 

@@ -2,25 +2,50 @@
 
 from __future__ import annotations
 
+import copyreg
 import io
 import pickle
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 _PROTOCOL = 5  # fixed, so that members with different versions of Python read each other's states
 _MAX_DEPTH = 1_000_000  # stops a __reduce__ that makes new objects without end
 
 _Step = tuple[Callable[[Any], object], Any]
+Reducers = Mapping[type, Callable[[Any], Any]]
+
+
+def reducers(own: Reducers) -> Reducers:
+    """Return a dispatch table that also has what libraries have registered."""
+    return {**copyreg.dispatch_table, **own}
+
+
+class Pickle:
+    """An ordinary pickle, with the objects in it. Loading one needs no recursion."""
+
+    __slots__ = ("_pickler", "data")
+
+    def __init__(self, obj: object, dispatch_table: Reducers = copyreg.dispatch_table) -> None:
+        try:
+            self._dump(pickle.Pickler, obj, dispatch_table)
+        except RecursionError:
+            self._dump(_IterativePickler, obj, dispatch_table)
+
+    def _dump(self, kind: Any, obj: object, dispatch_table: Reducers) -> None:
+        file = io.BytesIO()
+        self._pickler = kind(file, _PROTOCOL)
+        self._pickler.dispatch_table = dispatch_table
+        self._pickler.dump(obj)
+        self.data = file.getvalue()
+
+    def parts(self) -> dict[int, tuple[int, Any]]:
+        """Return the pickler's memo: by id, the position and the object of all but the smallest values."""
+        memo: dict[int, tuple[int, Any]] = self._pickler.memo.copy()
+        return memo
 
 
 def dumps(obj: object) -> bytes:
-    """Return an ordinary pickle. Loading one needs no recursion."""
-    try:
-        return pickle.dumps(obj, _PROTOCOL)
-    except RecursionError:
-        file = io.BytesIO()
-    _IterativePickler(file).dump(obj)
-    return file.getvalue()
+    return Pickle(obj).data
 
 
 # The pickler that is written in Python. A deeper stack would not help the fast one: it has a fixed limit since 3.12.
@@ -30,8 +55,8 @@ _PythonPickler: Any = pickle._Pickler
 class _IterativePickler(_PythonPickler):  # type: ignore[misc]
     """Records the steps that save one object, instead of descending into its parts, and runs them from a stack."""
 
-    def __init__(self, file: io.BytesIO) -> None:
-        super().__init__(file, _PROTOCOL)
+    def __init__(self, file: io.BytesIO, protocol: int = _PROTOCOL) -> None:
+        super().__init__(file, protocol)
         self._steps: list[_Step] | None = None  # those of the object in hand; None outside of save()
         self._write: Callable[[bytes], object] = self.framer.write
         self._save = super().save

@@ -70,6 +70,15 @@ def test_unsavable_state_is_reported_and_rolled_back(dial, token, serializer):
     assert node.add() == count + 1
 
 
+def test_abandoned_connection_runs_no_call_after_a_resync(dial, token):
+    abandoned, node = dial(token=token, term=1), dial(token=token, term=1)
+    state = abandoned.pc_get_state()
+    node.pc_set_state(state)
+    with pytest.raises(Pyro5.errors.ConnectionClosedError):
+        abandoned.add()
+    assert node.pc_get_state() == state
+
+
 def test_only_the_token_allows_calls(dial, token):
     state = dial(token=token, term=1).pc_get_state()
     for method, args in ("add", ()), ("pc_get_state", ()), ("pc_set_state", (state,)):

@@ -1,8 +1,12 @@
 """The releases that the Python package is tested with."""
 
 import functools
+import os
 import subprocess
 from pathlib import Path
+
+import pytest
+from pyro_cluster.testing import LocalCluster
 
 ROOT = Path(__file__).parents[3]
 TODAY = "today"
@@ -20,3 +24,13 @@ def program(version):
 
 def python_path(version):
     return (ROOT if version == TODAY else _built(version)) / "python"
+
+
+def cluster_of(version):
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PCLUSTER_PROGRAM", str(program(version)))
+        return LocalCluster(1)
+
+
+def environment(cluster, version):
+    return os.environ | {"PCLUSTER_NS": cluster.address, "PYTHONPATH": str(python_path(version))}

@@ -7,15 +7,13 @@ application.py, record it by running this file as a program.
 import contextlib
 import itertools
 import json
-import os
 import subprocess
 import sys
 from pathlib import Path
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster.testing import LocalCluster
-from released import PACKAGES, TODAY, program, python_path
+from released import PACKAGES, TODAY, cluster_of, environment
 
 pytestmark = pytest.mark.releases
 
@@ -24,16 +22,6 @@ RECORD = Path(__file__).with_name("values.json")
 COORDINATED = ["PYRO:thing@127.0.0.1:1", "registered", "removed", "joe", None]
 EVENT = repr({"raw": b"\xff", "sizes": [1, 2.5]})
 MIXES = sorted({mix for release in PACKAGES for mix in itertools.product([release, TODAY], repeat=3) if TODAY in mix})
-
-
-def cluster_of(version):
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PCLUSTER_PROGRAM", str(program(version)))
-        return LocalCluster(1)
-
-
-def environment(cluster, version):
-    return os.environ | {"PCLUSTER_NS": cluster.address, "PYTHONPATH": str(python_path(version))}
 
 
 def run(cluster, version, *args):

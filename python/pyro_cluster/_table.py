@@ -1,0 +1,155 @@
+"""The mapping that a replicated object saves entry by entry."""
+
+from __future__ import annotations
+
+from collections.abc import ItemsView, Iterable, Iterator, Mapping, MutableMapping, ValuesView
+from typing import Any, ClassVar, Protocol, TypeVar, final
+
+from ._overlay import Overlay
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+_MAX_REPR = 20  # entries
+
+
+class Source(Protocol):
+    """Turns a table's stored entries into values."""
+
+    reading: bool  # a read-only call is running
+
+    def load(self, stored: Any) -> Any: ...
+
+
+@final
+class Table(MutableMapping[K, V]):
+    """A dict for a replicated object with many records: a call loads and commits only the entries that it touches.
+
+    Entries may be changed in place. Each is saved separately at the end of the call, so it must not share a
+    mutable record with another entry, or with the rest of the object. Keys are ``str``, ``bytes``, ``int``,
+    ``None``, ``UUID``, ``date``, ``datetime``, and tuples of these. Outside a server a table works like a dict.
+    """
+
+    __module__ = "pyro_cluster"  # stored states have this name
+    __slots__ = ("_entries", "_last", "_source", "_version")
+
+    _latest: ClassVar[object] = None  # differs whenever a table has been created
+
+    def __init__(self, entries: Mapping[K, V] | Iterable[tuple[K, V]] = (), /) -> None:
+        Table._latest = object()
+        self._version = 0  # of the keys
+        self._attach({}, None)
+        self._entries.added.update(entries)
+
+    def __init_subclass__(cls) -> None:
+        raise TypeError("Table cannot be subclassed: make it an attribute of your class")
+
+    def _attach(self, stored: Any, source: Source | None) -> None:
+        """Forget all loaded and changed entries, and read from ``stored``."""
+        self._entries = Overlay(stored)  # ``updated`` has every entry that was loaded
+        self._source = source
+        self._last: Iterator[K] | None = None  # the stored keys that popitem has not passed yet
+
+    def __len__(self) -> int:
+        return len(self._entries)
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._entries
+
+    def __getitem__(self, key: K) -> V:
+        return self._get(key, keep=True)
+
+    def _get(self, key: K, keep: bool) -> V:
+        entries = self._entries
+        value: V = entries[key]
+        if self._source is not None and key not in entries.updated and key not in entries.added:
+            value = self._source.load(value)
+            if keep:
+                entries.updated[key] = value
+        return value
+
+    def __setitem__(self, key: K, value: V) -> None:
+        self._check_writable()
+        self._version += key not in self._entries
+        self._entries[key] = value
+
+    def __delitem__(self, key: K) -> None:
+        self._check_writable()
+        del self._entries[key]
+        self._version += 1
+
+    def clear(self) -> None:
+        self._check_writable()
+        self._entries.clear()
+        self._last = None
+        self._version += 1
+
+    def popitem(self) -> tuple[K, V]:
+        """Remove and return the entry that was added last."""
+        self._check_writable()
+        entries = self._entries
+        if not entries:
+            raise KeyError("popitem(): the table is empty")
+        if entries.added:
+            self._version += 1
+            return entries.added.popitem()
+        self._last = self._last or reversed(entries.below)
+        key = next(key for key in self._last if key not in entries.deleted)
+        return key, self.pop(key)
+
+    def _check_writable(self) -> None:
+        if self._source is not None and self._source.reading:
+            raise TypeError("a read_only method or the getter of a property cannot change a table")
+
+    def __iter__(self) -> Iterator[K]:
+        return self._checked(iter(self._entries), self._version)
+
+    def __reversed__(self) -> Iterator[K]:
+        return self._checked(reversed(self._entries), self._version)
+
+    def _checked(self, keys: Iterator[K], version: int) -> Iterator[K]:
+        while self._version == version:
+            try:
+                yield next(keys)
+            except StopIteration:
+                return
+        raise RuntimeError("table keys changed during iteration")
+
+    def _scan(self, keys: Iterable[K], keep: bool = True) -> Iterator[tuple[K, V]]:
+        """A read-only call writes nothing back, so its scans need not hold all entries in memory."""
+        keep = keep and not (self._source is not None and self._source.reading)
+        return ((key, self._get(key, keep)) for key in keys)
+
+    def items(self) -> ItemsView[K, V]:
+        return _Items(self)
+
+    def values(self) -> ValuesView[V]:
+        return _Values(self)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Table, (), None, None, iter(self.items())
+
+    def __repr__(self) -> str:
+        return f"Table({dict(self)!r})" if len(self) <= _MAX_REPR else f"<Table of {len(self):,} entries>"
+
+
+class _Items(ItemsView[K, V]):
+    __slots__ = ()
+    _mapping: Table[K, V]
+
+    def __iter__(self) -> Iterator[tuple[K, V]]:
+        return self._mapping._scan(self._mapping)
+
+    def __reversed__(self) -> Iterator[tuple[K, V]]:
+        return self._mapping._scan(reversed(self._mapping))
+
+
+class _Values(ValuesView[V]):
+    __slots__ = ()
+    _mapping: Table[Any, V]
+
+    def __iter__(self) -> Iterator[V]:
+        return (value for _, value in self._mapping._scan(self._mapping))
+
+    def __reversed__(self) -> Iterator[V]:
+        return (value for _, value in self._mapping._scan(reversed(self._mapping)))

@@ -1,0 +1,160 @@
+"""Tables from end to end: proxies, nodes and servers, all real."""
+
+import contextlib
+import json
+import marshal
+import random
+import subprocess
+import threading
+import time
+
+import Pyro5.api
+import pyro_cluster as pc
+import pytest
+from pyro_cluster import _config
+from pyro_cluster.testing import LocalCluster
+from table_model import Account, Shelves, random_step
+
+BOUND = 60
+
+
+class Bank:
+    def __init__(self):
+        self.accounts = pc.Table()
+
+    def open(self, count, padding=0):
+        self.accounts.update({f"a{i}": Account(i, ["x" * padding]) for i in range(count)})
+
+    def deposit(self, name):
+        self.accounts[name].balance += 1
+        return self.accounts[name].balance
+
+    @pc.read_only
+    def total(self):
+        return sum(account.balance for account in self.accounts.values())
+
+    def names(self):
+        self.index = pc.Table({name: (len(name),) for name in self.accounts})
+        return {"all": self.index}
+
+
+def serve(cluster, name, obj, **options):
+    server = pc.Server(name, obj, replicated=True, cluster=cluster, drain_timeout=0, **options)
+    server.start()
+    assert server.ready.wait(BOUND)
+    return contextlib.closing(server)
+
+
+def status(nodes, name):
+    return json.loads(nodes.run("replicate", "status", name, "--output", "json"))
+
+
+def test_state_is_saved_to_a_file_and_loaded(shared_cluster, tmp_path):
+    nodes, file = shared_cluster, tmp_path / "bank.state"
+    with pc.connect(nodes.address, timeout=BOUND) as cluster:
+        bank = cluster.proxy("tables.files")
+        with serve(cluster, "tables.files", Bank()), serve(cluster, "tables.files", Bank()):
+            bank.open(3, 1 << 20)
+            assert bank.deposit("a2") == 3
+            assert bank.names() == {"all": {"a0": (2,), "a1": (2,), "a2": (2,)}}
+            nodes.run("replicate", "save", "tables.files")
+            assert 3 << 20 < status(nodes, "tables.files")["state_bytes"] < (3 << 20) + 5000
+            assert "its tables have 3.0 of at most 256.0 MiB" in nodes.run("replicate", "status", "tables.files")
+            assert bank.deposit("a2") == 4
+        nodes.run("replicate", "end", "tables.files", "--force", "--file", str(file))
+        assert marshal.loads(file.read_bytes())[0] == "pyro-cluster parts"
+
+        with serve(cluster, "tables.files", Bank()):
+            assert bank.total() == 0
+            (tmp_path / "cut").write_bytes(file.read_bytes()[:-100])
+            with pytest.raises(RuntimeError, match="unchanged: the file of the state is cut off"):
+                nodes.run("replicate", "load", "tables.files", str(tmp_path / "cut"), "--backup", str(tmp_path / "1"))
+            nodes.run("replicate", "load", "tables.files", str(file), "--backup", str(tmp_path / "2"))
+            assert (bank.total(), bank.deposit("a2")) == (5, 5)
+
+
+def test_full_table_fails_one_call_and_reruns_none(shared_cluster):
+    runs = []
+
+    def count_runs(call):
+        runs.append(call.method)
+        return contextlib.nullcontext()
+
+    with (
+        pc.connect(shared_cluster.address, timeout=BOUND) as cluster,
+        serve(cluster, "tables.full", Bank(), max_table_bytes=2000, interceptors=[count_runs]),
+    ):
+        bank = cluster.proxy("tables.full")
+        bank.open(2)
+        depositor = threading.Thread(target=lambda: [bank.deposit("a0") for _ in range(30)])
+        depositor.start()
+        for _ in range(10):
+            with pytest.raises(pc.PyroError, match="rolled back: .* max_table_bytes is 2,000"):
+                bank.open(100)
+        depositor.join()
+        assert (bank.total(), runs.count("deposit"), runs.count("open")) == (31, 30, 11)
+        with (
+            Pyro5.api.Proxy(f"PYRO:tables.full@{shared_cluster.addresses[0]}") as stock,
+            pytest.raises(PermissionError),
+        ):
+            stock.pc_get_state("snapshot", b"")
+
+
+def outcome(function):
+    try:
+        return function()
+    except KeyError:
+        return KeyError
+
+
+def restore(nodes, backup):
+    """Replace a cluster of one node by its backup."""
+    directory = nodes._dir / "0"
+    nodes.kill(0)
+    directory.rename(nodes._dir / f"lost-{time.monotonic_ns()}")
+    program = _config.find_program()
+    subprocess.run([program, "restore", backup, "--data-dir", directory], check=True, capture_output=True)
+    nodes.start(0)
+
+
+@pytest.mark.faults
+@pytest.mark.parametrize("seed", range(2))
+def test_tables_equal_dicts_through_faults(seed, tmp_path):
+    rng, model = random.Random(seed), Shelves(dict)
+    with LocalCluster(1) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster, contextlib.ExitStack() as stack:
+        servers = [stack.enter_context(serve(cluster, "shelves", Shelves(pc.Table), ttl=3)) for _ in range(2)]
+        shelves = cluster.proxy("shelves")
+
+        def steps(model):
+            for _ in range(25):
+                step = random_step(rng)
+                assert outcome(lambda: shelves.step(*step)) == outcome(lambda: model.step(*step))  # noqa: B023
+
+        faults = ["failover", "rollback", "checkpoint", "leader", "restore", "load"] * 2
+        for i, fault in enumerate(rng.sample(faults, len(faults))):
+            steps(model)
+            file = str(tmp_path / str(i))
+            match fault:
+                case "failover":
+                    servers.pop(0).close()
+                    servers.append(stack.enter_context(serve(cluster, "shelves", Shelves(pc.Table), ttl=3)))
+                case "rollback":
+                    with pytest.raises(pc.PyroError, match="rolled back"):
+                        shelves.spoil(*random_step(rng))
+                case "checkpoint":
+                    nodes.run("replicate", "save", "shelves")
+                case "leader":
+                    nodes.kill(0)
+                    nodes.start(0)
+                case "restore":  # the servers go on, with deltas that the backup lacks
+                    nodes.run("backup", "save", file)
+                    shelves.step("create", "b", 0, 0)
+                    shelves.step("put", "b", 99, 1)
+                    restore(nodes, file)
+                    nodes.run("replicate", "resume", "shelves")
+                case "load":
+                    nodes.run("replicate", "state", "shelves", "--file", file)
+                    shelves.step("create", "b", 0, 0)
+                    shelves.step("put", "b", 99, 1)
+                    nodes.run("replicate", "load", "shelves", file, "--backup", file + ".old")
+            assert shelves.contents() == model.contents(), fault
