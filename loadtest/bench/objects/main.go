@@ -1,5 +1,5 @@
 // Command objects compares a replicated Python counter with the same counter as a virtual object of
-// Restate.  Both systems have three nodes on this machine, and store a call on two of them before
+// Restate, and a table of accounts with as many virtual objects.  Both systems have three nodes on this machine, and store a call on two of them before
 // they answer it.  The callers are goroutines with a connection each to the first node.
 //
 //	scripts/bench-peers.sh restate [-rounds 3] [-duration 1s]
@@ -10,6 +10,7 @@ package main
 import (
 	"context"
 	"embed"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -59,23 +60,34 @@ func run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	table := &measure.Table{Title: "Replicated Python objects, calls per second (" + version + ")", Peer: "restate", Progress: os.Stderr}
+	type named struct {
+		name string
+		system
+	}
+	counters := &measure.Table{Title: "Replicated Python objects, calls per second (" + version + ")", Peer: "restate", Progress: os.Stderr}
+	banks := &measure.Table{Title: "Deposits to random accounts of a pc.Table, per second", Peer: "restate, 10,000 keys", Progress: os.Stderr}
 	for range s.Rounds {
-		for _, sys := range []struct {
-			name string
-			system
-		}{
-			{"restate", &restate{settings: s}},
-			{"pc.serve", &pyroCluster{settings: s}},
-			{"stock, primary", &pyroCluster{settings: s, mode: "primary"}},
-			{"stock, active", &pyroCluster{settings: s, mode: "active"}},
+		for table, systems := range map[*measure.Table][]named{
+			counters: {
+				{counters.Peer, &restate{settings: s, keys: 1}},
+				{"pc.serve", &pyroCluster{settings: s}},
+				{"stock, primary", &pyroCluster{settings: s, mode: "primary"}},
+				{"stock, active", &pyroCluster{settings: s, mode: "active"}},
+			},
+			banks: {
+				{banks.Peer, &restate{settings: s, keys: 10_000}},
+				{"10 accounts", &bank{settings: s, accounts: 10}},
+				{"a million", &bank{settings: s, accounts: 1_000_000}},
+			},
 		} {
-			if err := s.round(ctx, sys.name, sys.system, table); err != nil {
-				return fmt.Errorf("%s: %w", sys.name, err)
+			for _, sys := range systems {
+				if err := s.round(ctx, sys.name, sys.system, table); err != nil {
+					return fmt.Errorf("%s: %w", sys.name, err)
+				}
 			}
 		}
 	}
-	return table.Print(os.Stdout)
+	return errors.Join(counters.Print(os.Stdout), banks.Print(os.Stdout))
 }
 
 // round measures a new cluster, and checks that it has counted each call once.
@@ -89,7 +101,7 @@ func (s settings) round(ctx context.Context, name string, sys system, table *mea
 		return err
 	}
 	defer sys.stop()
-	starting, cancel := context.WithTimeout(ctx, 2*measure.Timeout)
+	starting, cancel := context.WithTimeout(ctx, 5*measure.Timeout)
 	defer cancel()
 	if err := sys.start(starting, dir.Path); err != nil {
 		return err
@@ -111,6 +123,12 @@ func (s settings) round(ctx context.Context, name string, sys system, table *mea
 			return err
 		}
 		table.Add(fmt.Sprint("callers=", callers), name, rate)
+	}
+	if b, ok := sys.(*bank); ok {
+		return b.examine(ctx, name, table)
+	}
+	if r, ok := sys.(*restate); ok && r.keys > 1 { // no call reads all keys
+		return nil
 	}
 	value, err := read(ctx, sys)
 	if err == nil && value != calls.Load() {

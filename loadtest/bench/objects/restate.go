@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -19,6 +20,7 @@ import (
 type restate struct {
 	settings
 	processes
+	keys int // among which each call picks one at random
 }
 
 // restateConfig takes a node's number and the data directory.  The ports are free, since the
@@ -103,12 +105,15 @@ func registerService(ctx context.Context) error {
 	return err
 }
 
-func (r *restate) connect() counter { return new(restateClient) }
+func (r *restate) connect() counter { return &restateClient{keys: r.keys} }
 
-type restateClient struct{ transport http.Transport }
+type restateClient struct {
+	transport http.Transport
+	keys      int
+}
 
 func (c *restateClient) add(ctx context.Context, n int64) (int64, error) {
-	reply, err := c.post(ctx, "http://127.0.0.1:8081/Counter/key/add", strconv.FormatInt(n, 10))
+	reply, err := c.post(ctx, fmt.Sprintf("http://127.0.0.1:8081/Counter/key%d/add", rand.IntN(c.keys)), strconv.FormatInt(n, 10))
 	if err != nil {
 		return 0, err
 	}
