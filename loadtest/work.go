@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -261,14 +262,20 @@ func makeCall(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 // kinds.
 func (w Work) traffic(on endpoints) traffic.Work {
 	kind := w.kind()
-	call := kind.make(w, on)
-	return traffic.Work{Name: w.String(), Weight: w.Weight, NeedsDue: true, Call: func(ctx context.Context, id ledger.ID) traffic.Result {
+	bare := kind.make(w, on)
+	call := func(ctx context.Context, id ledger.ID) error {
 		if kind.ledger && on.counter == nil {
 			if ctx = core.WithCorrelationID(ctx, id); on.python {
 				ctx = pyclient.WithCorrelationID(ctx, id)
 			}
 		}
-		err := explained(ctx, id, call, on.breakdown)
+		return bare(ctx, id)
+	}
+	if on.breakdown != nil {
+		call = withBreakdown(call, on.breakdown)
+	}
+	return traffic.Work{Name: w.String(), Weight: w.Weight, NeedsDue: w.Kind == workPublish, Call: func(ctx context.Context, id ledger.ID) traffic.Result {
+		err := call(ctx, id)
 		r := traffic.Result{Fate: fate(err), Error: errorKind(err)}
 		if err == nil && kind.oneway {
 			r.Fate = ledger.Sent
@@ -283,19 +290,30 @@ func (w Work) traffic(on endpoints) traffic.Work {
 	}}
 }
 
-// explained makes a call, and adds its attempts to the breakdown unless it is of the warm-up or was
-// cut short.
-func explained(ctx context.Context, id ledger.ID, call func(context.Context, ledger.ID) error, b *breakdown.Collector) error {
-	if _, recorded := traffic.Due(ctx); !recorded || b == nil {
-		return call(ctx, id)
+// withBreakdown adds the attempts of each call to b, unless the call is of the warm-up or was cut short.
+func withBreakdown(call func(context.Context, ledger.ID) error, b *breakdown.Collector) func(context.Context, ledger.ID) error {
+	// At peak rates a new receipt and context for each call would take a tenth of the generator's CPU time.
+	type traced struct {
+		parent, ctx context.Context
+		receipt     failover.Receipt
 	}
-	b.Start()
-	var receipt failover.Receipt
-	err := call(failover.WithReceipt(ctx, &receipt), id)
-	if err == nil || ctx.Err() == nil {
-		b.Add(&receipt, err)
+	pool := &sync.Pool{New: func() any { return new(traced) }}
+	return func(ctx context.Context, id ledger.ID) error {
+		if traffic.InWarmup(ctx) {
+			return call(ctx, id)
+		}
+		b.Start()
+		t := pool.Get().(*traced)
+		defer pool.Put(t)
+		if t.receipt = (failover.Receipt{}); t.parent != ctx {
+			t.parent, t.ctx = ctx, failover.WithReceipt(ctx, &t.receipt)
+		}
+		err := call(t.ctx, id)
+		if err == nil || ctx.Err() == nil {
+			b.Add(&t.receipt, err)
+		}
+		return err
 	}
-	return err
 }
 
 // fate is what a caller knows of a call that ended with err.

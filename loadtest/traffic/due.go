@@ -13,3 +13,8 @@ func Due(ctx context.Context) (time.Time, bool) {
 	due, ok := ctx.Value(dueKey{}).(time.Time)
 	return due, ok
 }
+
+type warmupKey struct{}
+
+// InWarmup reports whether the call with this context was due in the warm-up.
+func InWarmup(ctx context.Context) bool { return ctx.Value(warmupKey{}) != nil }

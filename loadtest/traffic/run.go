@@ -232,7 +232,9 @@ func (c *caller) openLoop(ctx context.Context, p *pacer) {
 func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) time.Duration {
 	id := ledger.NewID(c.g.run, c.index, c.calls)
 	c.calls++
-	if c.g.works[work].NeedsDue && due >= 0 {
+	if due < 0 {
+		ctx = context.WithValue(ctx, warmupKey{}, true)
+	} else if c.g.works[work].NeedsDue {
 		ctx = context.WithValue(ctx, dueKey{}, c.g.start.Add(due))
 	}
 	res := c.g.works[work].Call(ctx, id)

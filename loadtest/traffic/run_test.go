@@ -77,9 +77,17 @@ func TestEdges(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				var calls atomic.Int64
-				works := work("call", func(ctx context.Context) Result { calls.Add(1); return pause(ctx, tt.service) })
+				var calls, warm atomic.Int64
+				works := work("call", func(ctx context.Context) Result {
+					if calls.Add(1); InWarmup(ctx) {
+						warm.Add(1)
+					}
+					return pause(ctx, tt.service)
+				})
 				s, rec := measure(t, tt.load, works, RecorderOptions{})
+				if warm.Load() != tt.calls-tt.good {
+					t.Errorf("%d calls in the warm-up, want %d", warm.Load(), tt.calls-tt.good)
+				}
 				if calls.Load() != tt.calls || rec.Total.Good != tt.good || s.Due != tt.good || rec.Total.To != tt.to {
 					t.Errorf("%d calls, %d good, summary %+v, to %v; want %d, %d, %v",
 						calls.Load(), rec.Total.Good, s, rec.Total.To, tt.calls, tt.good, tt.to)
