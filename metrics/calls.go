@@ -76,7 +76,7 @@ func NewServer(reg prometheus.Registerer, opts Options) (*Calls, error) {
 	return newCalls(reg, opts, side{
 		name:   "server",
 		calls:  "Calls that daemons answered, by outcome: ok, exception, not_executed (draining, or no such object).",
-		took:   "Time from a request having been read to its reply being ready to be sent.",
+		took:   "Time from reading a request until its reply is ready.",
 		sent:   "Bytes of replies.",
 		got:    "Bytes of requests.",
 		opened: "Connections of clients after a successful handshake.",
@@ -89,12 +89,12 @@ func NewServer(reg prometheus.Registerer, opts Options) (*Calls, error) {
 func NewClient(reg prometheus.Registerer, opts Options) (*Calls, error) {
 	return newCalls(reg, opts, side{
 		name:   "client",
-		calls:  "Calls that proxies made, by outcome: ok, exception, not_executed (surely), unknown (sent, and no answer came).",
+		calls:  "Calls that proxies made, by outcome: ok, exception, not_executed, unknown (sent, but no reply).",
 		took:   "Time from a call to its result, connecting included.",
 		sent:   "Bytes of requests.",
 		got:    "Bytes of replies.",
 		opened: "Connections to servers after a successful handshake.",
-		failed: "Connections to servers that could not be made, or whose handshake failed.",
+		failed: "Connections to servers that failed in the dial or handshake.",
 	})
 }
 
@@ -111,7 +111,7 @@ func newCalls(reg prometheus.Registerer, opts Options, s side) (*Calls, error) {
 	closed := counter("pyro_"+s.name+"_connections_closed_total", "Those of pyro_"+s.name+"_connections_opened_total that have ended.")
 	failed := counter("pyro_"+s.name+"_connections_failed_total", s.failed)
 	refused := counter("pyro_"+s.name+"_connections_refused_total", "Connections of clients beyond the daemon's limit.")
-	slowed := counter("pyro_"+s.name+"_connections_slowed_total", "Times that a connection had to wait because its client has reached a limit.")
+	slowed := counter("pyro_"+s.name+"_connections_slowed_total", "Times that a per-client limit throttled a connection.")
 	plain := counter("pyro_"+s.name+"_plain_connections_opened_total", "Those of pyro_"+s.name+"_connections_opened_total without TLS.")
 	plainClosed := counter("pyro_"+s.name+"_plain_connections_closed_total", "Those of pyro_"+s.name+"_plain_connections_opened_total that have ended.")
 	c := &Calls{

@@ -35,18 +35,18 @@ func NewFailover(reg prometheus.Registerer, opts Options) (*Failover, error) {
 	f := &Failover{
 		calls: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "pyro_failover_calls_total",
-			Help: "Calls to object groups, with all their attempts, by outcome: ok, exception, not_executed (surely), unknown.",
+			Help: "Calls to object groups, with all their attempts, by outcome: ok, exception, not_executed, unknown.",
 		}, append(labels, "outcome")),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "pyro_failover_call_duration_seconds", Help: "Time of a call to an object group, with all its attempts and pauses.",
+			Name: "pyro_failover_call_duration_seconds", Help: "Latency of calls to an object group, retries and backoff included.",
 			Buckets: opts.Buckets,
 		}, labels),
 		events: [6]*prometheus.CounterVec{
 			failover.EventAttempt:     vec("pyro_failover_attempts_total", "Attempts at members, first ones and retries."),
-			failover.EventRetry:       vec("pyro_failover_retries_total", "Attempts that were not the first of their call."),
-			failover.EventHedge:       vec("pyro_failover_hedges_total", "Calls for which a second member was asked, as the first took long."),
-			failover.EventBudgetEmpty: vec("pyro_failover_budget_exhausted_total", "Times that a retry had to wait because there were too many."),
-			failover.EventEjected:     vec("pyro_failover_ejections_total", "Members that were left out after a failure."),
+			failover.EventRetry:       vec("pyro_failover_retries_total", "Attempts after a call's first."),
+			failover.EventHedge:       vec("pyro_failover_hedges_total", "Hedged calls: slow ones also sent to another member."),
+			failover.EventBudgetEmpty: vec("pyro_failover_budget_exhausted_total", "Retries delayed by the retry budget."),
+			failover.EventEjected:     vec("pyro_failover_ejections_total", "Members ejected after a failure."),
 			failover.EventReturned:    vec("pyro_failover_returns_total", "Ejected members that answered a call again."),
 		},
 	}

@@ -11,7 +11,7 @@ import (
 // with the program's version.  Several registries of one process show the same values.
 func RegisterProcess(reg prometheus.Registerer, version string) error {
 	info := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "pyro_build_info", Help: "Always 1; the labels tell the version of the program and of Go.",
+		Name: "pyro_build_info", Help: "Always 1; the labels are the versions of the program and of Go.",
 		ConstLabels: prometheus.Labels{"version": label(version), "goversion": runtime.Version()},
 	})
 	info.Set(1)

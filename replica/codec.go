@@ -6,7 +6,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-var errCorrupt = errors.New("replica: it is not what a replica has written")
+var errCorrupt = errors.New("replica: corrupt record")
 
 // newReader returns a reader of an event or a snapshot, which are encoded with package varint.
 func newReader(b []byte) *varint.Reader { return varint.NewReader(b, errCorrupt) }

@@ -20,10 +20,10 @@ import (
 // ErrDisagrees means that this replica's state has diverged from that of the majority, although it
 // ran the same calls.  A method is not deterministic: for example, it reads the clock or iterates
 // over a map.
-var ErrDisagrees = errors.New("replica: the state is not that of the other replicas")
+var ErrDisagrees = errors.New("replica: the state has diverged from the other replicas")
 
 // errStopping is what callers get from a replica that is shutting down.  It makes them fail over.
-var errStopping = python.ConnectionClosedError.New("the replica stops")
+var errStopping = python.ConnectionClosedError.New("the replica is shutting down")
 
 // config is the configuration that both kinds of replica share.
 type config struct {

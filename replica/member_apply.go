@@ -15,7 +15,7 @@ import (
 )
 
 // errGap means that events were purged before the replica read them.
-var errGap = errors.New("replica: events were purged that no snapshot replaces")
+var errGap = errors.New("replica: purged events are not covered by a snapshot")
 
 // follow applies the log, starting from a fresh snapshot if another replica can save one.  It
 // restores a snapshot again if the events that it needs were purged, or call a method that it lacks.
@@ -105,7 +105,7 @@ func (m *member) apply(e event) error {
 	r := newReader(e.data)
 	kind := r.Take(1)
 	if kind == nil {
-		m.logger.Warn("the event of another program is ignored", slog.Uint64("event", e.number))
+		m.logger.Warn("ignoring an event that no replica wrote", slog.Uint64("event", e.number))
 		return nil
 	}
 	m.object.Lock()

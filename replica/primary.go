@@ -17,7 +17,7 @@ import (
 )
 
 // errStandby is what callers get from a standby replica.  It makes them fail over.
-var errStandby = python.ConnectionClosedError.New("another replica works")
+var errStandby = python.ConnectionClosedError.New("another replica is the primary")
 
 // primary is a replica in active/standby mode.
 //
@@ -148,7 +148,7 @@ func (p *primary) observe(number uint64, data []byte) error {
 	kind := r.Take(1)
 	switch {
 	case kind == nil:
-		p.logger.Warn("the event of another program is ignored", slog.Uint64("event", number))
+		p.logger.Warn("ignoring an event that no replica wrote", slog.Uint64("event", number))
 	case kind[0] == kindClaim:
 		p.observed.epoch, p.observed.parts = number, nil
 	case kind[0] == kindState:
@@ -190,7 +190,7 @@ func (p *primary) takeOver(ctx context.Context) error {
 		}
 		switch {
 		case err != nil:
-			return python.ConnectionClosedError.New("it is not known which replica works: %v", err)
+			return python.ConnectionClosedError.New("the primary is unknown: %v", err)
 		case !chosen, p.draining.Load() && !p.isClaimant():
 			return errStandby
 		}

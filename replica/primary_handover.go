@@ -38,7 +38,7 @@ func (p *primary) drain(ctx context.Context) (done func()) {
 		ctx, cancel := context.WithTimeout(ctx, drainSilence/2)
 		defer cancel()
 		if err := p.snapshots.append(ctx, 0, event); err != nil {
-			p.logger.Warn("the successor has not heard of the handover", slog.Any("error", err))
+			p.logger.Warn("could not notify the successor of the handover", slog.Any("error", err))
 		}
 	}
 	send(eventDraining)

@@ -35,7 +35,7 @@ type engine interface {
 // describe returns the servant of an object, from its exported methods or from generated code.
 func describe(object Object, generated *expose.Servant, opts expose.Options) (*expose.Servant, error) {
 	if opts.Lock != nil || opts.Serial {
-		return nil, errors.New("replica: options Lock and Serial are not needed: calls that change the object run one after the other, and none while others read")
+		return nil, errors.New("replica: options Lock and Serial are not needed: writes already run one at a time, and exclude reads")
 	}
 	opts.Serial = len(opts.Readable)+len(opts.Writable) > 0 // Describe refuses attributes otherwise
 	opts.Intercept = nil                                    // it wraps the front, where calls have their callers
@@ -51,12 +51,12 @@ func describe(object Object, generated *expose.Servant, opts expose.Options) (*e
 	}
 	for _, m := range s.Methods {
 		if m.Streams {
-			return nil, fmt.Errorf("replica: method %s returns an iterator, which would run while others change the object: return a list", m.Name)
+			return nil, fmt.Errorf("replica: method %s returns an iterator, which would race with writes: return a list", m.Name)
 		}
 	}
 	for _, a := range s.Attributes {
 		if a.Write != nil {
-			return nil, fmt.Errorf("replica: attribute %s can be set, which the other replicas would not see: write a method", a.Name)
+			return nil, fmt.Errorf("replica: attribute %s can be set, but assignments are not replicated: write a method", a.Name)
 		}
 	}
 	return s, nil
@@ -123,7 +123,7 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, m *expose.
 		return nil, python.SerializeError.New("arguments of %s(): %v", method, err)
 	}
 	if most := maxEventBytes - 1024; len(p.args) > most {
-		return nil, python.ValueError.New("arguments of %d bytes: a call that changes a replicated object has at most %d", len(p.args), most)
+		return nil, python.ValueError.New("arguments of %d bytes: the limit for a write to a replicated object is %d", len(p.args), most)
 	}
 	number, ok, err := failover.NumberOf(info)
 	if err != nil {

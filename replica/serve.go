@@ -141,7 +141,7 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 		err = naming.Serve(serving, map[string]any{name: front(servant, e)}, opts)
 		done := drain()
 		if leaveErr := e.leave(running); leaveErr != nil {
-			logger.Warn("the other replicas do not know that this one has left", slog.Any("error", leaveErr))
+			logger.Warn("could not notify the other replicas that this one has left", slog.Any("error", leaveErr))
 		}
 		done()
 	}

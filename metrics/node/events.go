@@ -16,14 +16,14 @@ func NewEvents(reg prometheus.Registerer, b *broker.Broker) (*Events, error) {
 }
 
 var (
-	published = desc("pyro_events_published_total", "Events that publishers gave to this node.")
+	published = desc("pyro_events_published_total", "Events published at this node.")
 	forwarded = desc("pyro_events_forwarded_total", "Events sent to other nodes, counted once for each of them.")
-	delivered = desc("pyro_events_delivered_total", "Events that subscribers of this node got, by their kind: stream or callback.", "subscriber")
-	dropped   = desc("pyro_events_dropped_total", "Events that a subscriber, or another node, did not get.", "reason")
+	delivered = desc("pyro_events_delivered_total", "Events delivered to this node's subscribers, by kind: stream or callback.", "subscriber")
+	dropped   = desc("pyro_events_dropped_total", "Events dropped on the way to a subscriber or another node.", "reason")
 	listening = desc("pyro_events_subscribers", "Subscribers that this node delivers to, by their kind: stream or callback.", "subscriber")
 	queued    = desc("pyro_events_queued", "Events that wait in the queues of this node's subscribers.")
-	again     = desc("pyro_events_redelivered_total", "Events that durable subscriptions handed out again, as nobody acknowledged them in time, counted by the leader.")
-	dead      = desc("pyro_events_dead_total", "Events that nobody could handle, and that went to a dead-letter topic, counted by the leader.")
+	again     = desc("pyro_events_redelivered_total", "Events redelivered for lack of an acknowledgement, counted by the leader.")
+	dead      = desc("pyro_events_dead_total", "Events moved to a dead-letter topic, counted by the leader.")
 	unhandled = desc("pyro_events_lost_total", "Events that retention or a purge dropped before a durable subscription had handled them, counted by the leader.")
 	refused   = desc("pyro_events_refused_total", "Calls of publishers that this node refused because durable topics were overloaded. Each retry counts.")
 	admitting = desc("pyro_events_waiting_bytes", "Size of the durable events whose publishers wait at this node for admission to the log.")

@@ -41,8 +41,8 @@ func New(reg prometheus.Registerer, ready func() bool) (*Metrics, error) {
 	m := &Metrics{
 		written:        counter("pyro_raft_log_entries_written_total", "Log entries written to this node's disk."),
 		writtenBytes:   counter("pyro_raft_log_written_bytes_total", "Bytes of commands in the log entries written to this node's disk."),
-		writeErrors:    counter("pyro_raft_log_write_errors_total", "Writes to the log that the disk refused. The node stops after one, mostly before it is scraped: see pyro_disk_free_bytes."),
-		snapshotErrors: counter("pyro_raft_snapshot_errors_total", "Snapshots, own or from the leader, that could not be written or were given up."),
+		writeErrors:    counter("pyro_raft_log_write_errors_total", "Failed writes to the log. The node stops after one, mostly before it is scraped: see pyro_disk_free_bytes."),
+		snapshotErrors: counter("pyro_raft_snapshot_errors_total", "Snapshots, local or from the leader, that failed or were aborted."),
 		snapshotBytes: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "pyro_raft_snapshot_bytes", Help: "Size of the snapshot written last, 0 if none was since the start.",
 		}),
@@ -50,12 +50,12 @@ func New(reg prometheus.Registerer, ready func() bool) (*Metrics, error) {
 			prometheus.ExponentialBuckets(.0001, 2, 16)),
 		commit: histogram("pyro_raft_commit_duration_seconds", "On the leader: time from proposing a log entry until it is on a quorum's disks and applied.",
 			prometheus.ExponentialBuckets(.0001, 2, 18)),
-		snapshot: histogram("pyro_raft_snapshot_duration_seconds", "Time to write a snapshot; of one from the leader, to receive it, too.",
+		snapshot: histogram("pyro_raft_snapshot_duration_seconds", "Time to write a snapshot, including the transfer of one from the leader.",
 			prometheus.ExponentialBuckets(.001, 2, 18)),
 		commands: histogram("pyro_raft_entry_commands", "On the leader: commands in one log entry.", prometheus.ExponentialBuckets(1, 2, 13)),
 	}
 	isReady := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "pyro_node_ready", Help: "1 if the node was ready (/readyz) when it last looked, which it does every half second.",
+		Name: "pyro_node_ready", Help: "1 if the node is ready (/readyz), checked every half second.",
 	}, func() float64 { return boolean(ready()) })
 	for _, c := range []prometheus.Collector{m, isReady, m.written, m.writtenBytes, m.writeErrors, m.snapshotErrors, m.snapshotBytes,
 		m.write, m.commit, m.snapshot, m.commands} {
@@ -113,29 +113,29 @@ func (m *Metrics) Follow(s Source) { m.source.Store(&s) }
 
 // The metrics that are read at a scrape.
 var (
-	raftState = desc("pyro_raft_state", "1 for the state that raft is in on this node, 0 for the others.", "state")
+	raftState = desc("pyro_raft_state", "1 for this node's Raft state, 0 for the others.", "state")
 	hasLeader = desc("pyro_raft_has_leader", "1 if this node knows a leader.")
 	term      = desc("pyro_raft_term", "Raft's term on this node.")
 	last      = desc("pyro_raft_last_index", "Index of the last entry in this node's log.")
 	commit    = desc("pyro_raft_commit_index", "Index of the last entry that this node knows to be committed.")
 	applied   = desc("pyro_raft_applied_index", "Index of the last entry in this node's state.")
 	leaders   = desc("pyro_raft_leader_changes_total", "Leaders that this node has seen since its start.")
-	contact   = desc("pyro_raft_leader_last_contact_seconds", "Time since this node last heard of the leader, 0 on the leader.")
+	contact   = desc("pyro_raft_leader_last_contact_seconds", "Time since the last contact with the leader, 0 on the leader.")
 	waiting   = desc("pyro_raft_writes_waiting_seconds", "On the leader: how long writes have waited without one being committed, 0 when none waits.")
 	members   = desc("pyro_raft_members", "Nodes in the configuration.", "suffrage")
 	snapIndex = desc("pyro_raft_snapshot_index", "Index of the last entry in the newest snapshot, 0 if there is none.")
-	snapTime  = desc("pyro_raft_snapshot_timestamp_seconds", "When the newest snapshot was begun, in Unix time; left out if there is none.")
+	snapTime  = desc("pyro_raft_snapshot_timestamp_seconds", "When the newest snapshot was begun, in Unix time; absent if there is none.")
 	logBytes  = desc("pyro_raft_log_file_bytes", "Size of the file with the log.")
-	missing   = desc("pyro_topic_segments_missing", "Files with events of durable topics that this node lacks and gets from the others.")
-	lost      = desc("pyro_topic_segments_lost", "Files with events of durable topics that this node lacks, and no other node has.")
+	missing   = desc("pyro_topic_segments_missing", "Segment files of durable topics that this node is fetching from its peers.")
+	lost      = desc("pyro_topic_segments_lost", "Segment files of durable topics that no node has.")
 	plain     = desc("pyro_node_plain_connections", "Open connections with other nodes that have no TLS.")
 	dataBytes = desc("pyro_data_bytes", "Size of all files in the data directory.")
-	diskBytes = desc("pyro_disk_bytes", "Size of the file system that the data directory is on; left out if that cannot be told.")
-	diskFree  = desc("pyro_disk_free_bytes", "Room on the file system that the data directory is on. The node stops when it cannot write its log.")
-	changes   = desc("pyro_registry_changes_total", "Changes of the registry since it was made (its revision), as far as this node has applied them.")
+	diskBytes = desc("pyro_disk_bytes", "Size of the data directory's file system; absent if unknown.")
+	diskFree  = desc("pyro_disk_free_bytes", "Free space on the data directory's file system. The node stops when it cannot write its log.")
+	changes   = desc("pyro_registry_changes_total", "Changes of the registry that this node has applied: its revision.")
 	entries   = desc("pyro_registry_entries", "Names with an object, object groups not counted.")
 	groups    = desc("pyro_registry_groups", "Object groups.")
-	health    = desc("pyro_registry_members", "Members of object groups, by what the leader's probes say.", "health")
+	health    = desc("pyro_registry_members", "Members of object groups, by the result of the leader's health checks.", "health")
 )
 
 func desc(name, help string, labels ...string) *prometheus.Desc {

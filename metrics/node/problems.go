@@ -21,7 +21,7 @@ func NewProblems(reg prometheus.Registerer, conditions func() []naming.Condition
 
 type problems func() []naming.Condition
 
-var problemCount = desc("pyro_problems", "Conditions that this node has found under which calls, events or saved state are stuck, as cluster status shows them.",
+var problemCount = desc("pyro_problems", "Problems that this node has detected, as cluster status shows them.",
 	"condition", "object", "topic", "subscription")
 
 // Describe implements prometheus.Collector.

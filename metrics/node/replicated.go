@@ -21,10 +21,10 @@ type replicated func() conductor.Stats
 
 var (
 	objectCalls   = desc("pyro_replicated_calls_total", "Calls of this node's clients to replicated objects, by their kind: change or read.", "kind")
-	objectAnswers = desc("pyro_replicated_different_answers_total", "Answers of members of replicated objects that differed from the first one, counted by the leader.")
-	objectRepairs = desc("pyro_replicated_repairs_total", "Times that a member of a replicated object had another state than the others, and got theirs, counted by the leader.")
-	objectMembers = desc("pyro_replicated_members", "On the leader: members of a replicated object, by their state: in_step or away.", "object", "state")
-	objectBehind  = desc("pyro_replicated_behind_calls", "On the leader: calls that the slowest member of a replicated object still has to run.", "object")
+	objectAnswers = desc("pyro_replicated_different_answers_total", "Replies of replicas that differed from the first reply, counted by the leader.")
+	objectRepairs = desc("pyro_replicated_repairs_total", "Resyncs of replicas whose state had diverged, counted by the leader.")
+	objectMembers = desc("pyro_replicated_members", "On the leader: members of a replicated object, by state: in_step (in sync) or away (out of sync).", "object", "state")
+	objectBehind  = desc("pyro_replicated_behind_calls", "On the leader: lag of a replicated object's slowest member, in calls.", "object")
 )
 
 // Describe implements prometheus.Collector.

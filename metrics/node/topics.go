@@ -10,8 +10,8 @@ import (
 var (
 	topics      = desc("pyro_topics", "Durable topics.")
 	topicBytes  = desc("pyro_topic_bytes", "Bytes that the events of a durable topic take on each node's disk.", "topic")
-	topicEvents = desc("pyro_topic_events", "Events that a durable topic has.", "topic")
-	topicsFull  = desc("pyro_topics_full", "1 if the disk of a node is too full for events: no durable topic takes any then.")
+	topicEvents = desc("pyro_topic_events", "Events stored in a durable topic.", "topic")
+	topicsFull  = desc("pyro_topics_full", "1 if the disk of a node is too full for events: all durable topics then refuse them.")
 )
 
 func collectTopics(v *fsm.View, c chan<- prometheus.Metric) {
