@@ -14,7 +14,7 @@ import statistics
 import time
 from collections.abc import Awaitable, Callable
 
-from pyro_cluster._duration import parse_duration
+from pyro_cluster._settings._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
 from systems import MEBIBYTE, RECORDS, SYSTEMS
 

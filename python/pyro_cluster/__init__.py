@@ -1,8 +1,8 @@
 """Highly available Pyro objects: proxies that fail over, and servers, locks and events on a pyro-cluster."""
 
 from . import aio
-from ._cluster import Cluster, connect
-from ._context import CallInfo, current_call
+from ._client._cluster import Cluster, connect
+from ._client._proxy import Proxy
 from ._contract import idempotent, read_only
 from ._errors import (
     CommunicationError,
@@ -15,16 +15,16 @@ from ._errors import (
     SecurityError,
     SerializeError,
 )
-from ._expose import typed
 from ._interceptor import Invocation
-from ._lease import Lease
-from ._lock import Holder, Lock
-from ._names import Change
-from ._proxy import Proxy
-from ._serve import Server, serve
-from ._stream import Stream
-from ._subscribe import Event
-from ._table import Table
+from ._server._context import CallInfo, current_call
+from ._server._expose import typed
+from ._server._serve import Server, serve
+from ._services._lease import Lease
+from ._services._lock import Holder, Lock
+from ._services._names import Change
+from ._services._stream import Stream
+from ._services._subscribe import Event
+from ._state._table import Table
 
 __all__ = [
     "CallInfo",

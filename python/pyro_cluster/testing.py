@@ -22,7 +22,7 @@ import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from ._config import find_program
+from ._settings._config import find_program
 
 __all__ = ["LocalCluster"]
 

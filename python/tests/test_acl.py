@@ -9,7 +9,7 @@ import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._token import server_token
+from pyro_cluster._settings._token import server_token
 from pyro_cluster.testing import LocalCluster
 
 ANN, JOE, SHOP, SHARED = "ann:" + "a" * 16, "joe:" + "j" * 16, "shop:" + "s" * 16, "u" * 16

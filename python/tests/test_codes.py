@@ -4,7 +4,7 @@ from pathlib import Path
 import pyro_cluster as pc
 import pytest
 from Pyro5 import errors
-from pyro_cluster._codes import Code, code_of
+from pyro_cluster._codec._codes import Code, code_of
 
 
 @pytest.mark.parametrize("code", Code)

@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _config
-from pyro_cluster._duration import parse_duration
+from pyro_cluster._settings import _config
+from pyro_cluster._settings._duration import parse_duration
 from pyro_cluster.testing import LocalCluster
 from things import until
 

@@ -10,8 +10,8 @@ from concurrent.futures import ThreadPoolExecutor
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _named_group, _pool
-from pyro_cluster._semaphore import Semaphore
+from pyro_cluster._client import _named_group, _pool
+from pyro_cluster._io._semaphore import Semaphore
 from runtimes import blocking_only
 from things import BOUND, Thing, daemon_of, until
 
@@ -156,8 +156,8 @@ def test_oneway_calls_wait_for_a_busy_server(cluster, daemon, monkeypatch):
     proxy = cluster.proxy(daemon.register(thing := Thing()))
     thing.proceed.set()
     port = proxy.peer()
-    monkeypatch.setattr("pyro_cluster._connection._TRUST_ONEWAY", 0)
-    monkeypatch.setattr("pyro_cluster._group.CONNECT_TIMEOUT", 0.05)
+    monkeypatch.setattr("pyro_cluster._client._connection._TRUST_ONEWAY", 0)
+    monkeypatch.setattr("pyro_cluster._client._group.CONNECT_TIMEOUT", 0.05)
     handle = daemon.handleRequest
     daemon.handleRequest = lambda connection: (time.sleep(0.1), handle(connection))
     proxy.notify()

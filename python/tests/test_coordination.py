@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pyro_cluster as pc
 import pytest
 from Pyro5.errors import NamingError
-from pyro_cluster import _lock, _publish
+from pyro_cluster._services import _lock, _publish
 from pyro_cluster.testing import LocalCluster
 from runtimes import blocking_only
 

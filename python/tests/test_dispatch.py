@@ -15,13 +15,13 @@ import Pyro5.errors
 import pyro_cluster as pc
 import pytest
 from Pyro5.api import current_context
-from pyro_cluster._capacity import MAX_ABANDONED, Capacity, Overloaded, Stalled
-from pyro_cluster._codes import code_of
-from pyro_cluster._context import Identity
-from pyro_cluster._daemon import Daemon
-from pyro_cluster._dispatch import Dispatcher
-from pyro_cluster._expose import Interface
-from pyro_cluster._runner import Runner
+from pyro_cluster._codec._codes import code_of
+from pyro_cluster._server._capacity import MAX_ABANDONED, Capacity, Overloaded, Stalled
+from pyro_cluster._server._context import Identity
+from pyro_cluster._server._daemon import Daemon
+from pyro_cluster._server._dispatch import Dispatcher
+from pyro_cluster._server._expose import Interface
+from pyro_cluster._server._runner import Runner
 
 USER = contextvars.ContextVar("user", default=None)
 
@@ -172,7 +172,7 @@ def test_overlapping_async_calls_have_their_own_annotations(listen):
 
 
 def test_exceptions_are_logged_at_a_bounded_rate(listen, caplog, monkeypatch):
-    monkeypatch.setattr("pyro_cluster._dispatch._LOG_INTERVAL", 3600)
+    monkeypatch.setattr("pyro_cluster._server._dispatch._LOG_INTERVAL", 3600)
     proxy = listen()()
     for _ in range(3):
         with pytest.raises(ValueError, match="no stock") as raised:
@@ -194,7 +194,7 @@ def test_size_limits(listen, monkeypatch, compression):
 
 
 def test_a_new_connection_replaces_the_idlest_but_not_that_of_a_node(listen, monkeypatch):
-    monkeypatch.setattr("pyro_cluster._daemon._MIN_IDLE", 0)
+    monkeypatch.setattr("pyro_cluster._server._daemon._MIN_IDLE", 0)
     dial = listen(max_connections=3, validate={"node": True}.get)
     node, oldest, *others = dial(handshake="node"), dial(), dial(), dial()
     assert [proxy.echo(1) for proxy in (node, *others)] == [1, 1, 1]
@@ -217,8 +217,8 @@ def test_a_call_that_gets_no_slot_in_time_is_refused(listen, service):
 
 
 def test_connections_in_use_are_not_replaced(listen, monkeypatch):
-    monkeypatch.setattr("pyro_cluster._daemon._MIN_IDLE", 3600)
-    monkeypatch.setattr("pyro_cluster._daemon._REFUSAL_TIMEOUT", 60)
+    monkeypatch.setattr("pyro_cluster._server._daemon._MIN_IDLE", 3600)
+    monkeypatch.setattr("pyro_cluster._server._daemon._REFUSAL_TIMEOUT", 60)
     dial = listen(max_connections=1, validate={"node": True}.get)
     first = dial()
     with pytest.raises(Pyro5.errors.CommunicationError, match="connections are in use"):
@@ -283,7 +283,10 @@ def acquire(capacity, method, deadline):
 def test_a_stalled_queue_leaves_time_for_another_member():
     capacity = Capacity(1)
     acquire(capacity, "hang", math.inf)
-    with mock.patch("pyro_cluster._capacity._Waiter") as waiter, mock.patch("pyro_cluster._capacity.time") as clock:
+    with (
+        mock.patch("pyro_cluster._server._capacity._Waiter") as waiter,
+        mock.patch("pyro_cluster._server._capacity.time") as clock,
+    ):
         decided = waiter().decided
         decided.is_set.return_value = False
         clock.monotonic = lambda: sum(call.args[0] for call in decided.wait.call_args_list)
@@ -297,8 +300,8 @@ def test_a_call_returns_to_the_only_member_after_a_stall(listen, service, cluste
         service.release.set()
         return Stalled(message)
 
-    monkeypatch.setattr("pyro_cluster._capacity._STALLED_WAIT", 0.005)
-    monkeypatch.setattr("pyro_cluster._capacity.Stalled", stalled)
+    monkeypatch.setattr("pyro_cluster._server._capacity._STALLED_WAIT", 0.005)
+    monkeypatch.setattr("pyro_cluster._server._capacity.Stalled", stalled)
     dial = listen(max_concurrency=1)
     dial().block()
     service.seen.get(timeout=60)

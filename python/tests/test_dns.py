@@ -4,9 +4,9 @@ import time
 from typing import Any
 
 import pytest
-from pyro_cluster._blocking import BlockingRuntime
-from pyro_cluster._endpoint import Endpoint
-from pyro_cluster._runtime import run
+from pyro_cluster._io._blocking import BlockingRuntime
+from pyro_cluster._io._endpoint import Endpoint
+from pyro_cluster._io._runtime import run
 
 
 def test_a_slow_lookup_ends_at_the_deadline_and_serves_the_retry(monkeypatch: pytest.MonkeyPatch) -> None:

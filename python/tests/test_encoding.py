@@ -20,8 +20,8 @@ import pyro_cluster as pc
 import pytest
 import serpent
 from Pyro5.serializers import serializers
-from pyro_cluster import _msgpack, _packed, _serpent, _values
-from pyro_cluster._encoding import ClientCodec, ServerCodec
+from pyro_cluster._codec import _msgpack, _packed, _serpent, _values
+from pyro_cluster._codec._encoding import ClientCodec, ServerCodec
 
 SERPENT, MSGPACK = serializers["serpent"], serializers["msgpack"]
 

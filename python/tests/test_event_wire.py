@@ -2,7 +2,7 @@ import random
 
 import pytest
 from Pyro5.errors import ProtocolError
-from pyro_cluster._event_wire import Reader, sized, uvarint
+from pyro_cluster._codec._event_wire import Reader, sized, uvarint
 
 
 def test_values_round_trip_and_truncation_is_an_error():

@@ -12,8 +12,9 @@ from concurrent.futures import ThreadPoolExecutor
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _lock, _nodes
-from pyro_cluster._outlier import FailureRate
+from pyro_cluster._client import _nodes
+from pyro_cluster._client._outlier import FailureRate
+from pyro_cluster._services import _lock
 from pyro_cluster.testing import LocalCluster
 from things import BOUND, Thing, daemon_of, group_of, until
 
@@ -87,7 +88,7 @@ def test_each_address_of_a_name_is_a_server(connect, nodes, monkeypatch):
         return [entry for each in hosts for entry in real(each, *args, **kwargs)]
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
-    monkeypatch.setattr("pyro_cluster._group.CONNECT_TIMEOUT", 0.1)
+    monkeypatch.setattr("pyro_cluster._client._group.CONNECT_TIMEOUT", 0.1)
     with socket.create_server(("127.0.0.2", port)), connect(f"nodes.test:{port}", timeout=BOUND) as cluster:
         assert cluster.proxy(f"PYRO:Pyro.Cluster@nodes.test:{port}").revision() == 0
 

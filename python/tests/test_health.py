@@ -8,8 +8,8 @@ import time
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._health import Health
-from pyro_cluster._runner import Runner
+from pyro_cluster._server._health import Health
+from pyro_cluster._server._runner import Runner
 
 
 async def unhealthy():
@@ -34,8 +34,8 @@ def test_results(function, problem):
 
 
 def test_a_check_that_hangs_makes_the_server_unready(shared_cluster, monkeypatch):
-    monkeypatch.setattr("pyro_cluster._health._TIMEOUT", 0.2)
-    monkeypatch.setattr("pyro_cluster._health.INTERVAL", 0.05)
+    monkeypatch.setattr("pyro_cluster._server._health._TIMEOUT", 0.2)
+    monkeypatch.setattr("pyro_cluster._server._health.INTERVAL", 0.05)
     database = threading.Event()
     database.set()
     with pc.Server("health.hangs", [], cluster=shared_cluster.address, health=database.wait) as server:
@@ -56,8 +56,8 @@ def test_a_wrong_check_is_refused_at_the_start(wrong):
 
 
 def test_an_async_check_that_hangs_is_cancelled(monkeypatch):
-    monkeypatch.setattr("pyro_cluster._health._TIMEOUT", 0.01)
-    monkeypatch.setattr("pyro_cluster._health.INTERVAL", 0.01)
+    monkeypatch.setattr("pyro_cluster._server._health._TIMEOUT", 0.01)
+    monkeypatch.setattr("pyro_cluster._server._health.INTERVAL", 0.01)
     runs = threading.Semaphore(0)
 
     async def hang():

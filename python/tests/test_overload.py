@@ -9,7 +9,8 @@ import Pyro5.api
 import pyro_cluster as pc
 import pytest
 from Pyro5.errors import DaemonError
-from pyro_cluster import _client, _publish
+from pyro_cluster._client import _core
+from pyro_cluster._services import _publish
 from pyro_cluster.testing import LocalCluster
 
 LONG = 60
@@ -17,7 +18,7 @@ LARGE = "x" * 1_000_000
 
 
 def test_slow_large_event_is_sent_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_client, "_ATTEMPT_TIMEOUT", 0.05)
+    monkeypatch.setattr(_core, "_ATTEMPT_TIMEOUT", 0.05)
     monkeypatch.setattr(_publish, "_ATTEMPT_TIMEOUT", LONG)
     copies = []
 

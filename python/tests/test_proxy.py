@@ -11,7 +11,7 @@ import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._keys import Keys
+from pyro_cluster._client._keys import Keys
 from pyro_cluster.testing import LocalCluster
 from runtimes import blocking_only
 from things import BOUND, Overdrawn, Point, Repeatable, Thing, daemon_of, group_of, names

@@ -7,11 +7,11 @@ import sys
 import Pyro5.api
 import Pyro5.errors
 import pytest
-from pyro_cluster._daemon import Daemon
-from pyro_cluster._dispatch import Dispatcher
-from pyro_cluster._expose import Interface
-from pyro_cluster._replica import Replica
-from pyro_cluster._runner import Runner
+from pyro_cluster._server._daemon import Daemon
+from pyro_cluster._server._dispatch import Dispatcher
+from pyro_cluster._server._expose import Interface
+from pyro_cluster._server._replica import Replica
+from pyro_cluster._server._runner import Runner
 
 
 class Counter:

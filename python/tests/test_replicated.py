@@ -16,7 +16,8 @@ import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _config, _keys
+from pyro_cluster._client import _keys
+from pyro_cluster._settings import _config
 from pyro_cluster.testing import LocalCluster
 
 BOUND = 60

@@ -19,8 +19,8 @@ import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._address import choose_address
-from pyro_cluster._expose import Interface
+from pyro_cluster._server._address import choose_address
+from pyro_cluster._server._expose import Interface
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "python"
 TTL = 9  # a server checks its membership three times as often, and gives a revocation no longer

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _group
+from pyro_cluster._client import _group
 from things import BOUND, Repeatable, Thing, daemon_of, freeze, group_of, until
 
 
@@ -61,7 +61,7 @@ def test_a_block_outlasts_the_membership_of_its_server(cluster):
 def test_a_block_waits_for_a_busy_server(block, monkeypatch, trust):
     proxy, own, other = block
     monkeypatch.setattr(_group, "MAX_SILENCE", BOUND, raising=False)
-    monkeypatch.setattr("pyro_cluster._connection._TRUST_IDLE", trust)
+    monkeypatch.setattr("pyro_cluster._client._connection._TRUST_IDLE", trust)
     freeze(own, proxy)
     threading.Timer(1.3, own.proceed.set).start()
     assert (proxy.change(), other.runs) == (2, [])

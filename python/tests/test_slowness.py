@@ -11,7 +11,8 @@ from types import SimpleNamespace
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _balancer, _client, _group, _named_group, _subscribe
+from pyro_cluster._client import _balancer, _core, _group, _named_group
+from pyro_cluster._services import _subscribe
 from things import BOUND, Repeatable, Thing, daemon_of, freeze, group_of, until
 
 
@@ -29,7 +30,7 @@ def test_a_waiter_that_cannot_finish_is_refused(connect, shared_cluster, monkeyp
         thing_takes = BOUND / 2
         proxy._group._slots.observe("change", thing_takes, answered=True)
         later = SimpleNamespace(monotonic=lambda: time.monotonic() + thing_takes)
-        monkeypatch.setattr("pyro_cluster._admission.time", later)
+        monkeypatch.setattr("pyro_cluster._client._admission.time", later)
         thing.proceed.set()
         assert isinstance(late.exception(), pc.NotExecuted)
         assert proxy.change() == 1
@@ -46,10 +47,10 @@ def test_an_event_that_cannot_finish_is_refused(connect, shared_cluster, monkeyp
         proceed.set()
 
     later = SimpleNamespace(monotonic=lambda: time.monotonic() + clock[0])
-    monkeypatch.setattr("pyro_cluster._admission.time", later)
-    monkeypatch.setattr("pyro_cluster._publish.time", later)
-    monkeypatch.setattr("pyro_cluster._publish._MAX_IN_FLIGHT", 1)
-    monkeypatch.setattr("pyro_cluster._publish.Publisher._submit", slow)
+    monkeypatch.setattr("pyro_cluster._client._admission.time", later)
+    monkeypatch.setattr("pyro_cluster._services._publish.time", later)
+    monkeypatch.setattr("pyro_cluster._services._publish._MAX_IN_FLIGHT", 1)
+    monkeypatch.setattr("pyro_cluster._services._publish.Publisher._submit", slow)
     with ThreadPoolExecutor(1) as pool, connect(shared_cluster.address, timeout=BOUND) as cluster:
         pool.submit(cluster.publish, "slow", 1)
         assert entered.wait(BOUND)
@@ -128,7 +129,7 @@ def test_a_lock_with_the_timeout_of_its_client(cluster, monkeypatch):
         await self.runtime.sleep(0.02)
         raise pc.OutcomeUnknown("timed out")
 
-    monkeypatch.setattr(_client.Client, "write", unanswered)
+    monkeypatch.setattr(_core.Client, "write", unanswered)
     assert cluster.lock("unanswered").acquire(timeout=0.01) is False
 
 
@@ -192,8 +193,8 @@ def test_the_steps_of_publish_share_its_timeout(cluster, monkeypatch):
         await self.runtime.sleep(0.02)
         raise pc.OutcomeUnknown("timed out")
 
-    monkeypatch.setattr(_client.Client, "read", lost)
-    monkeypatch.setattr(_client.Client, "write", lost)
+    monkeypatch.setattr(_core.Client, "read", lost)
+    monkeypatch.setattr(_core.Client, "write", lost)
     with pytest.raises(pc.OutcomeUnknown):
         cluster.publish("slow", 1)
     assert timeouts[1] < timeouts[0] - 0.01
@@ -228,7 +229,7 @@ def test_a_call_leaves_the_old_address_of_a_host(cluster, shared_cluster, monkey
         freeze(thing, proxy)
         del thing._pyroDaemon.validateHandshake  # probes pass
         # Another spelling stands in for another address.
-        monkeypatch.setattr("pyro_cluster._dns._addresses_of", lambda _: ["127.1"])
+        monkeypatch.setattr("pyro_cluster._io._dns._addresses_of", lambda _: ["127.1"])
         proxy._group._preferred = Pyro5.api.URI(moved).location
         assert proxy.change() == len(other.runs) == 1
 

@@ -25,8 +25,8 @@ import zoneinfo
 import numpy as np
 import pydantic
 import pytest
-from pyro_cluster._allowlist import AllowList
-from pyro_cluster._state import StateCodec
+from pyro_cluster._state._allowlist import AllowList
+from pyro_cluster._state._codec import StateCodec
 
 
 class Color(enum.Enum):
@@ -246,7 +246,7 @@ def test_endless_chain_names_the_limit(monkeypatch):
         def __reduce__(self):
             return Box, (Endless(),)
 
-    monkeypatch.setattr("pyro_cluster._state_pickle._MAX_DEPTH", 1000)
+    monkeypatch.setattr("pyro_cluster._state._pickling._MAX_DEPTH", 1000)
     with pytest.raises(TypeError, match=r"Box\.value: a chain of references is longer than 1,000"):
         round_trip(Endless())
 

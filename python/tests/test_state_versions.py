@@ -5,7 +5,7 @@ import sys
 import types
 
 import pytest
-from pyro_cluster._state import StateCodec
+from pyro_cluster._state._codec import StateCodec
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ import zoneinfo
 import pydantic
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._replica_state import ReplicaState
+from pyro_cluster._state._replica_state import ReplicaState
 from table_model import Account, Shelves, random_step
 
 

@@ -11,7 +11,7 @@ import time
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _config
+from pyro_cluster._settings import _config
 from pyro_cluster.testing import LocalCluster
 from table_model import Account, Shelves, random_step
 

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._duration import parse_duration
+from pyro_cluster._settings._duration import parse_duration
 from table_model import Account
 
 BOUND = 120

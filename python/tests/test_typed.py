@@ -20,8 +20,8 @@ import pyro_cluster as pc
 import pytest
 from numpy.typing import NDArray
 from Pyro5.serializers import serializers
-from pyro_cluster import _values
-from pyro_cluster._hints import Hint
+from pyro_cluster._codec import _values
+from pyro_cluster._codec._hints import Hint
 
 
 class Size(enum.Enum):

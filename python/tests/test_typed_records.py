@@ -12,8 +12,8 @@ import numpy
 import pydantic
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._hints import Hint
-from pyro_cluster._values import SERPENT
+from pyro_cluster._codec._hints import Hint
+from pyro_cluster._codec._values import SERPENT
 
 T = TypeVar("T")
 

@@ -9,7 +9,7 @@ import pytest
 from Pyro5 import protocol
 from Pyro5.api import current_context
 from Pyro5.errors import ProtocolError
-from pyro_cluster._wire import HEADER_SIZE, Message, encode
+from pyro_cluster._codec._wire import HEADER_SIZE, Message, encode
 
 
 @pytest.mark.parametrize("compression", [False, True])

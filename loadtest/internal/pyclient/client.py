@@ -27,7 +27,8 @@ def trace_attempts(name: str) -> None:
     The package's interceptors see only whole calls, so this wraps two private methods. If the installed
     version lacks them, calls have no tries, and the report says so.
     """
-    group: Any = getattr(sys.modules.get("pyro_cluster._group"), "Group", None)
+    module = sys.modules.get("pyro_cluster._client._group") or sys.modules.get("pyro_cluster._group")  # 0.3
+    group: Any = getattr(module, "Group", None)
     if not hasattr(group, "_send") or not hasattr(group, "_conclude"):
         return
     send_attempt, conclude = group._send, group._conclude

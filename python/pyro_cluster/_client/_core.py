@@ -1,0 +1,191 @@
+"""The core of a connection to a cluster, shared by the blocking and the asyncio API."""
+
+from __future__ import annotations
+
+import copy
+import math
+from collections.abc import Callable, Iterable
+from typing import Any
+
+import Pyro5
+from Pyro5 import serializers
+from Pyro5.core import NAMESERVER_NAME, URI
+
+from .._codec._values import Serializer
+from .._contract import Contract
+from .._interceptor import Interceptor, check_interceptors
+from .._io._runtime import Runtime
+from .._settings._config import Config
+from ._call import Call
+from ._direct_group import URIGroup
+from ._group import Group
+from ._member import Dialer
+from ._named_group import Directory, NamedGroup
+from ._nodes import Nodes
+from ._pool import Pool
+
+
+class _Default(float):
+    """An argument that the caller has left out, so that a variable or a context may set it."""
+
+
+DEFAULT_TIMEOUT: float = _Default(10.0)
+DEFAULT_MAX_CONNECTIONS = 16  # a stock Pyro5 server has 80 threads for all its clients, one for each connection
+
+_ATTEMPT_TIMEOUT = 1.0  # for one node
+_POLL_WAIT = 2.0
+_MAX_GROUPS = 4096  # kept for future proxies
+_PYRO_HANDSHAKE = "hello"
+
+
+def check_timeout(timeout: float) -> float:
+    if not timeout > 0:
+        raise ValueError(f"timeout must be positive (math.inf for none), got {timeout!r}")
+    return math.inf if timeout > 1e9 else timeout  # locks and sockets overflow on larger ones
+
+
+def _codec(serializer: str) -> Serializer:
+    if serializer not in serializers.serializers:
+        raise ValueError(f"unknown serializer {serializer!r}: want one of {', '.join(serializers.serializers)}")
+    return serializers.serializers[serializer]
+
+
+class Client:
+    """Calls the nodes, and keeps the groups that proxies call. Creating one does no I/O."""
+
+    def __init__(
+        self,
+        config: Config,
+        runtime: Runtime,
+        *,
+        timeout: float = DEFAULT_TIMEOUT,
+        max_connections: int = DEFAULT_MAX_CONNECTIONS,
+        interceptors: Iterable[Interceptor] = (),
+    ) -> None:
+        if max_connections < 1:
+            raise ValueError(f"max_connections must be at least 1, got {max_connections!r}")
+        self._interceptors = check_interceptors(interceptors)
+        self.config = config
+        self.runtime = runtime
+        self.timeout = check_timeout((config.timeout or float(timeout)) if timeout is DEFAULT_TIMEOUT else timeout)
+        self._max_connections = max_connections
+        self._pool = Pool(runtime, max(max_connections, DEFAULT_MAX_CONNECTIONS))
+        self.nodes = Nodes(runtime, config.nodes, lambda serializer: self._dialer(serializer, self._node_handshake))
+        self._directory = Directory(self._members)
+        self._checked: dict[str, set[str]] = {}  # by group: the locations of its members when the nodes were last read
+        self._groups: dict[tuple[str, str, bytes], Group] = {}
+
+    async def read(
+        self,
+        method: str,
+        *args: object,
+        obj: str = NAMESERVER_NAME,
+        timeout: float | None = None,
+        wait: float = 0.0,
+        attempt: float | None = None,
+        serializer: str | None = None,
+    ) -> Any:
+        """Call a method of the nodes that may run twice.
+
+        ``wait`` is how long the node holds a long poll, and is added to the timeouts. ``attempt`` is how long
+        one node may take. With either, the call does not queue behind others for a connection.
+        """
+        return await self._ask(Contract.READ_ONLY, obj, method, args, timeout, wait, attempt, serializer)
+
+    async def write(
+        self,
+        method: str,
+        *args: object,
+        obj: str = NAMESERVER_NAME,
+        timeout: float | None = None,
+        wait: float = 0.0,
+        attempt: float | None = None,
+        serializer: str | None = None,
+        repeat: bool = True,
+    ) -> Any:
+        """Like :meth:`read`, with an idempotency key: the change happens once, however many nodes get it.
+
+        Pass ``repeat=False`` for a method that ignores keys. Its call goes to another node only if it did not run.
+        """
+        contract = Contract.NUMBERED if repeat else Contract.PLAIN
+        return await self._ask(contract, obj, method, args, timeout, wait, attempt, serializer)
+
+    def _node_handshake(self, uri: URI) -> object:
+        return self.config.secret() or _PYRO_HANDSHAKE
+
+    async def _ask(
+        self,
+        contract: Contract,
+        obj: str,
+        method: str,
+        args: tuple[object, ...],
+        timeout: float | None,
+        wait: float,
+        attempt: float | None,
+        serializer: str | None,
+    ) -> Any:
+        call = Call(method, args, {}, (self.timeout if timeout is None else timeout) + wait, contract)
+        call.wait, call.attempt_timeout = wait, attempt or _ATTEMPT_TIMEOUT
+        call.queued = not wait and attempt is None
+        return await self.nodes.service(obj, serializer or "serpent").call(call)
+
+    def group(self, name: str | URI, serializer: str | None = None, handshake: object = None) -> Group:
+        """Return the group for a name or a PYRO URI. Proxies with the same arguments share it."""
+        if not isinstance(name, (str, URI)):
+            raise TypeError(f"want the name or the URI of an object, got {name!r}")
+        serializer = serializer or Pyro5.config.SERIALIZER
+        handshake = copy.deepcopy(handshake)  # the caller may change it for the next user
+        # Not its repr, which may hide the credentials.
+        key = (str(name), serializer, b"" if handshake is None else _codec(serializer).dumps(handshake))
+        if known := self._groups.get(key):
+            return known
+
+        def handshake_for(uri: URI) -> object:
+            if handshake is not None:
+                return handshake
+            # The nodes take the calls of replicated objects. No other server may learn their secret.
+            return self._node_handshake(uri) if uri.location in self.nodes else _PYRO_HANDSHAKE
+
+        dialer = self._dialer(key[1], handshake_for)
+        uri = URI(name) if key[0].upper().startswith(("PYRO:", "PYRONAME:", "PYROMETA:")) else None
+        group: Group
+        if uri is None:
+            group = NamedGroup(key[0], dialer, self._directory)
+        elif uri.protocol == "PYRO":
+            group = URIGroup(uri, dialer)
+        elif uri.protocol == "PYRONAME" and uri.location is None:
+            group = NamedGroup(uri.object, dialer, self._directory)
+        else:
+            raise ValueError(f"want a name in this cluster or a PYRO URI, got {key[0]!r}")
+        group.interceptors = self._interceptors
+        if len(self._groups) >= _MAX_GROUPS:
+            by_use = sorted(self._groups.copy().items(), key=lambda item: item[1].used)
+            self._groups, self._checked = dict(by_use[_MAX_GROUPS // 2 :]), {}
+        return self._groups.setdefault(key, group)
+
+    def _dialer(self, serializer: str, handshake: Callable[[URI], object]) -> Dialer:
+        codec = _codec(serializer)
+        return Dialer(
+            self.runtime,
+            self._pool,
+            codec,
+            self.config.client_tls,
+            handshake,
+            self._max_connections,
+            self.config.secret,
+        )
+
+    async def _members(self, name: str, version: int | None, timeout: float | None) -> dict[str, Any]:
+        if version is None:
+            request = self.read("members", name, timeout=timeout)
+        else:
+            request = self.read("members_after", name, version, _POLL_WAIT, wait=_POLL_WAIT)
+        group: dict[str, Any] = await request
+        locations = {member["uri"].rpartition("@")[2] for member in group["members"]}
+        if locations != self._checked.get(name) and self.config.secret():
+            await self.nodes.fetch(self.timeout if timeout is None else timeout)
+            self._checked[name] = locations
+        return group
+
+    async def close(self) -> None:
+        await self.runtime.close()

@@ -1,0 +1,65 @@
+"""Groups whose members are given by their addresses."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable, Sequence
+
+from Pyro5.core import URI
+
+from .._io._endpoint import Endpoint
+from ._call import Call
+from ._group import Group
+from ._member import CONNECT_TIMEOUT, Dialer, Member
+
+
+class DirectGroup(Group):
+    """One object at several endpoints. It stays with one for as long as that answers."""
+
+    _sticky = True
+
+    def install(self, preferred: Sequence[Endpoint], fallback: Sequence[Endpoint] = ()) -> None:
+        known = {member.endpoint: member for member in self._members}
+        members = []
+        for endpoint in (*preferred, *fallback):
+            member = known.pop(endpoint, None) or Member.at(self.name, endpoint, self._dialer)
+            member.fallback = endpoint in fallback
+            members.append(member)
+        self._members = members
+        for member in known.values():
+            member.retire()
+
+
+class NodeGroup(DirectGroup):
+    """A service of the nodes."""
+
+    def __init__(self, name: str, dialer: Dialer, on_failure: Callable[[], None]) -> None:
+        super().__init__(name, dialer)
+        self._on_failure = on_failure
+
+    def _suspect_list(self) -> None:
+        self._on_failure()
+
+
+class URIGroup(DirectGroup):
+    """The servers behind the host name of a PYRO URI."""
+
+    def __init__(self, uri: URI, dialer: Dialer) -> None:
+        super().__init__(uri.object, dialer)
+        self._members = [Member(uri, dialer)]
+        self._endpoint = self._members[0].endpoint
+        self._stale = True
+
+    def _suspect_list(self) -> None:
+        self._stale = True
+
+    async def _refresh(self, call: Call) -> None:
+        try:
+            if self._endpoint is not None:
+                deadline = min(time.monotonic() + CONNECT_TIMEOUT * call.timeout_factor, call.deadline)
+                with contextlib.suppress(OSError):  # the attempt to connect reports it
+                    self.install(await self._endpoint.expand(self.runtime, deadline))
+                    self._preferred = self._preferred or self._members[0].location
+        finally:
+            self._stale = False  # only now, so that concurrent calls wait for the same answer

@@ -1,0 +1,139 @@
+"""Iterators that remote methods return (Pyro's item streams)."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Any
+
+from Pyro5 import protocol
+from Pyro5.core import DAEMON_NAME
+
+from .._codec._remote_exceptions import with_remote_traceback
+from .._errors import NotExecuted, OutcomeUnknown
+from .._io._runtime import RemoteStopIteration, run
+from ._connection import Connection
+from ._member import TRANSPORT_ERRORS, Member
+from ._session import Session
+
+
+class AsyncRemoteIterator:
+    """Fetches one item at a time. It keeps its connection, or shares that of its session, and cannot fail over."""
+
+    def __init__(
+        self, member: Member, connection: Connection, session: Session | None, stream_id: str, timeout: float
+    ) -> None:
+        self.timeout = timeout
+        """Seconds to wait for each item."""
+        self.convert: Callable[[Any], Any] | None = None
+        """Gives each item the type that its hint says."""
+        self._member = member
+        self._connection = connection
+        self._session = session if connection.pinned else None
+        self._ticket = object()  # a reference to the iterator would keep __del__ from running
+        self._id = stream_id
+        self._free = [connection]  # popping it takes the connection atomically, also in __del__
+        self._ended = False
+        if self._session:
+            self._session.join(self._ticket)
+
+    def __aiter__(self) -> AsyncRemoteIterator:
+        return self
+
+    async def __anext__(self) -> Any:
+        deadline = time.monotonic() + self.timeout
+        if self._session is None or self._ended:
+            return await self._fetch(deadline)
+        ticket = object()
+        try:
+            if not await self._session.take_turn(ticket, deadline):
+                raise NotExecuted("no item was fetched: other calls of the with block had its connection")
+            return await self._fetch(deadline)
+        finally:
+            self._session.end_turn(ticket)
+
+    async def _fetch(self, deadline: float) -> Any:
+        if self._ended:
+            raise StopAsyncIteration
+        try:
+            connection = self._free.pop()
+        except IndexError:
+            raise NotExecuted("the iterator has lost its connection, or is already fetching an item") from None
+        try:
+            payload, annotations = connection.codec.dump_call(DAEMON_NAME, "get_next_stream_item", (self._id,), {})
+            await connection.stream.send(connection.request(payload, annotations=annotations), deadline)
+            reply = await connection.receive(deadline)
+        except BaseException as error:
+            connection.close()
+            if self._session:
+                self._release()
+            if not isinstance(error, TRANSPORT_ERRORS):
+                raise
+            if self._ended:
+                raise StopAsyncIteration from None
+            raise OutcomeUnknown(f"the iterator of {self._member.uri} broke off: {error}") from error
+        if not reply.flags & protocol.FLAGS_EXCEPTION:
+            self._free.append(connection)
+            return self.convert(connection.decode(reply, typed=True)) if self.convert else connection.decode(reply)
+        self._ended = True
+        try:
+            exception = connection.decode(reply)
+        finally:
+            self._release()
+        if isinstance(exception, RemoteStopIteration):
+            raise StopAsyncIteration
+        raise with_remote_traceback(exception, self._member.location)
+
+    def _closing(self) -> bytes:
+        payload: bytes = self._connection.serializer.dumpsCall(DAEMON_NAME, "close_stream", (self._id,), {})
+        return payload
+
+    def _release(self) -> None:
+        if self._session:
+            self._session.leave(self._ticket)
+        else:
+            self._member.release(self._connection)
+
+    def close(self) -> None:
+        """End the iteration, also for a caller that is waiting for an item. It does not block."""
+        if self._ended:
+            return
+        self._ended = True
+        try:
+            connection = self._free.pop()
+            if self._session:
+                self._session.post(connection, self._closing())
+            else:
+                connection.stream.send_nowait(connection.request(self._closing(), oneway=True))
+        except (IndexError, OSError):
+            self._connection.close()
+            if self._session:
+                self._release()
+        else:
+            self._release()
+
+    async def aclose(self) -> None:
+        self.close()
+
+    def __del__(self) -> None:
+        self.close()
+
+
+class RemoteIterator:
+    """The blocking form of :class:`AsyncRemoteIterator`."""
+
+    def __init__(self, items: AsyncRemoteIterator) -> None:
+        self._items = items
+
+    def __iter__(self) -> RemoteIterator:
+        return self
+
+    def __next__(self) -> Any:
+        try:
+            return run(self._items.__anext__())
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    def close(self) -> None:
+        """End the iteration, also for a thread that is waiting for an item."""
+        self._items.close()

@@ -1,0 +1,189 @@
+"""One server of a group: its connections, and its health."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import ssl
+import time
+import weakref
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from Pyro5 import protocol
+from Pyro5.core import URI
+from Pyro5.errors import CommunicationError
+
+from .._codec._codes import Code, code_of
+from .._codec._values import Serializer
+from .._io._endpoint import Endpoint, join_location
+from .._io._runtime import Runtime, is_deadline, log
+from .._settings._token import server_token
+from ._connection import Connection, Refused
+from ._outlier import FailureRate
+from ._pool import Pool
+
+TRANSPORT_ERRORS = (OSError, CommunicationError)
+
+CONNECT_TIMEOUT = 0.5
+"""Seconds for a connection and its handshake. It doubles with each failure, since the server may only be slow."""
+
+PROBE_AFTER = 0.25
+"""Seconds without a reply after which a server is probed."""
+
+_PROBE_INTERVAL = 1.0
+_MAX_CONNECT_ALLOWANCE = 4.0
+
+
+@dataclass(frozen=True)
+class Dialer:
+    """How to connect. The functions are called for each connection, because credentials rotate."""
+
+    runtime: Runtime
+    pool: Pool
+    serializer: Serializer
+    tls: Callable[[], ssl.SSLContext | None]
+    handshake: Callable[[URI], object]
+    max_connections: int
+    secret: Callable[[], str | None] = lambda: None
+
+
+def is_denial(error: BaseException) -> bool:
+    """Report whether a failure to connect will last until somebody changes credentials or settings."""
+    if isinstance(error, Refused):
+        return code_of(error) in (Code.ACCESS_DENIED, Code.TLS_REQUIRED)
+    return isinstance(error, ssl.SSLError) and error.errno == ssl.SSL_ERROR_SSL and "EOF" not in str(error)
+
+
+class Member:
+    """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
+
+    def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
+        self.uri = uri
+        self.object_id: str = uri.object
+        self.endpoint = None if uri.sockname else Endpoint(uri.host, uri.port, ip)
+        self.location: str = join_location(ip, uri.port) if ip else uri.location
+        self.weight = 1
+        self.fallback = False  # the name server suspects it, or it is a node that was not configured
+        self.ejected = False  # it does not answer this client
+        self.silent_since = math.inf  # it has not even refused a probe since then
+        self.failures = FailureRate()
+        self.calls: set[object] = set()  # in flight
+        self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
+        self._ips: list[str] = []  # of the last connection
+        self._dialer = dialer
+        self._pool = dialer.pool
+        self._ref = weakref.ref(self)
+        self._retired = False
+        self._failed_probes = 0
+        self._next_probe = 0.0
+
+    @classmethod
+    def at(cls, object_id: str, endpoint: Endpoint, dialer: Dialer) -> Member:
+        uri = URI(f"PYRO:{object_id}@localhost:{endpoint.port}")
+        uri.host = endpoint.host  # Pyro5 does not parse all IPv6 addresses
+        return cls(uri, dialer, endpoint.ip)
+
+    def after_fork(self) -> None:
+        self.calls.clear()
+        self._next_probe = 0.0
+
+    def take(self, sessionless: bool) -> Connection | None:
+        """Return an idle connection; if ``sessionless``, only one that cannot have a session instance."""
+        idle = self._pool.servers.get(self.location)
+        connection = idle.take(self._ref, sessionless) if idle else None
+        if connection and self.has_moved(connection):
+            connection.trusted_until = connection.backlog_until = 0.0
+        return connection
+
+    def has_moved(self, connection: Connection) -> bool:
+        """Report whether the host name now leads elsewhere, so that probes say nothing about the connection."""
+        return connection.ips != self._ips and set(connection.ips).isdisjoint(self._ips)
+
+    def release(self, connection: Connection) -> None:
+        """Take back a connection that has no call in flight, unless a session keeps it."""
+        if not connection.pinned:
+            self._pool.put(self.location, connection)
+            if self._retired:
+                self.close_idle()
+
+    async def connect(self, deadline: float) -> Connection:
+        dialer, started = self._dialer, time.monotonic()
+        ips: list[str] = []
+        self._pool.expiry.start()
+        if self.endpoint is None:
+            stream = await dialer.runtime.open(self.uri.sockname, deadline)
+        else:
+            ips = await self.endpoint.resolve(dialer.runtime, deadline)
+            stream = await self.endpoint.open(dialer.runtime, dialer.tls(), deadline, ips)
+        connection = Connection(stream, dialer.serializer, self._ref)
+        try:
+            token = server_token(dialer.secret(), str(self.uri))
+            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token)
+        except BaseException:
+            connection.close()
+            raise
+        self._ips = connection.ips = ips
+        self.connect_allowance = min(2 * (time.monotonic() - started), _MAX_CONNECT_ALLOWANCE)
+        return connection
+
+    async def ping(self, connection: Connection, deadline: float, if_alive: float) -> None:
+        """Check a connection, and close it if that fails. A server that passes its probes has until ``if_alive``."""
+        last = max(deadline, if_alive)
+        try:
+            await connection.send_ping(last)
+            while True:
+                try:
+                    await connection.receive(min(time.monotonic() + PROBE_AFTER, last), protocol.MSG_PING)
+                    return
+                except TimeoutError as error:
+                    if not is_deadline(error) or time.monotonic() >= (deadline if self.ejected else last):
+                        raise
+                if last > deadline:
+                    self.probe()
+        except BaseException:
+            connection.close()
+            self.close_idle()  # the others have been idle for even longer
+            raise
+
+    def close_idle(self) -> None:
+        if idle := self._pool.servers.get(self.location):
+            idle.close([connection for connection in idle[:] if connection.owner is self._ref])
+
+    def retire(self) -> None:
+        """Close idle connections now, and the others when their calls end."""
+        self._retired = True
+        self.close_idle()
+
+    def eject(self, error: BaseException) -> None:
+        """Prefer other members until this one answers a call or a probe."""
+        if not self.ejected and not self._dialer.runtime.closed:
+            self.ejected = True
+            log.info("%s is ejected: %s", self.uri, error)
+
+    def readmit(self) -> None:
+        self._failed_probes, self.silent_since = 0, math.inf
+        if self.ejected:
+            self.ejected = False
+            log.info("%s is back", self.uri)
+
+    def probe(self) -> None:
+        """Check in the background that the server accepts a connection, unless that was just done."""
+        now = time.monotonic()
+        if now >= self._next_probe and not self._dialer.runtime.closed:
+            deadline = now + max(CONNECT_TIMEOUT * 2 ** min(self._failed_probes, 3), self.connect_allowance)
+            self._next_probe = deadline + _PROBE_INTERVAL
+            with contextlib.suppress(RuntimeError):  # no thread can start, as in an atexit handler
+                self._dialer.runtime.spawn(self._probe(deadline), f"probe of {self.uri}")
+
+    async def _probe(self, deadline: float) -> None:
+        try:
+            (await self.connect(deadline)).close()  # not pooled, so that a caller stays in its session
+        except TRANSPORT_ERRORS as error:
+            self._failed_probes += 1
+            refused = isinstance(error, (Refused, ConnectionError))
+            self.silent_since = math.inf if refused else min(self.silent_since, time.monotonic())
+            self.eject(error)
+        else:
+            self.readmit()
+        self._next_probe = time.monotonic() + _PROBE_INTERVAL

@@ -1,0 +1,183 @@
+"""A group whose members come from the name server."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import threading
+import time
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from Pyro5 import errors
+from Pyro5.core import URI
+
+from .._errors import Closed
+from .._io._endpoint import Endpoint
+from .._io._runtime import log, reset_after_fork
+from .._io._semaphore import Semaphore
+from ._call import Call
+from ._group import Group
+from ._member import Dialer, Member
+
+Resolver = Callable[[str, int | None, float | None], Awaitable[dict[str, Any]]]
+"""Takes a name, the version after which to wait for a change, and a timeout. Returns the result of ``members``."""
+
+_FOLLOW_FOR = 30.0  # seconds after the last call
+_REFRESH_TIMEOUT = 0.3  # how long a call waits for a new list if it has an old one
+_MAX_POLLS = 8  # each takes a connection to a node, and a thread or task
+_MAX_AGE = 1.0  # of a list that no poll follows
+_OUTAGE_PAUSE = 3.0  # between such waits while no node answers
+_STALE_LIMIT = 30.0  # a lower version that lasts this long is that of a restored backup, not of a lagging node
+
+
+class Directory:
+    """What the named groups of a client share."""
+
+    def __init__(self, resolve: Resolver) -> None:
+        self.resolve = resolve
+        self.down_until = -math.inf
+        self.after_fork()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self.lock = threading.Lock()  # guards the set; never held across an await
+        self.polling: set[NamedGroup] = set()
+
+
+class NamedGroup(Group):
+    """Follows its members while it is in use, and keeps the last list while the nodes are down.
+
+    A few groups get a long poll. In the others, a call renews a list that is too old.
+    """
+
+    def __init__(self, name: str, dialer: Dialer, directory: Directory) -> None:
+        super().__init__(name, dialer)
+        self._directory = directory
+        self._resolve = directory.resolve
+        self._checked = -math.inf
+        self._version = 0
+        self._installed = 0.0
+        self._listed: list[tuple[URI, dict[str, Any]]] = []
+        self._ips: dict[str, list[str | None]] = {}  # by host; None stands for its only server
+
+    def after_fork(self) -> None:
+        super().after_fork()
+        self._stale = True
+        self._renewal = Semaphore(self.runtime, 1)
+        self._lock = threading.Lock()  # guards changes of the list; never held across an await
+
+    def _suspect_list(self) -> None:
+        if any(len(ips) > 1 for ips in self._ips.values()):  # no poll reports a change in DNS
+            self._stale = True
+
+    def _is_due(self) -> bool:
+        return not self._members or time.monotonic() >= max(self._checked + _MAX_AGE, self._directory.down_until)
+
+    async def _renew(self, call: Call) -> None:
+        """Fetch the list, or wait for the call that does."""
+        with self._renewal.ticket() as ticket:
+            await self._renewal.acquire(ticket, (time.monotonic() + call.deadline) / 2)
+            if self._is_due():
+                try:
+                    await self._look_up(call)
+                    await self._expand(min((call.deadline - time.monotonic()) / 2, _REFRESH_TIMEOUT))
+                finally:
+                    self._checked = time.monotonic()  # also if cancelled, or an outage would stop impatient callers
+
+    async def _refresh(self, call: Call) -> None:
+        if self._is_due():
+            await self._renew(call)
+        directory = self._directory
+        with directory.lock:
+            if self in directory.polling:
+                self._stale = False
+                return
+            if len(directory.polling) >= _MAX_POLLS:
+                return
+            directory.polling.add(self)
+            self._stale = False
+        try:
+            self.runtime.spawn(self._follow(), f"members of {self.name}")
+        except RuntimeError:  # no thread can start, as in an atexit handler
+            self._unfollow()
+
+    def _unfollow(self) -> None:
+        with self._directory.lock:
+            self._stale = True
+            self._directory.polling.discard(self)
+
+    async def _look_up(self, call: Call) -> None:
+        timeout = call.deadline - time.monotonic()
+        if self._members:
+            timeout = min(timeout / 2, _REFRESH_TIMEOUT * call.timeout_factor)
+        try:
+            self._accept(await self._resolve(self.name, None, timeout))
+        except Closed:
+            raise
+        except errors.PyroError as error:
+            if not self._members:
+                if not isinstance(error, errors.CommunicationError):
+                    raise
+                raise call.failure(self.name, f"the name could not be resolved ({error})") from error
+            if isinstance(error, errors.CommunicationError):
+                self._directory.down_until = time.monotonic() + _OUTAGE_PAUSE
+
+    async def _follow(self) -> None:
+        try:
+            while time.monotonic() - self.used < _FOLLOW_FOR or any(member.calls for member in self._members):
+                try:
+                    self._accept(await self._resolve(self.name, self._version, None))
+                except errors.PyroError as error:
+                    log.debug("the members of %s were not renewed: %s", self.name, error)
+                    await self.runtime.sleep(0.2)
+                await self._expand(_REFRESH_TIMEOUT)
+                await self.runtime.sleep(0.05)  # bounds the rate of polls for a group that changes all the time
+        finally:
+            self._unfollow()
+
+    def _accept(self, group: dict[str, Any]) -> None:
+        listed = {str(uri): (uri, entry) for entry in group["members"] if (uri := _callable_uri(entry))}
+        if not listed:
+            # Calls to members that are gone fail as surely as calls to none, and members may only seem gone.
+            raise errors.NamingError(f"{self.name} has no member with a PYRO URI")
+        with self._lock:
+            now = time.monotonic()
+            if group["version"] < self._version and now - self._installed < _STALE_LIMIT:
+                return
+            self._listed, self._version, self._installed = list(listed.values()), group["version"], now
+        if self._members:  # a change does not wait for DNS
+            self._install()
+
+    async def _expand(self, timeout: float) -> None:
+        """Make a member of each address of the listed hosts."""
+        deadline = time.monotonic() + timeout
+        ips = {uri.host: self._ips.get(uri.host, [None]) for uri, _ in self._listed if not uri.sockname}
+        for host in ips:
+            with contextlib.suppress(OSError, ValueError):  # the last answer stands
+                ips[host] = [each.ip for each in await Endpoint(host, 0).expand(self.runtime, deadline)]
+        self._ips = ips
+        self._install()
+
+    def _install(self) -> None:
+        with self._lock:
+            known = {(str(each.uri), each.endpoint.ip if each.endpoint else None): each for each in self._members}
+            members = []
+            for uri, entry in self._listed:
+                for ip in self._ips.get(uri.host, [None]):
+                    member = known.pop((str(uri), ip), None) or Member(uri, self._dialer, ip)
+                    member.weight, member.fallback = max(entry["weight"], 1), not entry["alive"]
+                    members.append(member)
+            self._members = members
+        for member in known.values():
+            member.retire()
+
+
+def _callable_uri(entry: dict[str, Any]) -> URI | None:
+    if entry.get("standby"):
+        return None
+    try:
+        uri = URI(entry["uri"])
+    except errors.PyroError:
+        return None
+    return uri if uri.protocol == "PYRO" else None

@@ -1,0 +1,163 @@
+"""The nodes of a cluster: those that are configured, and those that the cluster names."""
+
+from __future__ import annotations
+
+import contextlib
+import random
+import threading
+import time
+from collections.abc import Callable, Collection, Iterable
+from typing import Any
+
+from Pyro5.errors import PyroError
+
+from .._contract import Contract
+from .._errors import Closed, NotExecuted
+from .._io._endpoint import Endpoint
+from .._io._periodic import Periodic
+from .._io._runtime import Runtime, log, reset_after_fork
+from .._settings._config import parse_address
+from ._call import Call
+from ._direct_group import NodeGroup
+from ._link import Link
+from ._member import TRANSPORT_ERRORS, Dialer, Member, is_denial
+
+_CLUSTER = "Pyro.Cluster"
+_REFRESH_INTERVAL = 5.0
+_MIN_INTERVAL = 0.25  # while calls fail
+_TIMEOUT = 2.0  # for each step of a refresh
+_RECHECK_FOREIGN = 60.0
+_FAILURES = (PyroError, OSError, ValueError)  # an ACL raises PermissionError, and a bad address ValueError
+
+
+class Nodes:
+    """Follows the nodes in the background, and keeps a group for each of their services.
+
+    Configured addresses stay and are preferred, since a client behind NAT may reach no others. There, an
+    advertised address may even lead to another cluster. So it is used only once it has named a known node.
+    """
+
+    def __init__(
+        self, runtime: Runtime, configured: Iterable[tuple[str, int]], dialer: Callable[[str], Dialer]
+    ) -> None:
+        self._runtime, self._dialer = runtime, dialer
+        self._configured = {Endpoint(*node): [Endpoint(*node)] for node in configured}  # with their expansions
+        self._advertised: dict[str, str] = {}  # node ids by location
+        self._verified: set[tuple[str, str]] = set()  # items of that
+        self._foreign: dict[str, float] = {}  # locations of other clusters, and when to check them again
+        self._services: dict[tuple[str, str], NodeGroup] = {}
+        self._refresher = Periodic(runtime, "nodes", _REFRESH_INTERVAL, self._refresh)
+        self._refresher.hurry()
+        self.after_fork()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self._lock = threading.RLock()  # orders changes of the groups; never held across an await
+
+    def __contains__(self, location: str) -> bool:
+        return location in self._advertised or any(node.location == location for node in self._configured)
+
+    def service(self, obj: str, serializer: str) -> NodeGroup:
+        self._refresher.start()
+        group = self._services.get((obj, serializer))
+        if group is None:
+            # A refresh that fails must not cause the next.
+            on_failure = (lambda: None) if obj == _CLUSTER else self._refresher.hurry
+            group = NodeGroup(obj, self._dialer(serializer), on_failure)
+            with self._lock:
+                group.install(*self._endpoints())
+                group = self._services.setdefault((obj, serializer), group)
+        return group
+
+    def choose(self, tried: Collection[Endpoint | None]) -> Endpoint:
+        """Return a node, if possible one that was not tried."""
+        self._refresher.start()
+        if any(tried):
+            self._refresher.hurry()
+        configured, learned = self._endpoints()
+        untried = [node for node in configured if node not in tried] or [node for node in learned if node not in tried]
+        return random.SystemRandom().choice(untried or configured + learned)
+
+    async def find(self, location: str, timeout: float) -> Endpoint:
+        """Return the node to which another one has redirected the client. Raises a CommunicationError."""
+        if self._usable(location) is None:
+            await self.fetch(timeout)
+            await self._verify(location, timeout)
+        if node := self._usable(location):
+            return node
+        raise NotExecuted(f"no node of this cluster answers at {location}")
+
+    async def dial(self, node: Endpoint, obj: str, timeout: float, serializer: str = "serpent") -> Link:
+        """Open a connection to one node that is not pooled. Raises NotExecuted."""
+        member = Member.at(obj, node, self._dialer(serializer))
+        try:
+            return Link(member, await member.connect(time.monotonic() + timeout))
+        except Closed:
+            raise
+        except TRANSPORT_ERRORS as error:
+            raise NotExecuted(f"cannot connect to {member.uri}: {error}") from error
+
+    async def fetch(self, timeout: float) -> list[dict[str, Any]]:
+        """Ask the cluster for its nodes."""
+        call = Call("nodes", (), {}, timeout, Contract.READ_ONLY)
+        call.attempt_timeout = min(timeout, _TIMEOUT) / 2
+        nodes: list[dict[str, Any]] = await self.service(_CLUSTER, "serpent").call(call)
+        self._advertised = {node["pyro"]: node["id"] for node in nodes if node["pyro"]}
+        return nodes
+
+    async def leader(self, timeout: float) -> str | None:
+        """Return the location that the leader advertises, if a node tells it in time."""
+        with contextlib.suppress(*_FAILURES):
+            return next((node["pyro"] for node in await self.fetch(timeout) if node["role"] == "leader"), None)
+        return None
+
+    def _endpoints(self) -> tuple[list[Endpoint], list[Endpoint]]:
+        configured = {node.location: node for nodes in self._configured.values() for node in nodes}
+        learned = {location for location, _ in self._verified.copy()} - configured.keys()
+        return list(configured.values()), [Endpoint(*parse_address(location)) for location in learned]
+
+    def _usable(self, location: str) -> Endpoint | None:
+        return next((node for nodes in self._endpoints() for node in nodes if node.location == location), None)
+
+    def _install(self) -> None:
+        with self._lock:
+            for group in self._services.copy().values():
+                group.install(*self._endpoints())
+
+    async def _refresh(self) -> bool:
+        for node in self._configured:
+            with contextlib.suppress(*_FAILURES):  # the last answer stands
+                self._configured[node] = await node.expand(self._runtime, time.monotonic() + _TIMEOUT)
+                self._install()
+        try:
+            await self.fetch(_TIMEOUT)
+        except _FAILURES as error:
+            log.debug("the list of nodes was not renewed: %s", error)
+        self._verified &= set(self._advertised.items())
+        self._foreign = {
+            location: until for location, until in self._foreign.copy().items() if until > time.monotonic()
+        }
+        for location in self._advertised:
+            if self._usable(location) is None:
+                await self._verify(location, _TIMEOUT)
+        self._install()
+        await self._runtime.sleep(_MIN_INTERVAL)
+        return True
+
+    async def _verify(self, location: str, timeout: float) -> None:
+        known = self._advertised
+        if location in self._foreign or location not in known:
+            return
+        try:
+            with contextlib.closing(await self.dial(Endpoint(*parse_address(location)), _CLUSTER, timeout)) as link:
+                nodes = await link.call("nodes", timeout=timeout)
+        except _FAILURES as error:
+            log.debug("the node at %s is not used: %s", location, error)
+            if not is_denial(error.__cause__ or error):
+                return
+            nodes = []
+        if any(node["id"] in known.values() for node in nodes):
+            self._verified.add((location, known[location]))
+            self._install()
+        else:
+            self._foreign[location] = time.monotonic() + _RECHECK_FOREIGN

@@ -1,0 +1,288 @@
+"""Proxies, which turn attribute access into calls of a group.
+
+A proxy has no public names of its own, since they would hide those of the remote object.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import itertools
+import sys
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Hashable, Iterator
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, NoReturn, ParamSpec, TypeVar, cast, overload
+
+from Pyro5.core import URI
+
+from .._codec._signature import Signature
+from .._contract import Contract, declared
+from .._io._runtime import run
+from .._server._expose import Interface, is_typed
+from ._blocks import Blocks
+from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call
+from ._core import Client, check_timeout
+from ._group import Group
+from ._iterator import AsyncRemoteIterator, RemoteIterator
+
+if TYPE_CHECKING:
+    import typing_extensions
+    from typing_extensions import Self
+
+    T = typing_extensions.TypeVar("T", default=Any)
+else:
+    T = TypeVar("T")
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+_declared: Callable[[type], dict[str, Contract]] = functools.lru_cache(maxsize=128)(declared)
+
+
+@functools.lru_cache(maxsize=128)
+def _signatures(cls: type) -> dict[tuple[str, str], Signature]:
+    return Interface.of(cls).signatures if is_typed(cls) else {}
+
+
+async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
+    call.args, call.kwargs = signature.dump_arguments(call.args, call.kwargs, group.serializer_id, call.annotations)
+    call.typed = True
+    result = await group.call(call)
+    if isinstance(result, AsyncRemoteIterator):
+        result.convert = signature.load_item
+        return result
+    if result is None and group.metadata and call.method in group.metadata.oneway:
+        return None
+    return signature.load_result(result)
+
+
+class _Base:
+    _group: Group
+    _blocks: Blocks
+    _timeout: float
+    _methods: dict[str, Contract]  # of the class, if the caller gave one
+    _signatures: dict[tuple[str, str], Signature]  # if that is typed
+
+    def __init__(
+        self,
+        client: Client,
+        name: str | URI,
+        cls: object = None,
+        timeout: float | None = None,
+        serializer: str | None = None,
+        handshake: object = None,
+    ) -> None:
+        if cls is not None and not inspect.isclass(cls):
+            raise TypeError(f"want the class of the remote object, got {cls!r}")
+        vars(self).update(
+            _group=client.group(name, serializer, handshake),
+            _blocks=Blocks(),
+            _timeout=client.timeout if timeout is None else check_timeout(timeout),
+            _methods={} if cls is None else _declared(cls),
+            _signatures={} if cls is None else _signatures(cast(Hashable, cls)),
+        )
+
+    def _enter(self) -> Self:
+        """Begin a session, and return a proxy that uses it from any thread or task."""
+        bound = object.__new__(type(self))
+        blocks = self._blocks.enter(sys._getframe(2), self._group.runtime)
+        vars(bound).update(
+            _group=self._group,
+            _blocks=blocks,
+            _timeout=self._timeout,
+            _methods=self._methods,
+            _signatures=self._signatures,
+        )
+        return bound
+
+    def __repr__(self) -> str:
+        return f"<pyro_cluster.{type(self).__name__} for {self._group.name!r}>"
+
+    def __dir__(self) -> list[str]:
+        metadata = self._group.metadata
+        remote = metadata.methods | metadata.attributes if metadata else ()
+        return sorted({*super().__dir__(), *remote, *(name for name in self._methods if name[0] != "_")})
+
+    def __copy__(self) -> Self:
+        return self
+
+    def __deepcopy__(self, memo: object) -> Self:
+        return self
+
+    def __getstate__(self) -> NoReturn:
+        raise TypeError(f"{self!r} cannot be pickled or sent: pass the name of the object instead")
+
+    def _call(self, method: str, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
+        contract = self._methods.get(method, Contract.PLAIN)
+        call = Call(method, args, kwargs, self._timeout, contract, self._blocks.session())
+        if self._signatures and (signature := self._signatures.get((method, call.name))):
+            return _call_typed(self._group, call, signature)
+        return self._group.call(call)
+
+
+def _check_public(name: str) -> None:
+    """Keep the probes of debuggers, notebooks and the standard library off the network."""
+    if name.startswith("_"):
+        raise AttributeError(f"a proxy has no attribute {name!r}: names that begin with an underscore are not remote")
+
+
+def _run(call: Coroutine[Any, Any, Any]) -> Any:
+    result = run(call)
+    return RemoteIterator(result) if isinstance(result, AsyncRemoteIterator) else result
+
+
+class Proxy(_Base):
+    """Calls a remote object and fails over between its servers. Threads can share it."""
+
+    def __getattr__(self, name: str) -> Any:
+        _check_public(name)
+        if name not in self._methods:
+            metadata = self._group.metadata
+            if metadata is None or (name not in metadata.methods and name not in metadata.attributes):
+                metadata = self._invoke(DESCRIBE, name)
+            if name in metadata.attributes:
+                return self._invoke(GET_ATTRIBUTE, name)
+        return self._method(name)
+
+    def _method(self, name: str) -> Callable[..., Any]:
+        # The function does not refer to the proxy, which would then be part of a reference cycle.
+        group, timeout, contract = self._group, self._timeout, self._methods.get(name, Contract.PLAIN)
+        session, signature = self._blocks.session, self._signatures.get((name, name))
+
+        def method(*args: Any, **kwargs: Any) -> Any:
+            call = Call(name, args, kwargs, timeout, contract, session())
+            return _run(_call_typed(group, call, signature) if signature else group.call(call))
+
+        method.__name__ = method.__qualname__ = name
+        vars(self)[name] = method  # the next access does not reach __getattr__
+        return method
+
+    def _invoke(self, method: str, *args: Any) -> Any:
+        return _run(self._call(method, *args))
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        _check_public(name)
+        self._invoke(SET_ATTRIBUTE, name, value)
+
+    def __enter__(self) -> Self:
+        return self._enter()
+
+    def __exit__(self, *exc_info: object) -> None:
+        self._blocks.exit(sys._getframe(1))
+
+    def __bool__(self) -> bool:
+        return True
+
+    def _offers(self, method: str) -> bool:
+        try:
+            self._invoke(DESCRIBE, method)
+        except AttributeError:
+            return False
+        return True
+
+    def __contains__(self, item: Any) -> bool:
+        return bool(self._invoke("__contains__", item)) if self._offers("__contains__") else item in iter(self)
+
+    def __len__(self) -> int:
+        if not self._offers("__len__"):
+            raise TypeError(f"{self!r} has no len()")  # list() asks for a length, and expects this if there is none
+        length: int = self._invoke("__len__")
+        return length
+
+    def __getitem__(self, key: Any) -> Any:
+        return self._invoke("__getitem__", key)
+
+    def __setitem__(self, key: Any, value: Any) -> None:
+        self._invoke("__setitem__", key, value)
+
+    def __delitem__(self, key: Any) -> None:
+        self._invoke("__delitem__", key)
+
+    def __iter__(self) -> Iterator[Any]:
+        if not self._offers("__iter__"):
+            for index in itertools.count():
+                try:
+                    yield self[index]
+                except IndexError:
+                    return
+        yield from self._invoke("__iter__")
+
+
+class AsyncProxy(_Base, Generic[T]):
+    """Calls a remote object and fails over between its servers: ``await proxy.method()``, ``await proxy.attribute``."""
+
+    async def __aenter__(self) -> Self:
+        return self._enter()
+
+    async def __aexit__(self, *exc_info: object) -> None:
+        self._blocks.exit(sys._getframe(1))
+
+    @overload
+    def __getitem__(
+        self, method: Callable[Concatenate[T, P], Coroutine[Any, Any, R]]
+    ) -> Callable[P, Coroutine[Any, Any, R]]: ...
+
+    @overload
+    def __getitem__(
+        self, method: Callable[Concatenate[T, P], Iterator[R]]
+    ) -> Callable[P, Coroutine[Any, Any, AsyncIterator[R]]]: ...
+
+    @overload
+    def __getitem__(self, method: Callable[Concatenate[T, P], R]) -> Callable[P, Coroutine[Any, Any, R]]: ...
+
+    def __getitem__(self, method: Callable[..., Any]) -> Callable[..., Any]:
+        """Return a method in a way that type checkers can follow: ``await shop[Shop.order](items)``."""
+        name = getattr(method, "__name__", None)
+        if name is None or not callable(method):
+            raise TypeError(f"want a method of the remote object's class, got {method!r}")
+        return _AsyncMember(self, name)
+
+    def __getattr__(self, name: str) -> _AsyncMember:
+        _check_public(name)
+        return _AsyncMember(self, name)
+
+    def __setattr__(self, name: str, value: Any) -> NoReturn:
+        raise AttributeError(f"an assignment cannot be awaited: use `await proxy.{name}.set(value)`")
+
+
+def stub(proxy: AsyncProxy, cls: Any) -> Any:
+    """Make a proxy behave as type checkers expect of an instance of a class with async methods."""
+    for name, method in Interface.of(cls).methods.items():
+        if inspect.isasyncgenfunction(method) or _returns_async_iterator(method):
+            vars(proxy)[name] = functools.partial(_items, _AsyncMember(proxy, name))
+        elif not inspect.iscoroutinefunction(method):
+            raise TypeError(
+                f"{cls.__name__}.{name} is not async: pass a Protocol with async methods, "
+                f"or use `await proxy[{cls.__name__}.{name}](...)`"
+            )
+    return proxy
+
+
+def _returns_async_iterator(method: Any) -> bool:
+    """A Protocol declares an async generator with a plain ``def``."""
+    hint = str(inspect.signature(method).return_annotation).partition("[")[0]
+    is_iterator = hint.endswith(("AsyncIterator", "AsyncIterable", "AsyncGenerator"))
+    return is_iterator and not inspect.iscoroutinefunction(method)
+
+
+async def _items(method: _AsyncMember, /, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
+    async with contextlib.aclosing(await method(*args, **kwargs)) as items:
+        async for item in items:
+            yield item
+
+
+class _AsyncMember:
+    """A method or an attribute of a remote object. Only the server knows which."""
+
+    def __init__(self, proxy: AsyncProxy, name: str) -> None:
+        self._proxy, self._name = proxy, name
+
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
+        return self._proxy._call(self._name, *args, **kwargs)
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        return self._proxy._call(GET_ATTRIBUTE, self._name).__await__()
+
+    async def set(self, value: Any) -> None:
+        """Assign to the remote attribute."""
+        await self._proxy._call(SET_ATTRIBUTE, self._name, value)

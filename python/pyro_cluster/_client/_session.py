@@ -1,0 +1,75 @@
+"""The session of a ``with`` block. A stock Pyro5 class has one instance per connection."""
+
+from __future__ import annotations
+
+from .._io._runtime import Runtime, log, reset_after_fork
+from .._io._semaphore import Semaphore
+from ._connection import Connection
+from ._member import Member
+
+MAX_SILENCE = 10.0
+"""Seconds for which a session waits for a server that answers nothing."""
+
+
+class Session:
+    """Keeps a block's first stateful connection while that is open. Only the holder of the turn may use it."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        self.member: Member | None = None
+        self.connection: Connection | None = None
+        self.ended = False
+        self._runtime = runtime
+        self.after_fork()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self._turn = Semaphore(self._runtime, 1)
+        self._users: set[object] = set()
+        self._posted: list[tuple[Connection, bytes]] = []
+
+    def join(self, user: object) -> None:
+        """Keep the connection open for a call or an iterator, also beyond the end of the block."""
+        self._users.add(user)
+
+    def leave(self, user: object) -> None:
+        self.end_turn(user)
+        self._users.discard(user)
+        if self.ended:
+            self.end()
+
+    def end(self) -> None:
+        self.ended = True
+        if not self._users and (connection := self.connection):
+            connection.close()
+
+    def has_turn(self, user: object) -> bool:
+        return self._turn.holds(user)
+
+    async def take_turn(self, user: object, deadline: float) -> bool:
+        """Report whether the user got the turn before the deadline. End the turn however this ends."""
+        if self.has_turn(user):
+            return True
+        self._turn.release(user)
+        return await self._turn.acquire(user, deadline)
+
+    def end_turn(self, user: object) -> None:
+        while self._posted and self.has_turn(user):
+            connection, payload = self._posted.pop()
+            try:
+                connection.stream.send_nowait(connection.request(payload, oneway=True))
+            except OSError:
+                connection.close()
+        self._turn.release(user)
+
+    def post(self, connection: Connection, payload: bytes) -> None:
+        """Send a small one-way request now, or else at the end of a turn."""
+        self._posted.append((connection, payload))
+        with self._turn.ticket() as ticket:
+            self._turn.enqueue(ticket)
+            self.end_turn(ticket)
+
+    def drop_if_broken(self) -> None:
+        if self.member and self.connection and not self.connection.stream.is_quiet():
+            log.warning("a with block has lost its connection to %s, and any session instance there", self.member.uri)
+            self.connection.close()
+            self.member = self.connection = None

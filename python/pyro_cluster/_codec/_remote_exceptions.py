@@ -1,0 +1,154 @@
+"""Remote exceptions that Pyro5 cannot rebuild, such as the application's own.
+
+The server adds keys to Pyro's dict for an exception, which other clients ignore: ``classes`` has the module and the
+qualified name of its class and of each base, ``slots`` its fields outside ``__dict__``, and ``server`` the
+address of a member that is behind the nodes.
+"""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import functools
+import sys
+from pathlib import Path
+from typing import Any
+
+import serpent
+from Pyro5 import errors, serializers
+
+from .._errors import RemoteError
+from .._state._graph import slots
+from . import _packed, _serpent, _values
+from ._hints import Hint
+from ._values import Serializer
+
+_GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
+
+
+class RemoteTraceback(Exception):
+    """The ``__cause__`` of a remote exception. It makes the server's frames a part of the client's traceback."""
+
+
+def dump(serializer: Serializer, error: BaseException, server: str | None = None, typed: bool = False) -> bytes:
+    described = _describe(error)
+    if typed and isinstance(described, dict):
+        with contextlib.suppress(Exception):
+            return dump(serializer, error, server)
+        described = Hint.of(Any, "exception").dump(described, serializer.serializer_id)  # such as UUIDs as keys
+    if server and isinstance(described, dict):
+        described["server"] = server
+    if isinstance(described, dict) and "slots" in described:
+        with contextlib.suppress(Exception):  # a field that the serializer refuses must not cost the exception
+            return _values.dump(serializer, described)
+        del described["slots"]
+    return _values.dump(serializer, described)
+
+
+def _describe(error: BaseException) -> object:
+    if isinstance(error, tuple(getattr(serpent, "_special_classes_registry", ()))):
+        return error  # the application has its own encoding for it
+    data = serializers.SerializerBase.class_to_dict(error)
+    if not data.get("__exception__"):
+        return error
+    cls = type(error)
+    if isinstance(error, _GROUP):
+        data["args"] = (error.message, [_describe(each) for each in error.exceptions])
+    elif cls.__module__.startswith("pydantic") and not error.args:
+        data["args"] = (str(error),)
+    if cls.__module__ not in ("builtins", "Pyro5.errors"):
+        bases = [base for base in cls.__mro__ if issubclass(base, Exception) and base is not Exception]
+        data["classes"] = [[_importable(base.__module__), base.__qualname__] for base in bases]
+        if fields := {name: getattr(error, name) for name in _slots(cls) if hasattr(error, name)}:
+            data["slots"] = {name: value for name, value in fields.items() if _packed.is_plain([value])}
+    return data
+
+
+def _slots(cls: type) -> list[str]:
+    return slots(cls) + (["errno", "strerror"] if issubclass(cls, OSError) else [])
+
+
+def _importable(module: str) -> str:
+    """Return the name under which other programs import a module of this one."""
+    if module not in ("__main__", "__mp_main__"):
+        return module
+    main = sys.modules.get(module)
+    if spec := getattr(main, "__spec__", None):
+        return str(spec.name)
+    return Path(getattr(main, "__file__", None) or module).stem
+
+
+def load(serializer: Serializer, payload: bytes) -> BaseException:
+    """Return the exception in a payload, or raise SerializeError."""
+    error = data = None
+    with contextlib.suppress(Exception):  # Pyro5 calls constructors, which raise all kinds
+        error = serializer.loads(payload)
+    if error is None or b"server" in payload:
+        with contextlib.suppress(Exception):
+            data = _values.parse(serializer.serializer_id, payload)
+            error = _rebuild(data) if error is None else error
+    if not isinstance(error, BaseException):
+        raise errors.SerializeError(f"the remote exception cannot be read: {payload[:200]!r}")
+    if isinstance(data, dict) and data.get("__exception__") and "server" in data:
+        with_remote_traceback(error, data["server"])
+    return error
+
+
+def with_remote_traceback(error: BaseException, server: object) -> BaseException:
+    lines = vars(error).get("_pyroTraceback")
+    if lines and isinstance(lines, list | tuple) and error.__cause__ is None:
+        cause = RemoteTraceback(f"on the server {server}\n{''.join(map(str, lines)).rstrip()}")
+        BaseException.__setattr__(error, "__cause__", cause)  # it may be a frozen dataclass
+    return error
+
+
+def _rebuild(data: dict[str, Any]) -> Exception:
+    """Use a class that this process has imported already. Nothing is imported, and no ``__init__`` of its own runs."""
+    name, args = str(data["__class__"]), tuple(data["args"])
+    own, *bases = [_imported(*each) for each in data.get("classes", ())] or [None]
+    module, _, short_name = name.rpartition(".")
+    cls = _imported(module, short_name) if own is None else own
+    if any(each and issubclass(each, _GROUP) for each in (cls, *bases)):
+        args = (args[0], [_rebuild(each) for each in args[1]])
+    error = None
+    if cls is not None:
+        with contextlib.suppress(TypeError):  # it wants other arguments than it keeps
+            if cls.__module__ == "builtins":
+                error = cls(*_serpent.restore_bytes(args))
+            else:
+                error = cls.__new__(cls, *args)
+                BaseException.__setattr__(error, "args", args)
+    if error is None:
+        error = _stand_in([base for base in bases if base], name, args)
+    vars(error).update(data["attributes"])
+    for name, value in data.get("slots", {}).items():
+        if name in _slots(type(error)) and getattr(error, name, ...) is not value:
+            BaseException.__setattr__(error, name, _serpent.restore_bytes(value))
+    return error
+
+
+def _imported(module: str, qualified_name: str) -> type[Exception] | None:
+    found: object = sys.modules.get(module)
+    if found is None and module == _importable("__main__"):
+        found = sys.modules.get("__main__")
+    for part in qualified_name.split("."):
+        found = getattr(found, "__dict__", {}).get(part)
+    return found if isinstance(found, type) and issubclass(found, Exception) else None
+
+
+def _stand_in(bases: list[Any], name: str, args: tuple[Any, ...]) -> Exception:
+    """Return a RemoteError that is also an instance of the nearest base class that allows it."""
+    for base in bases:
+        with contextlib.suppress(TypeError):
+            error: Exception = base.__new__(_remote_subclass(base), *args)
+            BaseException.__setattr__(error, "args", (name, *args))
+            return error
+    return RemoteError(name, *args)
+
+
+@functools.lru_cache(maxsize=256)
+def _remote_subclass(base: Any) -> type[Exception]:
+    def reduce(error: Exception) -> object:
+        return _stand_in, ([base], error.args[0], error.args[1:]), vars(error)
+
+    return type("RemoteError", (RemoteError, base), {"__module__": RemoteError.__module__, "__reduce__": reduce})

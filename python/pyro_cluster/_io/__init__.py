@@ -1,0 +1,1 @@
+"""The seam between the client's logic and threads or asyncio: sockets, TLS, DNS and timers."""

@@ -1,0 +1,281 @@
+"""The runtime for asyncio."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import math
+import socket
+import time
+from collections.abc import Callable, Coroutine
+from typing import Any, cast
+
+from .._errors import Closed
+from ._dns import HostResolver, Lookup
+from ._runtime import Address, T, poller, report, reset_after_fork
+
+_TIMER_SLACK = 0.005  # seconds by which a timeout may be late, so that many share one scan
+
+
+class AsyncioRuntime:
+    """Implements :class:`Runtime` on the event loop that uses it first."""
+
+    def __init__(self) -> None:
+        self.closed = False
+        self._resolver = HostResolver()  # the loop's would queue behind the application's work in the default executor
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._streams: set[_Stream] = set()
+        self._tasks: set[asyncio.Task[object]] = set()
+        self.waiters = _Waiters()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        # Parent and child share the loop's epoll instance, so the child must not close transports.
+        for stream in self._streams:
+            stream.transport = None
+        self._loop = None
+        self._streams, self._tasks, self.waiters = set(), set(), _Waiters()
+
+    def loop(self) -> asyncio.AbstractEventLoop:
+        loop = asyncio.get_running_loop()
+        if self._loop is None:
+            self._loop = loop
+        elif self._loop is not loop:
+            raise RuntimeError("this cluster connection belongs to another event loop: connect again in this one")
+        return loop
+
+    async def resolve(self, host: str, deadline: float) -> list[str]:
+        return await self._resolver.resolve(host, deadline, self._join)
+
+    async def _join(self, lookup: Lookup, timeout: float | None) -> None:
+        loop, done = self.loop(), self.event()
+
+        def wake() -> None:
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(done.set)
+
+        lookup.listeners.add(wake)
+        try:
+            if lookup.answer is None:
+                await done.wait(timeout)
+        finally:
+            lookup.listeners.discard(wake)
+
+    async def open(self, address: Address, deadline: float) -> _Stream:
+        if self.closed:
+            raise Closed
+        loop, stream = self.loop(), _Stream(self)
+        try:
+            if isinstance(address, str):
+                await self._until(deadline, loop.create_unix_connection(lambda: stream, address))
+            else:
+                await self._until(deadline, loop.create_connection(lambda: stream, *address))
+        except BaseException:
+            stream.close()
+            raise
+        return stream
+
+    async def _until(self, deadline: float, work: Coroutine[Any, Any, T]) -> T:
+        """Like asyncio.wait_for, which can swallow a cancellation before Python 3.12."""
+
+        def finished(task: asyncio.Task[T]) -> None:
+            self._tasks.discard(task)
+            done.set()
+            if not task.cancelled():
+                task.exception()  # the caller may have left
+
+        task, done = self.loop().create_task(work), self.event()
+        task.add_done_callback(finished)
+        self._tasks.add(task)
+        try:
+            if not await done.wait(deadline - time.monotonic()):
+                raise TimeoutError("timed out")
+            return task.result()
+        finally:
+            task.cancel()
+
+    async def sleep(self, seconds: float) -> None:
+        await self.event().wait(seconds)
+
+    def event(self) -> _Event:
+        return _Event(self)
+
+    def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
+        def finished(task: asyncio.Task[object]) -> None:
+            self._tasks.discard(task)
+            if not task.cancelled() and (error := task.exception()):
+                report(self, name, error)
+
+        try:
+            task = self.loop().create_task(work, name=f"pyro_cluster: {name}")
+        except RuntimeError:
+            work.close()
+            raise
+        task.add_done_callback(finished)
+        self._tasks.add(task)
+
+    async def close(self) -> None:
+        self.closed = True
+        self.waiters.wake_all()
+        for stream in self._streams.copy():
+            stream.close()
+        tasks = self._tasks - {asyncio.current_task()}
+        for task in tasks:
+            task.cancel()
+        if tasks:
+            await asyncio.wait(tasks)
+        await asyncio.sleep(0)  # transports close their sockets in the next iteration of the loop
+
+
+def _resolve(waiter: asyncio.Future[bool], result: bool) -> None:
+    if not waiter.done():
+        waiter.set_result(result)
+
+
+class _Waiters(dict[asyncio.Future[bool], float]):
+    """Futures with their deadlines. They share one timer, since a timer for each call costs as much as its I/O."""
+
+    _timer: asyncio.TimerHandle | None = None
+    _due = math.inf
+
+    def add(self, loop: asyncio.AbstractEventLoop, deadline: float) -> asyncio.Future[bool]:
+        """Return a future that becomes False at the deadline. Delete it after the wait."""
+        waiter = loop.create_future()
+        self[waiter] = deadline
+        if deadline < self._due:
+            self._arm(loop, deadline)
+        return waiter
+
+    def wake_all(self) -> None:
+        for waiter in self:
+            _resolve(waiter, True)
+
+    def _arm(self, loop: asyncio.AbstractEventLoop, due: float) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._due = due
+        self._timer = loop.call_later(due - time.monotonic(), self._expire, loop, context=contextvars.Context())
+
+    def _expire(self, loop: asyncio.AbstractEventLoop) -> None:
+        now, self._due = time.monotonic(), math.inf
+        for waiter in [waiter for waiter, deadline in self.items() if deadline <= now]:
+            _resolve(waiter, False)
+        if (due := min(filter(now.__lt__, self.values()), default=math.inf)) != math.inf:
+            self._arm(loop, max(due, now + _TIMER_SLACK))
+
+
+class _Stream(asyncio.BufferedProtocol):
+    def __init__(self, runtime: AsyncioRuntime) -> None:
+        self.transport: asyncio.Transport | None = None
+        self._runtime = runtime
+        self._buffer = memoryview(bytearray(65536))
+        self._received: list[bytes] = []
+        self._writable = True
+        self._waiter: asyncio.Future[bool] | None = None
+        self._error: Exception | None = None
+        self._poll: Callable[[float | None], object]
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.transport = cast(asyncio.Transport, transport)
+        self.transport.set_write_buffer_limits(high=1, low=0)  # a oneway call is sent when send() returns
+        sock = transport.get_extra_info("socket")
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        self._poll = poller(sock.fileno())
+        self._runtime._streams.add(self)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.transport, self._error = None, exc
+        self._runtime._streams.discard(self)
+        self._wake()
+
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self._received.append(bytes(self._buffer[:nbytes]))
+        self._wake()
+
+    def pause_writing(self) -> None:
+        self._writable = False
+
+    def resume_writing(self) -> None:
+        self._writable = True
+        self._wake()
+
+    def _wake(self) -> None:
+        if self._waiter is not None:
+            _resolve(self._waiter, True)
+
+    def _open_transport(self) -> asyncio.Transport:
+        if self.transport is None:
+            raise self._error or ConnectionResetError("the connection was closed")
+        return self.transport
+
+    async def _progress(self, deadline: float) -> None:
+        self._open_transport()
+        waiters = self._runtime.waiters
+        waiter = self._waiter = waiters.add(self._runtime.loop(), deadline)
+        try:
+            if not await waiter and not (self._received and self._writable):
+                raise TimeoutError("timed out")
+        finally:
+            del waiters[waiter]
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        self._runtime.loop()  # refuse another loop before anything is sent
+        self.send_nowait(data)
+        while not self._writable:
+            await self._progress(deadline)
+        if self.transport is not None and self.transport.is_closing() and not self._received:
+            raise ConnectionResetError("the connection was closed")  # write() drops the data silently
+
+    def send_nowait(self, data: bytes) -> None:
+        self._open_transport().write(data)
+
+    async def receive(self, deadline: float) -> bytes:
+        while not self._received:
+            await self._progress(deadline)
+        data = b"".join(self._received)
+        self._received.clear()
+        return data
+
+    def is_quiet(self) -> bool:
+        # Ask the socket, too: the loop may not have run since the server closed it.
+        return not (self.transport is None or self.transport.is_closing() or self._received or self._poll(0))
+
+    def close(self) -> None:
+        if self.transport is not None:
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                self.transport.abort()
+
+
+class _Event:
+    def __init__(self, runtime: AsyncioRuntime) -> None:
+        self._runtime = runtime
+        self._flag = False
+        self._waiters: set[asyncio.Future[bool]] = set()
+
+    def set(self) -> None:
+        self._flag = True
+        for waiter in self._waiters:
+            _resolve(waiter, True)
+
+    def clear(self) -> None:
+        self._flag = False
+
+    def is_set(self) -> bool:
+        return self._flag
+
+    async def wait(self, timeout: float | None = None) -> bool:
+        timed = self._runtime.waiters
+        waiter = timed.add(self._runtime.loop(), math.inf if timeout is None else time.monotonic() + timeout)
+        self._waiters.add(waiter)
+        try:
+            woken = self._flag or self._runtime.closed or await waiter
+        finally:
+            self._waiters.discard(waiter)
+            del timed[waiter]
+        if self._runtime.closed:
+            raise Closed
+        return woken or self._flag

@@ -1,0 +1,198 @@
+"""The runtime for threads. Its coroutines block, and never suspend."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import threading
+import time
+from collections.abc import Coroutine
+from typing import Any
+
+from .._errors import Closed
+from ._dns import HostResolver, Lookup
+from ._runtime import Address, poller, report, reset_after_fork, run, time_left
+
+_JOIN_TIMEOUT = 0.25  # a thread that is connecting cannot be woken
+_MAX_POLL = 86400.0  # poll() takes its milliseconds as a C int
+
+
+class BlockingRuntime:
+    """Implements :class:`Runtime` with sockets and daemon threads."""
+
+    def __init__(self) -> None:
+        self.closed = False
+        self._resolver = HostResolver()
+        self._streams: set[_Stream] = set()
+        self._threads: set[threading.Thread] = set()
+        self._waiters: set[threading.Event] = set()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        for stream in self._streams:
+            stream.socket.close()  # no shutdown: the parent goes on using the connection
+        self._streams.clear()
+        self._threads.clear()
+        self._waiters.clear()
+
+    async def resolve(self, host: str, deadline: float) -> list[str]:
+        return await self._resolver.resolve(host, deadline, self._join)
+
+    async def _join(self, lookup: Lookup, timeout: float | None) -> None:
+        lookup.join(timeout)
+
+    async def open(self, address: Address, deadline: float) -> _Stream:
+        if self.closed:
+            raise Closed
+        stream = _Stream(_connect(address, deadline), self._streams)
+        if self.closed:
+            stream.close()
+            raise Closed
+        return stream
+
+    async def sleep(self, seconds: float) -> None:
+        await self.event().wait(seconds)
+
+    def event(self) -> _Event:
+        return _Event(self)
+
+    def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
+        def main() -> None:
+            self._threads.add(thread)
+            try:
+                run(work)
+            except Exception as error:  # noqa: BLE001 (it is logged)
+                report(self, name, error)
+            finally:
+                self._threads.discard(thread)
+
+        thread = threading.Thread(target=main, name=f"pyro_cluster: {name}", daemon=True)
+        try:
+            thread.start()
+        except RuntimeError:
+            work.close()
+            raise
+
+    async def close(self) -> None:
+        self.closed = True
+        for waiter in self._waiters.copy():
+            waiter.set()
+        for stream in self._streams.copy():
+            stream.close()
+        deadline = time.monotonic() + _JOIN_TIMEOUT
+        for thread in self._threads - {threading.current_thread()}:
+            thread.join(time_left(deadline))
+
+
+def _connect(address: Address, deadline: float) -> socket.socket:
+    with contextlib.ExitStack() as on_error:
+        if isinstance(address, str):
+            sock = on_error.enter_context(socket.socket(socket.AF_UNIX))
+            sock.settimeout(time_left(deadline))
+            sock.connect(address)
+        else:
+            sock = on_error.enter_context(socket.create_connection(address, time_left(deadline)))
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        on_error.pop_all()
+    return sock
+
+
+class _Stream:
+    """A non-blocking socket and poll(): fewer system calls than a socket timeout for each operation."""
+
+    def __init__(self, sock: socket.socket, registry: set[_Stream]) -> None:
+        sock.setblocking(False)
+        self.socket = sock
+        self._poll = poller(sock.fileno())
+        self._waiting = False
+        self._closed = False
+        self._unsent: bytes | memoryview = b""
+        self._registry = registry
+        registry.add(self)
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        if data:
+            try:
+                sent = self.socket.send(data)
+            except BlockingIOError:
+                sent = 0
+            if sent == len(data):
+                return
+            self._unsent = memoryview(data)[sent:]
+        self._waiting = True
+        try:
+            while self._unsent:
+                self.socket.settimeout(time_left(deadline))
+                self._unsent = self._unsent[self.socket.send(self._unsent) :] or b""
+            self.socket.setblocking(False)
+        except BlockingIOError:  # no time was left
+            raise TimeoutError("timed out") from None
+        finally:
+            self._waiting = False
+
+    def send_nowait(self, data: bytes) -> None:
+        self.socket.sendall(data)
+
+    async def receive(self, deadline: float) -> bytes:
+        self._waiting = True
+        try:
+            while not self._closed:
+                left = deadline - time.monotonic()
+                if not self._poll(1000 * min(left, _MAX_POLL) if left > 0 else 0):
+                    if left <= _MAX_POLL:
+                        raise TimeoutError("timed out")
+                    continue
+                try:
+                    data = self.socket.recv(65536)
+                except BlockingIOError:
+                    continue
+                if not data:
+                    break
+                return data
+            raise ConnectionResetError("the connection was closed")
+        finally:
+            self._waiting = False
+
+    def is_quiet(self) -> bool:
+        return not self._closed and self.socket.fileno() >= 0 and not self._poll(0)
+
+    def close(self) -> None:
+        self._closed = True
+        with contextlib.suppress(OSError):
+            self.socket.shutdown(socket.SHUT_RDWR)
+        # A thread that waits wakes up and calls close() itself. Until then its descriptor must not be reused.
+        if not self._waiting:
+            self._registry.discard(self)
+            self.socket.close()
+
+
+class _Event:
+    def __init__(self, runtime: BlockingRuntime) -> None:
+        self._runtime = runtime
+        self._flag = False
+        self._waiters: set[threading.Event] = set()
+
+    def set(self) -> None:
+        self._flag = True
+        for waiter in self._waiters.copy():
+            waiter.set()
+
+    def clear(self) -> None:
+        self._flag = False
+
+    def is_set(self) -> bool:
+        return self._flag
+
+    async def wait(self, timeout: float | None = None) -> bool:
+        waiter = threading.Event()  # one for each wait, so that both set() and close() can end it
+        self._waiters.add(waiter)
+        self._runtime._waiters.add(waiter)
+        try:
+            woken = self._flag or self._runtime.closed or waiter.wait(timeout and min(timeout, threading.TIMEOUT_MAX))
+        finally:
+            self._waiters.discard(waiter)
+            self._runtime._waiters.discard(waiter)
+        if self._runtime.closed:
+            raise Closed
+        return woken

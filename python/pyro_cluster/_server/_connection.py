@@ -1,0 +1,108 @@
+"""The server's end of a connection: reads messages within a size limit, and writes replies."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import socket
+import time
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from Pyro5 import errors, protocol, socketutil
+from Pyro5.callcontext import current_context
+
+from .._codec._wire import HEADER_SIZE, PREFIX, Message, encode
+from .._io._runtime import poller
+from ._context import Identity
+
+_FIRST_READ = 1 << 14  # an idle connection has this much allocated
+_CHUNK = 1 << 20
+
+
+class Connection(socketutil.SocketConnection):  # type: ignore[misc]
+    """Methods see it as ``current_context.client``."""
+
+    def __init__(self, sock: socket.socket, peer: Any) -> None:
+        super().__init__(sock)
+        self.peer = peer
+        self.is_ours = False  # a stock proxy may send on annotations that it does not know
+        self.fresh_ids = _random_ids()
+        self._received = b""
+        self.credentials: object = None  # what the validator made of the handshake
+        self.snapshot: Iterator[bytes] = iter(())  # the frames that a leader has yet to fetch from a replica
+        self.packs = False  # whether the handshake has allowed packed messages
+        self.idle_since: float | None = time.monotonic()  # None during a request
+        subject = (self.getpeercert() or {}).get("subject", ())
+        self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
+
+    def read_header(self, *types: int) -> Message:
+        while len(self._received) < HEADER_SIZE:
+            if self._received and not PREFIX.startswith(self._received[: len(PREFIX)]):
+                raise errors.ProtocolError("invalid message or protocol version")
+            self._received += self._receive(_FIRST_READ)
+        message = Message(self._received)
+        if message.type not in types:
+            raise errors.ProtocolError(f"unexpected message of type {message.type}")
+        return message
+
+    def read_body(self, message: Message, limit: int | None) -> None:
+        """Complete the message. After MessageTooLargeError the connection is still usable."""
+        received, size = self._received, message.size - HEADER_SIZE
+        self._received = received[message.size :]
+        fits = limit is None or size <= limit
+        if (missing := message.size - len(received)) > 0:
+            chunks = [received]
+            while missing:  # even if it is too large: a client reads no reply before it has sent everything
+                missing -= len(chunk := self._receive(min(missing, _CHUNK)))
+                if fits:
+                    chunks.append(chunk)
+            received = b"".join(chunks)
+        if not fits:
+            raise errors.MessageTooLargeError(f"the message has {size} bytes, and the server takes {limit}")
+        message.complete(received, limit)
+
+    def _receive(self, size: int) -> bytes:
+        data: bytes = self.sock.recv(size)
+        if not data:
+            raise errors.ConnectionClosedError("the client has closed the connection")
+        return data
+
+    def is_lost(self) -> bool:
+        """Report whether the client is known to have hung up. Only the connection's own thread may ask."""
+        try:
+            return bool(poller(self.sock.fileno())(0)) and not socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
+        except (OSError, ValueError):
+            return True
+
+    def hidden_address(self) -> str | None:
+        """Return this server's address if it is a primary, whose callers see only the nodes."""
+        if self.credentials is None or not self.packs:
+            return None
+        host, port = self.sock.getsockname()[:2]
+        return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+    def hang_up(self) -> None:
+        """End the connection from any thread."""
+        with contextlib.suppress(OSError):
+            socket.socket.shutdown(self.sock, socket.SHUT_RDWR)  # SSLSocket's own would switch off encryption
+
+
+def _random_ids() -> Iterator[bytes]:
+    while True:
+        batch = os.urandom(1024)  # it releases the GIL, which is costly among busy threads
+        for at in range(0, len(batch), 16):
+            yield batch[at : at + 16]
+
+
+def reply_to(
+    request: Message,
+    payload: bytes,
+    annotations: Mapping[str, bytes] | None = None,
+    *,
+    flags: int = 0,
+    kind: int = protocol.MSG_RESULT,
+) -> bytes:
+    correlation_id = current_context.correlation_id
+    echo = correlation_id.bytes if correlation_id else b""
+    return encode(kind, flags, request.seq, request.serializer_id, payload, annotations, echo)

@@ -1,0 +1,281 @@
+"""The listener of a server: accepts connections, reads their requests, and shuts down gracefully."""
+
+from __future__ import annotations
+
+import errno
+import logging
+import os
+import socket
+import ssl
+import sys
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+from Pyro5 import config, errors, protocol, serializers, socketutil
+
+from .._codec._encoding import PACKED
+from .._io._runtime import reset_after_fork
+from .._settings import _token
+from ._capacity import ShuttingDown
+from ._connection import Connection, reply_to
+from ._dispatch import Dispatcher, refusal, serializer_of
+from ._guard import GREETING
+from ._reactor import REACTOR
+from ._stats import NOT_EXECUTED, STATS, UNKNOWN
+
+if sys.platform != "win32":
+    import resource
+
+log = logging.getLogger("pyro_cluster.serve")
+
+MAX_CONNECTIONS = 10_000
+MAX_HANDSHAKE_BYTES = 64 << 10
+_HANDSHAKE_TIMEOUT = 10.0
+_REFUSAL_TIMEOUT = 1.0  # for a handshake beyond max_connections
+_SPARE_FILES = 12  # few enough for 1,000 clients within the common limit of 1,024
+_MIN_IDLE = 1.0  # seconds; on a connection that was used since, a request may be on its way
+_POLL_INTERVAL = 0.05  # while draining
+_QUIET = 0.3  # seconds without a request, after which no more are taken to be on their way
+_GRACE = 1.0  # the longest that clients get to notice that the server has left
+
+
+class Daemon:
+    """Serves each connection in a thread of its own, from ``start`` until ``close``.
+
+    A connection to which ``validate`` gives credentials is exempt from both limits, and never closed as idle.
+    """
+
+    def __init__(
+        self,
+        host: str,
+        port: int,
+        *,
+        dispatcher: Dispatcher,
+        contracts: bytes,
+        tls: Callable[[], ssl.SSLContext | None] = lambda: None,
+        validate: Callable[[Any], object] = lambda _: None,
+        deadlines: bool = True,
+        max_connections: int = MAX_CONNECTIONS,
+        max_request_bytes: int | None = None,
+        max_handshake_bytes: int = MAX_HANDSHAKE_BYTES,
+    ) -> None:
+        self._listener: socket.socket = socketutil.create_socket(
+            bind=(host, port), reuseaddr=config.SOCK_REUSE, noinherit=True
+        )
+        self.port: int = self._listener.getsockname()[1]
+        self._dispatcher = dispatcher
+        self._activity, self._iterators = dispatcher.activity, dispatcher.iterators
+        self._deadlines = deadlines
+        self._max_connections, self._max_request_bytes = max_connections, max_request_bytes
+        self._max_handshake_bytes = max_handshake_bytes
+        self._admitting = threading.Lock()
+        self._contracts = contracts
+        self._tls = tls
+        self._validate = validate
+        self._connections: set[Connection] = set()
+        self._draining = False
+        self._highest_fd = 0
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        """Close the child's copies of the sockets, or clients would not notice the death of the parent."""
+        self._listener.close()
+        for connection in self._connections:
+            connection.sock.close()  # no shutdown: the parent goes on using it
+
+    def start(self) -> None:
+        self._listener.listen(socket.SOMAXCONN)
+        REACTOR.watch(self._listener, self._accept)
+
+    def drain(self, deadline: float) -> bool:
+        """Refuse new calls, and report whether all calls and iterators ended before the deadline."""
+        self._wait_until_quiet(min(deadline, time.monotonic() + _GRACE))
+        self._stop_accepting()
+        self._dispatcher.capacity.drain()
+        return self._wait_until_quiet(deadline)
+
+    def close(self) -> None:
+        self._stop_accepting()
+        if self._dispatcher.capacity.close():
+            time.sleep(_QUIET)  # for the refusals to be sent
+        self._iterators.close_all()  # first, so that generators clean up in this thread, before the process exits
+        for connection in self._connections.copy():
+            connection.hang_up()
+
+    def _stop_accepting(self) -> None:
+        self._draining = True
+        REACTOR.unwatch(self._listener)
+
+    def _wait_until_quiet(self, deadline: float) -> bool:
+        began = time.monotonic()
+        while self._iterators.readers() or self._activity.quiet_for(began) < _QUIET:
+            if time.monotonic() >= deadline:
+                return False
+            time.sleep(_POLL_INTERVAL)
+        return True
+
+    def _accept(self) -> None:
+        try:
+            sock, peer = self._listener.accept()
+            self._keep_files_free(sock.fileno())
+            threading.Thread(
+                target=self._serve, args=[sock, peer], name=f"pyro-cluster client {peer[0]}", daemon=True
+            ).start()
+        except BlockingIOError:
+            return
+        except (OSError, RuntimeError) as error:  # out of files or threads, for now
+            out_of_files = isinstance(error, OSError) and error.errno == errno.EMFILE
+            if self._draining or (out_of_files and _raise_file_limit()):
+                return
+            log.warning("cannot accept a connection: %s", error)
+            if out_of_files or isinstance(error, RuntimeError):
+                self._close_idlest()
+            time.sleep(0.1)  # the other listeners of the process would fail alike
+
+    def _keep_files_free(self, newest: int) -> None:
+        """Leave the application some files. Descriptors are the lowest free, so a high one shows a shortage."""
+        if sys.platform != "win32":
+            self._highest_fd = max(self._highest_fd, newest)
+            most = resource.getrlimit(resource.RLIMIT_NOFILE)[0] - _SPARE_FILES
+            if 0 < most <= self._highest_fd and not _raise_file_limit():
+                try:
+                    excess = len(os.listdir("/dev/fd")) - most
+                except OSError:
+                    excess = _SPARE_FILES if newest >= most else 1
+                for _ in range(excess):
+                    self._close_idlest()
+
+    def _close_idlest(self) -> bool:
+        """Make room for a connection. Idle ones stay until then, because stock proxies do not reconnect."""
+        latest = time.monotonic() - _MIN_IDLE
+        idle = {
+            connection: since
+            for connection in self._connections.copy() - self._iterators.readers()
+            if connection.credentials is None and (since := connection.idle_since) is not None and since <= latest
+        }
+        if idle:
+            idlest = min(idle, key=idle.__getitem__)
+            self._connections.discard(idlest)
+            idlest.hang_up()
+        return bool(idle)
+
+    def _admit(self, connection: Connection) -> bool:
+        with self._admitting:
+            if len(self._connections) >= self._max_connections and not self._close_idlest():
+                return False
+            self._connections.add(connection)
+            return True
+
+    def _serve(self, sock: socket.socket, peer: object) -> None:
+        end, plain = "failed", False
+        try:
+            with sock, self._open(sock, peer) as connection:
+                try:
+                    if self._handshake(connection):
+                        end, plain = "closed", connection.sock is sock
+                        STATS.count_connection("opened", plain)
+                        connection.settimeout(None)
+                        while self._answer(connection):
+                            pass
+                finally:
+                    self._connections.discard(connection)
+                    self._iterators.detach(connection)
+        except ssl.SSLError as error:
+            log.warning("TLS with %s: %s", peer, error)
+        except (OSError, errors.CommunicationError) as error:
+            log.debug("connection from %s ended: %s", peer, error)
+        finally:
+            STATS.count_connection(end, plain)
+
+    def _open(self, sock: socket.socket, peer: object) -> Connection:
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)  # nodes send several requests at once
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, True)
+        sock.settimeout(_HANDSHAKE_TIMEOUT)
+        if context := self._tls():
+            sock = context.wrap_socket(sock, server_side=True)
+        return Connection(sock, peer)
+
+    def _handshake(self, connection: Connection) -> bool:
+        if not (admitted := self._admit(connection)):
+            connection.settimeout(_REFUSAL_TIMEOUT)
+        request = connection.read_header(protocol.MSG_CONNECT)
+        try:
+            connection.read_body(request, self._max_handshake_bytes)
+            serializer = serializer_of(request)
+            hello = serializer.loads(request.data)
+            connection.credentials = self._validate(hello["handshake"])
+            if not admitted:
+                if connection.credentials is None:  # the message begins like that of a full Pyro5 daemon
+                    STATS.count_connection("refused")
+                    raise errors.DaemonError(f"no free workers: all {self._max_connections} connections are in use")
+                self._connections.add(connection)
+            meta = self._dispatcher.metadata(hello["object"])
+            if guard := self._dispatcher.guard:
+                token = bytes(request.annotations.get(_token.ANNOTATION, b""))
+                connection.identity = guard.authenticate(connection, hello["object"], token)
+            payload = serializer.dumps({"handshake": GREETING if guard else "hello", "meta": meta})
+        except Exception as error:  # noqa: BLE001 - the client gets the reason
+            if request.serializer_id not in serializers.serializers_by_id:
+                request.serializer_id = serializers.MarshalSerializer.serializer_id
+            connection.send(reply_to(request, serializer_of(request).dumps(str(error)), kind=protocol.MSG_CONNECTFAIL))
+            return False
+        annotations = {"PCCT": self._contracts, "PCNS": b""}
+        if PACKED in request.annotations:
+            annotations[PACKED] = b""
+            connection.packs = True
+        elif connection.credentials is not None and isinstance(hello["handshake"], dict):
+            connection.packs = "packed" in hello["handshake"]  # the leader, in primary mode
+        connection.is_ours = "PCAB" in request.annotations
+        if connection.is_ours:
+            annotations["PCCI"] = b""
+            if self._deadlines:
+                annotations["PCDL"] = b""
+        connection.send(reply_to(request, payload, annotations, kind=protocol.MSG_CONNECTOK))
+        return True
+
+    def _answer(self, connection: Connection) -> bool:
+        """Serve the next request, and report whether the connection stays open."""
+        request = connection.read_header(protocol.MSG_INVOKE, protocol.MSG_PING)
+        oneway = request.flags & protocol.FLAGS_ONEWAY
+        connection.idle_since = None
+        self._activity.begin()
+        try:
+            connection.read_body(request, self._max_request_bytes if connection.credentials is None else None)
+            if request.type == protocol.MSG_PING:
+                connection.send(reply_to(request, b"pong", kind=protocol.MSG_PING))
+            elif oneway:
+                self._dispatcher.dispatch(connection, request)
+            elif self._draining and connection not in self._iterators.readers():
+                reason = errors.ConnectionClosedError(str(ShuttingDown()))
+                self._refuse(connection, request, reason)
+                return False
+            else:
+                connection.sock.sendall(self._dispatcher.dispatch(connection, request))
+        except errors.MessageTooLargeError as error:
+            self._refuse(connection, request, error)
+        finally:
+            self._activity.end()
+            connection.idle_since = time.monotonic()
+        return True
+
+    def _refuse(self, connection: Connection, request: Any, reason: Exception) -> None:
+        STATS.count_call(self._dispatcher.name, UNKNOWN, NOT_EXECUTED, 0.0, request.size, 0)
+        if request.flags & protocol.FLAGS_ONEWAY:
+            log.warning("dropped a one-way call from %s: %s", connection.peer, reason)
+        else:
+            connection.send(refusal(request, reason))
+
+
+def _raise_file_limit() -> bool:
+    """Double the soft limit on open files, within the hard one. Report whether it grew."""
+    if sys.platform == "win32":
+        return False
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = 2 * soft if hard == resource.RLIM_INFINITY else min(2 * soft, hard)
+    try:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+    except (OSError, ValueError):
+        return False
+    return wanted > soft

@@ -1,0 +1,343 @@
+"""Turns a request into a call, and its outcome into a reply. Every kind of call goes through here."""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import logging
+import marshal
+import math
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
+
+from Pyro5 import client, config, core, errors, protocol, serializers
+from Pyro5.callcontext import current_context
+
+from .._codec import _codes, _remote_exceptions
+from .._codec._encoding import ServerCodec
+from .._contract import Contract, contract_of
+from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
+from ._capacity import Capacity, Overloaded, ShuttingDown, Stalled
+from ._connection import Connection, reply_to
+from ._context import CURRENT, CallInfo, Identity
+from ._expose import Interface, Operation
+from ._guard import Guard
+from ._iterators import Iterators
+from ._runner import contain
+from ._stats import EXCEPTION, NOT_EXECUTED, OK, STATS, Totals
+
+log = logging.getLogger("pyro_cluster.serve")
+
+MAX_ONEWAY = 1000
+_LOG_INTERVAL = 10.0  # seconds between two tracebacks of one method and class of exception
+
+
+class Activity:
+    """Counts the calls in progress."""
+
+    def __init__(self) -> None:
+        self._running: list[None] = []  # an atomic counter
+        self._ended = 0.0
+
+    def begin(self) -> None:
+        self._running.append(None)
+
+    def end(self) -> None:
+        self._ended = time.monotonic()
+        self._running.pop()
+
+    def quiet_for(self, since: float) -> float:
+        return 0.0 if self._running else time.monotonic() - max(since, self._ended)
+
+
+class Dispatcher:
+    """Serves one object and ``Pyro.Daemon``. ``run`` executes the object's calls; ``extra`` are further methods."""
+
+    def __init__(
+        self,
+        name: str,
+        interface: Interface,
+        run: Callable[[Operation], Any],
+        extra: Mapping[str, Callable[..., Any]] | None = None,
+        capacity: Capacity | None = None,
+        max_oneway: int = MAX_ONEWAY,
+        interceptors: Sequence[Interceptor] = (),
+        guard: Guard | None = None,
+    ) -> None:
+        extra = extra or {}
+        if clash := extra.keys() & (interface.methods.keys() | interface.properties.keys()):
+            raise TypeError(f"the name {min(clash)} is reserved for replication")
+        if name == core.DAEMON_NAME:
+            raise errors.DaemonError(f"the name {name} is reserved")
+        self.activity = Activity()
+        self.totals = Totals()
+        self.latest_error = 0.0, ""  # its time and text
+        self.guard = guard
+        self.iterators = Iterators(self._log, guard)
+        self.name, self._interface, self._run = name, interface, run
+        self._reads = {"__getattr__"} | {
+            name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
+        }
+        self.capacity = capacity or Capacity(None)
+        self._interceptors = interceptors
+        self._oneway = threading.Semaphore(max_oneway)
+        self._log_lock = threading.Lock()
+        self._logged: dict[tuple[str, str], float] = {}
+        self._builtins: dict[str, Mapping[str, Callable[..., Any]]] = {
+            core.DAEMON_NAME: {
+                "ping": lambda: None,
+                "registered": lambda: list(self._builtins),
+                "info": lambda: f"{core.DAEMON_NAME} of pyro-cluster, serving {name}",
+                "get_metadata": lambda objectId: self.metadata(objectId),
+                "get_next_stream_item": self.iterators.next,
+                "close_stream": self.iterators.close,
+            },
+            name: extra,
+        }
+
+    def metadata(self, target: str) -> dict[str, set[str]]:
+        if target not in self._builtins:
+            raise errors.DaemonError("unknown object")
+        interface = self._interface if target == self.name else Interface({}, {})
+        return {
+            "methods": {*interface.methods, *self._builtins[target]},
+            "oneway": interface.oneway,
+            "attrs": set(interface.properties),
+        }
+
+    def dispatch(self, connection: Connection, request: Any) -> bytes:
+        """Run a request in a fresh context, and return the reply. That of a one-way request is not to be sent."""
+        context = contextvars.Context()
+        call = _enter(connection, request)
+        outcome, reply = context.run(self._dispatch, connection, request, call, context)
+        self._count(call, outcome, request.size, len(reply))
+        return reply
+
+    def _dispatch(
+        self, connection: Connection, request: Any, call: CallInfo, context: contextvars.Context
+    ) -> tuple[str, bytes]:
+        typed = bool(self._interface.signatures)
+        serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, typed)
+        CURRENT.set(call)
+        try:
+            if request.flags & protocol.FLAGS_KEEPSERIALIZED:
+                info, target, method = marshal.loads(request.annotations["BLBI"])
+                args, kwargs = (client.SerializedBlob(info, request, is_blob=True),), dict[str, Any]()
+            else:
+                target, method, args, kwargs = serializer.loadsCall(request.data)  # Go seeks this line in tracebacks
+                request.data = None  # it may be large, and the call long
+            if target not in self._builtins:
+                raise errors.DaemonError("unknown object")  # clients know it by its traceback of one frame
+            oneway, batch = request.flags & protocol.FLAGS_ONEWAY, request.flags & protocol.FLAGS_BATCH
+            is_lost = _never if oneway else connection.is_lost
+            if batch:
+                call._member = None  # its calls are counted one by one
+                result = self._batch(call, target, args, is_lost, request.size)
+            elif oneway and method in self._interface.methods:
+                call._member = None
+                self._spawn(lambda: self._subcall(call, "", request.size, target, method, args, kwargs, is_lost))
+            else:
+                result = self._call(call, target, method, args, kwargs, is_lost)
+            if oneway:
+                return OK, b""
+            if hasattr(result, "__next__") and isinstance(result, Iterator):
+                stream = {}
+                if config.ITER_STREAMING:
+                    stream["STRM"] = self.iterators.add(result, connection, context).encode()
+                notice = errors.ProtocolError("result of call is an iterator")
+                return OK, _failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
+            try:
+                return OK, reply_to(
+                    request, serializer.dumps(result), current_context.response_annotations, flags=batch
+                )
+            except Exception as error:
+                self._log(call._member or method, error)
+                raise
+        except Overloaded as error:
+            return NOT_EXECUTED, refusal(request, _not_admitted(error))
+        except Exception as error:  # noqa: BLE001 - the caller gets it
+            return EXCEPTION, _failure(request, _with_traceback(error), server=connection.hidden_address(), typed=typed)
+
+    def _call(
+        self,
+        call: CallInfo,
+        target: str,
+        method: str,
+        args: Any,
+        kwargs: Any,
+        is_lost: Callable[[], bool],
+        mid_batch: bool = False,
+    ) -> Any:
+        kwargs = kwargs or {}
+        if builtin := self._builtins[target].get(method):
+            call._member = None
+            return builtin(*args, **kwargs)
+        if target != self.name:
+            raise AttributeError(f"{target} has no attribute {method!r}")
+        member, operation = self._interface.operation(method, args, kwargs)
+        call._member, call._reads = member, method in self._reads
+        if self.guard:
+            self.guard.check(call._identity, member)
+        call._permitted = True
+        self.capacity.acquire(call, is_lost, mid_batch)
+        try:
+            if self._interceptors:
+                return self._intercept(member, arguments(method, args), kwargs, operation)
+            return self._run(operation)
+        except Exception as error:
+            self._log(member, error)
+            raise
+        finally:
+            self.capacity.release(call)
+
+    def _intercept(self, member: str, args: Any, kwargs: Any, operation: Operation) -> Any:
+        annotations = {key: bytes(value) for key, value in current_context.annotations.items()}
+        invocation = Invocation(self.name, member, tuple(args), kwargs, annotations)
+        return contain(lambda each: run_intercepted(each, invocation, lambda: self._run(operation)), self._interceptors)
+
+    def _subcall(self, parent: CallInfo, suffix: str, size: int, *request: Any) -> Any:
+        """Run and count a call that has no reply of its own."""
+        call = CallInfo(parent._identity, time.monotonic(), parent._deadline, parent._id, suffix)
+        context, outcome = contextvars.Context(), OK
+        context.run(CURRENT.set, call)
+        try:
+            return context.run(self._call, call, *request)
+        except Exception as error:
+            outcome = NOT_EXECUTED if isinstance(error, Overloaded) else EXCEPTION
+            raise
+        finally:
+            self._count(call, outcome, size, 0)
+
+    def _count(self, call: CallInfo, outcome: str, received: int, sent: int) -> None:
+        if call._member is not None:
+            seconds = time.monotonic() - call._began
+            if call._permitted:  # denials and unknown methods say nothing about this member
+                self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
+            STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
+
+    def _batch(self, batch: CallInfo, target: str, calls: Any, is_lost: Callable[[], bool], size: int) -> list[Any]:
+        results: list[Any] = []
+        try:
+            for i, (method, args, kwargs) in enumerate(calls):
+                share = size // len(calls)
+                results.append(self._subcall(batch, f"-{i}", share, target, method, args, kwargs, is_lost, i > 0))
+        except Exception as error:
+            if isinstance(error, Overloaded) and not results:
+                raise
+            # Earlier calls have run, so a refusal must not have the code that says "not executed".
+            failure = TimeoutError(str(error)) if isinstance(error, Overloaded) else error
+            encoded = serializers.SerializerBase.class_to_dict(_with_traceback(failure))
+            del failure  # a cycle through the traceback would keep the method's locals alive
+            results.append({"__class__": "Pyro5.core._ExceptionWrapper", "exception": encoded})
+        return results
+
+    def _spawn(self, call: Callable[[], object]) -> None:
+        """Run a one-way call in a thread, so that it does not hold up its connection."""
+        values = current_context.to_global()
+
+        def run() -> None:
+            try:
+                current_context.from_global(values)
+                call()
+            except Exception as error:  # noqa: BLE001 - nobody waits for it
+                log.debug("%s: a one-way call failed: %r", self.name, error)
+            finally:
+                self.activity.end()
+                self._oneway.release()
+
+        self._oneway.acquire()
+        self.activity.begin()
+        try:
+            threading.Thread(target=run, name="pyro-cluster oneway", daemon=True).start()
+        except RuntimeError:  # out of threads
+            run()
+
+    def _log(self, member: str, error: Exception) -> None:
+        key, now = (member, type(error).__name__), time.monotonic()
+        text = ": ".join(key)
+        with contextlib.suppress(Exception):  # from its __str__
+            text += f": {str(error)[:200]}"
+        self.latest_error = now, text.encode(errors="replace").decode()
+        with self._log_lock:
+            if now - self._logged.get(key, -math.inf) < _LOG_INTERVAL:
+                return
+            self._logged[key] = now
+        log.warning("%s.%s raised %s", self.name, *key, exc_info=error)
+
+
+def serializer_of(request: Any) -> Any:
+    if request.serializer_id not in serializers.serializers_by_id:
+        raise errors.SerializeError(f"the server lacks serializer {request.serializer_id}")
+    return serializers.serializers_by_id[request.serializer_id]
+
+
+def refusal(request: Any, error: Exception) -> bytes:
+    """Return the reply that says that the call did not run."""
+    return _failure(request, error, {"PCNX": b""})
+
+
+def _never() -> bool:
+    return False
+
+
+def _enter(connection: Connection, request: Any) -> CallInfo:
+    """Describe the request in Pyro's ``current_context``, and for ``current_call()``."""
+    now, deadline = time.monotonic(), math.inf
+    annotations, flags = request.annotations, request.flags
+    # These are removed, since stock proxies would send them on with each call that the method makes.
+    milliseconds, call_id = annotations.pop("PCDL", b""), annotations.pop("PCCI", b"")
+    identity = connection.identity
+    if connection.credentials is not None:  # the leader, which names its client; an earlier release does not
+        who = bytes(annotations.pop("PCWH", b""))
+        identity = Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)
+    if annotations:
+        annotations.pop("PCSQ", None)
+        annotations.pop("PCID", None)
+    if len(milliseconds) == 4 and not flags & protocol.FLAGS_ONEWAY:
+        deadline = now + int.from_bytes(milliseconds, "big") / 1000
+    fresh = next(connection.fresh_ids)
+    values = vars(current_context)  # this thread's; each access of an attribute would look it up again
+    correlated = flags & protocol.FLAGS_CORR_ID
+    values["correlation_id"] = uuid.UUID(bytes=request.corr_id) if correlated else uuid.UUID(bytes=fresh, version=4)
+    values["client"], values["client_sock_addr"] = connection, connection.peer
+    values["seq"], values["msg_flags"], values["serializer_id"] = request.seq, flags, request.serializer_id
+    values["annotations"], values["response_annotations"] = annotations, {}
+    return CallInfo(identity, now, deadline, bytes(call_id) if len(call_id) == 16 and connection.is_ours else fresh)
+
+
+def _not_admitted(reason: Overloaded) -> Exception:
+    error: Exception
+    if isinstance(reason, ShuttingDown):
+        error = errors.ConnectionClosedError(str(reason))
+    elif isinstance(reason, Stalled):
+        error = TimeoutError(str(reason))  # without the code, at which clients give up
+    else:
+        error = TimeoutError(f"the object is overloaded: {reason}")
+        setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
+    return error
+
+
+def _with_traceback(error: Exception) -> Exception:
+    vars(error)["_pyroTraceback"] = errors.format_traceback(detailed=config.DETAILED_TRACEBACK)
+    return error
+
+
+def _failure(
+    request: Any,
+    error: Exception,
+    annotations: Mapping[str, bytes] | None = None,
+    flags: int = 0,
+    server: str | None = None,
+    typed: bool = False,
+) -> bytes:
+    serializer = serializer_of(request)
+    try:
+        payload = _remote_exceptions.dump(serializer, error, server, typed)
+    except Exception as reason:  # noqa: BLE001 - serializers raise all kinds
+        plain = errors.PyroError(f"Error serializing exception: {reason}. Original exception: {type(error)}: {error}")
+        vars(plain)["_pyroTraceback"] = vars(error).get("_pyroTraceback")
+        payload = serializer.dumps(plain)
+    return reply_to(request, payload, annotations, flags=flags | protocol.FLAGS_EXCEPTION)

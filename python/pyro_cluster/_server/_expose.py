@@ -1,0 +1,116 @@
+"""Finds the members of a plain object, without changing the object or its class."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import weakref
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias, TypeVar
+
+import Pyro5.errors
+import Pyro5.server
+
+from .._codec._signature import Signature, signatures_of
+
+T = TypeVar("T", bound=type)
+
+Operation: TypeAlias = Callable[[Any], Any]
+"""A remote call with its arguments. It takes the object to run on, and returns the result."""
+
+_CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
+
+_TYPED = weakref.WeakSet[type]()  # not an attribute, which would become a member of a Protocol
+
+
+def typed(cls: T) -> T:
+    """Declare that the arguments and results of a class or a Protocol, and of its subclasses, arrive as hinted.
+
+    An unsupported hint raises TypeError: here, or with a forward reference when a server or a proxy is made.
+    """
+    if not isinstance(cls, type):
+        raise TypeError(f"@typed is for classes, not for {cls!r}")
+    _TYPED.add(cls)
+    with contextlib.suppress(NameError):
+        Interface.of(cls)
+    return cls
+
+
+def is_typed(cls: type) -> bool:
+    return any(base in _TYPED for base in cls.__mro__)
+
+
+@dataclass(frozen=True)
+class Interface:
+    """The members of a class that clients may use."""
+
+    methods: dict[str, Any]
+    properties: dict[str, Any]
+    signatures: dict[tuple[str, str], Signature] = field(default_factory=dict)
+    """Those of a typed class, by the method of a request and the member that it names."""
+
+    @classmethod
+    def of(cls, served: type) -> Interface:
+        found = cls._members(served)
+        if not is_typed(served):
+            return found
+        return cls(found.methods, found.properties, signatures_of(served, found.methods, found.properties))
+
+    @classmethod
+    def _members(cls, served: type) -> Interface:
+        """Take the public methods and properties; of a class that uses Pyro's ``@expose``, only the exposed ones."""
+        methods, properties = {}, {}
+        for name in dir(served):
+            member = getattr(served, name, None)
+            if Pyro5.server.is_private_attribute(name) or _is_pydantic_class_method(served, name):
+                continue
+            if isinstance(member, property | functools.cached_property):
+                properties[name] = member
+            elif inspect.isroutine(member):
+                methods[name] = member
+        exposed = cls(
+            {name: member for name, member in methods.items() if _is_exposed(member)},
+            {name: member for name, member in properties.items() if _is_exposed(member)},
+        )
+        if exposed.methods or exposed.properties:
+            return exposed
+        public = cls(
+            {name: member for name, member in methods.items() if name[0] != "_" or name in _CONTAINER_METHODS},
+            properties,
+        )
+        if not public.methods and not public.properties:
+            raise TypeError(f"{served.__qualname__} has no public methods")
+        return public
+
+    @property
+    def oneway(self) -> set[str]:
+        return {name for name, method in self.methods.items() if getattr(method, "_pyroOneway", False)}
+
+    def operation(self, method: str, args: Any, kwargs: Any) -> tuple[str, Operation]:
+        """Return the member that a request names, and what to do with it."""
+        name = args[0] if method in ("__getattr__", "__setattr__") else method
+        if self.signatures and (signature := self.signatures.get((method, name))):
+            return name, lambda obj: signature.serve(obj, args, kwargs)
+        if method == "__getattr__" and name in self.properties:
+            return name, lambda obj: getattr(obj, name)
+        if method == "__setattr__" and name in self.properties:
+            return name, lambda obj: setattr(obj, name, args[1])
+        if method in self.methods:
+            return name, lambda obj: getattr(obj, name)(*args, **kwargs)
+        if Pyro5.server.is_private_attribute(name):
+            raise AttributeError(f"attempt to access private attribute {name!r}")
+        raise AttributeError(f"the object has no attribute {name!r}")
+
+
+def _is_pydantic_class_method(served: type, name: str) -> bool:
+    """These are no part of a service, and ``parse_file`` would let callers read files."""
+    owner = next((base for base in served.__mro__ if name in vars(base)), object)
+    package = owner.__module__.partition(".")[0]
+    return package in ("pydantic", "pydantic_settings") and isinstance(vars(owner)[name], classmethod)
+
+
+def _is_exposed(member: Any) -> bool:
+    function = (member.fget or member.fset) if isinstance(member, property) else member
+    return getattr(function, "_pyroExposed", False)

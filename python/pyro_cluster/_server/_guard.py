@@ -1,0 +1,141 @@
+"""Enforces the cluster's ``call:`` rules. The nodes evaluate the permissions, and verify tokens."""
+
+from __future__ import annotations
+
+import fnmatch
+import functools
+import ipaddress
+import logging
+import re
+import threading
+from collections.abc import Iterable
+from typing import Any
+
+from Pyro5 import errors
+
+from .._client._core import Client
+from .._io._runtime import run
+from ._connection import Connection
+from ._context import Identity
+from ._reactor import REACTOR
+
+log = logging.getLogger("pyro_cluster.serve")
+
+GREETING = "hello, the ACL is enforced"
+"""The answer to a handshake, by which the nodes know a guarded server."""
+
+_ADMIN = "Pyro.Cluster"
+_POLL_INTERVAL = 1.0
+_TIMEOUT = 2.0
+_ATTEMPT_TIMEOUT = 0.9  # leaves time for another node
+_RESUME_TIMEOUT = 0.25  # for a client that was verified before; within its timeout for connecting
+_MAX_CALLERS = 10_000
+
+
+class _Policy:
+    """One answer of ``call_rules``."""
+
+    def __init__(self, answer: dict[str, Any], members: list[str]) -> None:
+        self.answer, self._members = answer, members
+        self.denials = functools.lru_cache(_MAX_CALLERS)(self._denials)
+
+    def _denials(self, caller: Identity) -> dict[str, str | None]:
+        """Return, for each member of the object, why the caller may not use it."""
+        if self.answer["secret"] and not caller.token:
+            return dict.fromkeys(self._members, "the cluster requires a secret, of 16 bytes or more for direct calls")
+        if self.answer["certificate"] and not caller.certificate:
+            return dict.fromkeys(self._members, "the cluster requires a client certificate")
+        rules = [rule for rule in self.answer["rules"] if any(_matches(who, caller) for who in rule["who"])]
+        denials: dict[str, str | None] = dict.fromkeys(self._members, "no rule allows it")
+        for rule in rules:
+            denials.update(dict.fromkeys(rule["allow"]))
+        for rule in reversed(rules):
+            denials.update(rule["deny"])
+        return denials
+
+
+def _matches(who: str, caller: Identity) -> bool:
+    if who in ("anyone", "local"):
+        return who == "anyone" or caller.local
+    return caller.name is not None and fnmatch.fnmatchcase(caller.name, re.sub(r"[?[]", r"[\g<0>]", who))
+
+
+class Guard:
+    """Follows the rules for one object until ``close``. While no node answers, the last ones stay in force."""
+
+    location: str
+    """The server's published address, to which tokens are bound."""
+
+    def __init__(self, client: Client, name: str, members: Iterable[str]) -> None:
+        self._client, self._name, self._members = client, name, sorted(members)
+        self._closed = self._outage = False
+        self._lock = threading.Lock()
+        self._verified: dict[str, dict[str, Any]] = {}  # by resumption key, the oldest first
+        try:
+            self._policy = _Policy(run(client.read("call_rules", name, self._members, obj=_ADMIN)), self._members)
+        except AttributeError:
+            raise errors.NamingError("acl=True needs a later release on the nodes: upgrade them first") from None
+        REACTOR.call_later(_POLL_INTERVAL, self._poll)
+
+    def close(self) -> None:
+        self._closed = True
+        REACTOR.cancel(self._poll)
+
+    def check(self, caller: Identity, member: str) -> None:
+        if reason := self._policy.denials(caller)[member]:
+            who = caller.name or "a caller without a name"
+            raise PermissionError(f"{who} may not call:{self._name}.{member} ({reason})")
+
+    def authenticate(self, connection: Connection, target: str, annotation: bytes) -> Identity:
+        """Identify a new client. One without credentials may connect, as health checks do."""
+        certificate = connection.getpeercert() or {}
+        peer = connection.peer[0]
+        local = peer == connection.sock.getsockname()[0] or ipaddress.ip_address(peer).is_loopback
+        name = connection.identity.name or _alternative_name(certificate)
+        if not annotation:
+            return Identity(name, local, certificate=bool(certificate))
+        answer = self._verify(annotation.decode(), f"PYRO:{target}@{self.location}")
+        if answer["forwarded"]:
+            return Identity(answer["name"] or None, answer["local"], token=True, certificate=True)
+        return Identity(answer["name"] or name, local, token=answer["verified"], certificate=bool(certificate))
+
+    def _verify(self, annotation: str, audience: str) -> dict[str, Any]:
+        key, _, token = annotation.partition(" ")
+        known = self._verified.get(key)
+        if known and self._outage:
+            return known
+        try:
+            answer = self._ask("authenticate", token, audience, timeout=_RESUME_TIMEOUT if known else _TIMEOUT)
+        except (errors.PyroError, OSError, AttributeError) as error:
+            if known:
+                return known
+            raise errors.DaemonError(f"the nodes cannot verify the token: {error}") from None
+        with self._lock:
+            self._verified.pop(key, None)
+            if answer["refusal"]:
+                raise errors.SecurityError(f"access denied: {answer['refusal']}")
+            if len(key) == 64:
+                self._verified[key] = answer
+            if len(self._verified) > _MAX_CALLERS:
+                del self._verified[next(iter(self._verified))]
+        return answer
+
+    def _ask(self, method: str, *args: object, timeout: float = _TIMEOUT) -> dict[str, Any]:
+        return dict(run(self._client.read(method, *args, obj=_ADMIN, timeout=timeout, attempt=_ATTEMPT_TIMEOUT)))
+
+    def _poll(self) -> None:
+        try:
+            if (answer := self._ask("call_rules", self._name, self._members)) != self._policy.answer:
+                self._policy = _Policy(answer, self._members)
+            self._outage = False
+        except Exception as error:  # noqa: BLE001 - whatever it was, the next round tries again
+            if not self._outage and not self._closed:
+                log.warning("%s: cannot fetch the ACL; the previous one stays in force: %s", self._name, error)
+            self._outage = True
+        if not self._closed:
+            REACTOR.call_later(_POLL_INTERVAL, self._poll)
+
+
+def _alternative_name(certificate: dict[str, Any]) -> str | None:
+    names = certificate.get("subjectAltName", ())
+    return next((name for wanted in ("DNS", "email", "URI") for kind, name in names if kind == wanted), None)

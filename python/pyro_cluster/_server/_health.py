@@ -1,0 +1,108 @@
+"""The application's health check, and how the nodes learn its result."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+import math
+import threading
+import time
+from collections.abc import Callable
+
+import Pyro5.errors
+
+from .._io._runtime import run
+from ._registration import GroupMember, Standing
+from ._runner import Runner
+
+log = logging.getLogger("pyro_cluster.serve")
+
+INTERVAL = 1.0
+_TIMEOUT = 5.0
+_REPORT_TIMEOUT = 3.0
+_MAX_REASON = 200  # characters
+
+
+class Health:
+    """Calls the function at intervals, always in the same thread, so that it can keep a database connection."""
+
+    def __init__(self, function: Callable[[], object], runner: Runner) -> None:
+        try:
+            inspect.signature(function).bind()
+        except ValueError:
+            pass  # it has no signature
+        except TypeError:
+            raise TypeError(f"health is {function!r}: want a function without arguments") from None
+        self._function, self._runner = function, runner
+        self._result = self._overdue = f"the health check has not returned within {_TIMEOUT:g} s"
+        self._due = math.inf  # of the run in progress
+        self._checked, self._closed = threading.Event(), threading.Event()
+
+    def start(self) -> None:
+        """Return after the first result."""
+        threading.Thread(target=self._repeat, name="pyro-cluster health", daemon=True).start()
+        self._checked.wait(_TIMEOUT)
+
+    def close(self) -> None:
+        self._closed.set()
+
+    @property
+    def problem(self) -> str:
+        return self._overdue if time.monotonic() > self._due else self._result
+
+    def _repeat(self) -> None:
+        while not self._closed.is_set():
+            self._due = time.monotonic() + _TIMEOUT
+            result = self._check()[:_MAX_REASON]
+            self._result = result or (self._overdue if time.monotonic() > self._due else "")
+            self._due = math.inf
+            self._checked.set()
+            self._closed.wait(INTERVAL)
+
+    def _check(self) -> str:
+        try:
+            result = self._runner.run(_bounded, self._function)
+            return "" if result is None or result else f"the health check returned {result!r}"
+        except BaseException as error:  # noqa: BLE001 - that is the result
+            return f"the health check raised {error!r}"
+
+
+def _bounded(function: Callable[[], object]) -> object:
+    """Cancel an async check that hangs, so that the next can succeed. A thread cannot be cancelled."""
+    result = function()
+    return asyncio.wait_for(result, _TIMEOUT) if inspect.isawaitable(result) else result
+
+
+class CheckedMember:
+    """The role of a group's member that has a health check."""
+
+    def __init__(self, member: GroupMember, health: Health) -> None:
+        self._member, self._health = member, health
+        self._warned = False
+
+    def join(self, lease: str) -> None:
+        self._member.join(lease)
+        self._report(self._health.problem)
+
+    def check(self) -> Standing:
+        problem = self._health.problem
+        listed = self._report(problem)
+        return Standing(True, problem) if problem and listed else self._member.check()
+
+    def leave(self, timeout: float) -> None:
+        self._member.leave(timeout)
+
+    def _report(self, problem: str) -> bool:
+        """Return False if the nodes say that this is no member."""
+        member = self._member
+        report = member.client.read("report", member.name, member.uri, {"unready": problem}, timeout=_REPORT_TIMEOUT)
+        try:
+            return run(report) is not None
+        except AttributeError:
+            if not self._warned:
+                self._warned = True
+                log.warning("%s: upgrade the nodes: until then, an unhealthy member still gets calls", member.name)
+        except Pyro5.errors.PyroError as error:
+            log.debug("%s: cannot report the health: %s", member.name, error)
+        return True

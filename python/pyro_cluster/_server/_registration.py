@@ -1,0 +1,228 @@
+"""Keeps a server in its group, or among the members of its replicated object."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import NamedTuple, Protocol
+
+import Pyro5.errors
+
+from .._client._core import Client
+from .._codec._codes import Code, code_of
+from .._io._runtime import run
+from .._services._lease import Lease
+from ._reactor import REACTOR
+
+log = logging.getLogger("pyro_cluster.serve")
+
+_JOINING = "joining"
+_REPLICATOR = "Pyro.Replicator"
+_CHECK_TIMEOUT = 3.0
+_SHUTDOWN_WAIT = 1.0  # for steps that the expiry of the lease makes up for
+_FIRST_PAUSE = 0.05  # between checks while the server is not ready; doubles
+
+
+class Standing(NamedTuple):
+    member: bool
+    problem: str | None = None  # why a member cannot serve
+
+
+class Role(Protocol):
+    """The calls to the nodes that differ between a group and a replicated object."""
+
+    def join(self, lease: str) -> None: ...
+    def check(self) -> Standing: ...
+    def leave(self, timeout: float) -> None: ...
+
+
+@dataclass
+class GroupMember:
+    client: Client
+    name: str
+    uri: str
+    contract: dict[str, str]
+    new_contract: bool
+
+    def join(self, lease: str) -> None:
+        while True:
+            try:
+                run(
+                    self.client.write(
+                        "join", self.name, self.uri, None, "", 1, "", lease, self.contract, self.new_contract
+                    )
+                )
+                return
+            except Pyro5.errors.NamingError as error:
+                if code_of(error) != Code.CONDITION_FAILED:  # another member has joined at the same time
+                    raise
+
+    def check(self) -> Standing:
+        try:
+            group = run(self.client.read("members", self.name, timeout=_CHECK_TIMEOUT))
+        except PermissionError:
+            return self._check_without_lookup()
+        except Pyro5.errors.NamingError as error:
+            if code_of(error) == Code.UNKNOWN_NAME:
+                return Standing(member=False)
+            raise
+        for member in group["members"]:
+            if member["uri"] == self.uri:
+                return self._standing(member)
+        with contextlib.suppress(Pyro5.errors.PyroError):
+            if self.name in run(self.client.read("list", obj=_REPLICATOR, timeout=_CHECK_TIMEOUT)):
+                return Standing(False, f"{self.name} is a replicated object: serve it with replicated=True")
+        return Standing(member=False)
+
+    def _check_without_lookup(self) -> Standing:
+        try:
+            member = run(self.client.read("report", self.name, self.uri, {}, timeout=_CHECK_TIMEOUT))
+        except AttributeError:  # an earlier release
+            return Standing(
+                not run(self.client.read("missing_members", [[self.name, self.uri]], timeout=_CHECK_TIMEOUT))
+            )
+        return self._standing(member) if member else Standing(member=False)
+
+    def _standing(self, member: dict[str, object]) -> Standing:
+        reason = str(member["reason"])
+        if not reason.startswith(("drained", "unready")):
+            reason = f"the nodes cannot reach {self.uri}: {reason}"
+        return Standing(True, None if member["alive"] else reason)
+
+    def leave(self, timeout: float) -> None:
+        run(self.client.write("leave", self.name, self.uri, timeout=min(timeout / 2, _CHECK_TIMEOUT)))
+
+
+@dataclass
+class ReplicaMember:
+    client: Client
+    name: str
+    uri: str
+    new_token: Callable[[], str]
+
+    def join(self, lease: str) -> None:
+        run(self.client.read("join", self.name, self.uri, lease, self.new_token(), obj=_REPLICATOR, attempt=10))
+
+    def check(self) -> Standing:
+        status = json.loads(
+            run(self.client.read("member", self.name, self.uri, obj=_REPLICATOR, timeout=_CHECK_TIMEOUT))
+        )
+        return Standing(
+            status["member"],
+            None if status["in_sync"] else f"not in sync: {status['trouble'] or 'waiting for the state'}",
+        )
+
+    def leave(self, timeout: float) -> None:
+        # Leaving lasts as long as the call in progress, so its timeout is too long to detect an outage.
+        run(self.client.read("ping", timeout=min(timeout, _CHECK_TIMEOUT)))
+        run(self.client.read("leave", self.name, self.uri, obj=_REPLICATOR, timeout=timeout, attempt=timeout / 2))
+
+
+class Membership:
+    """Joins with a lease, and joins again whenever the lease or the membership was lost."""
+
+    def __init__(
+        self, name: str, role: Role, grant: Callable[[], Lease], interval: float, ready: threading.Event
+    ) -> None:
+        self._name = name
+        self._role = role
+        self._grant = grant
+        self._interval = interval
+        self._ready = ready
+        self._lease: Lease | None = None
+        self._settled = 0.0  # until then, a new member that is not ready yet is no cause for a warning
+        self._lock = threading.Lock()  # orders reports against close
+        self._closing = threading.Event()
+        self._checking = threading.Lock()
+        self._pause = _FIRST_PAUSE
+        self.problem: str | None = _JOINING
+        """Why the server is not ready."""
+
+    def start(self) -> None:
+        """Join, or raise the reason. Later failures are logged and retried."""
+        self._join()
+        self._settled = time.monotonic() + self._interval
+        REACTOR.call_later(0, self._keep)
+
+    def close(self, deadline: float) -> None:
+        """Leave. If the nodes cannot be reached, they remove the member when its lease expires."""
+        with self._lock:
+            self._closing.set()
+            self._ready.clear()
+            self.problem = "shutting down"
+        REACTOR.cancel(self._keep)
+        if self._lease is None:
+            return
+        # A join in progress would undo the leave.
+        if self._checking.acquire(timeout=min(max(deadline - time.monotonic(), 0) / 4, _SHUTDOWN_WAIT)):
+            self._checking.release()
+        try:
+            self._role.leave(max(deadline - time.monotonic(), 1))
+        except Pyro5.errors.PyroError as error:
+            log.warning("%s: cannot leave: %s", self._name, error)
+
+    def release(self) -> None:
+        """Revoke the lease."""
+        lease, self._lease = self._lease, None
+        if lease is not None:
+            with contextlib.suppress(Pyro5.errors.PyroError):
+                run(lease._close(_SHUTDOWN_WAIT if self._closing.is_set() else None))
+
+    def _join(self) -> None:
+        self.release()
+        self._lease = lease = self._grant()
+        try:
+            if not self._closing.is_set():
+                self._role.join(lease.id)
+        except BaseException:
+            self.release()
+            raise
+        if self._closing.is_set():
+            self.release()
+
+    def _keep(self) -> None:
+        with self._checking:
+            if self._closing.is_set():
+                return
+            try:
+                self._check()
+            except Exception as error:  # noqa: BLE001 - whatever it was, the next round tries again
+                self._report(f"cannot join: {error}")
+        pause = self._interval if self.problem is None else min(self._pause, self._interval)
+        self._pause = _FIRST_PAUSE if self.problem is None else pause * 2
+        if not self._closing.is_set():
+            REACTOR.call_later(pause, self._keep)
+
+    def _check(self) -> None:
+        if self._lease is None or self._lease.lost.is_set():
+            self._report("the lease was lost")
+        else:
+            try:
+                standing = self._role.check()
+            except Pyro5.errors.PyroError as error:
+                log.debug("%s: cannot check the membership: %s", self._name, error)
+                return  # the last answer stands for as long as the lease does
+            self._report(standing.problem if standing.member else standing.problem or "no longer a member")
+            if standing.member:
+                return
+        if not self._closing.is_set():
+            self._join()
+
+    def _report(self, problem: str | None) -> None:
+        with self._lock:
+            if self._closing.is_set() or problem == self.problem:
+                return
+            if problem and self.problem == _JOINING and time.monotonic() < self._settled:
+                return
+            self.problem = problem
+            if problem is None:
+                log.info("%s: ready", self._name)
+                self._ready.set()
+            else:
+                log.warning("%s: not ready: %s", self._name, problem)
+                self._ready.clear()

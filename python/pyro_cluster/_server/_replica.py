@@ -1,0 +1,151 @@
+"""A server's copy of a replicated object, which only the current leader of the cluster may call."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import logging
+import secrets
+import threading
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+import Pyro5.errors
+import Pyro5.serializers
+import serpent
+from Pyro5.callcontext import current_context
+
+from .._state._allowlist import Allowed
+from .._state._replica_state import MAX_TABLE_BYTES, ReplicaState
+from .._state._table import Table
+from .._state._table_store import PIECE_BYTES
+from ._context import CURRENT
+from ._expose import Operation
+from ._runner import Runner
+
+log = logging.getLogger("pyro_cluster.serve")
+
+_DELTA = "PCTB"  # the annotation by which the leader asks for a delta: its id, and the mark of the latest commit
+_ID_BYTES = 8
+
+# A table in a result arrives as a dict.
+Pyro5.serializers.SerializerBase.register_class_to_dict(Table, lambda table: dict(table._scan(table, keep=False)))
+
+
+class _Leader(NamedTuple):
+    token: str
+    term: int
+
+
+class _Credentials(NamedTuple):
+    leader: _Leader
+    serial: int  # of the connection
+
+
+class Replica:
+    """Runs one call at a time, and saves and loads the object for the nodes."""
+
+    def __init__(
+        self,
+        name: str,
+        initial: object,
+        runner: Runner,
+        allow: Iterable[Allowed] = (),
+        max_table_bytes: int = MAX_TABLE_BYTES,
+    ) -> None:
+        self._name = name
+        self._runner = runner
+        self._call_lock = threading.Lock()  # guards the next two
+        self._state = ReplicaState(name, initial, allow, max_table_bytes)
+        self._last_resync = 0  # serial of its connection
+        self._leader_lock = threading.Lock()  # a lock of its own, so that a slow call delays no handshake
+        self._serials = itertools.count()
+        self._leader = _Leader(self.new_token(), 0)
+
+    def new_token(self) -> str:
+        """Return the token to join with. The one before admits no more connections.
+
+        The leader's connection stays valid until the new token is used, so that a call which has cost the server
+        its lease can still be committed.
+        """
+        with self._leader_lock:
+            self._token = secrets.token_urlsafe(32)
+            return self._token
+
+    def admit(self, handshake: Any) -> _Credentials | None:
+        """Check the handshake of a connection. Without a token it may connect, as health checks do, but not call."""
+        if not isinstance(handshake, dict) or "token" not in handshake:
+            return None
+        token, term = handshake["token"], handshake.get("term")
+        with self._leader_lock:
+            if not secrets.compare_digest(str(token).encode(), self._token.encode()):
+                raise Pyro5.errors.SecurityError("wrong token")
+            if not isinstance(term, int):
+                raise Pyro5.errors.SecurityError(f"the term is {term!r}: want an integer")
+            if token == self._leader.token and term < self._leader.term:
+                raise Pyro5.errors.SecurityError(f"the leader of term {term} was deposed in term {self._leader.term}")
+            self._leader = _Leader(token, term)
+            return _Credentials(self._leader, next(self._serials))
+
+    def run(self, operation: Operation) -> Any:
+        with self._call_lock:
+            self._check_caller()
+            result = self._state.call(lambda obj: self._runner.run(operation, obj), CURRENT.get()._reads)
+        if isinstance(result, Iterator):
+            raise TypeError(
+                "a method of a replicated object cannot return an iterator, which would stay on one server: return a list"
+            )
+        return result
+
+    def get_state(self, step: str | None = None, committed: bytes = b"") -> Any:
+        """Return the state, a delta, or a step of a snapshot. replica/conductor/chain_member.go has the protocol."""
+        connection = current_context.client
+        with self._locked():
+            if step == "next":
+                return _next_piece(connection.snapshot)
+            if step == "snapshot":
+                mark, connection.snapshot = self._state.snapshot(committed)
+                return mark
+            if asked := bytes(current_context.annotations.get(_DELTA, b"")):
+                return self._state.delta(asked[:_ID_BYTES], asked[_ID_BYTES:])
+            return self._state.dump()
+
+    def set_state(self, state: Any, *args: Any) -> Any:
+        """Replace the state. With more arguments, the first one names a step of following the deltas."""
+        with self._locked():
+            self._last_resync = current_context.client.credentials.serial
+            if not args:
+                return self._state.load(bytes(serpent.tobytes(state)))
+            if state == "rewind":
+                return self._state.rewind(*args)
+            self._state.apply(*args)
+            return self._state.sizes()
+
+    @contextlib.contextmanager
+    def _locked(self) -> Iterator[None]:
+        with self._call_lock:
+            self._check_caller()
+            try:
+                yield
+            except (TypeError, ValueError) as error:
+                log.error("%s: %s", self._name, error)
+                raise
+
+    def _check_caller(self) -> None:
+        connection = current_context.client
+        if connection.credentials is None:
+            raise Pyro5.errors.SecurityError(
+                f"this server is a member of a replicated object, and only nodes may call it: call {self._name!r} by its name"
+            )
+        # A connection that the leader has given up may still have calls in its buffer, which it has rolled back.
+        if connection.credentials.leader != self._leader or connection.credentials.serial < self._last_resync:
+            # An exception could be taken for the answer of the method. A lost connection cannot.
+            connection.hang_up()
+            raise Pyro5.errors.ConnectionClosedError("the caller is no longer the leader")
+
+
+def _next_piece(frames: Iterator[bytes]) -> bytes:
+    piece = b""
+    while len(piece) < PIECE_BYTES and (frame := next(frames, None)):
+        piece += frame
+    return piece

@@ -1,0 +1,74 @@
+"""What the servers of this process count. Updating prometheus_client's own metrics would slow every call."""
+
+from __future__ import annotations
+
+import bisect
+import collections
+import threading
+
+from .._io._runtime import reset_after_fork
+
+BUCKETS = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
+_SLOW = 0.5  # seconds, as in Go
+OK, EXCEPTION, NOT_EXECUTED = "ok", "exception", "not_executed"
+UNKNOWN = "unknown"
+"""Stands for the methods that an object lacks, so that callers cannot create series."""
+
+
+class MethodStats:
+    def __init__(self) -> None:
+        self.outcomes = dict.fromkeys((OK, EXCEPTION, NOT_EXECUTED), 0)
+        self.buckets = [0] * (len(BUCKETS) + 1)  # not cumulative
+        self.seconds = 0.0
+        self.received = self.sent = 0
+
+
+class Totals:
+    """The calls of one server. Threads share it without a lock, and may lose a count."""
+
+    def __init__(self) -> None:
+        self._outcomes = dict.fromkeys((OK, EXCEPTION, NOT_EXECUTED), 0)
+        self._late, self._slow, self._seconds = 0, 0, 0.0
+
+    def count(self, outcome: str, seconds: float, late: bool) -> None:
+        self._outcomes[outcome] += 1
+        self._late += late and outcome != NOT_EXECUTED
+        self._slow += seconds > _SLOW
+        self._seconds += seconds
+
+    def report(self) -> dict[str, object]:
+        ok, errors, refused = self._outcomes.values()
+        counts = {"calls": ok + errors + refused, "errors": errors, "refused": refused, "slow": self._slow}
+        return {**counts, "late": self._late, "seconds": self._seconds}
+
+
+class Stats:
+    """Counters outlive their server, so that they never fall."""
+
+    def __init__(self) -> None:
+        self.after_fork()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self.lock = threading.Lock()
+        self.methods = collections.defaultdict[tuple[str, str], MethodStats](MethodStats)  # by object and method
+        self.connections = collections.Counter[str]()
+
+    def count_call(self, name: str, method: str, outcome: str, seconds: float, received: int, sent: int) -> None:
+        bucket = bisect.bisect_left(BUCKETS, seconds)
+        with self.lock:
+            stats = self.methods[name, method]
+            stats.outcomes[outcome] += 1
+            stats.buckets[bucket] += 1
+            stats.seconds += seconds
+            stats.received += received
+            stats.sent += sent
+
+    def count_connection(self, event: str, plain: bool = False) -> None:
+        with self.lock:
+            self.connections[f"connections_{event}"] += 1
+            if plain:
+                self.connections[f"plain_connections_{event}"] += 1
+
+
+STATS = Stats()

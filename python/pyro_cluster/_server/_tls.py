@@ -1,0 +1,41 @@
+"""Decides which TLS a server requires."""
+
+from __future__ import annotations
+
+import logging
+import ssl
+from collections.abc import Callable
+
+import Pyro5
+import Pyro5.socketutil
+
+from .._settings._config import Config
+
+log = logging.getLogger("pyro_cluster.serve")
+
+
+def choose_tls(name: str, given: ssl.SSLContext | None, config: Config) -> Callable[[], ssl.SSLContext | None]:
+    """Return the source of each connection's context: the argument, the cluster's settings, or Pyro5's."""
+    if given is not None:
+        if config.mutual_tls and given.verify_mode != ssl.CERT_REQUIRED:
+            raise ValueError("the PCLUSTER_TLS settings require mTLS: set the verify_mode of tls to ssl.CERT_REQUIRED")
+        return lambda: given
+    if config.server_tls() is not None:
+        return config.server_tls
+    if Pyro5.config.SSL:
+        if not Pyro5.config.SSL_SERVERCERT:
+            raise ValueError("with PYRO_SSL a server needs a certificate: set PYRO_SSL_SERVERCERT")
+        stock = Pyro5.socketutil.get_ssl_context(
+            servercert=Pyro5.config.SSL_SERVERCERT,
+            serverkey=Pyro5.config.SSL_SERVERKEY,
+            keypassword=Pyro5.config.SSL_SERVERKEYPASSWD,
+            cacerts=Pyro5.config.SSL_CACERTS,
+        )
+        return lambda: stock
+    if config.client_tls() is not None:
+        log.warning(
+            "%s: the cluster uses TLS, but this server listens in plain text: "
+            "pass tls=, or set PCLUSTER_TLS_CERT, _KEY and _CA",
+            name,
+        )
+    return lambda: None

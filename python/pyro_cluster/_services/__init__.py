@@ -1,0 +1,1 @@
+"""Clients of what the nodes offer: names, leases, locks and events."""

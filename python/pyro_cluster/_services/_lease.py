@@ -1,0 +1,260 @@
+"""Leases that renew themselves."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import math
+import secrets
+import threading
+import time
+from collections.abc import Callable
+from typing import Generic, TypeVar
+
+from Pyro5.errors import CommunicationError
+
+from .._client._core import Client
+from .._errors import Closed
+from .._io._runtime import Event, log, reset_after_fork, run, time_left
+
+E = TypeVar("E", threading.Event, asyncio.Event)
+
+DEFAULT_TTL = 15.0
+
+_FLUSH_TIMEOUT = 0.5
+_TRUSTED = 0.9  # of the TTL, so that the owner notices a loss before the nodes end the lease
+
+
+class Grant:
+    """The client's record of a lease. Its time counts from when the request was sent."""
+
+    def __init__(self, renewer: Renewer, id: str, ttl: float, on_lost: Callable[[], None]) -> None:
+        self.renewer, self.id, self.ttl, self.on_lost = renewer, id, ttl, on_lost
+        self.renewed = time.monotonic()
+
+    def time_left(self) -> float:
+        return max(self.renewed + _TRUSTED * self.ttl - time.monotonic(), 0.0)
+
+
+class Renewer:
+    """Renews all leases of a client with one call.
+
+    A second task reports the losses, because a renewal can block beyond its deadline, as in a DNS
+    lookup. Both run only while there are leases.
+    """
+
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self.after_fork()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self._mutex = threading.Lock()  # guards the next two; never held across an await
+        self._grants: dict[str, Grant] = {}
+        self._running: set[str] = set()
+        self._revoking: set[Event] = set()
+        self._replan_renewal = self.client.runtime.event()
+        self._replan_expiry = self.client.runtime.event()
+
+    def __contains__(self, grant: Grant) -> bool:
+        return grant.id in self._grants
+
+    def add(self, grant: Grant) -> None:
+        for name, task in (("lease renewal", self._renew), ("lease expiry", self._expire)):
+            with self._mutex:
+                self._grants[grant.id] = grant
+                if name in self._running:
+                    continue
+                self._running.add(name)
+            try:
+                self.client.runtime.spawn(task(name), name)  # under gevent this yields, so the mutex must be free
+            except BaseException:
+                self._running.discard(name)
+                raise
+        self._replan()
+
+    async def revoke(self, grant: Grant, timeout: float) -> bool:
+        try:
+            await self.client.write("revoke", grant.id, timeout=timeout)
+        except CommunicationError as error:
+            log.info("lease %s was not revoked: %s", grant.id, error)
+            return False
+        return True
+
+    def revoke_later(self, grant: Grant) -> None:
+        """Revoke a lease in the background, where the caller's timeout and cancellation do not reach."""
+
+        async def revoke() -> None:
+            try:
+                await self.revoke(grant, grant.ttl)
+            finally:
+                self._revoking.discard(done)
+                done.set()
+
+        if not self.client.runtime.closed:
+            done = self.client.runtime.event()
+            self._revoking.add(done)
+            with contextlib.suppress(RuntimeError):  # the program is ending, and the lease will expire
+                self.client.runtime.spawn(revoke(), "lease revocation")
+
+    async def flush(self) -> None:
+        """Give the revocations in the background a moment to finish."""
+        deadline = time.monotonic() + _FLUSH_TIMEOUT
+        with contextlib.suppress(Closed):
+            for done in self._revoking.copy():
+                await done.wait(time_left(deadline))
+
+    def remove(self, grant: Grant) -> bool:
+        """Stop renewing a lease, and report whether it was being renewed."""
+        found = self._grants.pop(grant.id, None) is not None  # no mutex: signal handlers may get here
+        self._replan()
+        return found
+
+    def close(self) -> None:
+        """Give up all leases. They are not revoked, since other threads may still rely on them."""
+        for grant in self._grants.copy().values():
+            self._lose(grant, "the client was closed")
+
+    def _replan(self) -> None:
+        self._replan_renewal.set()
+        self._replan_expiry.set()
+
+    def _lose(self, grant: Grant, reason: str) -> None:
+        if self.remove(grant):
+            grant.on_lost()
+            if not self.client.runtime.closed:
+                log.warning("lease %s is lost: %s", grant.id, reason)
+
+    def _work_for(self, task: str) -> list[Grant]:
+        """Return the leases. If there are none, the task must end."""
+        with self._mutex:
+            grants = list(self._grants.copy().values())
+            if not grants:
+                self._running.discard(task)
+            return grants
+
+    async def _expire(self, name: str) -> None:
+        try:
+            while True:
+                self._replan_expiry.clear()
+                if not (grants := self._work_for(name)):
+                    return
+                first = min(grants, key=Grant.time_left)
+                if left := first.time_left():
+                    await self._replan_expiry.wait(left)
+                else:
+                    self._lose(first, "it was not renewed in time")
+        except BaseException:  # the client or its event loop is closing
+            self.close()
+            raise
+
+    async def _renew(self, name: str) -> None:
+        while True:
+            self._replan_renewal.clear()
+            if not (grants := self._work_for(name)):
+                return
+            sent = time.monotonic()
+            due = min(grant.renewed + grant.ttl / 3 for grant in grants)
+            if sent < due:
+                await self._replan_renewal.wait(due - sent)
+                continue
+            ttl = min(grant.ttl for grant in grants)
+            try:
+                ids = [grant.id for grant in grants]
+                ended = set(await self.client.read("renew", ids, timeout=min(ttl / 3, 5), attempt=min(ttl / 6, 1)))
+            except Closed:
+                raise
+            except Exception as error:  # noqa: BLE001 (an ACL or a secret may be corrected in time, too)
+                log.info("leases were not renewed: %s", error)
+                await self.client.runtime.sleep(min(ttl / 30, 1))
+                continue
+            for grant in grants:
+                if grant.id in ended:
+                    self._lose(grant, "it has expired or was revoked")
+                elif grant.time_left():  # a lease that was seen as lost stays lost
+                    grant.renewed = sent
+
+
+class BaseLease(Generic[E]):
+    """What the blocking and the asyncio lease share."""
+
+    lost: E
+    """Set when the lease is lost, a tenth of the TTL before the nodes end it. ``close`` does not set it."""
+
+    def __init__(self, renewer: Renewer, ttl: float, new_event: Callable[[], E], prefix: str = "") -> None:
+        self.id = prefix + secrets.token_hex(16)
+        self.ttl = ttl
+        self.lost = new_event()
+        self._new_event: Callable[[], E] = new_event
+        self._grant = Grant(renewer, self.id, ttl, self.lost.set)
+        self._owned = False  # whether this process has to revoke it
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        if self._owned:
+            self._owned = False
+            self.lost = self._new_event()  # a thread of the parent may have held the old one's lock
+            self.lost.set()
+
+    def time_left(self) -> float:
+        """Return for how many seconds the lease surely lasts without a renewal; 0 if it is lost or closed."""
+        return self._grant.time_left() if self._grant in self._grant.renewer else 0.0
+
+    async def _open(self, deadline: float = math.inf) -> None:
+        def timeout() -> float:
+            return min(self._grant.renewer.client.timeout, max(deadline - time.monotonic(), 0))
+
+        grant = self._grant
+        await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout())
+        if time.monotonic() - grant.renewed > self.ttl / 3:  # an election took much of its time
+            grant.renewed = time.monotonic()
+            await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout())
+            await grant.renewer.client.read("renew", [self.id], timeout=timeout())
+        self._owned = True
+        grant.renewer.add(grant)
+
+    async def _close(self, timeout: float | None = None) -> None:
+        if not self._owned:
+            return
+        self._owned = False
+        renewer = self._grant.renewer
+        renewer.remove(self._grant)
+        if timeout is None:
+            timeout = min(self.ttl, renewer.client.timeout)
+        revoked = False
+        try:
+            revoked = timeout > 0 and await renewer.revoke(self._grant, timeout)
+        finally:
+            if not revoked:
+                renewer.revoke_later(self._grant)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.id}, {self.time_left():.1f} s left>"
+
+
+class Lease(BaseLease[threading.Event]):
+    """Keeps names registered while this process lives. A background thread renews it."""
+
+    def close(self) -> None:
+        """Revoke the lease, which removes what it keeps. If no node answers, it expires instead."""
+        run(self._close())
+
+    def __enter__(self) -> Lease:  # noqa: PYI034 (typing.Self needs Python 3.11)
+        return self
+
+    def __exit__(self, *exc_info: object) -> None:
+        self.close()
+
+
+class AsyncLease(BaseLease[asyncio.Event]):
+    """Keeps names registered while this process lives. A task renews it, so a blocked event loop loses it."""
+
+    async def close(self) -> None:
+        """Revoke the lease, which removes what it keeps. If no node answers, it expires instead."""
+        await self._close()
+
+    async def __aenter__(self) -> AsyncLease:  # noqa: PYI034
+        return self
+
+    async def __aexit__(self, *exc_info: object) -> None:
+        await self.close()

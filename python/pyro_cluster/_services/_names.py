@@ -1,0 +1,75 @@
+"""Reading, changing and watching names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from .._client._core import Client
+from ._stream import Source
+
+_LIST_TIMEOUT = 5.0  # for one node: a list comes in one message, and may be long
+
+
+@dataclass(frozen=True)
+class Change:
+    """A change of a name, or of a member of a group."""
+
+    revision: int
+    time: float
+    """Seconds since the epoch, by the leader's clock."""
+    action: str
+    """registered, tagged or removed for a name; joined, left, suspected or alive for a member."""
+    name: str
+    uri: str
+    tags: frozenset[str]
+    member: str
+    reason: str
+
+
+def _check_filters(**filters: str) -> None:
+    if sum(map(bool, filters.values())) > 1:
+        raise ValueError(f"give at most one of {', '.join(filters)}")
+
+
+async def list_names(client: Client, prefix: str, regex: str, tag: str) -> dict[str, str]:
+    _check_filters(prefix=prefix, regex=regex, tag=tag)
+    method, args = ("yplookup", ([tag], None, False)) if tag else ("list", (prefix, regex))
+    return dict(await client.read(method, *args, attempt=_LIST_TIMEOUT, serializer="msgpack"))
+
+
+async def register(client: Client, name: str, uri: object, tags: Iterable[str], safe: bool, lease: str | None) -> None:
+    if isinstance(tags, str):
+        raise TypeError(f"tags is one string, want a list such as [{tags!r}]")
+    await client.write("register", name, str(uri), safe, list(tags), lease)
+
+
+class Watch(Source[Change]):
+    """Asks for the changes after a revision. The nodes keep nothing for it, so any of them can answer."""
+
+    def __init__(self, client: Client, name: str, prefix: str, tag: str, after: int | None) -> None:
+        _check_filters(name=name, prefix=prefix, tag=tag)
+        super().__init__(client, "the watch")
+        self._filters = (name, prefix, tag)
+        self._after = after
+
+    async def _open(self) -> None:
+        if self._after is None:
+            self._after = await self.client.read("revision")
+
+    async def _poll(self, wait: float, timeout: float) -> None:
+        answer = await self.client.read("changes", self._after, *self._filters, wait, wait=wait, timeout=timeout)
+        self.items += [
+            Change(
+                c["revision"],
+                c["time"],
+                c["action"],
+                c["name"],
+                c["uri"],
+                frozenset(c["tags"]),
+                c["member"],
+                c["reason"],
+            )
+            for c in answer["changes"]
+        ]
+        self._after = answer["revision"]

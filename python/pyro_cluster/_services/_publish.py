@@ -1,0 +1,167 @@
+"""Publishing events."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+import Pyro5
+from Pyro5 import serializers
+
+from .._client._admission import Slots
+from .._client._core import Client
+from .._codec import _serpent, _values
+from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, sized
+from .._codec._hints import Hint
+from .._errors import NotExecuted, OutcomeUnknown
+from .._io._runtime import log, reset_after_fork, time_left
+
+_MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
+_BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
+_MAX_IN_FLIGHT = 16
+_ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscriber with the policy "block"
+_ATTEMPT_SHARE = 0.6  # of the timeout; in the rest, another node can confirm the event
+_UNKNOWN_TOPIC = 11
+
+
+def is_unknown_topic(error: ValueError) -> bool:
+    """Report whether a node has refused a topic because it is not durable."""
+    return getattr(error, "code", None) == _UNKNOWN_TOPIC
+
+
+async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[], Awaitable[object]]) -> None:
+    with slots.ticket() as ticket:
+        if not await slots.admit(ticket, "publish", deadline):
+            raise NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
+        started, answered = time.monotonic(), False
+        try:
+            await send()
+            answered = True
+        finally:
+            slots.observe("publish", time.monotonic() - started, answered)
+
+
+async def create_on_first_use(client: Client, topic: str, timeout: float | None = None) -> None:
+    """Create a topic that a node has just reported as unknown."""
+    await create_topic(client, topic, None, None, None, timeout)
+    log.warning("created the durable topic %r, which keeps all events: create_topic sets its retention", topic)
+
+
+async def create_topic(
+    client: Client,
+    topic: str,
+    retention: float | None,
+    max_bytes: int | None,
+    max_events: int | None,
+    timeout: float | None = None,
+) -> None:
+    limits = (retention, max_bytes, max_events)
+    if any(limit is not None and not limit > 0 for limit in limits):
+        raise ValueError("retention, max_bytes and max_events must be positive, or None for no limit")
+    await client.write(
+        "create_topic", topic, *(limit or 0 for limit in limits), obj=EVENT_SERVICE, timeout=timeout, attempt=3
+    )
+
+
+class Publisher:
+    """Numbers events, so that subscribers get them in order and a durable topic takes each once.
+
+    The nodes expect a publisher id to have one call in flight, so concurrent calls borrow different ids.
+    """
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self.after_fork()
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self._slots = Slots(self._client.runtime, _MAX_IN_FLIGHT)
+        self._bulk_slots = Slots(self._client.runtime, _MAX_IN_FLIGHT)
+        self._idle: list[tuple[bytes, int]] = []  # ids, with the last number of each
+
+    async def publish(self, topic: str, data: object, id: str, key: str, hint: object = None) -> None:
+        for what, text in (("topic", topic), ("id", id), ("key", key)):
+            if not isinstance(text, str):
+                raise TypeError(f"{what} must be a string, got {text!r}")
+            if len(text.encode()) > 255:
+                raise ValueError(f"{what} has {len(text.encode())} bytes, want at most 255")
+        serializer = serializers.serializers[Pyro5.config.SERIALIZER]
+        if hint is not None:
+            expected = Hint.of(hint, "data")
+            if expected.records.is_foreign(data):
+                raise TypeError(f"data is a {type(data).__qualname__}: want {hint!r}")
+            data = expected.dump(data, serializer.serializer_id)
+            expected.load(_serpent.restore_bytes(data))  # a subscriber could not tell the publisher
+        codec, message = bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
+        deadline = time.monotonic() + self._client.timeout
+        if id or key or len(message) > _MAX_LIVE_BYTES:
+            event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)
+            try:
+                await self._append(topic, event, deadline)
+            except ValueError as error:
+                if not is_unknown_topic(error):
+                    raise
+                if not id and not key:
+                    raise ValueError(
+                        f"a message of over 128 KiB needs a durable topic: call create_topic({topic!r}) first"
+                    ) from error
+                await create_on_first_use(self._client, topic, time_left(deadline))
+                await self._append(topic, event, deadline)
+            return
+        event = sized(topic.encode()) + codec + sized(message)
+        await _in_slot(self._slots, topic, deadline, lambda: self._number_and_submit(event, deadline))
+
+    async def _number_and_submit(self, event: bytes, deadline: float) -> None:
+        try:
+            publisher, number = self._idle.pop()
+        except IndexError:
+            publisher, number = os.urandom(16), 0
+        try:
+            # The node fills in the publisher, the number and the time.
+            await self._submit(deadline, publisher, number + 1, bytes(18) + event)
+        finally:
+            self._idle.append((publisher, number + 1))
+
+    async def _append(self, topic: str, event: bytes, deadline: float) -> None:
+        write = partial(self._client.write, "append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
+        if len(event) <= _BULK_BYTES:
+            await write(timeout=time_left(deadline))
+            return
+        # To send a large event again while it is queued would add to the overload. It also has slots of its own,
+        # so that acknowledgements and small events do not wait for it.
+        await _in_slot(
+            self._bulk_slots, topic, deadline, lambda: write(attempt=_ATTEMPT_TIMEOUT, timeout=time_left(deadline))
+        )
+
+    async def _submit(self, deadline: float, *args: object) -> None:
+        """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""
+        client = self._client
+        try:
+            results = await client.write(
+                "publish_events",
+                *args,
+                obj=EVENT_SERVICE,
+                timeout=time_left(deadline),
+                attempt=min(_ATTEMPT_TIMEOUT, client.timeout * _ATTEMPT_SHARE),
+                serializer=SERIALIZER,
+                repeat=False,
+            )
+            if any(result["unsure"] for result in results or ()):
+                raise OutcomeUnknown("the cluster has no quorum")
+        except OutcomeUnknown as error:
+            results = None
+            with contextlib.suppress(NotExecuted, OutcomeUnknown):
+                results = await client.read(
+                    "confirm_events", *args, timeout=time_left(deadline), obj=EVENT_SERVICE, serializer=SERIALIZER
+                )
+            if not results:  # no node answers, or the topic is not durable
+                raise OutcomeUnknown(f"the event may have been published: {error.__cause__ or error}") from error
+        for result in results or ():
+            if result["denied"]:
+                raise PermissionError(result["denied"])
+            if result["code"]:
+                reason = f"the disk of node {result['text']} is full" if result["text"] else f"code {result['code']}"
+                raise ValueError(f"topic {result['topic']!r} refused the event: {reason}")

@@ -1,0 +1,216 @@
+"""Endless iterators over long polls, for watches and subscriptions."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import math
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Generator
+from typing import Any, Generic, TypeVar
+
+from Pyro5.errors import CommunicationError
+
+from .._client._core import Client
+from .._errors import Closed
+from .._io._runtime import deadline_after, log, reset_after_fork, run, time_left
+from .._io._semaphore import Semaphore
+
+T = TypeVar("T")
+
+_POLL_WAIT = 1.0  # short, because a node that hangs is noticed only after it
+_RETRY_PAUSE = 0.2
+_MIN_WAIT = 0.5  # for the reply of a node, so that get(0) can fetch an item
+_GRACE = 0.1  # for the reply to a poll that ends at the deadline
+
+
+def _reply_deadline(deadline: float) -> float:
+    return max(deadline + _GRACE, time.monotonic() + _MIN_WAIT)
+
+
+class Source(ABC, Generic[T]):
+    """Fetches items from the nodes into a buffer. One caller polls at a time."""
+
+    def __init__(self, client: Client, name: str) -> None:
+        self.client = client
+        self.name = name
+        self.items: collections.deque[T] = collections.deque()
+        self.opened = False
+        self.closed = False
+        self._failing = False
+        self._turn = Semaphore(client.runtime, 1)
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        self.items.clear()  # they are the parent's
+        self._turn = Semaphore(self.client.runtime, 1)
+
+    @abstractmethod
+    async def _open(self) -> None:
+        """Fix the point from which items come."""
+
+    @abstractmethod
+    async def _poll(self, wait: float, timeout: float) -> None:
+        """Add items to the buffer. The node may wait for some; finding a node may take the timeout."""
+
+    async def close(self) -> None:
+        self.closed = True
+
+    def take(self) -> T | None:
+        """Return the next buffered item, if there is one."""
+        if self.closed or self.client.runtime.closed:
+            raise Closed(f"{self.name} is closed")
+        try:
+            return self.items.popleft()
+        except IndexError:
+            return None
+
+    async def fill(self, deadline: float) -> None:
+        """Open the source, or else poll once. After it was opened, an outage is no error."""
+        with self._turn.ticket() as ticket:
+            if not await self._turn.acquire(ticket, deadline):
+                return
+            if not self.opened:
+                await self._open()
+                self.opened = True
+            elif not self.items and not self.closed:
+                await self._poll_once(max(deadline - time.monotonic(), 0.0))
+
+    async def _poll_once(self, left: float) -> None:
+        try:
+            await self._poll(min(left, _POLL_WAIT), min(max(left, 1.0), self.client.timeout))
+            self._failing = False
+        except CommunicationError as error:
+            if self.closed or self.client.runtime.closed:
+                return
+            if not self._failing:
+                log.warning("%s waits for a node: %s", self.name, error)
+            self._failing = True
+            await self.client.runtime.sleep(min(left, _RETRY_PAUSE))
+
+
+class Stream(Generic[T]):
+    """An iterator that waits for items, also through outages. It ends when it or its cluster is closed."""
+
+    def __init__(self, source: Source[T]) -> None:
+        self._source = source
+        self._error: Exception | None = None  # of a poll, whose caller may have left
+        run(source.fill(math.inf))
+
+    async def _fill(self, deadline: float, limit: float) -> None:
+        source = self._source
+        if deadline == math.inf:
+            await source.fill(deadline)
+            return
+        # The poll outlives the timeout. To break it off would end the connection, and a worker would lose its events.
+        done = source.client.runtime.event()
+
+        async def poll() -> None:
+            try:
+                await source.fill(deadline)
+            except Exception as error:  # noqa: BLE001 (get raises it)
+                self._error = error
+            finally:
+                done.set()
+
+        try:
+            source.client.runtime.spawn(poll(), source.name)
+        except RuntimeError:  # no thread can start, as in an atexit handler
+            await poll()
+        await done.wait(time_left(limit))
+
+    def get(self, timeout: float | None = None) -> T:
+        """Return the next item, or raise TimeoutError. Threads that call it share the items."""
+        deadline, source = deadline_after(timeout), self._source
+        item, limit = source.take(), _reply_deadline(deadline)
+        while item is None:
+            if self._error is None:
+                run(self._fill(deadline, limit))
+            if (error := self._error) is not None:
+                self._error = None
+                raise error
+            item = source.take()
+            if item is None and time.monotonic() >= deadline:
+                raise TimeoutError(f"{source.name} had nothing within {timeout:g} s")
+        return item
+
+    def close(self) -> None:
+        """End the stream. Any thread may call it."""
+        run(self._source.close())
+
+    def __iter__(self) -> Stream[T]:
+        return self
+
+    def __next__(self) -> T:
+        try:
+            return self.get()
+        except Closed:
+            raise StopIteration from None
+
+    def __enter__(self) -> Stream[T]:
+        return self
+
+    def __exit__(self, *exc_info: object) -> None:
+        self.close()
+
+
+class AsyncStream(Generic[T]):
+    """Like :class:`Stream`. It begins when it is awaited, entered or first iterated. Cancelling a wait loses nothing."""
+
+    def __init__(self, source: Source[T]) -> None:
+        self._source = source
+        self._filling: asyncio.Task[None] | None = None
+
+    async def _fill(self, deadline: float, limit: float = math.inf) -> None:
+        # The poll is a task of its own and outlives a cancelled caller: its reply may have items.
+        if self._filling is None:
+            self._filling = asyncio.create_task(self._source.fill(deadline))
+            self._filling.add_done_callback(lambda task: task.cancelled() or task.exception())
+        task = self._filling
+        await asyncio.wait([task], timeout=time_left(limit))
+        if not task.done():
+            return
+        if self._filling is task:
+            self._filling = None
+        task.result()
+
+    async def _open(self) -> AsyncStream[T]:
+        while not self._source.opened:
+            await self._fill(math.inf)
+        return self
+
+    async def get(self, timeout: float | None = None) -> T:
+        """Return the next item, or raise TimeoutError. Tasks that call it share the items."""
+        deadline, source = deadline_after(timeout), self._source
+        item, limit = source.take(), _reply_deadline(deadline)
+        if not source.opened:
+            await self._fill(math.inf, limit)
+        while item is None:
+            await self._fill(deadline, limit)
+            item = source.take()
+            if item is None and time.monotonic() >= deadline:
+                raise TimeoutError(f"{source.name} had nothing within {timeout:g} s")
+        return item
+
+    async def close(self) -> None:
+        """End the stream."""
+        await self._source.close()
+
+    def __await__(self) -> Generator[Any, None, AsyncStream[T]]:
+        return self._open().__await__()
+
+    def __aiter__(self) -> AsyncStream[T]:
+        return self
+
+    async def __anext__(self) -> T:
+        try:
+            return await self.get()
+        except Closed:
+            raise StopAsyncIteration from None
+
+    async def __aenter__(self) -> AsyncStream[T]:
+        return await self._open()
+
+    async def __aexit__(self, *exc_info: object) -> None:
+        await self.close()

@@ -1,0 +1,189 @@
+"""An object with tables as bytes: the committed state, and the deltas on top of it that may yet be rolled back.
+
+A snapshot is ``HEADER`` and frames, and a delta is frames alone, so a snapshot followed by deltas is a snapshot again.
+A frame is a length of 4 bytes, big-endian, and a pickled tuple:
+
+    ("clear", table)
+    ("delete", table, [key, ...])
+    ("put", table, {key: entry, ...})
+    ("object", rest or None if unchanged, {table: stored bytes, ...})    tables that it omits are dropped
+
+Tables are numbers here. The *rest* is the object without its entries, as ``StateCodec`` writes it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from ._overlay import Overlay
+from ._pickling import dumps
+
+HEADER = b'{"format": 2, "module": "", "attributes": []}\n'  # releases without tables parse it, and ask for an upgrade
+
+PIECE_BYTES = 1 << 18  # roughly the size of a frame
+_KEY_BYTES = 16  # an estimate
+
+
+@dataclass
+class _Delta:
+    rest: bytes
+    sizes: dict[int, int]
+    tables: dict[int, Overlay] = field(default_factory=dict)
+    id: bytes = b""  # chosen by the leader
+
+
+class Store:
+    """A *mark* is the leader's name for a committed state. It begins with the id of the delta that led there."""
+
+    def __init__(self) -> None:
+        self.mark = b""  # of the committed state; empty if it has none
+        self._tables: dict[int, dict[Any, bytes]] = {}
+        self._committed = _Delta(b"", {})
+        self._sent: list[_Delta] = []  # the leader has them, and may have committed them
+        self._open = _Delta(b"", {})
+        self._input = bytearray()  # an incomplete frame
+        self._has_header = False
+
+    @property
+    def rest(self) -> bytes:
+        return self._open.rest
+
+    @property
+    def sizes(self) -> dict[int, int]:
+        return self._open.sizes
+
+    def read(self, table: int) -> dict[Any, bytes] | Overlay:
+        """Return the latest entries of a table. They stay valid until the table is edited or rewound."""
+        for delta in (self._open, *reversed(self._sent)):
+            if table in delta.tables:
+                return delta.tables[table]
+        return self._tables.get(table, {})
+
+    def edit(self, table: int) -> Overlay:
+        if table not in self._open.tables:
+            self._open.tables[table] = Overlay(self.read(table))
+        if table not in self.sizes:  # new, though a dropped one may have had its number
+            self._open.tables[table].clear()
+        return self._open.tables[table]
+
+    def update(self, rest: bytes, sizes: dict[int, int]) -> None:
+        """Finish the edits of a call."""
+        self._open.rest, self._open.sizes = rest, sizes
+
+    def send(self, delta_id: bytes, whole: bool) -> bytes:
+        """Close the open delta. Return it, or all of the state."""
+        data = (
+            self.dump() if whole else b"".join(_frames(self._open, self._sent[-1] if self._sent else self._committed))
+        )
+        self._open.id = delta_id
+        self._sent.append(self._open)
+        self._open = _Delta(self.rest, self.sizes)
+        return data
+
+    def confirm(self, mark: bytes) -> None:
+        """Apply the deltas through that of a mark to the committed state. An unknown mark changes nothing."""
+        while any(mark.startswith(delta.id) for delta in self._sent):
+            delta = self._sent.pop(0)
+            for table, changes in delta.tables.items():
+                self._tables[table] = changes.flush()
+                for later in *self._sent, self._open:
+                    if table in later.tables and later.tables[table].below is changes:
+                        later.tables[table].below = changes.below
+            self._commit(delta.rest, delta.sizes)
+            self.mark = mark
+
+    def rewind(self) -> None:
+        """Drop all that is not known to be committed."""
+        self._sent, self._open = [], _Delta(self._committed.rest, self._committed.sizes)
+
+    def _commit(self, rest: bytes, sizes: dict[int, int]) -> None:
+        self._committed = _Delta(rest, sizes)
+        for table in self._tables.keys() - sizes.keys():
+            del self._tables[table]
+
+    def snapshot(self) -> Iterator[bytes]:
+        """Return the frames of the committed state, which later changes do not affect."""
+        copies = {table: (list(entries), list(entries.values())) for table, entries in self._tables.items()}
+        last = self._committed
+
+        def frames() -> Iterator[bytes]:
+            yield HEADER
+            for table, (keys, entries) in copies.items():
+                yield from _puts(table, zip(keys, entries, strict=True))
+            yield _frame("object", last.rest, last.sizes)
+
+        return frames()
+
+    def dump(self) -> bytes:
+        """Return the latest state, committed or not."""
+        frames, previous = list(self.snapshot()), self._committed
+        for delta in *self._sent, self._open:
+            frames += _frames(delta, previous)
+            previous = delta
+        return b"".join(frames)
+
+    def apply(self, data: bytes, mark: bytes, loads: Callable[[bytes], Any]) -> Iterator[Collection[bytes]]:
+        """Continue the committed state with bytes that may end anywhere, unless there is a mark for the result.
+
+        Yields the entries that arrive.
+        """
+        self.mark = b""  # frames must not be applied twice
+        buffer = self._input
+        buffer += data
+        if not (self._has_header or self._committed.rest) and len(buffer) >= len(HEADER):
+            if not buffer.startswith(HEADER):
+                raise ValueError("the state has an unknown format: upgrade pyro_cluster on this server")
+            del buffer[: len(HEADER)]
+            self._has_header = True
+        while len(buffer) >= (end := 4 + int.from_bytes(buffer[:4], "big")):
+            match loads(bytes(buffer[4:end])):
+                case "clear", table:
+                    self._tables[table] = {}
+                case "delete", table, keys:
+                    for key in keys:
+                        del self._tables[table][key]
+                case "put", table, entries:
+                    self._tables.setdefault(table, {}).update(entries)
+                    yield entries.values()
+                case "object", rest, sizes:
+                    self._commit(rest or self._committed.rest, sizes)
+                case _:
+                    raise ValueError("the state has an unknown frame: upgrade pyro_cluster on this server")
+            del buffer[:end]
+        self.rewind()
+        if mark and (buffer or not self.rest):
+            raise ValueError("the state is cut off")
+        self.mark = mark
+
+
+def _frames(delta: _Delta, previous: _Delta) -> Iterator[bytes]:
+    for table, changes in delta.tables.items():
+        if table not in delta.sizes:
+            continue
+        if changes.cleared:
+            yield _frame("clear", table)
+        if changes.deleted:
+            yield _frame("delete", table, list(changes.deleted))
+        yield from _puts(table, changes.updated.items())
+        yield from _puts(table, changes.added.items())
+    if delta.rest != previous.rest or delta.sizes != previous.sizes:
+        yield _frame("object", delta.rest if delta.rest != previous.rest else None, delta.sizes)
+
+
+def _puts(table: int, entries: Iterable[tuple[Any, bytes]]) -> Iterator[bytes]:
+    piece, size = {}, 0
+    for key, entry in entries:
+        piece[key] = entry
+        size += _KEY_BYTES + len(entry)
+        if size >= PIECE_BYTES:
+            yield _frame("put", table, piece)
+            piece, size = {}, 0
+    if piece:
+        yield _frame("put", table, piece)
+
+
+def _frame(*fields: object) -> bytes:
+    pickled = dumps(fields)
+    return len(pickled).to_bytes(4, "big") + pickled
