@@ -20,7 +20,7 @@ const logWindow = 100 * time.Millisecond
 
 // submit serves requestCall: it appends the call to the log when it is its turn, and returns the reply.
 // A one-way call returns once it is in the log.
-func (c *conductor) submit(ctx context.Context, q *leaderRequest) ([]byte, error) {
+func (c *active) submit(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	ticket, err := c.awaitTurn(ctx, q)
 	if err == nil {
 		err = c.await(ctx, func() bool {
@@ -68,7 +68,7 @@ func (c *conductor) submit(ctx context.Context, q *leaderRequest) ([]byte, error
 }
 
 // awaitTurn applies admission control to a call.  A retry of a logged call bypasses it.
-func (c *conductor) awaitTurn(ctx context.Context, q *leaderRequest) (*admission.Ticket, error) {
+func (c *active) awaitTurn(ctx context.Context, q *leaderRequest) (*admission.Ticket, error) {
 	next, err := newQueuedCall(q.request, false)
 	if err == nil {
 		err = c.await(ctx, func() bool { return c.begun > 0 && !c.isStartingLocked() })
@@ -93,14 +93,14 @@ func (c *conductor) awaitTurn(ctx context.Context, q *leaderRequest) (*admission
 }
 
 // isStartingLocked reports whether the first resync is still in progress.  A slow call that joined the
-// replay would make it start over, see [memberSession.catchUp].
-func (c *conductor) isStartingLocked() bool {
-	return !slices.ContainsFunc(c.members, func(m *member) bool { return m.inSync }) &&
-		slices.ContainsFunc(c.members, func(m *member) bool { return m.lastErr == errNotConnected })
+// replay would make it start over, see [activeSession.catchUp].
+func (c *active) isStartingLocked() bool {
+	return !slices.ContainsFunc(c.members, func(m *activeMember) bool { return m.inSync }) &&
+		slices.ContainsFunc(c.members, func(m *activeMember) bool { return m.lastErr == errNotConnected })
 }
 
 // admitRead serves requestRead.
-func (c *conductor) admitRead(ctx context.Context, q *leaderRequest) ([]byte, error) {
+func (c *active) admitRead(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	parsed, err := pipeline.ParseRequest(q.request)
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func (c *conductor) admitRead(ctx context.Context, q *leaderRequest) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	r := &readRequest{Request: parsed, wake: make(chan struct{}, 1), usual: ticket.Cost(0)}
+	r := &activeRead{Request: parsed, wake: make(chan struct{}, 1), usual: ticket.Cost(0)}
 	reply, err := c.readBy(ctx, r)
 	if err == nil {
 		c.mu.Lock()
@@ -128,7 +128,7 @@ func (c *conductor) admitRead(ctx context.Context, q *leaderRequest) ([]byte, er
 
 // syncChangedLocked is called when a member has got in or out of sync.  If none is left, all reads pass
 // their queue, to fail together.
-func (c *conductor) syncChangedLocked() {
+func (c *active) syncChangedLocked() {
 	c.changed.Wake()
 	n := 0
 	for _, m := range c.members {
@@ -139,10 +139,10 @@ func (c *conductor) syncChangedLocked() {
 	c.readQueue.SetWorkers(cmp.Or(n, math.MaxInt32))
 }
 
-func (c *conductor) longestCall() time.Duration { return c.writeQueue.Longest() }
+func (c *active) longestCall() time.Duration { return c.writeQueue.Longest() }
 
 // pause implements [engine].  The checkpoint spares the next leader the replay.
-func (c *conductor) pause(ctx context.Context) error {
+func (c *active) pause(ctx context.Context) error {
 	add := func(n int) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -168,7 +168,7 @@ func (c *conductor) pause(ctx context.Context) error {
 }
 
 // busyMembers returns the connected members that still have calls to run, and how many of them hang.
-func (c *conductor) busyMembers() (connected int, busy []string, hung int) {
+func (c *active) busyMembers() (connected int, busy []string, hung int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range c.members {

@@ -11,22 +11,22 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// call is a client's call in the object's log.
-type call struct {
+// activeCall is a client's call in the object's log.
+type activeCall struct {
 	number   uint64
 	method   string
 	methods  []string      // the methods of a batch, or just method
 	key      *once.Number  // nil unless the call is deduplicated
 	answered chan struct{} // closed when settled
 
-	// The conductor's lock guards the rest.
+	// The engine's lock guards the rest.
 	request  *pipeline.Request // nil if the request was evicted from memory
 	settled  bool
 	reply    *pipeline.Reply // the first reply; nil before it arrives, and after its eviction
 	err      error           // the result, if there is no reply
-	by       *member         // the member that sent reply
+	by       *activeMember   // the member that sent reply
 	took     time.Duration   // its service time
-	original *call           // an earlier call with the same key, whose reply this one shares
+	original *activeCall     // an earlier call with the same key, whose reply this one shares
 	skipped  bool            // no member may run the call
 	verdict  *pipeline.Reply // reply to send once the call is skipped; while set, members stop before the call
 	known    bool            // the call was sent to a member that has its methods
@@ -39,10 +39,10 @@ type callKey struct {
 	sequence uint64
 }
 
-func (c *call) id() callKey { return callKey{c.key.Session, c.key.Sequence} }
+func (c *activeCall) id() callKey { return callKey{c.key.Session, c.key.Sequence} }
 
 // callIn returns the call in an event, or nil if the event is another kind of record.
-func callIn(e *fsm.Event) (*call, error) {
+func callIn(e *fsm.Event) (*activeCall, error) {
 	if len(e.Data) == 0 {
 		return nil, fsm.ErrCorrupt
 	}
@@ -54,7 +54,7 @@ func callIn(e *fsm.Event) (*call, error) {
 	if err != nil { // unexpected: the node that appended it has parsed it
 		return nil, err
 	}
-	c := &call{number: e.Number, method: r.Method(), methods: r.Methods(), request: r, answered: make(chan struct{})}
+	c := &activeCall{number: e.Number, method: r.Method(), methods: r.Methods(), request: r, answered: make(chan struct{})}
 	if kind == recordKeyedCall {
 		key, ok, err := keyOf(r)
 		if !ok {
@@ -67,7 +67,7 @@ func callIn(e *fsm.Event) (*call, error) {
 
 // admitLocked records the key of a call, or skips the call as a duplicate.  It sees all calls after
 // a checkpoint in log order, so every leader makes the same decision.
-func (c *conductor) admitLocked(next *call) {
+func (c *active) admitLocked(next *activeCall) {
 	if next.key == nil {
 		return
 	}
@@ -90,7 +90,7 @@ func (c *conductor) admitLocked(next *call) {
 }
 
 // recallLocked settles a call that will not run, with the cached reply of its key, if any.
-func (c *conductor) recallLocked(old *call) {
+func (c *active) recallLocked(old *activeCall) {
 	var reply *pipeline.Reply
 	if old.key != nil {
 		if message, _ := c.keys.lookup(*old.key); message != nil {
@@ -102,7 +102,7 @@ func (c *conductor) recallLocked(old *call) {
 
 // settleLocked sets the reply of a call and wakes its waiters, unless it is settled.  reply may be
 // nil.
-func (c *conductor) settleLocked(to *call, reply *pipeline.Reply) {
+func (c *active) settleLocked(to *activeCall, reply *pipeline.Reply) {
 	if to.settled {
 		return
 	}
@@ -126,7 +126,7 @@ func (c *conductor) settleLocked(to *call, reply *pipeline.Reply) {
 }
 
 // answeredBy records the member's reply to a call, and compares it with the first reply.
-func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply, took time.Duration) {
+func (s *activeSession) answeredBy(to *activeCall, reply *pipeline.Reply, took time.Duration) {
 	s.mu.Lock()
 	if s.session.Err() != nil { // the member is about to be resynced
 		s.mu.Unlock()
@@ -135,13 +135,13 @@ func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply, took time.Du
 	s.done = max(s.done, to.number)
 	first := to.reply
 	if !to.settled {
-		to.by, to.took, s.answers = s.member, took, max(s.answers, to.number)
+		to.by, to.took, s.answers = s.activeMember, took, max(s.answers, to.number)
 		s.settleLocked(to, reply)
 		signal(s.saver.wake)
 	}
 	if reply.IsStream() { // clients get no item streams, so release it
 		if closing, err := reply.CloseStream(); err == nil {
-			s.queueReadLocked(&readRequest{Request: closing})
+			s.queueReadLocked(&activeRead{Request: closing})
 		}
 	}
 	s.mu.Unlock()
@@ -153,8 +153,8 @@ func (s *memberSession) answeredBy(to *call, reply *pipeline.Reply, took time.Du
 var errAnswerLost = python.ConnectionClosedError.New("the call has run, and its answer is lost")
 
 // answerTo waits for the reply to the call with the given event number.
-func (c *conductor) answerTo(ctx context.Context, number uint64) ([]byte, error) {
-	var asked *call
+func (c *active) answerTo(ctx context.Context, number uint64) ([]byte, error) {
+	var asked *activeCall
 	if err := c.await(ctx, func() bool {
 		if i, ok := c.findLocked(number); ok {
 			if asked = c.calls[i]; asked.original != nil {
@@ -192,8 +192,8 @@ func (c *conductor) answerTo(ctx context.Context, number uint64) ([]byte, error)
 }
 
 // noMemberReachable reports whether no member has been connected for memberTimeout.
-func (c *conductor) noMemberReachable() bool {
+func (c *active) noMemberReachable() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return time.Since(c.lost) >= memberTimeout && !slices.ContainsFunc(c.members, func(m *member) bool { return m.conn != nil })
+	return time.Since(c.lost) >= memberTimeout && !slices.ContainsFunc(c.members, func(m *activeMember) bool { return m.conn != nil })
 }

@@ -2,7 +2,7 @@ package conductor
 
 // compare records that members have replied differently to a call, which triggers a comparison of
 // their states.
-func (s *saver) compare(to *call) {
+func (s *activeSaver) compare(to *activeCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.different == nil {
@@ -15,21 +15,21 @@ func (s *saver) compare(to *call) {
 
 // vote returns the most common state, and the members that have another.  A tie goes to the member
 // whose disputed reply a client has received.
-func (s *saver) vote(states []stateReply) (best stateReply, others []*member) {
+func (s *activeSaver) vote(states []stateReply) (best stateReply, others []*activeMember) {
 	if len(states) == 1 {
 		return states[0], nil
 	}
-	var trusted *member
-	s.conductor.mu.Lock()
+	var trusted *activeMember
+	s.active.mu.Lock()
 	s.mu.Lock()
 	if s.suspect != nil {
 		trusted, s.suspect = s.suspect.by, nil
 	}
 	s.mu.Unlock()
-	s.conductor.mu.Unlock()
+	s.active.mu.Unlock()
 	most := 0
 	for _, a := range states {
-		var differing []*member
+		var differing []*activeMember
 		for _, b := range states {
 			if !sameState(a.reply, b.reply) {
 				differing = append(differing, b.member)
@@ -46,15 +46,15 @@ func (s *saver) vote(states []stateReply) (best stateReply, others []*member) {
 }
 
 // repair resyncs members that have diverged.
-func (s *saver) repair(diverged []*member) {
+func (s *activeSaver) repair(diverged []*activeMember) {
 	for _, m := range diverged {
 		s.logger(m).Error("conductor: member diverged; resyncing it")
 		s.counted.repaired.Add(1)
-		s.conductor.mu.Lock()
+		s.active.mu.Lock()
 		m.resetLocked("it had another state than the others")
 		s.mu.Lock()
 		s.repaired++
 		s.mu.Unlock()
-		s.conductor.mu.Unlock()
+		s.active.mu.Unlock()
 	}
 }

@@ -19,7 +19,7 @@ const (
 	// covers them: other nodes may still request their replies.
 	minCachedCalls = 1024
 	// maxCachedBytes bounds the requests in memory, and separately the replies.  Evicted requests
-	// are read from the log again, so the conductor keeps reading however long ago the last
+	// are read from the log again, so the engine keeps reading however long ago the last
 	// checkpoint was.
 	maxCachedBytes = 16 << 20
 )
@@ -27,7 +27,7 @@ const (
 var errTooSlow = errors.New("it was too slow")
 
 // readLog reads the log up to its present end.
-func (c *conductor) readLog() error {
+func (c *active) readLog() error {
 	for {
 		t, ok := c.topic()
 		if !ok || t.Last <= c.read { // only this goroutine changes read
@@ -44,8 +44,8 @@ func (c *conductor) readLog() error {
 }
 
 // take applies events of the log, and evicts the oldest requests if the cache is full.
-func (c *conductor) take(events []fsm.Event) (err error) {
-	calls := make([]*call, len(events))
+func (c *active) take(events []fsm.Event) (err error) {
+	calls := make([]*activeCall, len(events))
 	for i := range events {
 		if calls[i], err = callIn(&events[i]); err != nil {
 			return fmt.Errorf("event %d: %w", events[i].Number, err)
@@ -76,7 +76,7 @@ func (c *conductor) take(events []fsm.Event) (err error) {
 	return nil
 }
 
-func (c *conductor) takeRecordLocked(e *fsm.Event) error {
+func (c *active) takeRecordLocked(e *fsm.Event) error {
 	switch kind, rest := recordKind(e.Data[0]), e.Data[1:]; {
 	case isStatePart(e.Data):
 		atLeast := c.writing
@@ -116,9 +116,9 @@ func (c *conductor) takeRecordLocked(e *fsm.Event) error {
 	return nil
 }
 
-// beginLocked deduplicates the calls before this conductor's begin record, now that the last
+// beginLocked deduplicates the calls before this engine's begin record, now that the last
 // checkpoint of earlier leaders is known.
-func (c *conductor) beginLocked(number uint64) {
+func (c *active) beginLocked(number uint64) {
 	c.begun, c.keys = number, c.state.results.clone()
 	for _, old := range c.calls {
 		if old.number > c.state.through {
@@ -131,7 +131,7 @@ func (c *conductor) beginLocked(number uint64) {
 
 // adoptLocked makes a committed checkpoint the current one, and releases the calls that no member
 // needs any more.
-func (c *conductor) adoptLocked(state *savedState) {
+func (c *active) adoptLocked(state *savedState) {
 	if c.state != nil && state.through < c.state.through {
 		return
 	}
@@ -157,12 +157,12 @@ func (c *conductor) adoptLocked(state *savedState) {
 
 // findLocked returns the index of the first call with at least the given number, and whether it has
 // exactly that number.
-func (c *conductor) findLocked(number uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.calls, number, func(c *call, number uint64) int { return cmp.Compare(c.number, number) })
+func (c *active) findLocked(number uint64) (int, bool) {
+	return slices.BinarySearchFunc(c.calls, number, func(c *activeCall, number uint64) int { return cmp.Compare(c.number, number) })
 }
 
 // load reads the evicted requests of jobs from the log.
-func (c *conductor) load(ctx context.Context, work []job) (err error) {
+func (c *active) load(ctx context.Context, work []job) (err error) {
 	var events []fsm.Event
 	for i, j := range work {
 		if j.request != nil {

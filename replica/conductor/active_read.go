@@ -22,54 +22,54 @@ const (
 	hedgeAgain = 5 * time.Second
 )
 
-// readRequest is a request that does not change the object, and so bypasses the log.
-type readRequest struct {
+// activeRead is a request that does not change the object, and so bypasses the log.
+type activeRead struct {
 	*pipeline.Request
 	wake  chan struct{} // size 1; nil if nobody waits
 	usual time.Duration // longest recent service time of the method; 0 if unknown
 
-	// The conductor's lock guards the rest.
-	at       []*member       // members that have the request and have not replied
+	// The engine's lock guards the rest.
+	at       []*activeMember // members that have the request and have not replied
 	reply    *pipeline.Reply // the first reply
 	took     time.Duration   // service time of the latest reply
 	failures int             // number of members that were lost while they ran the request
 }
 
 // endLocked records the reply of a member, or nil if the member was lost.
-func (r *readRequest) endLocked(m *member, reply *pipeline.Reply) {
-	r.at = slices.DeleteFunc(r.at, func(other *member) bool { return other == m })
+func (r *activeRead) endLocked(m *activeMember, reply *pipeline.Reply) {
+	r.at = slices.DeleteFunc(r.at, func(other *activeMember) bool { return other == m })
 	if r.reply == nil {
 		r.reply = reply
 	}
 	signal(r.wake)
 }
 
-func (m *member) queueReadLocked(r *readRequest) {
+func (m *activeMember) queueReadLocked(r *activeRead) {
 	m.asked, r.at = append(m.asked, r), append(r.at, m)
 	signal(m.wake)
 }
 
 // isStalledLocked reports whether the member is slow to answer, or hangs.
-func (m *member) isStalledLocked() bool {
+func (m *activeMember) isStalledLocked() bool {
 	_, age := m.conn.running()
 	return age >= stallAfter
 }
 
 // writesLocked reports whether the member is connected, and does not declare the methods read-only.
-func (m *member) writesLocked(methods []string) bool {
+func (m *activeMember) writesLocked(methods []string) bool {
 	return m.conn != nil && !m.definition.reads(methods, m.meta.Contracts)
 }
 
 // pickLocked returns the member with the fewest reads that has been sent all answered calls, or nil.  It
 // prefers members that are not stalled and have the methods, and returns only those if r is already
 // in flight.  r may be nil.
-func (c *conductor) pickLocked(r *readRequest) (second *member) {
+func (c *active) pickLocked(r *activeRead) (second *activeMember) {
 	var methods []string
 	if r != nil {
 		methods = r.Methods()
 	}
 	c.reads++
-	var best *member
+	var best *activeMember
 	for i := range c.members {
 		m := c.members[(c.reads+i)%len(c.members)]
 		if !m.inSync || m.leaving || m.sent < c.answers || r != nil && slices.Contains(r.at, m) || m.writesLocked(methods) {
@@ -88,10 +88,10 @@ func (c *conductor) pickLocked(r *readRequest) (second *member) {
 }
 
 // awaitMember waits until pickLocked finds a member, and queues r there unless r is nil.
-func (c *conductor) awaitMember(ctx context.Context, r *readRequest) (*member, error) {
+func (c *active) awaitMember(ctx context.Context, r *activeRead) (*activeMember, error) {
 	for start := time.Now(); time.Since(start) < memberTimeout; {
 		c.mu.Lock()
-		if r != nil && slices.ContainsFunc(c.members, func(m *member) bool { return m.writesLocked(r.Methods()) }) {
+		if r != nil && slices.ContainsFunc(c.members, func(m *activeMember) bool { return m.writesLocked(r.Methods()) }) {
 			c.mu.Unlock()
 			return nil, errNotReadOnly
 		}
@@ -115,7 +115,7 @@ func (c *conductor) awaitMember(ctx context.Context, r *readRequest) (*member, e
 //
 // A slow member cannot be told from a hung one.  So a slow read is also sent to another member, and
 // the first reply wins (a hedged request).
-func (c *conductor) readBy(ctx context.Context, r *readRequest) ([]byte, error) {
+func (c *active) readBy(ctx context.Context, r *activeRead) ([]byte, error) {
 	defer c.withdraw(r)
 	hedgeAfter := min(max(stallAfter, 2*r.usual), r.usual+hedgeAgain)
 	hedge := time.NewTimer(hedgeAfter)
@@ -153,7 +153,7 @@ func (c *conductor) readBy(ctx context.Context, r *readRequest) ([]byte, error) 
 
 // hedge sends a read to one more member if one is free, and returns the delay before the next
 // attempt.
-func (c *conductor) hedge(r *readRequest) time.Duration {
+func (c *active) hedge(r *activeRead) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := c.pickLocked(r)
@@ -165,19 +165,19 @@ func (c *conductor) hedge(r *readRequest) time.Duration {
 }
 
 // withdraw removes a read from the queues of the members that have not been sent it yet.
-func (c *conductor) withdraw(r *readRequest) {
+func (c *active) withdraw(r *activeRead) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range r.at {
-		m.asked = slices.DeleteFunc(m.asked, func(other *readRequest) bool { return other == r })
+		m.asked = slices.DeleteFunc(m.asked, func(other *activeRead) bool { return other == r })
 	}
 }
 
 // skipReadLocked fails a blocking read, resyncs its members, and returns its method.  It returns ""
 // if the request is not a read.
-func (c *conductor) skipReadLocked(blocking *pipeline.Request) string {
+func (c *active) skipReadLocked(blocking *pipeline.Request) string {
 	for _, m := range c.members {
-		if i := slices.IndexFunc(m.reading, func(r *readRequest) bool { return r.Request == blocking }); i >= 0 {
+		if i := slices.IndexFunc(m.reading, func(r *activeRead) bool { return r.Request == blocking }); i >= 0 {
 			c.skipRead = m.reading[i]
 			for _, other := range c.skipRead.at {
 				other.resetLocked("it ran a read that was dropped")
@@ -189,15 +189,15 @@ func (c *conductor) skipReadLocked(blocking *pipeline.Request) string {
 }
 
 // offered returns the metadata that all connected members have in common.
-func (c *conductor) offered() core.Metadata {
+func (c *active) offered() core.Metadata {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	common := func(a, b []string) []string {
 		return slices.DeleteFunc(slices.Clone(a), func(name string) bool { return !slices.Contains(b, name) })
 	}
-	members := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.conn == nil })
+	members := slices.DeleteFunc(slices.Clone(c.members), func(m *activeMember) bool { return m.conn == nil })
 	if len(members) == 0 { // the last one was lost a moment ago
-		members = slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.meta.Methods == nil })
+		members = slices.DeleteFunc(slices.Clone(c.members), func(m *activeMember) bool { return m.meta.Methods == nil })
 	}
 	var all core.Metadata
 	for i, m := range members {

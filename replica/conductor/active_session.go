@@ -13,15 +13,15 @@ import (
 
 const (
 	// settleTime is how long an orphaned call of an earlier connection gets to finish before its
-	// member is resynced.  See [memberSession.catchUp].
+	// member is resynced.  See [activeSession.catchUp].
 	settleTime = 50 * time.Millisecond
 	maxSettle  = time.Minute
 )
 
-// memberSession is one connection to a member, from its resync to its loss.
-type memberSession struct {
-	*member
-	session context.Context // canceled, under the conductor's lock, when the member's state becomes invalid
+// activeSession is one connection to a member, from its resync to its loss.
+type activeSession struct {
+	*activeMember
+	session context.Context // canceled, under the engine's lock, when the member's state becomes invalid
 	last    uint64          // number of the last call that the member answered; guarded by that lock
 }
 
@@ -31,7 +31,7 @@ type memberSession struct {
 // the state after it was set.  So catchUp waits first, and the replay shows whether it waited long
 // enough: if no call takes more than half of the wait, an orphan has finished.  Otherwise it waits
 // longer and starts again.
-func (s *memberSession) catchUp() error {
+func (s *activeSession) catchUp() error {
 	for began, wait := time.Now(), settleTime; ; {
 		if !deadline.Sleep(s.session, wait-time.Since(began)) {
 			return context.Cause(s.session)
@@ -58,14 +58,14 @@ func (s *memberSession) catchUp() error {
 
 // repeated is the reply to a replayed call.
 type repeated struct {
-	call  *call
+	call  *activeCall
 	reply *pipeline.Reply
 	took  time.Duration
 }
 
 // replay sets the state and runs the calls after it.  It returns their replies and the duration of
 // the slowest.  The member is then in sync, except for calls that arrived meanwhile.
-func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err error) {
+func (s *activeSession) replay() (answers []repeated, slowest time.Duration, err error) {
 	s.mu.Lock()
 	state, last := s.state, s.read
 	s.sent, s.done, s.last = state.through, state.through, 0
@@ -87,7 +87,7 @@ func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err
 	}
 	for s.stepwise = true; ; {
 		s.mu.Lock()
-		work, err := s.claimLocked(last, room, func(c *call, r *pipeline.Reply, took time.Duration) {
+		work, err := s.claimLocked(last, room, func(c *activeCall, r *pipeline.Reply, took time.Duration) {
 			answers, slowest = append(answers, repeated{c, r, took}), max(slowest, took)
 		})
 		s.mu.Unlock()
@@ -120,7 +120,7 @@ func (s *memberSession) replay() (answers []repeated, slowest time.Duration, err
 
 // confirm checks that the connection has survived an exception.  Pyro closes it after any exception
 // of a method that is marked as a callback, and the reply does not show that.
-func (s *memberSession) confirm(a repeated, stepwise bool) error {
+func (s *activeSession) confirm(a repeated, stepwise bool) error {
 	if a.reply.Err() == nil {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (s *memberSession) confirm(a repeated, stepwise bool) error {
 
 // ping returns when the member has answered all earlier requests.  It reads an attribute that no
 // class has, so none of the member's own code runs.
-func (s *memberSession) ping() error {
+func (s *activeSession) ping() error {
 	r, err := pipeline.NewRequest("__getattr__", "pyro cluster ping")
 	if err == nil {
 		_, err = s.conn.call(r)
@@ -145,7 +145,7 @@ func (s *memberSession) ping() error {
 
 // ackLocked records that the member has replied, and so has survived the previous call.  It reports
 // whether the reply is valid, which it is not once the session is aborted.
-func (s *memberSession) ackLocked() bool {
+func (s *activeSession) ackLocked() bool {
 	if s.session.Err() != nil {
 		return false
 	}
@@ -154,8 +154,8 @@ func (s *memberSession) ackLocked() bool {
 }
 
 // claimLocked returns jobs for up to room unsent calls with numbers through last.  Their requests
-// may still need [conductor.load].  done receives the valid replies.
-func (s *memberSession) claimLocked(last uint64, room int, done func(*call, *pipeline.Reply, time.Duration)) (work []job, err error) {
+// may still need [active.load].  done receives the valid replies.
+func (s *activeSession) claimLocked(last uint64, room int, done func(*activeCall, *pipeline.Reply, time.Duration)) (work []job, err error) {
 	if s.sent < s.dropped {
 		return nil, errTooSlow
 	}
@@ -185,7 +185,7 @@ func (s *memberSession) claimLocked(last uint64, room int, done func(*call, *pip
 }
 
 // accept reports whether the member's reply to a call is valid.
-func (s *memberSession) accept(c *call, r *pipeline.Reply) bool {
+func (s *activeSession) accept(c *activeCall, r *pipeline.Reply) bool {
 	raised := r.Err() != nil
 	closes := raised && endsConnection(r)
 	s.mu.Lock()
@@ -205,7 +205,7 @@ func (s *memberSession) accept(c *call, r *pipeline.Reply) bool {
 }
 
 // follow sends the member calls and reads as they arrive.
-func (s *memberSession) follow() error {
+func (s *activeSession) follow() error {
 	for {
 		work, d, err := s.next()
 		if errors.Is(err, errLeaving) {
@@ -219,7 +219,7 @@ func (s *memberSession) follow() error {
 		}
 		if d != nil {
 			if err != nil {
-				d.answers <- stateReply{member: s.member, err: errLost}
+				d.answers <- stateReply{member: s.activeMember, err: errLost}
 			} else {
 				d.answers <- s.getState()
 			}
@@ -240,7 +240,7 @@ func (s *memberSession) follow() error {
 var errLeaving = errors.New("it is no member any more")
 
 // next returns the jobs to send now, and the request for the state that is due after them, if any.
-func (s *memberSession) next() (work []job, due *stateRequest, err error) {
+func (s *activeSession) next() (work []job, due *stateRequest, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leaving {
@@ -254,7 +254,7 @@ func (s *memberSession) next() (work []job, due *stateRequest, err error) {
 	if s.stateRequest != nil {
 		last = s.stateRequest.through
 	}
-	calls, err := s.claimLocked(last, max(s.conn.room(), 1), func(c *call, r *pipeline.Reply, took time.Duration) {
+	calls, err := s.claimLocked(last, max(s.conn.room(), 1), func(c *activeCall, r *pipeline.Reply, took time.Duration) {
 		s.answeredBy(c, r, took)
 		s.saver.spent.Add(int64(took))
 	})
@@ -264,8 +264,8 @@ func (s *memberSession) next() (work []job, due *stateRequest, err error) {
 	return append(work, calls...), due, err
 }
 
-// readJob returns the job of a read.  If the member is lost, [member.leave] notifies the client.
-func (s *memberSession) readJob(r *readRequest) job {
+// readJob returns the job of a read.  If the member is lost, [activeMember.leave] notifies the client.
+func (s *activeSession) readJob(r *activeRead) job {
 	return job{
 		request:   r.Request,
 		forClient: true,
@@ -273,9 +273,9 @@ func (s *memberSession) readJob(r *readRequest) job {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.ackLocked() {
-				s.reading = slices.DeleteFunc(s.reading, func(other *readRequest) bool { return other == r })
+				s.reading = slices.DeleteFunc(s.reading, func(other *activeRead) bool { return other == r })
 				r.took = took
-				r.endLocked(s.member, reply)
+				r.endLocked(s.activeMember, reply)
 			}
 		},
 		onCrash: func() {
@@ -287,8 +287,8 @@ func (s *memberSession) readJob(r *readRequest) job {
 }
 
 // getState returns the member's state after all calls sent so far, or why it cannot be saved.
-func (s *memberSession) getState() stateReply {
-	d := stateReply{member: s.member}
+func (s *activeSession) getState() stateReply {
+	d := stateReply{member: s.activeMember}
 	ask := func(r *pipeline.Request) (*pipeline.Reply, error) {
 		reply, took, err := s.conn.timedCall(r)
 		if d.began.IsZero() {

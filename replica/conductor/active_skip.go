@@ -18,7 +18,7 @@ import (
 var errPoison = python.PyroError.New("the call ended each server that ran it")
 
 // dropLocked begins to skip a call, unless a client may have seen its effects.
-func (c *conductor) dropLocked(to *call, verdict *pipeline.Reply) bool {
+func (c *active) dropLocked(to *activeCall, verdict *pipeline.Reply) bool {
 	if to.number <= c.survived || to.skipped || to.verdict != nil {
 		return false
 	}
@@ -29,7 +29,7 @@ func (c *conductor) dropLocked(to *call, verdict *pipeline.Reply) bool {
 }
 
 // refuseLocked is dropLocked with an exception as the verdict.
-func (c *conductor) refuseLocked(to *call, request *pipeline.Request, why error) bool {
+func (c *active) refuseLocked(to *activeCall, request *pipeline.Request, why error) bool {
 	verdict, err := request.RaisedReply(why)
 	if err != nil {
 		c.log.Error("conductor: cannot answer a skipped call", "object", c.object, "error", err)
@@ -39,7 +39,7 @@ func (c *conductor) refuseLocked(to *call, request *pipeline.Request, why error)
 }
 
 // undoLocked resyncs the members that have received a call.
-func (c *conductor) undoLocked(to *call) {
+func (c *active) undoLocked(to *activeCall) {
 	for _, m := range c.members {
 		if m.sent >= to.number {
 			m.resetLocked("it may have run a call that is left out")
@@ -49,7 +49,7 @@ func (c *conductor) undoLocked(to *call) {
 
 // countCrash records that a member was lost while it ran only this call.  The call is skipped when
 // the count exceeds the number of members: each may have tried it, and one twice.
-func (c *conductor) countCrash(to *call, request *pipeline.Request) {
+func (c *active) countCrash(to *activeCall, request *pipeline.Request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.countCrashLocked(to, request)
@@ -57,7 +57,7 @@ func (c *conductor) countCrash(to *call, request *pipeline.Request) {
 
 // countLeaseLossLocked counts a crash if a joined member has left during a long call.  A call that
 // holds the GIL costs each server its lease, and would otherwise be replayed for ever.
-func (m *member) countLeaseLossLocked() {
+func (m *activeMember) countLeaseLossLocked() {
 	if m.token == "" || m.conn == nil {
 		return
 	}
@@ -66,7 +66,7 @@ func (m *member) countLeaseLossLocked() {
 	}
 }
 
-func (c *conductor) countCrashLocked(to *call, request *pipeline.Request) {
+func (c *active) countCrashLocked(to *activeCall, request *pipeline.Request) {
 	if to.failures++; to.failures > len(c.members) && !to.settled {
 		c.refuseLocked(to, request, errPoison)
 	}
@@ -74,14 +74,14 @@ func (c *conductor) countCrashLocked(to *call, request *pipeline.Request) {
 
 // rejectLocked records that a member has answered a call with an exception and closed the
 // connection.  No member could replay that call and then the later ones, so it is skipped.
-func (c *conductor) rejectLocked(to *call, reply *pipeline.Reply) {
+func (c *active) rejectLocked(to *activeCall, reply *pipeline.Reply) {
 	if to.failures++; to.failures >= len(c.members) {
 		c.dropLocked(to, reply)
 	}
 }
 
 // checkMethodsLocked refuses a new call of a method that only some members have.
-func (c *conductor) checkMethodsLocked(next *call) {
+func (c *active) checkMethodsLocked(next *activeCall) {
 	for _, m := range c.members {
 		if method, ok := m.lacksLocked(next.methods); ok && m.conn != nil && c.isOfferedLocked(method) {
 			c.refuseLocked(next, next.request, python.AttributeError.New("member %s has no method %q: it can be called when all members have it", m.uri, method))
@@ -91,12 +91,12 @@ func (c *conductor) checkMethodsLocked(next *call) {
 }
 
 // isOfferedLocked reports whether any connected member has a method.
-func (c *conductor) isOfferedLocked(method string) bool {
-	return slices.ContainsFunc(c.members, func(m *member) bool { return m.conn != nil && slices.Contains(m.meta.Methods, method) })
+func (c *active) isOfferedLocked(method string) bool {
+	return slices.ContainsFunc(c.members, func(m *activeMember) bool { return m.conn != nil && slices.Contains(m.meta.Methods, method) })
 }
 
 // skip implements [engine].
-func (c *conductor) skip(ctx context.Context) (string, error) {
+func (c *active) skip(ctx context.Context) (string, error) {
 	ctx, cancel := c.whileRunning(ctx)
 	defer cancel()
 	c.mu.Lock()
@@ -116,12 +116,12 @@ func (c *conductor) skip(ctx context.Context) (string, error) {
 	return method, c.await(ctx, func() bool { return j.call == nil || j.call.skipped })
 }
 
-func (c *conductor) errSkipped() error {
+func (c *active) errSkipped() error {
 	return python.PyroError.New("the call blocked %s, and was dropped by replicate skip", c.object)
 }
 
-// writeRecords writes this conductor's begin record, and then the skip records.
-func (c *conductor) writeRecords(ctx context.Context) {
+// writeRecords writes this engine's begin record, and then the skip records.
+func (c *active) writeRecords(ctx context.Context) {
 	begin := numbersRecord(recordBegin, c.id)
 	for c.write(ctx, begin) != nil {
 		if !deadline.Sleep(ctx, retryDelay) {
@@ -130,7 +130,7 @@ func (c *conductor) writeRecords(ctx context.Context) {
 	}
 	for ctx.Err() == nil {
 		c.mu.Lock()
-		c.toDrop = slices.DeleteFunc(c.toDrop, func(to *call) bool { return to.skipped })
+		c.toDrop = slices.DeleteFunc(c.toDrop, func(to *activeCall) bool { return to.skipped })
 		var record []byte
 		if len(c.toDrop) > 0 {
 			record = append(numbersRecord(recordSkip, c.id, c.toDrop[0].number), c.toDrop[0].verdict.Message...)
@@ -153,8 +153,8 @@ func (c *conductor) writeRecords(ctx context.Context) {
 	}
 }
 
-// write appends a record under the leader's lease, and waits until the conductor has read it.
-func (c *conductor) write(ctx context.Context, record []byte) error {
+// write appends a record under the leader's lease, and waits until the engine has read it.
+func (c *active) write(ctx context.Context, record []byte) error {
 	if err := c.fence.pass(ctx); err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (c *conductor) write(ctx context.Context, record []byte) error {
 //
 // If the latest begin record was purged, the checkpoint is past it.  Any call after the checkpoint
 // is then later than that record, so no earlier leader can have skipped it.
-func (c *conductor) takeSkipLocked(record []byte) error {
+func (c *active) takeSkipLocked(record []byte) error {
 	d := newReader(record)
 	by, number := d.Uint(), d.Uint()
 	i, ok := c.findLocked(number)

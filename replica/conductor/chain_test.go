@@ -230,7 +230,7 @@ func TestLargeReplyOfADeltaOutlivesItsLeader(t *testing.T) {
 func TestMarkOfAnotherHistoryIsNotInTheChain(t *testing.T) {
 	withScrolls(t, "p", func(w *scrolls) {
 		var marks []mark
-		p := w.nodes["a"].service.conductors["scroll"].engineNow().(*primary)
+		p := w.nodes["a"].service.supervisors["scroll"].engineNow().(*primary)
 		var c *chain
 		for i := range 3 {
 			w.expect(w.client, scrollBytes+i+1, "add", 1)

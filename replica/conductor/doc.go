@@ -38,11 +38,11 @@
 // services using the state machine approach).
 //
 // The leader appends the calls that may change the object to the log, which orders them and holds
-// each once, whatever happens to the nodes.  The leader's conductor reads the log, sends each call
+// each once, whatever happens to the nodes.  The leader's engine reads the log, sends each call
 // to all members in that order, and caches the first reply for the client's node.  Requests stay as
 // the clients encoded them.
 //
-// Periodically the conductor reads a member's state and appends it to the log as a checkpoint.  A
+// Periodically the engine reads a member's state and appends it to the log as a checkpoint.  A
 // resync sets a member to the last checkpoint and replays the calls after it.
 //
 // Failures are handled as follows:
@@ -56,7 +56,7 @@
 //   - A call of the dead leader is still running (an orphan), and would change the member after its
 //     resync. A stock server gives no sign of that, so the next leader waits before it sets the
 //     state. If the replay shows that a call takes more than half of that wait, it waits longer and
-//     starts again ([memberSession.catchUp]). A stock server runs at most one orphan for each
+//     starts again ([activeSession.catchUp]). A stock server runs at most one orphan for each
 //     connection: it cannot send the reply, and closes the connection.
 //   - The leader is paused, is replaced, and resumes in the middle of sending a call. It checks its
 //     lease before and after each send. If the lease has expired, it writes a reset record, and the

@@ -59,7 +59,7 @@ func (s *Service) pauseAllLocked() *handover {
 	paused, resume := context.WithCancel(context.Background())
 	idle, reached := context.WithCancel(paused)
 	var objects []*pausing
-	for _, v := range s.conductors {
+	for _, v := range s.supervisors {
 		var longest time.Duration
 		if e := v.engineNow(); e != nil {
 			longest = min(e.longestCall(), handOverTimeout/2) // leaves a caller time for its quick methods

@@ -129,7 +129,7 @@ func (s *Service) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 		return nil, s.answerReach(ctx, q.object)
 	}
 	s.mu.Lock()
-	c := s.conductors[q.object]
+	c := s.supervisors[q.object]
 	s.mu.Unlock()
 	if c == nil {
 		return nil, errFollower

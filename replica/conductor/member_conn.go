@@ -33,7 +33,7 @@ type job struct {
 	// request, unless this node closed it or the previous reply announced the close.  It may be
 	// nil.
 	onCrash func()
-	call    *call // the logged call, in active mode; otherwise nil
+	call    *activeCall // the logged call, in active mode; otherwise nil
 	// forClient marks a client's call.  The reply to any other request may be a state.
 	forClient bool
 }

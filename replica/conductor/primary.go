@@ -65,12 +65,12 @@ type primary struct {
 	sizes       stateSizes // of a chain, as a member has last reported them
 	snapshotErr error      // of the last attempt to take a snapshot of a chain
 
-	members     []*standby
-	leavers     []*standby           // former members that are still in use
+	members     []*primaryMember
+	leavers     []*primaryMember     // former members that are still in use
 	meta        core.Metadata        // of the latest primary
 	orphans     map[string]time.Time // by URI: since when a stock server may be running an orphaned request
-	current     *standby             // the primary; nil if there is none
-	lastPrimary *standby             // the previous primary
+	current     *primaryMember       // the primary; nil if there is none
+	lastPrimary *primaryMember       // the previous primary
 	vacantSince time.Time            // start of the wait for a primary
 
 	queue   []*queuedCall
@@ -92,7 +92,7 @@ func newPrimary(a *assignment) *primary {
 		orphans: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall), abandoned: make(map[once.Number]int),
 	}
 	for _, e := range a.endpoints {
-		p.members = append(p.members, newStandby(p, e))
+		p.members = append(p.members, newPrimaryMember(p, e))
 	}
 	return p
 }
@@ -329,7 +329,7 @@ func (p *primary) seal(ctx context.Context) (*savedState, error) {
 func (p *primary) awaitResyncs(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, failoverGrace)
 	defer cancel()
-	p.await(ctx, func() bool { return !p.anyLocked(func(m *standby) bool { return m.syncing }) })
+	p.await(ctx, func() bool { return !p.anyLocked(func(m *primaryMember) bool { return m.syncing }) })
 }
 
 // isHaltedLocked reports whether batches, resyncs and elections have to wait.
@@ -346,7 +346,7 @@ func (p *primary) pause(ctx context.Context) error {
 	}
 	add(1)
 	context.AfterFunc(ctx, func() { add(-1) })
-	var busy *standby
+	var busy *primaryMember
 	if p.await(ctx, func() bool { busy = p.current; return busy == nil }) != nil {
 		return fmt.Errorf("%w: %s", errMembersBusy, busy.uri)
 	}

@@ -66,7 +66,7 @@ func (c *pendingCommit) wait() bool {
 // runBatches runs calls on m for as long as its state equals the committed state plus the commit in
 // flight.  Each batch runs while the previous one is committed.  No commit is in flight when
 // runBatches returns.
-func (p *primary) runBatches(m *standby) {
+func (p *primary) runBatches(m *primaryMember) {
 	var previous *pendingCommit
 	for afterReads := false; ; {
 		b := p.nextBatch(m)
@@ -113,7 +113,7 @@ func (p *primary) measure(o *outcome, commit time.Duration) {
 }
 
 // nextBatch waits for calls.  It returns nil when m has to step down.
-func (p *primary) nextBatch(m *standby) *batch {
+func (p *primary) nextBatch(m *primaryMember) *batch {
 	for {
 		p.mu.Lock()
 		if p.isHaltedLocked() || p.outdated || m.leaving || !m.inSync || m.link.hasEnded() {
@@ -137,7 +137,7 @@ func (p *primary) nextBatch(m *standby) *batch {
 
 // execute runs a batch on the primary.  It returns early if the primary hangs; the member's
 // goroutine keeps waiting, and so learns when the calls have ended.
-func (p *primary) execute(m *standby, b *batch) (o outcome) {
+func (p *primary) execute(m *primaryMember, b *batch) (o outcome) {
 	result := make(chan outcome, 1)
 	task := func() error {
 		o := p.runOn(m, b.link.memberConn, b.calls)
@@ -165,7 +165,7 @@ func (p *primary) execute(m *standby, b *batch) (o outcome) {
 }
 
 // runOn sends the calls and the request for the state in one write, and reads the replies.
-func (p *primary) runOn(m *standby, l *memberConn, calls []*queuedCall) (o outcome) {
+func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o outcome) {
 	began := time.Now()
 	type timed struct {
 		reply *pipeline.Reply
@@ -324,7 +324,7 @@ func (p *primary) failCommit(calls []*queuedCall, err error) {
 //
 // A failure is committed like any reply.  So a client that retries gets the same reply, and a call
 // that crashes servers does not crash more of them.
-func (p *primary) abort(m *standby, b *batch, o *outcome) {
+func (p *primary) abort(m *primaryMember, b *batch, o *outcome) {
 	if errors.Is(o.err, errUnsavable) {
 		p.report(o.err)
 	}
@@ -349,7 +349,7 @@ func (p *primary) abort(m *standby, b *batch, o *outcome) {
 }
 
 // verdictLocked returns the reply with which call i of an aborted batch fails, or nil if it runs again.
-func (p *primary) verdictLocked(m *standby, b *batch, o *outcome, i int) *pipeline.Reply {
+func (p *primary) verdictLocked(m *primaryMember, b *batch, o *outcome, i int) *pipeline.Reply {
 	c := b.calls[i]
 	var failure error
 	switch {

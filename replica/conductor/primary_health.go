@@ -10,7 +10,7 @@ import (
 
 // watch waits for the outcome of a batch.  It tells a slow call from a hung primary by a health
 // check: a live server accepts another connection.
-func (p *primary) watch(m *standby, b *batch, result <-chan outcome) outcome {
+func (p *primary) watch(m *primaryMember, b *batch, result <-chan outcome) outcome {
 	timer := time.NewTimer(probeAfter)
 	defer timer.Stop()
 	ctx, cancel := context.WithCancel(m.ctx)
@@ -47,7 +47,7 @@ const (
 	unreachable               // its host does not answer
 )
 
-func (p *primary) checkHealth(ctx context.Context, m *standby) health {
+func (p *primary) checkHealth(ctx context.Context, m *primaryMember) health {
 	l, err := p.fence.dial(ctx, m.uri, m.token, p.term)
 	switch op, _ := errors.AsType[*net.OpError](err); {
 	case err == nil:

@@ -28,9 +28,9 @@ const (
 	slowResync = 3 * time.Second
 )
 
-// standby is a member in primary mode, whether it is the primary or not.  Its goroutine owns the
+// primaryMember is a member in primary mode, whether it is the primary or not.  Its goroutine owns the
 // connection.
-type standby struct {
+type primaryMember struct {
 	endpoint
 	engine *primary
 	ctx    context.Context
@@ -69,20 +69,20 @@ func (l *memberLink) hasEnded() bool {
 	}
 }
 
-func newStandby(p *primary, e endpoint) *standby {
-	m := &standby{endpoint: e, engine: p, gone: make(chan struct{}), settle: settleTime, lastErr: errNotConnected, since: time.Now()}
+func newPrimaryMember(p *primary, e endpoint) *primaryMember {
+	m := &primaryMember{endpoint: e, engine: p, gone: make(chan struct{}), settle: settleTime, lastErr: errNotConnected, since: time.Now()}
 	m.ctx, m.cancel = context.WithCancel(p.ctx)
 	return m
 }
 
 // run keeps the member connected until it leaves or the engine stops.
-func (m *standby) run() {
+func (m *primaryMember) run() {
 	defer close(m.gone)
 	defer m.cancel()
 	p := m.engine
 	// A server that has lost its lease in a call joins again, perhaps before that call is committed.
 	p.await(m.ctx, func() bool {
-		return !slices.ContainsFunc(p.leavers, func(old *standby) bool { return old.uri == m.uri })
+		return !slices.ContainsFunc(p.leavers, func(old *primaryMember) bool { return old.uri == m.uri })
 	})
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		l, err := p.fence.dialPrimary(m.ctx, m.uri, m.token, p.term)
@@ -104,7 +104,7 @@ func (m *standby) run() {
 }
 
 // disconnected records why the member has no connection, and whether a request was orphaned.
-func (m *standby) disconnected(err error, abandoned bool) (wasInSync bool) {
+func (m *primaryMember) disconnected(err error, abandoned bool) (wasInSync bool) {
 	p := m.engine
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,7 +121,7 @@ func (m *standby) disconnected(err error, abandoned bool) (wasInSync bool) {
 	return wasInSync
 }
 
-func (m *standby) failLocked(err error) {
+func (m *primaryMember) failLocked(err error) {
 	if m.inSync {
 		m.since = time.Now()
 	}
@@ -130,7 +130,7 @@ func (m *standby) failLocked(err error) {
 }
 
 // serve resyncs the member whenever it needs that, and runs the batches while it is the primary.
-func (m *standby) serve(link *memberLink) error {
+func (m *primaryMember) serve(link *memberLink) error {
 	p := m.engine
 	for {
 		p.mu.Lock()
@@ -170,7 +170,7 @@ func (m *standby) serve(link *memberLink) error {
 }
 
 // resync sets the member to the committed state.
-func (m *standby) resync(link *memberLink) error {
+func (m *primaryMember) resync(link *memberLink) error {
 	p := m.engine
 	if err := p.recordUse(); err != nil {
 		return err
@@ -210,7 +210,7 @@ func (m *standby) resync(link *memberLink) error {
 }
 
 // setState returns sizes only for a chain.
-func (m *standby) setState(link *memberLink, state *savedState) (sizes stateSizes, err error) {
+func (m *primaryMember) setState(link *memberLink, state *savedState) (sizes stateSizes, err error) {
 	if state.chain != nil {
 		return link.follow(m.ctx, state.chain)
 	}
@@ -231,7 +231,7 @@ func (m *standby) setState(link *memberLink, state *savedState) (sizes stateSize
 
 // orphanLocked reports whether the member may still be running an orphaned request: one of an
 // earlier leader, or of a broken connection.  A stock server gives no sign when an orphan ends.
-func (m *standby) orphanLocked() (since time.Time, ok bool) {
+func (m *primaryMember) orphanLocked() (since time.Time, ok bool) {
 	since, ok = m.engine.orphans[m.uri.String()]
 	return since, ok && m.token == "" && time.Since(since) < maxSettle
 }
@@ -241,7 +241,7 @@ func (m *standby) orphanLocked() (since time.Time, ok bool) {
 func (p *primary) usedLocked() []string {
 	maps.DeleteFunc(p.orphans, func(_ string, since time.Time) bool { return time.Since(since) >= maxSettle })
 	used := slices.SortedFunc(maps.Keys(p.orphans), func(a, b string) int { return cmp.Or(p.orphans[a].Compare(p.orphans[b]), cmp.Compare(a, b)) })
-	add := func(m *standby) {
+	add := func(m *primaryMember) {
 		if uri := m.uri.String(); m.token == "" {
 			used = append(slices.DeleteFunc(used, func(other string) bool { return other == uri }), uri)
 		}
@@ -257,11 +257,13 @@ func (p *primary) usedLocked() []string {
 	return used
 }
 
-func (p *primary) anyLocked(is func(*standby) bool) bool { return slices.ContainsFunc(p.members, is) }
+func (p *primary) anyLocked(is func(*primaryMember) bool) bool {
+	return slices.ContainsFunc(p.members, is)
+}
 
 // elect waits for a member that has the committed state, and makes it the primary.  It returns nil
 // when the engine stops.
-func (p *primary) elect() *standby {
+func (p *primary) elect() *primaryMember {
 	grace := time.NewTimer(failoverGrace)
 	defer grace.Stop()
 	for inGrace := true; p.ctx.Err() == nil; {
@@ -301,8 +303,8 @@ func (p *primary) elect() *standby {
 //
 // Members that may run an orphan come last, least recently used first.  Among the others the
 // previous primary comes first, so that a rollback does not move the calls.
-func (p *primary) chooseLocked(inGrace bool) *standby {
-	rank := func(m *standby) int64 {
+func (p *primary) chooseLocked(inGrace bool) *primaryMember {
+	rank := func(m *primaryMember) int64 {
 		if since, ok := m.orphanLocked(); ok {
 			return since.UnixNano()
 		}
@@ -311,21 +313,21 @@ func (p *primary) chooseLocked(inGrace bool) *standby {
 		}
 		return 0
 	}
-	var best *standby
+	var best *primaryMember
 	for _, m := range p.members {
 		ready := m.inSync && !m.syncing && !m.leaving && m.version == p.version && !m.link.hasEnded()
 		if ready && (best == nil || rank(m) < rank(best)) {
 			best = m
 		}
 	}
-	if best == nil || p.isHaltedLocked() || inGrace && p.anyLocked(func(m *standby) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }) {
+	if best == nil || p.isHaltedLocked() || inGrace && p.anyLocked(func(m *primaryMember) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }) {
 		return nil
 	}
 	return best
 }
 
 // stepDown demotes m.  All members are resynced, which rolls back whatever m has not committed.
-func (p *primary) stepDown(m *standby) {
+func (p *primary) stepDown(m *primaryMember) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.current, p.lastPrimary, p.vacantSince = nil, m, time.Now()
@@ -338,9 +340,9 @@ func (p *primary) stepDown(m *standby) {
 
 // evictHung takes a hung primary out of service if another member can take over, and reports
 // whether it did.
-func (p *primary) evictHung(m *standby) bool {
+func (p *primary) evictHung(m *primaryMember) bool {
 	p.mu.Lock()
-	ok := p.anyLocked(func(other *standby) bool { return other != m && other.statusLocked().InStep && !other.leaving })
+	ok := p.anyLocked(func(other *primaryMember) bool { return other != m && other.statusLocked().InStep && !other.leaving })
 	if ok {
 		m.failLocked(errHung)
 	}
@@ -355,7 +357,7 @@ func (p *primary) evictHung(m *standby) bool {
 // changed the member's state after its resync.  The duration of the batch estimates that of the
 // orphan, which is usually the same call.  If the wait before the resync was shorter than twice
 // that, the next resync waits longer.
-func (p *primary) mayHaveOverlapped(m *standby, took time.Duration) bool {
+func (p *primary) mayHaveOverlapped(m *primaryMember, took time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	since, ok := m.orphanLocked()
@@ -386,12 +388,12 @@ func (p *primary) refreshStandbys() {
 			return
 		}
 		p.mu.Lock()
-		due := slices.DeleteFunc(slices.Clone(p.members), func(m *standby) bool {
+		due := slices.DeleteFunc(slices.Clone(p.members), func(m *primaryMember) bool {
 			return m == p.current || !m.inSync || m.syncing || m.version == p.version
 		})
 		if len(due) > 0 && !p.sealed {
 			if !isChain {
-				due = []*standby{slices.MinFunc(due, func(a, b *standby) int { return cmp.Compare(a.version, b.version) })}
+				due = []*primaryMember{slices.MinFunc(due, func(a, b *primaryMember) int { return cmp.Compare(a.version, b.version) })}
 				pause = max(refreshPause, refreshShare*due[0].syncTook)
 			}
 			for _, m := range due {
@@ -406,13 +408,13 @@ func (p *primary) refreshStandbys() {
 
 func (p *primary) setMembers(_ context.Context, endpoints []endpoint) {
 	p.mu.Lock()
-	var members, leaving []*standby
+	var members, leaving []*primaryMember
 	for _, e := range endpoints {
-		if i := slices.IndexFunc(p.members, func(m *standby) bool { return m.endpoint == e }); i >= 0 {
+		if i := slices.IndexFunc(p.members, func(m *primaryMember) bool { return m.endpoint == e }); i >= 0 {
 			members = append(members, p.members[i])
 			continue
 		}
-		m := newStandby(p, e)
+		m := newPrimaryMember(p, e)
 		members = append(members, m)
 		if p.started && !p.stopped {
 			p.wg.Go(m.run)
@@ -439,7 +441,7 @@ func (p *primary) setMembers(_ context.Context, endpoints []endpoint) {
 
 // dismiss disconnects a member that has left.  A primary first finishes its batch, for as long as it
 // passes its health checks: the server decides how long it drains.
-func (m *standby) dismiss() {
+func (m *primaryMember) dismiss() {
 	p := m.engine
 	p.await(p.ctx, func() bool { return p.current != m })
 	grace, cancel := context.WithTimeout(p.ctx, failoverGrace)
@@ -449,7 +451,7 @@ func (m *standby) dismiss() {
 	<-m.gone
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.leavers = slices.DeleteFunc(p.leavers, func(other *standby) bool { return other == m })
+	p.leavers = slices.DeleteFunc(p.leavers, func(other *primaryMember) bool { return other == m })
 	p.notifyLocked()
 }
 
@@ -460,7 +462,7 @@ func (p *primary) awaitLeavers(ctx context.Context) error {
 	return nil
 }
 
-func (m *standby) statusLocked() MemberStatus {
+func (m *primaryMember) statusLocked() MemberStatus {
 	s := MemberStatus{URI: m.uri.String(), InStep: m.inSync, Since: m.since, Trouble: textOf(m.lastErr), Primary: m == m.engine.current}
 	if m.syncing {
 		if request, age := m.link.running(); age > max(slowResync, 4*m.syncTook) {

@@ -14,10 +14,10 @@ const (
 	recordCall  recordKind = 1 // the rest is the request
 	recordState recordKind = 2 // a part of a checkpoint: id, through, part, parts, and bytes
 	recordReset recordKind = 3 // URI of a member that may have got a call too late
-	// recordBegin is the first record that a conductor writes, with its random id.  It invalidates
-	// all later skip records of earlier conductors.
+	// recordBegin is the first record that a engine writes, with its random id.  It invalidates
+	// all later skip records of earlier engines.
 	recordBegin recordKind = 4
-	recordSkip  recordKind = 5 // id of the conductor, and number of a call that no member may run
+	recordSkip  recordKind = 5 // id of the engine, and number of a call that no member may run
 
 	// Nodes of log format 3 know none of the following.
 

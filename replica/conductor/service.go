@@ -92,11 +92,11 @@ type Service struct {
 	retryCtx    context.Context // ends the retries while there is no leader: when this node stops, all may be stopping
 	stopRetries context.CancelFunc
 
-	mu         sync.Mutex                 // guards what follows
-	conductors map[string]*supervisor     // by object; empty unless this node leads
-	appenders  map[string]*appender       // by object
-	watches    map[string]*interfaceWatch // by object
-	handover   *handover                  // nil unless the objects of this term are paused
+	mu          sync.Mutex                 // guards what follows
+	supervisors map[string]*supervisor     // by object; empty unless this node leads
+	appenders   map[string]*appender       // by object
+	watches     map[string]*interfaceWatch // by object
+	handover    *handover                  // nil unless the objects of this term are paused
 }
 
 // New returns a service that refuses calls until [Service.Run] is called.
@@ -112,7 +112,7 @@ func New(opts Options) *Service {
 		maxResult: maxResult,
 		retryCtx:  retryCtx, stopRetries: stopRetries,
 		opts: opts, log: cmp.Or(opts.Logger, slog.New(slog.DiscardHandler)), started: make(chan struct{}),
-		conductors: make(map[string]*supervisor), appenders: make(map[string]*appender), watches: make(map[string]*interfaceWatch),
+		supervisors: make(map[string]*supervisor), appenders: make(map[string]*appender), watches: make(map[string]*interfaceWatch),
 	}
 }
 
@@ -209,10 +209,10 @@ func (s *Service) register(object string, c *supervisor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if c == nil {
-		delete(s.conductors, object)
+		delete(s.supervisors, object)
 		return
 	}
-	s.conductors[object] = c
+	s.supervisors[object] = c
 }
 
 // errNotLeading means that the request must be retried, with another node or after a moment.

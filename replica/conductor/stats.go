@@ -24,12 +24,12 @@ func (s *Service) Stats() Stats {
 		Different: s.counted.different.Load(), Repaired: s.counted.repaired.Load(),
 	}
 	s.mu.Lock()
-	conductors := make([]*supervisor, 0, len(s.conductors))
-	for _, c := range s.conductors {
-		conductors = append(conductors, c)
+	supervisors := make([]*supervisor, 0, len(s.supervisors))
+	for _, c := range s.supervisors {
+		supervisors = append(supervisors, c)
 	}
 	s.mu.Unlock()
-	for _, c := range conductors {
+	for _, c := range supervisors {
 		stats.Objects = append(stats.Objects, *c.status())
 	}
 	slices.SortFunc(stats.Objects, func(a, b Status) int { return cmp.Compare(a.Object, b.Object) })

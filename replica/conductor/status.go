@@ -65,31 +65,6 @@ type MemberStatus struct {
 	Primary bool      `json:"primary,omitempty"` // the member is the primary, in primary mode
 }
 
-func (c *conductor) status() *Status {
-	s := &Status{Object: c.object, Different: []string{}} // not null in JSON
-	c.saver.mu.Lock()
-	s.Repaired = c.saver.repaired
-	for method := range c.saver.different {
-		s.Different = append(s.Different, method)
-	}
-	lastErr := c.saver.lastErr
-	c.saver.mu.Unlock()
-	slices.Sort(s.Different)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.err != nil {
-		lastErr = c.err
-	}
-	s.Trouble, s.Changes, s.Answered = textOf(lastErr), c.read, c.answers
-	if c.state != nil {
-		s.Saved, s.StateBytes = c.state.through, len(c.state.data)
-	}
-	for _, m := range c.members {
-		s.Members = append(s.Members, MemberStatus{URI: m.uri.String(), InStep: m.inSync, Behind: m.lagLocked(), Since: m.since, Trouble: textOf(m.lastErr)})
-	}
-	return s
-}
-
 // isThatOf reports whether a status shows the members of this definition.
 func (d *Definition) isThatOf(s *Status) bool {
 	return d.Group == s.Group && d.Group != "" || slices.EqualFunc(d.Members, s.Members, func(text string, m MemberStatus) bool {

@@ -22,15 +22,15 @@ var errNotConnected = errors.New("not connected yet")
 // errLost is the error of a request whose member was lost, or resynced, before it replied.
 var errLost = errors.New("conductor: the member was lost")
 
-// member is a server that runs the calls, in active mode.
-type member struct {
-	*conductor
+// activeMember is a server that runs the calls, in active mode.
+type activeMember struct {
+	*active
 	endpoint
 	wake     chan struct{} // size 1; signaled when there may be something to send
 	ended    chan struct{} // closed when its goroutine has ended
 	stepwise bool          // the member was lost during a replay; it now gets one call at a time, to find the culprit
 
-	// The conductor's lock guards the rest.
+	// The engine's lock guards the rest.
 	stop         context.CancelFunc      // stops the member's goroutine; nil until that has started
 	leaving      bool                    // the member finishes its calls, and gets no more
 	conn         *memberConn             // nil unless connected
@@ -39,19 +39,19 @@ type member struct {
 	inSync       bool                    // the member is resynced and follows the log
 	sent         uint64                  // number of the last call that was sent, or that its checkpoint covers
 	done         uint64                  // like sent, for the calls that it has answered
-	asked        []*readRequest          // reads to be sent
-	reading      []*readRequest          // reads that were sent
+	asked        []*activeRead           // reads to be sent
+	reading      []*activeRead           // reads that were sent
 	stateRequest *stateRequest           // pending request for the member's state, or nil
 	lastErr      error                   // why the member is out of sync
 	since        time.Time               // when inSync last changed
 }
 
-func newMember(c *conductor, e endpoint) *member {
-	return &member{conductor: c, endpoint: e, wake: make(chan struct{}, 1), ended: make(chan struct{}), since: time.Now(), lastErr: errNotConnected}
+func newActiveMember(c *active, e endpoint) *activeMember {
+	return &activeMember{active: c, endpoint: e, wake: make(chan struct{}, 1), ended: make(chan struct{}), since: time.Now(), lastErr: errNotConnected}
 }
 
 // startLocked starts the member's goroutine, which waits for those of earlier members with its URI.
-func (m *member) startLocked(earlier []*member) {
+func (m *activeMember) startLocked(earlier []*activeMember) {
 	ctx, stop := context.WithCancel(m.life)
 	m.stop = stop
 	m.wg.Go(func() {
@@ -67,14 +67,14 @@ func (m *member) startLocked(earlier []*member) {
 }
 
 // resetLocked forces a resync of the member.  Its replies are ignored until then.
-func (m *member) resetLocked(why string) {
+func (m *activeMember) resetLocked(why string) {
 	if m.conn != nil {
 		m.abort(errors.New(why))
 	}
 }
 
 // lacksLocked returns the first of the methods that the member does not have, if there is one.
-func (m *member) lacksLocked(methods []string) (string, bool) {
+func (m *activeMember) lacksLocked(methods []string) (string, bool) {
 	for _, method := range methods {
 		if !slices.Contains(m.meta.Methods, method) {
 			return method, true
@@ -84,7 +84,7 @@ func (m *member) lacksLocked(methods []string) (string, bool) {
 }
 
 // lagLocked returns how many calls of the log the member has yet to answer.
-func (m *member) lagLocked() int {
+func (m *activeMember) lagLocked() int {
 	next, _ := m.findLocked(m.done + 1)
 	for next < len(m.calls) && m.calls[next].skipped {
 		next++
@@ -93,7 +93,7 @@ func (m *member) lagLocked() int {
 }
 
 // keepInSync reconnects until ctx ends.
-func (m *member) keepInSync(ctx context.Context) {
+func (m *activeMember) keepInSync(ctx context.Context) {
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		began := time.Now()
 		err := m.serve(ctx)
@@ -115,7 +115,7 @@ func (m *member) keepInSync(ctx context.Context) {
 
 // leave marks the member as out of sync, fails its pending reads, and reports whether it was in
 // sync.
-func (m *member) leave(err error) (was, leaving bool) {
+func (m *activeMember) leave(err error) (was, leaving bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	was, m.inSync, m.lastErr = m.inSync, false, err
@@ -138,7 +138,7 @@ func (m *member) leave(err error) (was, leaving bool) {
 }
 
 // serve connects to the member, resyncs it, and sends it requests until it is lost.
-func (m *member) serve(ctx context.Context) error {
+func (m *activeMember) serve(ctx context.Context) error {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
 	l, err := m.fence.dial(ctx, m.uri, m.token, m.term)
@@ -149,7 +149,7 @@ func (m *member) serve(ctx context.Context) error {
 	m.mu.Lock()
 	m.conn, m.abort, m.meta, m.sent = l, abort, l.conn.Metadata(), m.state.through
 	m.mu.Unlock()
-	s := &memberSession{member: m, session: ctx}
+	s := &activeSession{activeMember: m, session: ctx}
 	if err = s.catchUp(); err == nil {
 		m.logger(m).Info("conductor: member in sync")
 		err = s.follow()

@@ -10,26 +10,21 @@ import (
 // reports it as out of sync.
 const hungAfter = 5 * time.Second
 
-// newActive returns the engine of [ModeActive].
-func newActive(a *assignment) engine { return activeEngine{newConductor(a)} }
-
-// activeEngine is a conductor whose status also reports blocked calls and hung members.
-type activeEngine struct{ *conductor }
-
-func (e activeEngine) status() *Status {
-	s := e.conductor.status()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if j, age := e.blockingLocked(); age > BlockedAfter {
+// status implements [engine].  It adds blocked calls and hung members to the progress.
+func (c *active) status() *Status {
+	s := c.progress()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if j, age := c.blockingLocked(); age > BlockedAfter {
 		s.Blocked = &BlockedCall{Method: j.request.Method(), Since: time.Now().Add(-age)}
 	}
-	for _, m := range e.members {
+	for _, m := range c.members {
 		i := slices.IndexFunc(s.Members, func(other MemberStatus) bool { return other.URI == m.uri.String() })
 		if i < 0 || m.leaving || m.conn == nil {
 			continue
 		}
 		j, age := m.conn.oldest()
-		hung := age > hungAfter && !e.isAwaitedLocked(j)
+		hung := age > hungAfter && !c.isAwaitedLocked(j)
 		if hung || age > BlockedAfter {
 			s.Members[i].InStep = s.Members[i].InStep && !hung
 			s.Members[i].Trouble = fmt.Sprintf("no answer to %s for %v", j.request.Method(), age.Round(time.Second))
@@ -38,14 +33,39 @@ func (e activeEngine) status() *Status {
 	return s
 }
 
+func (c *active) progress() *Status {
+	s := &Status{Object: c.object, Different: []string{}} // not null in JSON
+	c.saver.mu.Lock()
+	s.Repaired = c.saver.repaired
+	for method := range c.saver.different {
+		s.Different = append(s.Different, method)
+	}
+	lastErr := c.saver.lastErr
+	c.saver.mu.Unlock()
+	slices.Sort(s.Different)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil {
+		lastErr = c.err
+	}
+	s.Trouble, s.Changes, s.Answered = textOf(lastErr), c.read, c.answers
+	if c.state != nil {
+		s.Saved, s.StateBytes = c.state.through, len(c.state.data)
+	}
+	for _, m := range c.members {
+		s.Members = append(s.Members, MemberStatus{URI: m.uri.String(), InStep: m.inSync, Behind: m.lagLocked(), Since: m.since, Trouble: textOf(m.lastErr)})
+	}
+	return s
+}
+
 // isAwaitedLocked reports whether a job is a call that no member has finished.
-func (c *conductor) isAwaitedLocked(j job) bool {
+func (c *active) isAwaitedLocked(j job) bool {
 	return j.call != nil && j.call.number > max(c.survived, c.answers)
 }
 
 // blockingLocked returns the request that blocks the others, and how long it has run: a call that
 // no member has finished, or else the oldest request if all members are stalled.
-func (c *conductor) blockingLocked() (blocking job, longest time.Duration) {
+func (c *active) blockingLocked() (blocking job, longest time.Duration) {
 	awaited, free := false, false
 	for _, m := range c.members {
 		if m.conn == nil {

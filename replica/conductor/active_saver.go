@@ -39,44 +39,44 @@ type stateRequest struct {
 }
 
 type stateReply struct {
-	member *member
+	member *activeMember
 	reply  *pipeline.Reply
 	began  time.Time // when the member had finished its earlier calls
 	err    error     // errLost, or why the state cannot be saved
 }
 
-// saver makes checkpoints, and compares the states of the members.  It sleeps while the object is
+// activeSaver makes checkpoints, and compares the states of the members.  It sleeps while the object is
 // idle.
-type saver struct {
-	*conductor
+type activeSaver struct {
+	*active
 	wake           chan struct{}             // size 1
 	checkpointLock chan struct{}             // semaphore of size 1, held while a checkpoint is made
 	spent          atomic.Int64              // nanoseconds that all members have computed since the last checkpoint
 	began          atomic.Pointer[time.Time] // that of the latest stateReply that came first
-	requested      bool                      // save though no call was answered; guarded by the conductor's lock
+	requested      bool                      // save though no call was answered; guarded by the engine's lock
 
-	mu        sync.Mutex // guards what follows; taken after the conductor's
-	suspect   *call      // a call with diverging replies, or nil
+	mu        sync.Mutex  // guards what follows; taken after the engine's
+	suspect   *activeCall // a call with diverging replies, or nil
 	different map[string]int
 	repaired  int // number of diverged members that were resynced
 	lastErr   error
 }
 
-func (s *saver) requestLocked() {
+func (s *activeSaver) requestLocked() {
 	s.requested = true
 	signal(s.wake)
 }
 
 // retryLocked makes the saver retry after a failure: a member has connected, perhaps with a fixed
 // class.
-func (s *saver) retryLocked() {
+func (s *activeSaver) retryLocked() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requested = s.requested || s.lastErr != nil
 	signal(s.wake)
 }
 
-func (s *saver) run(ctx context.Context) {
+func (s *activeSaver) run(ctx context.Context) {
 	var (
 		took, comparing  time.Duration // durations of the last checkpoint and the last comparison
 		saved, compared  uint64        // number of the last answered call at these attempts
@@ -84,11 +84,11 @@ func (s *saver) run(ctx context.Context) {
 		unsaved, checked time.Time     // since when there is something to save; end of the last comparison
 	)
 	for deadline.Sleep(ctx, savePoll) {
-		s.conductor.mu.Lock()
+		s.active.mu.Lock()
 		answers, size, members := s.answers, s.logged, len(s.members)
 		toSave, toCompare := answers > saved || s.requested, answers > compared && members > 1
-		able := slices.ContainsFunc(s.members, func(m *member) bool { return m.inSync }) && !s.isSealedLocked()
-		s.conductor.mu.Unlock()
+		able := slices.ContainsFunc(s.members, func(m *activeMember) bool { return m.inSync }) && !s.isSealedLocked()
+		s.active.mu.Unlock()
 		if !able || !toSave && !toCompare {
 			select {
 			case <-s.wake:
@@ -109,9 +109,9 @@ func (s *saver) run(ctx context.Context) {
 		if !toSave && !toCompare {
 			continue
 		}
-		s.conductor.mu.Lock()
+		s.active.mu.Lock()
 		s.requested = false
-		s.conductor.mu.Unlock()
+		s.active.mu.Unlock()
 		err := s.renew(ctx, 0, toCompare, max(comparePause, 2*saveShare*took))
 		if err == nil || errors.Is(err, errUnsavable) { // only another call or member can fix that, so do not retry
 			if began := s.began.Load(); began != nil && began.After(start) {
@@ -131,7 +131,7 @@ func (s *saver) run(ctx context.Context) {
 
 // renew makes a checkpoint that covers at least the event atLeast.  It reads and compares the
 // states of all members if all is set, or if the first member returns no valid state within limit.
-func (s *saver) renew(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (err error) {
+func (s *activeSaver) renew(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (err error) {
 	select {
 	case s.checkpointLock <- struct{}{}:
 		defer func() { <-s.checkpointLock }()
@@ -168,11 +168,11 @@ var errStateLate = errors.New("the state is not saved: no member has returned it
 
 // collect returns the valid states of one member or of all, at the same position in the log.  After
 // the first reply it waits only briefly for the others, which may hang.
-func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (states []stateReply, through uint64, err error) {
-	s.conductor.mu.Lock()
-	var asked []*member
+func (s *activeSaver) collect(ctx context.Context, atLeast uint64, all bool, limit time.Duration) (states []stateReply, through uint64, err error) {
+	s.active.mu.Lock()
+	var asked []*activeMember
 	if all {
-		asked = slices.DeleteFunc(slices.Clone(s.members), func(m *member) bool { return !m.inSync })
+		asked = slices.DeleteFunc(slices.Clone(s.members), func(m *activeMember) bool { return !m.inSync })
 	} else if m := s.pickLocked(nil); m != nil {
 		asked = append(asked, m)
 	}
@@ -181,10 +181,10 @@ func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit tim
 		d.through, m.stateRequest = max(d.through, m.sent), d
 		signal(m.wake)
 	}
-	s.conductor.mu.Unlock()
+	s.active.mu.Unlock()
 	defer func() {
-		s.conductor.mu.Lock()
-		defer s.conductor.mu.Unlock()
+		s.active.mu.Lock()
+		defer s.active.mu.Unlock()
 		for _, m := range asked {
 			m.stateRequest = nil
 			signal(m.wake)
@@ -224,11 +224,11 @@ func (s *saver) collect(ctx context.Context, atLeast uint64, all bool, limit tim
 
 // store appends a checkpoint, and purges the calls that it covers.  If there is no new call, it
 // does so only if replace is set.
-func (s *saver) store(ctx context.Context, reply *pipeline.Reply, through uint64, replace bool) error {
-	s.conductor.mu.Lock()
+func (s *activeSaver) store(ctx context.Context, reply *pipeline.Reply, through uint64, replace bool) error {
+	s.active.mu.Lock()
 	base := s.state
 	if through < base.through || !replace && !s.hasCallsLocked(base.through, through) {
-		s.conductor.mu.Unlock()
+		s.active.mu.Unlock()
 		return nil
 	}
 	var keys []once.Number
@@ -240,7 +240,7 @@ func (s *saver) store(ctx context.Context, reply *pipeline.Reply, through uint64
 		}
 	}
 	s.writing = through
-	s.conductor.mu.Unlock()
+	s.active.mu.Unlock()
 
 	state := &savedState{through: through, data: reply.Message, results: base.results}
 	if len(keys) > 0 {
@@ -250,11 +250,11 @@ func (s *saver) store(ctx context.Context, reply *pipeline.Reply, through uint64
 		}
 	}
 	_, _, err := s.saveState(ctx, s.object, state)
-	s.conductor.mu.Lock()
+	s.active.mu.Lock()
 	if s.writing = 0; err == nil {
 		s.adoptLocked(state)
 	}
-	s.conductor.mu.Unlock()
+	s.active.mu.Unlock()
 	if err != nil {
 		return err
 	}
@@ -264,18 +264,18 @@ func (s *saver) store(ctx context.Context, reply *pipeline.Reply, through uint64
 }
 
 // hasCallsLocked reports whether the log has a call with after < number <= through.
-func (c *conductor) hasCallsLocked(after, through uint64) bool {
+func (c *active) hasCallsLocked(after, through uint64) bool {
 	i, _ := c.findLocked(after + 1)
 	return i < len(c.calls) && c.calls[i].number <= through
 }
 
-func (c *conductor) isSealedLocked() bool { return c.sealed != math.MaxUint64 }
+func (c *active) isSealedLocked() bool { return c.sealed != math.MaxUint64 }
 
 // save implements [engine].
-func (c *conductor) save(ctx context.Context) (*savedState, error) { return c.saveNow(ctx, false) }
+func (c *active) save(ctx context.Context) (*savedState, error) { return c.saveNow(ctx, false) }
 
 // seal implements [engine].
-func (c *conductor) seal(ctx context.Context) (*savedState, error) {
+func (c *active) seal(ctx context.Context) (*savedState, error) {
 	state, err := c.saveNow(ctx, true)
 	if err != nil {
 		return state, err
@@ -297,7 +297,7 @@ func (c *conductor) seal(ctx context.Context) (*savedState, error) {
 }
 
 // saveNow saves all calls that the log has now, which includes one-way calls that have yet to run.
-func (c *conductor) saveNow(ctx context.Context, seal bool) (*savedState, error) {
+func (c *active) saveNow(ctx context.Context, seal bool) (*savedState, error) {
 	ctx, cancel := c.whileRunning(ctx)
 	defer cancel()
 	t, _ := c.topic()

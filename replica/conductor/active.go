@@ -18,12 +18,12 @@ import (
 // memberTimeout is how long a client waits while no member can be reached.
 const memberTimeout = 5 * time.Second
 
-// conductor is the engine of active mode: it sends each call in the log to all members.
-type conductor struct {
+// active is the engine of active mode: it sends each call in the log to all members.
+type active struct {
 	*assignment
 	id    uint64 // random
 	fence *fence
-	saver saver
+	saver activeSaver
 	drops chan struct{} // size 1; signaled when toDrop grows
 	wg    sync.WaitGroup
 
@@ -32,7 +32,7 @@ type conductor struct {
 
 	mu      sync.Mutex      // guards what follows, and parts of calls and members
 	life    context.Context // context of the goroutines; nil unless conduct is running
-	members []*member
+	members []*activeMember
 	lost    time.Time        // when a member was last connected
 	err     error            // error that stopped the reading of the log
 	changed notify.Broadcast // woken when read, err, paused or the members in sync change
@@ -42,47 +42,47 @@ type conductor struct {
 
 	read     uint64 // number of the last event that was read
 	writerID uint64 // id in the latest begin record; 0 if that was purged
-	begun    uint64 // number of this conductor's begin record; 0 until it is read
+	begun    uint64 // number of this engine's begin record; 0 until it is read
 	sealed   uint64 // number of the last event whose call may run
 	state    *savedState
 	parts    stateReader
 	writing  uint64 // through of the checkpoint that the saver is writing, or 0
 
-	calls      []*call // all calls after the checkpoint and some before it, in log order
-	dropped    uint64  // number of the last call that is no longer in calls
-	cached     int     // size of the requests in calls
-	evicted    uint64  // number of the last call whose request was evicted
-	logged     int     // size of all calls that were read
-	replies    []*call // calls with a cached reply, the oldest first
-	replyBytes int     // size of replies
-	answers    uint64  // number of the last call that a member has answered
+	calls      []*activeCall // all calls after the checkpoint and some before it, in log order
+	dropped    uint64        // number of the last call that is no longer in calls
+	cached     int           // size of the requests in calls
+	evicted    uint64        // number of the last call whose request was evicted
+	logged     int           // size of all calls that were read
+	replies    []*activeCall // calls with a cached reply, the oldest first
+	replyBytes int           // size of replies
+	answers    uint64        // number of the last call that a member has answered
 	// survived is the number of the last call that a member has run without losing its connection.
 	// Clients may have seen its effects, so it is never skipped.
 	survived uint64
-	toDrop   []*call // calls whose skip record is still to be written
+	toDrop   []*activeCall // calls whose skip record is still to be written
 
-	keys     *results          // idempotency keys through read; nil before begun
-	awaited  map[callKey]*call // keyed calls that have no reply yet
-	reads    int               // round-robin counter for reads
-	skipRead *readRequest      // the last read that an operator has skipped
+	keys     *results                // idempotency keys through read; nil before begun
+	awaited  map[callKey]*activeCall // keyed calls that have no reply yet
+	reads    int                     // round-robin counter for reads
+	skipRead *activeRead             // the last read that an operator has skipped
 }
 
-func newConductor(a *assignment) *conductor {
-	c := &conductor{
+func newActive(a *assignment) *active {
+	c := &active{
 		assignment: a, id: rand.Uint64(), fence: newFence(a.Service, a.object, a.until), drops: make(chan struct{}, 1),
-		lost: time.Now(), sealed: math.MaxUint64, awaited: make(map[callKey]*call),
+		lost: time.Now(), sealed: math.MaxUint64, awaited: make(map[callKey]*activeCall),
 		appender:   appender{ctx: a.ctx, service: a.Service, object: a.object},
 		writeQueue: admission.Queue{Window: logWindow}, readQueue: admission.Queue{Window: logWindow},
 	}
-	c.saver = saver{conductor: c, wake: make(chan struct{}, 1), checkpointLock: make(chan struct{}, 1)}
+	c.saver = activeSaver{active: c, wake: make(chan struct{}, 1), checkpointLock: make(chan struct{}, 1)}
 	for _, e := range a.endpoints {
-		c.members = append(c.members, newMember(c, e))
+		c.members = append(c.members, newActiveMember(c, e))
 	}
 	return c
 }
 
 // run implements [engine].
-func (c *conductor) run() error {
+func (c *active) run() error {
 	err := c.readLog()
 	if err == nil && c.state == nil { // only this goroutine sets it before the others start
 		return errNoCheckpoint
@@ -102,7 +102,7 @@ func (c *conductor) run() error {
 }
 
 // conduct keeps the members in sync until reading the log fails, or the engine stops.
-func (c *conductor) conduct() error {
+func (c *active) conduct() error {
 	life, stop := context.WithCancel(c.ctx)
 	c.mu.Lock()
 	c.life = life
@@ -132,7 +132,7 @@ func (c *conductor) conduct() error {
 }
 
 // notifyLocked wakes the goroutines that wait for the log.
-func (c *conductor) notifyLocked() {
+func (c *active) notifyLocked() {
 	c.changed.Wake()
 	for _, m := range c.members {
 		signal(m.wake)
@@ -140,7 +140,7 @@ func (c *conductor) notifyLocked() {
 }
 
 // await waits until holds, which runs under c.mu, reports true.
-func (c *conductor) await(ctx context.Context, holds func() bool) error {
+func (c *active) await(ctx context.Context, holds func() bool) error {
 	for {
 		c.mu.Lock()
 		ok, changed, err := holds(), c.changed.Channel(), c.err
@@ -159,7 +159,7 @@ func (c *conductor) await(ctx context.Context, holds func() bool) error {
 }
 
 // whileRunning returns a context that also ends when the engine stops.
-func (c *conductor) whileRunning(ctx context.Context) (context.Context, context.CancelFunc) {
+func (c *active) whileRunning(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	release := context.AfterFunc(c.ctx, cancel)
 	return ctx, func() {
@@ -169,7 +169,7 @@ func (c *conductor) whileRunning(ctx context.Context) (context.Context, context.
 }
 
 // answer implements [engine].
-func (c *conductor) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
+func (c *active) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	ctx, cancel := c.whileRunning(ctx)
 	defer cancel()
 	switch q.kind {
@@ -185,29 +185,29 @@ func (c *conductor) answer(ctx context.Context, q *leaderRequest) ([]byte, error
 		}
 		return json.Marshal(c.offered())
 	case requestStatus:
-		return json.Marshal(activeEngine{c}.status())
+		return json.Marshal(c.status())
 	}
 	return nil, fmt.Errorf("conductor: question %d of a later version", q.kind)
 }
 
 // setMembers implements [engine].
-func (c *conductor) setMembers(ctx context.Context, endpoints []endpoint) {
+func (c *active) setMembers(ctx context.Context, endpoints []endpoint) {
 	c.mu.Lock()
 	rest := slices.Clone(c.members)
 	c.members = nil
 	for _, e := range endpoints {
-		if i := slices.IndexFunc(rest, func(m *member) bool { return m.endpoint == e && !m.leaving }); i >= 0 {
+		if i := slices.IndexFunc(rest, func(m *activeMember) bool { return m.endpoint == e && !m.leaving }); i >= 0 {
 			c.members = append(c.members, rest[i])
 			rest = slices.Delete(rest, i, i+1)
 			continue
 		}
-		m := newMember(c, e)
+		m := newActiveMember(c, e)
 		c.members = append(c.members, m)
 		if c.life != nil {
-			m.startLocked(slices.DeleteFunc(slices.Clone(rest), func(old *member) bool { return old.uri != e.uri }))
+			m.startLocked(slices.DeleteFunc(slices.Clone(rest), func(old *activeMember) bool { return old.uri != e.uri }))
 		}
 	}
-	rest = slices.DeleteFunc(rest, func(m *member) bool { return m.stop == nil }) // never started
+	rest = slices.DeleteFunc(rest, func(m *activeMember) bool { return m.stop == nil }) // never started
 	c.members = append(c.members, rest...)
 	for _, m := range rest {
 		m.countLeaseLossLocked()
@@ -225,13 +225,13 @@ func (c *conductor) setMembers(ctx context.Context, endpoints []endpoint) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.members = slices.DeleteFunc(c.members, func(m *member) bool { return slices.Contains(rest, m) })
+	c.members = slices.DeleteFunc(c.members, func(m *activeMember) bool { return slices.Contains(rest, m) })
 	c.syncChangedLocked()
 }
 
 // awaitLeavers implements [engine].  setMembers has waited already.
-func (c *conductor) awaitLeavers(context.Context) error { return nil }
+func (c *active) awaitLeavers(context.Context) error { return nil }
 
-func (c *conductor) logger(m *member) *slog.Logger {
+func (c *active) logger(m *activeMember) *slog.Logger {
 	return c.log.With("object", c.object, "member", m.uri.String())
 }
