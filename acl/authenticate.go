@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

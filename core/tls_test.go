@@ -18,7 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/authority"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/authority"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 

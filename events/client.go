@@ -17,9 +17,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/nodelist"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodelist"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodelist"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/nodelist"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 )
 
 // ServerToken is a core.ProxyOptions.ServerToken that signs with this client's secret.  A group

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/audit"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 

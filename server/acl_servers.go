@@ -13,9 +13,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
-	"github.com/pyro-cluster/pyro-cluster/internal/servertoken"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

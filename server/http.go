@@ -19,10 +19,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/internal/authz"
-	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
-	"github.com/pyro-cluster/pyro-cluster/internal/webauth"
-	"github.com/pyro-cluster/pyro-cluster/internal/webui"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authz"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
 )
 
 // serveHTTP serves the HTTP port until the caller closes the server.

@@ -13,9 +13,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/listener"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodetrace"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
 	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
-	"github.com/pyro-cluster/pyro-cluster/internal/webauth"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

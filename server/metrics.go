@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/monitor"
-	"github.com/pyro-cluster/pyro-cluster/internal/webui"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 )

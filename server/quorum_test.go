@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 )
 
 func TestQuorumNeeds(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/otlp"
 )
 
 // demoGroup is the object group that dev serves.

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 )
 
 func newDescribe(g *globals) *cobra.Command {

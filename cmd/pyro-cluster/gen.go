@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/gen"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/gen"
 )
 
 func newGen() *cobra.Command {

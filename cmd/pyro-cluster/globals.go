@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/otlp"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

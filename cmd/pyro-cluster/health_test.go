@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
-	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )

@@ -58,7 +58,7 @@ func TestExportAndImport(t *testing.T) {
 func TestImportStock(t *testing.T) {
 	t.Parallel()
 	_, ns := startNode(t, t.TempDir())
-	if got := must(t, "ns", "import", "../../internal/pyrodb/testdata/pyro5.sqlite", "--ns", ns); got != "registered 136 names and 0 groups" {
+	if got := must(t, "ns", "import", "../../internal/cli/pyrodb/testdata/pyro5.sqlite", "--ns", ns); got != "registered 136 names and 0 groups" {
 		t.Errorf("got %s", got)
 	}
 	if got := must(t, "ns", "lookup", "name001", "--ns", ns, "-o", "json"); !strings.Contains(got, "PYRO:obj1@localhost:7001") || !strings.Contains(got, "tag1") {

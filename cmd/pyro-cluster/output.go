@@ -15,7 +15,7 @@ import (
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
-	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -22,8 +22,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/authn"
-	"github.com/pyro-cluster/pyro-cluster/internal/introspect"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 )
 
 // The commands in this file have packages of their own, which are released API.  Each package declares

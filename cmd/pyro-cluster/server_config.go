@@ -18,7 +18,7 @@ import (
 	supportcmd "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/support"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/topics"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/internal/support"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 	"github.com/pyro-cluster/pyro-cluster/server"

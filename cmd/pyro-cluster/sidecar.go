@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/replicate"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/sidecar"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )

@@ -7,7 +7,7 @@ import (
 
 	"context"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/otlp"
 )
 
 // traced runs a command, and sends the spans of its calls where --otlp says.

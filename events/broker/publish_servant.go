@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/leaderwrite"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
 )
 
 func (b *Broker) callPublish(ctx context.Context, args []any) (any, error) {

@@ -1,5 +1,5 @@
 // Package errcode has the stable codes of the errors that clients branch on.  docs/node-api.md lists
-// them, and python/pyro_cluster/_codes.py is the same for Python.
+// them, and python/pyro_cluster/_codec/_codes.py is the same for Python.
 //
 // Stock Pyro and earlier releases know these errors only by how their messages begin.  So those
 // prefixes are stable too, and stand in for a missing code.

@@ -12,27 +12,39 @@ import (
 
 const module = "github.com/pyro-cluster/pyro-cluster/"
 
-// A layerRule forbids some imports within the project, tests aside.  A pattern is a package, or with
+// A layerRule forbids some dependencies within the project, direct or not, tests aside.  A pattern is a package, or with
 // "/..." a package and all below it; "..." alone is every package.
 type layerRule struct {
 	why                  string
 	from, notTo, butOnly string // patterns, separated by spaces; butOnly has the exceptions to notTo
 }
 
+// helpers is the pattern for [isHelper].
+const helpers = "internal/*"
+
 var layerRules = []layerRule{
-	{"the object layer knows nothing above it", "core/...", "...", "core/... internal/..."},
+	{"the object layer knows nothing above it", "core/...", "...", "core/... internal/*"},
 	{"the state machine is a pure function", "fsm/...", "...", "fsm/..."},
-	{"failover finds members through an interface", "failover/...", "...", "failover/... core/... internal/..."},
-	{"consensus knows neither Pyro's protocol nor the services", "cluster/...", "...", "cluster/... fsm internal/..."},
-	{"the name server sees its store through an interface", "naming/...", "...", "naming/... core/... failover fsm internal/..."},
-	{"events need no name server, and see their store through an interface", "events/...", "...", "events/... core/... failover fsm internal/..."},
+	{"failover finds members through an interface", "failover/...", "...", "failover/... core/... internal/*"},
+	{"consensus knows neither Pyro's protocol nor the services", "cluster/...", "...", "cluster/... fsm internal/*"},
+	{"the name server sees its store through an interface", "naming/...", "...", "naming/... core/... failover fsm internal/* internal/client/... internal/testutil/..."},
+	{"events need no name server, and see their store through an interface", "events/...", "...", "events/... core/... failover fsm internal/* internal/client/... internal/testutil/..."},
 	{"what is built on the clients knows no node", "acl/... agents/... console/... gateway/... loadtest/... metrics replica/... tracing/...", "cluster/... metrics/node", ""},
 	{"only the command line, tests and examples assemble a node", "acl/... agents/... cluster/... console/... gateway/... loadtest/... metrics/... replica/... tracing/...", "server/...", ""},
+	{"shared helpers are leaves, though errcode needs Python's exceptions", helpers, "...", helpers + " core/python core/internal/..."},
+	{"the libraries need no part of a node or of the command line", "acl/... agents/... cluster/... core/... events/... failover/... fsm/... gateway/... metrics naming/... replica/... tracing/...", "internal/node/...", ""},
+	{"only the command line uses its parts", "acl/... agents/... cluster/... console/... core/... events/... failover/... gateway/... internal/client/... internal/node/... metrics/... naming/... replica/... server tracing/...", "internal/cli/...", ""},
 	{"the guest library is compiled into every agent", "agents/agent", "...", ""},
 	{"the ledger judges the product, and shares no code with it", "loadtest/ledger", "...", ""},
 	{"nothing imports the command line", "...", "cmd/...", ""},
 	{"the product does not depend on its examples", "...", "examples/...", ""},
 	{"only tests and tools use the test suites and the release tools", "acl/... agents/... cluster/... cmd/... console/... core/... events/... failover/... gateway/... loadtest/... metrics/... naming/... replica/... server/... tracing/...", "internal/e2e/... internal/release/...", ""},
+}
+
+// isHelper reports whether a package lies directly in internal/, and is no suite or tool.
+func isHelper(pkg string) bool {
+	name, ok := strings.CutPrefix(pkg, "internal/")
+	return ok && !strings.Contains(name, "/") && !slices.Contains([]string{"e2e", "repocheck"}, name)
 }
 
 // forbids reports whether the rule forbids an import.  Imports within one pattern of notTo, as from
@@ -47,7 +59,7 @@ func (r layerRule) forbids(from, to string) bool {
 func matches(patterns, pkg string) bool {
 	return slices.ContainsFunc(strings.Fields(patterns), func(pattern string) bool {
 		tree, isTree := strings.CutSuffix(pattern, "...")
-		return pkg == pattern || isTree && strings.HasPrefix(pkg+"/", tree)
+		return pkg == pattern || pattern == helpers && isHelper(pkg) || isTree && strings.HasPrefix(pkg+"/", tree)
 	})
 }
 
@@ -106,13 +118,13 @@ func lines(t *testing.T, work string, args ...string) []string {
 
 func TestLayers(t *testing.T) {
 	t.Parallel()
-	for _, line := range list(t, "-f", `{{.ImportPath}} {{join .Imports " "}}`, "./...") {
+	for _, line := range list(t, "-f", `{{.ImportPath}} {{join .Deps " "}}`, "./...") {
 		name, imports, _ := strings.Cut(strings.TrimPrefix(line, module), " ")
 		for imported := range strings.FieldsSeq(imports) {
 			imported, ours := strings.CutPrefix(imported, module)
 			for _, rule := range layerRules {
 				if ours && rule.forbids(name, imported) {
-					t.Errorf("%s imports %s, but %s", name, imported, rule.why)
+					t.Errorf("%s depends on %s, but %s", name, imported, rule.why)
 				}
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/monitor"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"

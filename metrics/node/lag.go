@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 )
 
 // The metrics of durable subscriptions.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 )
 
 // TestLags has subscriptions that acknowledge some events, or none.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 )
 
 // Source is read at each scrape; *cluster.Node implements it.  Stats and LocalView must not block.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/audit"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 

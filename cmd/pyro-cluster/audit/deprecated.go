@@ -3,7 +3,7 @@ package audit
 import (
 	"log/slog"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/audit"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 )
 
 // Record is a line of the log, without its chain.

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/pyrodb"
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/pyrodb"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
-	"github.com/pyro-cluster/pyro-cluster/internal/authz"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authz"
 )
 
 // Authorize applies the ACL of a cluster to the callers of a node's gateway.

@@ -5,7 +5,7 @@
 package notify
 
 import (
-	"github.com/pyro-cluster/pyro-cluster/internal/sdnotify"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/sdnotify"
 )
 
 // Service is the path of systemd's notification socket.

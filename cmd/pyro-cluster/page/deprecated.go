@@ -4,7 +4,7 @@
 package page
 
 import (
-	"github.com/pyro-cluster/pyro-cluster/internal/webui"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
 )
 
 // Options configure a [Page].

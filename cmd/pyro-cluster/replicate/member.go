@@ -11,7 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/sidecar"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 

@@ -1,7 +1,7 @@
 package rights
 
 import (
-	"github.com/pyro-cluster/pyro-cluster/internal/authz"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authz"
 )
 
 // Known tracks whether a node has the current ACL of its cluster.

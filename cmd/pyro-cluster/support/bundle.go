@@ -25,8 +25,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/support"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

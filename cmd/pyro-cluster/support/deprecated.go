@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/support"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
 )
 
 // ObjectID is the object that serves a node's part of a bundle.

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/authority"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/authority"
 )
 
 const day = 24 * time.Hour

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/naming"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/longpoll"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/longpoll"
 )
 
 // picture is the activity of all servers between two polls.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodetrace"
-	"github.com/pyro-cluster/pyro-cluster/internal/otlp"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/otlp"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
 )
 
 // Options say where spans go.

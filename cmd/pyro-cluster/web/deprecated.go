@@ -8,8 +8,8 @@ import (
 	"log/slog"
 
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
-	"github.com/pyro-cluster/pyro-cluster/internal/authn"
-	"github.com/pyro-cluster/pyro-cluster/internal/webauth"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
 )
 
 // Options configure a [Door].

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/authority"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/authority"
 )
 
 // Authority signs certificates.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/gen/testdata/kinds/shapes"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/gen/testdata/kinds/shapes"
 )
 
 // ID is a named basic type.

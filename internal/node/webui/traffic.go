@@ -10,7 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/pyro-cluster/pyro-cluster/console"
-	"github.com/pyro-cluster/pyro-cluster/internal/longpoll"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/longpoll"
 )
 
 // Traffic is a second registry with only the call metrics, so that the web UI can gather them cheaply

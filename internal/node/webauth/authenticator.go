@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
-	"github.com/pyro-cluster/pyro-cluster/internal/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 )
 
 // Options configure an [Authenticator].

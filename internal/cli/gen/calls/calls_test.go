@@ -19,8 +19,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/gen/testdata/kinds"
-	"github.com/pyro-cluster/pyro-cluster/internal/gen/testdata/kinds/shapes"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/gen/testdata/kinds"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/gen/testdata/kinds/shapes"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sdnotify"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/sdnotify"
 )
 
 func TestService(t *testing.T) {

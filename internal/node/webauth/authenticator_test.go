@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
-	"github.com/pyro-cluster/pyro-cluster/internal/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/authority"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/authority"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/gen"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/gen"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

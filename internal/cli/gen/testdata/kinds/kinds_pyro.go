@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/gen/testdata/kinds/shapes"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/gen/testdata/kinds/shapes"
 )
 
 // KindsProxy is a [Kinds] that is somewhere else: each method is a call over the wire.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -37,7 +37,7 @@ const maxMemberSeries = 1000 // members
 var (
 	memberLabels  = []string{"group", "member"}
 	memberCalls   = prometheus.NewDesc("pyro_member_calls_total", "On the leader: calls that a member reports, by outcome. At most 1,000 members have series.", []string{"group", "member", "outcome"}, nil)
-	memberSeconds = prometheus.NewDesc("pyro_member_call_seconds_total", "On the leader: the time that a member's calls took together.", memberLabels, nil)
+	memberSeconds = prometheus.NewDesc("pyro_member_call_seconds_total", "On the leader: total duration of a member's calls.", memberLabels, nil)
 	memberOldest  = prometheus.NewDesc("pyro_member_oldest_call_seconds", "On the leader: the age of a member's oldest running call, 0 if there is none.", memberLabels, nil)
 )
 

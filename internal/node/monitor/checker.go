@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/backlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
