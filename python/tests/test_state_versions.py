@@ -4,7 +4,9 @@ import re
 import sys
 import types
 
+import pyro_cluster as pc
 import pytest
+from pyro_cluster._state._allowlist import AllowList
 from pyro_cluster._state._codec import StateCodec
 
 
@@ -202,3 +204,8 @@ def test_key_with_a_new_field_is_found(define):
     source += "value = [{R(id=i): {R(id=-i)}} for i in range(100)]"
     loaded, module = upgraded(define, source, "", "region: str = 'eu'"), sys.modules["__main__"]
     assert all(module.R(id=-i) in loaded[i][module.R(id=i)] for i in range(100))
+
+
+def test_records_of_the_package_load_from_where_they_were():
+    allowed = AllowList(object, [pc.Holder])
+    assert allowed.resolve("pyro_cluster._lock", "Holder") is pc.Holder

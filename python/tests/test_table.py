@@ -4,7 +4,9 @@ import collections
 import copy
 import dataclasses
 import datetime
+import decimal
 import enum
+import http
 import logging
 import pickle
 import random
@@ -12,10 +14,12 @@ import sys
 import uuid
 import zoneinfo
 
+import attrs
 import pydantic
 import pyro_cluster as pc
 import pytest
 from pyro_cluster._state._replica_state import ReplicaState
+from pyro_cluster._state._table_store import HEADER
 from table_model import Account, Shelves, random_step
 
 
@@ -194,6 +198,23 @@ class Rate(pydantic.BaseModel, frozen=True):
     percent: int
 
 
+class Supplier(pydantic.BaseModel):
+    name: str
+
+    def __hash__(self):
+        return hash(self.name)
+
+
+@attrs.define(unsafe_hash=True)
+class Carrier:
+    name: str = attrs.field(validator=attrs.validators.instance_of(str))
+
+
+@attrs.frozen
+class Unit:
+    name: str
+
+
 class Kind(enum.Enum):
     PLAIN = 1
     GOLD = 2
@@ -211,6 +232,8 @@ def assign(key, value):
         (lambda bank: bank.other.update(b=bank.accounts["a1"]), "shares a mutable Account"),
         (lambda bank: setattr(bank, "last", bank.accounts["a1"].notes), "list with the rest of the object"),
         (lambda bank: bank.other.update(dict.fromkeys("bc", Customer("ann"))), "shares a mutable Customer"),
+        (lambda bank: bank.other.update(dict.fromkeys("bc", Supplier(name="x"))), "shares a mutable Supplier"),
+        (lambda bank: bank.other.update(dict.fromkeys("bc", Carrier("x"))), "shares a mutable Carrier"),
         (assign("b", lambda bank: bank), "cannot contain a table"),
         (assign("b", lambda bank: pc.Table()), "cannot contain a table"),
         (assign("b", lambda bank: lambda: 0), r"cannot save Bank.accounts\['b'\]"),
@@ -235,7 +258,7 @@ def test_call_that_cannot_be_saved_fails_alone(change, message):
 def test_values_may_be_shared_and_records_moved():
     zone = zoneinfo.ZoneInfo("UTC")
     values = [Currency("EUR"), Kind.GOLD, datetime.datetime(2026, 1, 1, tzinfo=zone), Account, (1, "x"), uuid.uuid4()]
-    values.append(Rate(percent=3))
+    values += Rate(percent=3), Unit("kg")
     keys = ["k", b"k", 7, None, values[2], values[2].date(), ("k", values[5])]
 
     def change(bank):
@@ -246,6 +269,30 @@ def test_values_may_be_shared_and_records_moved():
     leader, primary = start(Bank(2))
     leader.write(primary, change)
     assert read(take_over(leader, Bank()), lambda b: b.other == dict.fromkeys(keys, values) | {"moved": Account(1)})
+
+
+def test_key_of_a_deletion_is_checked():
+    leader, primary = start(Bank())
+    leader.write(primary, assign(404, lambda bank: "missing"))
+    with pytest.raises(pc.PyroError, match="a key of type HTTPStatus"):
+        primary.call(lambda bank: bank.accounts.pop(http.HTTPStatus(404)), False)
+
+
+def test_queue_is_drained_in_linear_time():
+    class Counting(set):
+        lookups = 0
+
+        def __contains__(self, key):
+            self.lookups += 1
+            return super().__contains__(key)
+
+    def drain(bank):
+        bank.accounts._entries.deleted = deleted = Counting()
+        return [bank.accounts.pop(next(iter(bank.accounts))).balance for _ in range(300)], deleted.lookups
+
+    order, lookups = start(Bank(300))[1].call(drain, False)
+    assert order == list(range(300))
+    assert lookups < 10 * 300
 
 
 def test_initial_object_is_checked():
@@ -334,11 +381,22 @@ def test_version_without_a_stored_class_stays_unready(redefine):
     assert read(new, lambda bank: len(bank.accounts)) == 300
 
 
-def test_removed_enum_member_is_found_in_any_entry(redefine):
+@pytest.mark.parametrize("value", [int, decimal.Decimal, lambda n: Currency(str(n))])
+def test_removed_enum_member_is_found_in_any_entry(redefine, value):
+    redefine("Kind", enum.Enum("Kind", {"PLAIN": value(1), "GOLD": value(2)}))
     leader, old = start(Bank())
-    leader.write(old, lambda bank: bank.accounts.update({i: Kind(1 + (i == 299)) for i in range(300)}))
-    redefine("Kind", enum.Enum("Kind", ["PLAIN"]))
-    with pytest.raises(ValueError, match="2 is not a valid Kind"):
+    leader.write(old, lambda bank: bank.accounts.update({i: Kind(value(1 + (i == 299))) for i in range(300)}))
+    redefine("Kind", enum.Enum("Kind", {"PLAIN": value(1)}))
+    with pytest.raises(ValueError, match="cannot load the state as Bank: .*(not a valid Kind|GOLD)"):
+        take_over(leader, Bank())
+
+
+def test_default_that_would_differ_at_each_read_is_refused(redefine):
+    leader, old = start(Bank())
+    leader.write(old, assign("ann", lambda bank: Customer("ann")))
+    token = dataclasses.field(default_factory=uuid.uuid4)
+    redefine("Customer", dataclasses.make_dataclass("_", ["name", ("token", uuid.UUID, token)]))
+    with pytest.raises(ValueError, match="Customer.token differs each time"):
         take_over(leader, Bank())
 
 
@@ -396,10 +454,14 @@ def test_large_plain_state_is_noted_once(caplog):
     assert caplog.text.count("keep records in a pc.Table") == 1
 
 
-def test_cut_state_is_refused_and_changes_nothing():
+def test_damaged_state_is_refused_and_changes_nothing():
     _, member = start(Bank(3))
     state = member.dump()
     for end in range(0, len(state), 7):
         with pytest.raises(ValueError, match="state"):
             member.load(state[:end])
+    rng = random.Random(1)
+    for at in rng.sample(range(len(HEADER), len(state)), 100):
+        with pytest.raises(ValueError, match="damaged|cut off"):
+            member.load(state[:at] + bytes([state[at] ^ 1 << rng.randrange(8)]) + state[at + 1 :])
     assert member.dump() == state

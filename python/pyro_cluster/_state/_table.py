@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import ItemsView, Iterable, Iterator, Mapping, MutableMapping, ValuesView
+from itertools import chain, filterfalse, tee
 from typing import Any, ClassVar, Protocol, TypeVar, final
 
 from ._overlay import Overlay
@@ -11,6 +12,7 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 _MAX_REPR = 20  # entries
+_END = object()
 
 
 class Source(Protocol):
@@ -31,7 +33,7 @@ class Table(MutableMapping[K, V]):
     """
 
     __module__ = "pyro_cluster"  # stored states have this name
-    __slots__ = ("_entries", "_last", "_source", "_version")
+    __slots__ = ("_entries", "_first", "_last", "_source", "_version")
 
     _latest: ClassVar[object] = None  # differs whenever a table has been created
 
@@ -48,7 +50,9 @@ class Table(MutableMapping[K, V]):
         """Forget all loaded and changed entries, and read from ``stored``."""
         self._entries = Overlay(stored)  # ``updated`` has every entry that was loaded
         self._source = source
-        self._last: Iterator[K] | None = None  # the stored keys that popitem has not passed yet
+        # The stored keys without those that were deleted at either end, so that a queue drains in linear time.
+        self._first: Iterator[K] | None = None
+        self._last: Iterator[K] | None = None
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -81,7 +85,7 @@ class Table(MutableMapping[K, V]):
     def clear(self) -> None:
         self._check_writable()
         self._entries.clear()
-        self._last = None
+        self._first = self._last = None
         self._version += 1
 
     def popitem(self) -> tuple[K, V]:
@@ -102,7 +106,18 @@ class Table(MutableMapping[K, V]):
             raise TypeError("a read_only method or the getter of a property cannot change a table")
 
     def __iter__(self) -> Iterator[K]:
-        return self._checked(iter(self._entries), self._version)
+        entries = self._entries
+        if not entries.deleted:
+            return self._checked(iter(entries), self._version)
+        is_deleted = entries.deleted.__contains__
+        rest = self._first or iter(entries.below)
+        while True:
+            rest, ahead = tee(rest)
+            if not is_deleted(next(ahead, _END)):
+                break
+            rest = ahead
+        self._first, keys = tee(rest)
+        return self._checked(chain(filterfalse(is_deleted, keys), entries.added), self._version)
 
     def __reversed__(self) -> Iterator[K]:
         return self._checked(reversed(self._entries), self._version)

@@ -80,7 +80,7 @@ class EntryCodec:
         except Exception as error:
             raise ValueError(f"cannot load an entry of a table: {describe(error)}") from error
 
-    def _load(self, stored: bytes) -> tuple[Any, bool]:
+    def _load(self, stored: bytes, checking: bool = False) -> tuple[Any, bool]:
         """Also report whether its classes have lost nothing since it was written."""
         text = self._store.read(SHAPES)[stored[:_PREFIX]]
         if text not in self._shapes:
@@ -93,7 +93,7 @@ class EntryCodec:
             if isinstance(cls, type) and layout(cls) != shape.names[name]
         }
         if changed:
-            upgrade([value], changed)
+            upgrade([value], changed, repeatable=checking)
         return value, all(set(old) <= set(layout(cls)) for cls, old in changed.items())
 
     def note_arrival(self, entries: Collection[bytes]) -> None:
@@ -119,7 +119,7 @@ class EntryCodec:
         due = {prefix: _SAMPLE for prefix in self._arrived if prefix in shapes and shapes[prefix] not in self._loadable}
         loadable = set()
         for stored in entries if due else ():
-            if (prefix := stored[:_PREFIX]) in due and self._load(stored)[1]:
+            if (prefix := stored[:_PREFIX]) in due and self._load(stored, checking=True)[1]:
                 loadable.add(shapes[prefix])
                 due[prefix] -= 1
                 if not due[prefix]:

@@ -1,7 +1,7 @@
 """An object with tables as bytes: the committed state, and the deltas on top of it that may yet be rolled back.
 
 A snapshot is ``HEADER`` and frames, and a delta is frames alone, so a snapshot followed by deltas is a snapshot again.
-A frame is a length of 4 bytes, big-endian, and a pickled tuple:
+A frame is a pickled tuple, after its length and its CRC-32, each in 4 bytes and big-endian:
 
     ("clear", table)
     ("delete", table, [key, ...])
@@ -13,6 +13,7 @@ Tables are numbers here. The *rest* is the object without its entries, as ``Stat
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -137,8 +138,11 @@ class Store:
                 raise ValueError("the state has an unknown format: upgrade pyro_cluster on this server")
             del buffer[: len(HEADER)]
             self._has_header = True
-        while len(buffer) >= (end := 4 + int.from_bytes(buffer[:4], "big")):
-            match loads(bytes(buffer[4:end])):
+        while len(buffer) >= (end := 8 + int.from_bytes(buffer[:4], "big")):
+            pickled = bytes(buffer[8:end])
+            if zlib.crc32(pickled) != int.from_bytes(buffer[4:8], "big"):
+                raise ValueError("the state is damaged")
+            match loads(pickled):
                 case "clear", table:
                     self._tables[table] = {}
                 case "delete", table, keys:
@@ -186,4 +190,4 @@ def _puts(table: int, entries: Iterable[tuple[Any, bytes]]) -> Iterator[bytes]:
 
 def _frame(*fields: object) -> bytes:
     pickled = dumps(fields)
-    return len(pickled).to_bytes(4, "big") + pickled
+    return len(pickled).to_bytes(4, "big") + zlib.crc32(pickled).to_bytes(4, "big") + pickled

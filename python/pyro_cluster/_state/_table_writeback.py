@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import enum
+import functools
 import reprlib
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -19,6 +20,18 @@ from ._table_store import Store
 AnyTable = Table[Any, Any]
 
 _VALUES = (type, str, bytes, int, float, tuple, frozenset, enum.Enum)
+
+
+@functools.cache
+def _is_frozen(cls: Any) -> bool:
+    """Recognize the frozen classes of dataclasses, msgspec, pydantic and attrs."""
+    return bool(
+        any(
+            getattr(getattr(cls, name, None), "frozen", False) for name in ("__dataclass_params__", "__struct_config__")
+        )
+        or getattr(cls, "model_config", {}).get("frozen")
+        or cls.__setattr__.__name__ == "_frozen_setattrs"
+    )
 
 
 class _Owner(NamedTuple):
@@ -75,6 +88,11 @@ class Writeback:
         changes, stored = table._entries, table._entries.below
         size = 0 if changes.cleared else size - sum(key_size(key) + len(stored[key]) for key in changes.deleted)
         written = []
+        for key in changes.deleted:  # it may only be equal to the stored one
+            try:
+                self._entries.check_key(key)
+            except Exception as error:
+                raise TypeError(f"cannot delete {self._name(table, key)}: {describe(error)}") from error
         for values in changes.updated, changes.added:
             for key, value in values.items():
                 try:
@@ -97,11 +115,10 @@ class Writeback:
 
     def _is_record(self, part: object) -> bool:
         """Report whether an object may change. Applications also give mutable classes a hash."""
-        cls = type(part)
+        cls: Any = type(part)
         if issubclass(cls, _VALUES):
             return False
-        setter: object = cls.__setattr__
-        return is_mutable(part) or (setter is object.__setattr__ and self._codec.allowed.owns(cls))
+        return is_mutable(part) or (self._codec.allowed.owns(cls) and not _is_frozen(cls))
 
     def _refuse_sharing(self, entry: _Owner, shared: set[int], other: Callable[[int], str]) -> None:
         for identity in sorted(shared - self._harmless, key=lambda identity: entry.parts[identity][0]):
@@ -110,7 +127,7 @@ class Writeback:
                 raise TypeError(
                     f"cannot save {self._name(entry.table, entry.key)}: it shares a mutable {type(part).__qualname__} "
                     f"with {other(identity)}, and each entry is stored separately. Refer to the record by its key, "
-                    "copy it, or make its class frozen"
+                    "copy it, or make it immutable"
                 )
             self._harmless.add(identity)
 

@@ -8,10 +8,13 @@ import enum
 import functools
 import sys
 from collections.abc import Callable, Collection, Mapping
+from datetime import timedelta
+from decimal import Decimal
 from pickle import UnpicklingError
 from typing import Any
 
 from ._graph import attributes, is_mutable, reachable, slots
+from ._pickling import dumps
 
 _Default = Callable[[Any], object] | None  # makes the value of a field for a record
 
@@ -20,12 +23,19 @@ _Default = Callable[[Any], object] | None  # makes the value of a field for a re
 def layout(cls: Any) -> list[str]:
     """Return what a state records of a class: its fields, its enum members, or what its ``__init__`` assigns."""
     if issubclass(cls, enum.Enum):
-        return [f"{name}={each.value!r}" for name, each in cls.__members__.items() if isinstance(each.value, int | str)]
+        return [f"{name}={_stable_repr(each.value)}" for name, each in cls.__members__.items()]
     if _fields(cls) or cls.__reduce__ is not object.__reduce__:
         return list(_fields(cls))
     codes = (getattr(vars(base).get("__init__"), "__code__", None) for base in cls.__mro__)
     steps = (step for code in codes if code for step in dis.get_instructions(code))
     return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
+
+
+def _stable_repr(value: object) -> str:
+    """Return nothing for a value whose repr may differ between processes."""
+    if type(value) is tuple:
+        return f"({', '.join(map(_stable_repr, value))})"
+    return repr(value) if isinstance(value, int | str | bytes | float | Decimal | timedelta | None) else ""
 
 
 @functools.cache
@@ -66,17 +76,20 @@ def _pydantic_default(field: Any) -> _Default:
     return None if field.is_required() else lambda _: field.get_default(call_default_factory=True)
 
 
-def upgrade(root: object, written: Mapping[type, list[str] | None]) -> None:
+def upgrade(root: object, written: Mapping[type, list[str] | None], repeatable: bool = False) -> None:
     """Give the records below ``root`` the defaults of new fields. Raise UnpicklingError if data would be lost.
 
     ``written`` has the layout that each class had where the state was saved, or None if that is unknown.
+    ``repeatable`` refuses defaults that vary, for records that are upgraded anew at each read.
     """
     changed = {cls: old for cls, old in written.items() if layout(cls) and old != layout(cls)}
     for cls, old in changed.items():
         (_check_enum if issubclass(cls, enum.Enum) else _check_layout)(cls, old or [])
     parts = list(reachable(root).values()) if changed else []
     records = (each for each in parts if type(each) in changed and not isinstance(each, tuple | enum.Enum))
-    completed = {id(record) for record in records if record is not root and _complete(record, changed[type(record)])}
+    completed = {
+        id(record) for record in records if record is not root and _complete(record, changed[type(record)], repeatable)
+    }
     for part in parts if completed else ():
         if isinstance(part, dict | set | frozenset):
             keys = [key for key in part if not is_mutable(key)]  # the others hash by identity
@@ -117,7 +130,7 @@ def _check_layout(cls: Any, old: list[str]) -> None:
         )
 
 
-def _complete(record: object, old: list[str] | None) -> bool:
+def _complete(record: object, old: list[str] | None, repeatable: bool) -> bool:
     """Set the fields that a record lacks, and report whether there are any."""
     cls: Any = type(record)
     declared, present = layout(cls), attributes(record)
@@ -125,7 +138,13 @@ def _complete(record: object, old: list[str] | None) -> bool:
     check_rename(cls, [name for name in old or () if name in present and name not in declared], new)
     for name in new if _fields(cls) else ():
         if default := _fields(cls)[name]:
-            object.__setattr__(record, name, default(record))
+            value = default(record)
+            if repeatable and dumps(value) != dumps(default(record)):
+                raise UnpicklingError(
+                    f"the default of {cls.__qualname__}.{name} differs each time, and so would that of the entries "
+                    "that lack it: first deploy a constant default, and assign the field in all entries"
+                )
+            object.__setattr__(record, name, value)
         elif old is not None and not hasattr(record, name):
             raise UnpicklingError(
                 f"stored records lack {cls.__qualname__}.{name}: give it a default, or set it in __setstate__"
