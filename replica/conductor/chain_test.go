@@ -45,6 +45,8 @@ func (s *scroll) Paint(n int) string {
 	return strings.Repeat("x", n)
 }
 
+func (s *scroll) Rewrite(n int) { s.Paint(n) }
+
 func (s *scroll) Spoil() { s.Add(1); defer s.lock()(); s.broken = true }
 
 func (s *scroll) PcGetState(ctx context.Context, args ...any) (any, error) {
@@ -208,6 +210,25 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSnapshotKeepsUpWithLargeDeltas(t *testing.T) {
+	withScrolls(t, "p q", func(w *scrolls) {
+		w.expect(w.client, 3*scrollBytes, "add", 2*scrollBytes)
+		w.appendTime.Store(int64(10 * time.Millisecond))
+		defer w.appendTime.Store(0)
+		peak := 0
+		for range 40 {
+			if err := w.client.Call(w.Context(), "rewrite", nil, scrollBytes); err != nil {
+				t.Fatal(err)
+			}
+			peak = max(peak, w.logBytes())
+		}
+		// Two snapshots, the deltas between them, and those until a standby has followed.
+		if want := 32 * scrollBytes; peak > want {
+			t.Errorf("the log had %d bytes, want at most %d", peak, want)
+		}
+	})
 }
 
 func TestLargeReplyOfADeltaOutlivesItsLeader(t *testing.T) {

@@ -159,8 +159,9 @@ type world struct {
 	nodes   map[string]*node
 	guard   fakeGuard
 
-	cuts      sync.Map // paths without new connections, such as "a>x:1"
-	transfers atomic.Int64
+	cuts       sync.Map // paths without new connections, such as "a>x:1"
+	transfers  atomic.Int64
+	appendTime atomic.Int64 // that each event takes
 
 	mu      sync.Mutex // guards what follows
 	state   *fsm.State
@@ -407,6 +408,9 @@ func (n *node) Next(ctx context.Context, revision uint64) (*fsm.View, error) {
 }
 
 func (n *node) Apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
+	if d := n.appendTime.Load(); d > 0 {
+		time.Sleep(time.Duration(d) * time.Duration(len(c.Events)))
+	}
 	c.Time = time.Now().UnixNano()
 	entry, err := fsm.EncodeEntry([]fsm.Command{c})
 	if err != nil {

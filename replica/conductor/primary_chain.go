@@ -122,23 +122,9 @@ func (p *primary) takeSnapshot(ctx context.Context, isDue func(*history) bool) e
 	if err != nil {
 		return err
 	}
-	chunks, size := span{id: rand.Uint64()}, 0
-	for {
-		piece, err := p.askBetweenBatches(ctx, source, "next")
-		if err != nil {
-			return err
-		}
-		if len(piece) == 0 {
-			break
-		}
-		size += len(piece)
-		began := time.Now()
-		if err := p.withLogLock(ctx, func() error { return p.appendChunksLogLocked(&chunks, piece, valid) }); err != nil {
-			return err
-		}
-		if !deadline.Sleep(ctx, time.Since(began)) { // leaves the log to the calls for most of the time
-			return context.Cause(ctx)
-		}
+	chunks, size, err := p.copySnapshot(ctx, source, valid)
+	if err != nil {
+		return err
 	}
 	return p.withLogLock(ctx, func() error {
 		h := &p.history
@@ -164,6 +150,40 @@ func (p *primary) takeSnapshot(ctx context.Context, isDue func(*history) bool) e
 		}
 		return err
 	})
+}
+
+// maxSnapshotStep bounds what a snapshot appends between two commits, give or take a piece.
+const maxSnapshotStep = 16 << 20
+
+// copySnapshot appends the pieces of a frozen state to the log.  It leaves the log to the calls for half of
+// the time, unless it has to catch up: it copies twice as many bytes as they commit, which bounds the log.
+func (p *primary) copySnapshot(ctx context.Context, source *memberLink, valid func() error) (chunks span, size int, err error) {
+	tail := func() int {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		return p.history.tail
+	}
+	chunks.id = rand.Uint64()
+	for before, done := tail(), false; !done; {
+		due := 2*(tail()-before-size) - size
+		var step []byte
+		for !done && (len(step) == 0 || len(step) < min(due, maxSnapshotStep)) {
+			piece, err := p.askBetweenBatches(ctx, source, "next")
+			if err != nil {
+				return chunks, 0, err
+			}
+			step, done = append(step, piece...), len(piece) == 0
+		}
+		size += len(step)
+		began := time.Now()
+		if err := p.withLogLock(ctx, func() error { return p.appendChunksLogLocked(&chunks, step, valid) }); err != nil {
+			return chunks, 0, err
+		}
+		if due <= 0 && !deadline.Sleep(ctx, time.Since(began)) {
+			return chunks, 0, context.Cause(ctx)
+		}
+	}
+	return chunks, size, nil
 }
 
 // freezeState has a member begin a snapshot at or after a mark, and returns the snapshot's mark.
