@@ -19,6 +19,9 @@ log = logging.getLogger(__name__)
 TIMEOUT = 10.0  # seconds, for work without a caller's deadline
 RETENTION = timedelta(days=1)  # of call ids: longer than any deadline, and than any pause of a server
 
+# SQLSTATEs: lost connection, idle timeout, deadlock, too many connections, lock timeout, cancellation or shutdown.
+TRANSIENT = ("08", "25P03", "40", "53300", "55P03", "57")
+
 # PostgreSQL ends the transaction of a paused server, which would otherwise keep its locks. Waits for locks end sooner,
 # so that the other transactions of that server do not take the lock in turn.
 LIMITS = """
@@ -66,7 +69,9 @@ class Database:
                     db.execute(LIMITS, [f"{math.ceil(left * 1000)}ms"])
                     return work(db)
             except (psycopg.OperationalError, psycopg.errors.IdleInTransactionSessionTimeout) as error:
-                cause = error  # a lost connection, a deadlock or a timeout
+                if error.sqlstate and not error.sqlstate.startswith(TRANSIENT):
+                    raise
+                cause = error
                 time.sleep(random.uniform(0.01, 0.1))
         raise TimeoutError("the database did not answer in time: the outcome is unknown") from cause
 
@@ -80,7 +85,12 @@ class Database:
                 try:
                     with db.transaction():  # a savepoint: a refusal undoes the work, and keeps the claim
                         outcome = {"result": work(db)}
-                except (ValueError, psycopg.DataError, psycopg.IntegrityError) as error:
+                except (
+                    ValueError,
+                    psycopg.DataError,
+                    psycopg.IntegrityError,
+                    psycopg.errors.ProgramLimitExceeded,
+                ) as error:
                     outcome = {"error": str(error)}
                 db.execute("UPDATE calls SET outcome = %s WHERE id = %s", [Json(outcome), call.id])
             return outcome

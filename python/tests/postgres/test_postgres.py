@@ -293,6 +293,8 @@ def test_refusals_change_nothing(bank, postgres):
     ]:
         with pytest.raises(ValueError, match=reason):
             bank.transfer("joe", target, amount)
+    with pytest.raises(ValueError, match="index row"):  # an OperationalError that no retry helps
+        bank.deposit(random.Random(1).randbytes(4000).hex(), 1)
     assert [bank.balance(name) for name in ("joe", "ann", "bob")] == [10, full, 0]
 
 
