@@ -1,11 +1,12 @@
 # The same image as "make image" writes without an engine: a static program and nothing else, run by nobody.
 #
-#   podman build -t localhost/pyro-cluster:devel --build-arg VERSION=$(git describe --tags --always) .
+#   podman build -t localhost/pyro-cluster:devel .
 ARG GO_VERSION=1.26
+ARG VERSION=0.4.0.dev0
 
 FROM --platform=$BUILDPLATFORM docker.io/library/golang:${GO_VERSION} AS build
 ARG TARGETARCH
-ARG VERSION=devel
+ARG VERSION
 WORKDIR /src
 # The program needs the module at the top alone.
 ENV GOWORK=off
@@ -16,7 +17,7 @@ RUN CGO_ENABLED=0 GOOS=linux GOARCH=${TARGETARCH} \
     go build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=${VERSION}" -o /pyro-cluster ./cmd/pyro-cluster
 
 FROM scratch
-ARG VERSION=devel
+ARG VERSION
 LABEL org.opencontainers.image.title="pyro-cluster" \
       org.opencontainers.image.description="Highly available object broker, compatible with Pyro5" \
       org.opencontainers.image.source="https://github.com/pyro-cluster/pyro-cluster" \

@@ -10,7 +10,7 @@ export GOFLAGS := -trimpath $(filter-out -trimpath,$(shell go env GOFLAGS 2>/dev
 GO = GOGC=400 go
 TESTFLAGS = -exec 'env GOGC=100 CGO_ENABLED=0' -vet=off -count=1
 
-VERSION ?= $(shell git describe --tags --match 'v[0-9]*' --always --dirty 2>/dev/null || echo devel)
+VERSION ?= $(shell sed -n 's/^const Product = "\(.*\)"/\1/p' internal/versions/product.go)
 FUZZTIME ?= 20s
 VALUES ?= 5000
 BENCHTIME ?= 1s
@@ -21,60 +21,20 @@ PROFILE ?= lan
 NAMESPACE := unshare --map-root-user --mount
 # The pattern "work" below stands for the packages of all modules in go.work, "./..." for those of the module here.
 
+##@ Start
+
 .PHONY: help
 help: ## show this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+.PHONY: demo
+demo: build venv ## real programs calling each other while replicas and nodes are killed, 30 s
+	go build -o bin/demo ./examples/demo
+	bin/demo -program bin/pyro-cluster -python $(PCLUSTER_PYTHON)
 
 .PHONY: build
 build: ## the program, as bin/pyro-cluster
 	$(GO) build -ldflags '-X main.version=$(VERSION)' -o bin/pyro-cluster ./cmd/pyro-cluster
-
-# The time of the latest commit stands for the time of all that is made from it.
-COMMITTED = $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null)}
-
-# The image has the name in deploy/k8s, unless told otherwise.
-ARCH ?= amd64
-IMAGE ?= localhost/pyro-cluster:devel
-IMAGE_ARCHIVE ?= bin/pyro-cluster-linux-$(ARCH).tar
-
-.PHONY: image
-image: ## container image as an archive, made without an engine (IMAGE=name:tag, ARCH=amd64, IMAGE_ARCHIVE=file)
-	@go build -o bin/mkimage ./internal/release/mkimage
-	@SOURCE_DATE_EPOCH=$(COMMITTED) bin/mkimage -o '$(IMAGE_ARCHIVE)' -name '$(IMAGE)' -arch '$(ARCH)' -version '$(VERSION)'
-
-.PHONY: push
-push: ## push the image for amd64 and arm64 to a registry, made without an engine (IMAGE=registry.example.org/pyro-cluster:v1)
-	@SOURCE_DATE_EPOCH=$(COMMITTED) go run ./internal/release/mkimage -push -name '$(IMAGE)' -version '$(VERSION)'
-
-PACKAGES_ARCH ?= amd64,arm64
-
-.PHONY: packages
-packages: ## packages for Debian and Red Hat, as bin/*.deb and bin/*.rpm (PACKAGES_ARCH=amd64)
-	@go build -o bin/mkpackages ./internal/release/mkpackages
-	@rm -f bin/*.deb bin/*.rpm
-	@SOURCE_DATE_EPOCH=$(COMMITTED) bin/mkpackages -version '$(VERSION)' -arch '$(PACKAGES_ARCH)'
-
-WHEELS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
-
-.PHONY: wheels
-wheels: venv ## the Python package with the program inside, as bin/*.whl (WHEELS=linux/amd64)
-	@rm -f bin/*.whl
-	@set -e; for platform in $(WHEELS); do \
-	  GOOS=$${platform%/*} GOARCH=$${platform#*/} .venv/bin/python -m build --wheel --outdir bin; \
-	done
-
-# What these test needs Linux, or a Python installation as Unix has it.
-UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
-
-.PHONY: cross
-cross: ## check that the program and the tests compile for macOS and Windows
-	GOOS=darwin $(GO) vet $$(go list ./... | grep -v /internal/e2e/chaos) # which mounts file systems
-	GOOS=windows $(GO) vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
-	GOOS=windows $(GO) build -o bin/cross/ ./cmd/pyro-cluster
-
-.PHONY: chart
-chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSION.tgz
-	@go run ./internal/release/mkchart -version '$(VERSION)'
 
 # The race detector needs a C compiler; nothing else does.  By default it waits a second at the end of
 # each package.  "go test" discards debug information, and "make lint" runs vet.
@@ -99,6 +59,34 @@ test: ## unit tests, clusters in one process, stock Python programs and the Pyth
 	$(GO) test $(TESTFLAGS) -run Alloc ./core ./failover ./metrics
 	scripts/in-memory.sh $(PYTEST) $(QUICK)
 	@echo 'Passed.  The slower tests are in: make test-long test-conformance test-faults test-tools'
+
+.PHONY: lint
+lint: venv ## formatting, vet, staticcheck; ruff, mypy
+	@files=$$(gofmt -l $$(git ls-files '*.go')); [ -z "$$files" ] || { echo "not formatted: $$files"; exit 1; }
+	$(GO) vet -tags conformance work
+	go tool staticcheck -tags conformance work
+	scripts/ruff.sh check --no-cache
+	scripts/ruff.sh format --no-cache --check python
+	.venv/bin/mypy
+
+.PHONY: venv
+venv:
+	@scripts/venv.sh
+
+.PHONY: clean
+clean: ## remove what the other targets made
+	rm -rf bin .venv .cache
+
+##@ Slower tests, which .ci/run has too
+
+# What these test needs Linux, or a Python installation as Unix has it.
+UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
+
+.PHONY: cross
+cross: ## check that the program and the tests compile for macOS and Windows
+	GOOS=darwin $(GO) vet $$(go list ./... | grep -v /internal/e2e/chaos) # which mounts file systems
+	GOOS=windows $(GO) vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
+	GOOS=windows $(GO) build -o bin/cross/ ./cmd/pyro-cluster
 
 # This test moves gigabytes, which takes the race detector minutes.
 BULKY = TestOverloadSparesRegistry
@@ -142,35 +130,6 @@ api-go:
 api-python: build venv
 	scripts/in-memory.sh $(PYTEST) -m releases
 
-.PHONY: api-update
-api-update: ## record new commands, flags, variables, routes, JSON keys and metrics for "make api"
-	go test -tags api -count=1 -timeout 20m -run TestInventory ./internal/e2e/api -update
-
-# One core is fastest, since simulated time advances only when all goroutines wait.  Start several for more.
-.PHONY: simulate
-simulate: ## whole clusters under random faults in simulated time, a failure is kept in bin/simulate (DURATION=30m; SEED=n repeats the faults)
-	@$(GO) test -vet=off -c -o bin/simulation ./internal/e2e/simulation
-	@GOMAXPROCS=1 GOGC=400 scripts/in-memory.sh bin/simulation -test.run Simulation -simulate.duration $(DURATION) -simulate.seed $(SEED)
-
-.PHONY: simulate-bugs
-simulate-bugs: ## put fixed bugs back, one at a time: the simulation must find each within two minutes (BUGS=late-snapshot)
-	@SEED=$(SEED) scripts/in-memory.sh scripts/simulate-bugs.sh $(BUGS)
-
-.PHONY: chaos
-chaos: ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
-	@mkdir -p bin/chaos
-	$(NAMESPACE) --net go test -count 1 -v -timeout 0 -run TestRandomFaults -artifacts -outputdir $(CURDIR)/bin/chaos ./internal/e2e/chaos \
-	  -chaos.machines -chaos.duration $(DURATION) -chaos.seed $(SEED) -chaos.profile $(PROFILE)
-
-.PHONY: soak-tables
-soak-tables: build venv ## a ledger of 100,000 accounts in a pc.Table under random faults (DURATION=30m; SEED=n repeats the faults)
-	SOAK_DURATION=$(DURATION) SOAK_SEED=$(SEED) SOAK_ACCOUNTS=100000 $(PYTEST) -s -o faulthandler_timeout=0 python/tests/test_table_ledger.py
-
-.PHONY: demo
-demo: build venv ## real programs calling each other while replicas and nodes are killed, 30 s
-	go build -o bin/demo ./examples/demo
-	bin/demo -program bin/pyro-cluster -python $(PCLUSTER_PYTHON)
-
 .PHONY: test-applications
 test-applications: ## the applications of examples/README.md, while parts of them are killed, two minutes
 	@set -e; for run in examples/*/run.sh; do echo "== $$run"; $$run; done
@@ -198,15 +157,6 @@ test-page: venv ## the web UI in Chromium, which is installed if it is missing
 	@scripts/chromium.sh
 	go vet -tags browser ./internal/e2e/browser
 	go test -tags browser -count=1 -timeout 5m ./internal/e2e/browser
-
-.PHONY: screenshots
-screenshots: venv ## those of docs/console.md, two minutes
-	@scripts/chromium.sh
-	go test -tags browser,shots -count=1 -run TestShots ./internal/e2e/browser
-
-.PHONY: test-agents
-test-agents: ## a thousand agents hop between five hosts that are killed and paused, a minute
-	go test -count=1 -timeout 10m -v -run TestAgentsSurvive ./internal/e2e/agents -agents.count 1000
 
 .PHONY: test-million
 test-million: ## a node loads a million names, is killed, and lists them in bounded memory, Linux
@@ -246,42 +196,59 @@ test-alerts: ## the alert rules, with promtool, which it installs if it is missi
 test-power: ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
 	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestRandomFaults|TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
 
-.PHONY: test-packages
-test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyomo), which it installs (600 MB), with a node as name server
-	@scripts/packages.sh
-	go vet -tags packages ./internal/e2e/packages
-	go test -tags packages -count=1 -timeout 10m -run TestPackages ./internal/e2e/packages
-
 .PHONY: test-suites
 test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node, a Go server and pc.Server
 	@scripts/suites.sh
 	go vet -tags packages ./internal/e2e/packages
 	go test -tags packages -count=1 -timeout 10m -run TestSuites ./internal/e2e/packages
 
-.PHONY: lint
-lint: venv ## formatting, vet, staticcheck; ruff, mypy
-	@files=$$(gofmt -l $$(git ls-files '*.go')); [ -z "$$files" ] || { echo "not formatted: $$files"; exit 1; }
-	$(GO) vet -tags conformance work
-	go tool staticcheck -tags conformance work
-	scripts/ruff.sh check --no-cache
-	scripts/ruff.sh format --no-cache --check python
-	.venv/bin/mypy
+##@ Long runs, outside of CI
 
-ENGINE ?= podman
-PYTHON_IMAGE ?= python:3.13-slim
+# One core is fastest, since simulated time advances only when all goroutines wait.  Start several for more.
+.PHONY: simulate
+simulate: ## whole clusters under random faults in simulated time, a failure is kept in bin/simulate (DURATION=30m; SEED=n repeats the faults)
+	@$(GO) test -vet=off -c -o bin/simulation ./internal/e2e/simulation
+	@GOMAXPROCS=1 GOGC=400 scripts/in-memory.sh bin/simulation -test.run Simulation -simulate.duration $(DURATION) -simulate.seed $(SEED)
 
-.PHONY: example-images
-example-images: ## images of examples/kubernetes, as bin/bank.tar and bin/stock-bank.tar (ENGINE=podman)
-	$(MAKE) wheels WHEELS=linux/$(ARCH)
-	$(ENGINE) build -t localhost/bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) --build-context wheels=bin -f examples/kubernetes/bank/Containerfile examples/kubernetes/bank
-	$(ENGINE) build -t localhost/stock-bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) -f examples/kubernetes/sidecar/Containerfile examples/replicated
-	$(ENGINE) save localhost/bank:1 >bin/bank.tar
-	$(ENGINE) save localhost/stock-bank:1 >bin/stock-bank.tar
+.PHONY: simulate-bugs
+simulate-bugs: ## put fixed bugs back, one at a time: the simulation must find each within two minutes (BUGS=late-snapshot)
+	@SEED=$(SEED) scripts/in-memory.sh scripts/simulate-bugs.sh $(BUGS)
+
+.PHONY: chaos
+chaos: ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
+	@mkdir -p bin/chaos
+	$(NAMESPACE) --net go test -count 1 -v -timeout 0 -run TestRandomFaults -artifacts -outputdir $(CURDIR)/bin/chaos ./internal/e2e/chaos \
+	  -chaos.machines -chaos.duration $(DURATION) -chaos.seed $(SEED) -chaos.profile $(PROFILE)
+
+.PHONY: soak-tables
+soak-tables: build venv ## a ledger of 100,000 accounts in a pc.Table under random faults (DURATION=30m; SEED=n repeats the faults)
+	SOAK_DURATION=$(DURATION) SOAK_SEED=$(SEED) SOAK_ACCOUNTS=100000 $(PYTEST) -s -o faulthandler_timeout=0 python/tests/test_table_ledger.py
+
+.PHONY: test-agents
+test-agents: ## a thousand agents hop between five hosts that are killed and paused, a minute
+	go test -count=1 -timeout 10m -v -run TestAgentsSurvive ./internal/e2e/agents -agents.count 1000
+
+.PHONY: test-packages
+test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyomo), which it installs (600 MB), with a node as name server
+	@scripts/packages.sh
+	go vet -tags packages ./internal/e2e/packages
+	go test -tags packages -count=1 -timeout 10m -run TestPackages ./internal/e2e/packages
 
 .PHONY: test-kube
 test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see CONTRIBUTING.md (STORY='-out story', IMAGE_LOAD=...)
 	@go build -o bin/story ./deploy/k8s/story
 	bin/story -archive '$(IMAGE_ARCHIVE)' -image '$(IMAGE)' -bank-archive bin/bank.tar -bank-archive bin/stock-bank.tar $(STORY)
+
+.PHONY: fuzz
+fuzz: venv ## every fuzz target for a while (FUZZTIME=20s), random values to and from stock Pyro5 (VALUES=5000)
+	go test -count 1 -v -run TestValues ./internal/e2e/interop -values.seed $$(date +%s) -values.count $(VALUES)
+	@set -e; for package in $$(go list work); do \
+	  for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
+	    echo "$$package $$target"; go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$package; \
+	  done; \
+	done
+
+##@ Benchmarks
 
 .PHONY: bench
 bench: ## all benchmarks (BENCHTIME=1s), then bench-rpc: calls against raw TCP, net/rpc and grpc-go (BENCHRPC='-rounds 5', see -h)
@@ -297,19 +264,64 @@ bench-rpc:
 bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, grpcio, Ice, etcd, NATS and Restate, which it installs (PEERS=-h)
 	scripts/bench-peers.sh $(PEERS)
 
-.PHONY: fuzz
-fuzz: venv ## every fuzz target for a while (FUZZTIME=20s), random values to and from stock Pyro5 (VALUES=5000)
-	go test -count 1 -v -run TestValues ./internal/e2e/interop -values.seed $$(date +%s) -values.count $(VALUES)
-	@set -e; for package in $$(go list work); do \
-	  for target in $$(go test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
-	    echo "$$package $$target"; go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$package; \
-	  done; \
+##@ Packages and images
+
+WHEELS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
+
+.PHONY: wheels
+wheels: venv ## the Python package with the program inside, as bin/*.whl (WHEELS=linux/amd64)
+	@rm -f bin/*.whl
+	@set -e; for platform in $(WHEELS); do \
+	  GOOS=$${platform%/*} GOARCH=$${platform#*/} .venv/bin/python -m build --wheel --outdir bin; \
 	done
 
-.PHONY: venv
-venv:
-	@scripts/venv.sh
+PACKAGES_ARCH ?= amd64,arm64
 
-.PHONY: clean
-clean: ## remove what the other targets made
-	rm -rf bin .venv .cache
+.PHONY: packages
+packages: ## packages for Debian and Red Hat, as bin/*.deb and bin/*.rpm (PACKAGES_ARCH=amd64)
+	@go build -o bin/mkpackages ./internal/release/mkpackages
+	@rm -f bin/*.deb bin/*.rpm
+	@SOURCE_DATE_EPOCH=$(COMMITTED) bin/mkpackages -version '$(VERSION)' -arch '$(PACKAGES_ARCH)'
+
+# The time of the latest commit stands for the time of all that is made from it.
+COMMITTED = $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null)}
+
+# The image has the name in deploy/k8s, unless told otherwise.
+ARCH ?= amd64
+IMAGE ?= localhost/pyro-cluster:devel
+IMAGE_ARCHIVE ?= bin/pyro-cluster-linux-$(ARCH).tar
+
+.PHONY: image
+image: ## container image as an archive, made without an engine (IMAGE=name:tag, ARCH=amd64, IMAGE_ARCHIVE=file)
+	@go build -o bin/mkimage ./internal/release/mkimage
+	@SOURCE_DATE_EPOCH=$(COMMITTED) bin/mkimage -o '$(IMAGE_ARCHIVE)' -name '$(IMAGE)' -arch '$(ARCH)' -version '$(VERSION)'
+
+.PHONY: push
+push: ## push the image for amd64 and arm64 to a registry, made without an engine (IMAGE=registry.example.org/pyro-cluster:v1)
+	@SOURCE_DATE_EPOCH=$(COMMITTED) go run ./internal/release/mkimage -push -name '$(IMAGE)' -version '$(VERSION)'
+
+.PHONY: chart
+chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSION.tgz
+	@go run ./internal/release/mkchart -version '$(VERSION)'
+
+ENGINE ?= podman
+PYTHON_IMAGE ?= python:3.13-slim
+
+.PHONY: example-images
+example-images: ## images of examples/kubernetes, as bin/bank.tar and bin/stock-bank.tar (ENGINE=podman)
+	$(MAKE) wheels WHEELS=linux/$(ARCH)
+	$(ENGINE) build -t localhost/bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) --build-context wheels=bin -f examples/kubernetes/bank/Containerfile examples/kubernetes/bank
+	$(ENGINE) build -t localhost/stock-bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) -f examples/kubernetes/sidecar/Containerfile examples/replicated
+	$(ENGINE) save localhost/bank:1 >bin/bank.tar
+	$(ENGINE) save localhost/stock-bank:1 >bin/stock-bank.tar
+
+##@ Generated files
+
+.PHONY: api-update
+api-update: ## record new commands, flags, variables, routes, JSON keys and metrics for "make api"
+	go test -tags api -count=1 -timeout 20m -run TestInventory ./internal/e2e/api -update
+
+.PHONY: screenshots
+screenshots: venv ## those of docs/console.md, two minutes
+	@scripts/chromium.sh
+	go test -tags browser,shots -count=1 -run TestShots ./internal/e2e/browser

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"net/http"
-	"runtime/debug"
 	"slices"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -256,19 +256,7 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Version == "" {
-		c.Version = moduleVersion()
+		c.Version = versions.Product
 	}
 	return c
-}
-
-// moduleVersion returns the version of this module in the running program.
-func moduleVersion() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
-			if m.Path == "github.com/pyro-cluster/pyro-cluster" && m.Version != "" {
-				return m.Version
-			}
-		}
-	}
-	return "(devel)"
 }

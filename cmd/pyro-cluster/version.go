@@ -1,28 +1,33 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"runtime"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// version is set by the linker for a release (-ldflags "-X main.version=v1.2.3").  Empty means what
-// the go command knows.
+// version overrides [versions.Product], for a build with -ldflags "-X main.version=v1.2.3".
 var version string
 
-// programVersion is the version that nodes publish: that of the release, else the module version
-// that the go command derived from version control.
-func programVersion() string {
-	if version != "" {
-		return version
+// programVersion is the version that nodes publish.
+func programVersion() string { return cmp.Or(version, versions.Product) }
+
+// commit returns the commit that the program was built from, if the go command has recorded it.
+func commit() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "vcs.revision" {
+				return s.Value
+			}
+		}
 	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return info.Main.Version
-	}
-	return "(devel)"
+	return ""
 }
 
 func newVersion(g *globals) *cobra.Command {
@@ -41,7 +46,8 @@ func (g *globals) printVersion(cmd *cobra.Command, _ []string) error {
 		Version  string `json:"version"`
 		Go       string `json:"go"`
 		Platform string `json:"platform"`
-	}{programVersion(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH}
+		Commit   string `json:"commit,omitempty"`
+	}{programVersion(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH, commit()}
 	return g.print(cmd.OutOrStdout(), v, func(w io.Writer) {
 		fmt.Fprintf(w, "pyro-cluster %s %s %s\n", v.Version, v.Go, v.Platform)
 	})

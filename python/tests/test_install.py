@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pyro_cluster as pc
 import pytest
 from pyro_cluster.testing import LocalCluster
 
@@ -44,6 +45,10 @@ def test_quick_start(source, tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", str(scripts))
     assert shutil.which("pyro-cluster") == str(scripts / "pyro-cluster")
     assert list(tmp_path.glob("venv/lib/*/site-packages/pyro_cluster/py.typed"))
+    (notices,) = tmp_path.glob("venv/lib/*/site-packages/pyro_cluster-*.dist-info/extra_metadata/THIRD_PARTY_LICENSES")
+    assert re.search(r"github.com/hashicorp/raft v\S+\n\n[^-]*Mozilla Public License", notices.read_text("utf-8"))
+    assert notices.parents[1].name == f"pyro_cluster-{pc.__version__}.dist-info"
+    assert subprocess.check_output(["pyro-cluster", "version"], text=True).split()[1] == pc.__version__
 
     readme = (ROOT / "README.md").read_text(encoding="utf-8")
     for name, code in re.findall(r"<!-- examples/python/(\S+) -->\n```python\n(.*?)```", readme, re.DOTALL):

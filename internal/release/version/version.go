@@ -1,11 +1,12 @@
-// Package version turns what "git describe --tags --always --dirty" prints into versions for
-// packages and charts, which have rules of their own.
+// Package version turns the product's version, or what "git describe --tags --always --dirty" prints,
+// into versions for packages and charts, which have rules of their own.
 package version
 
 import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -21,13 +22,17 @@ type Version struct {
 var (
 	// A tag, the number of commits since, the commit, and whether files were changed.
 	described  = regexp.MustCompile(`^v?(\d+\.\d+\.\d+)(?:-([0-9A-Za-z.]+))??(?:-(\d+)-g([0-9a-f]+))?(-dirty)?$`)
+	developing = regexp.MustCompile(`^(\d+\.\d+\.\d+)\.(dev\d+)$`) // PEP 440
 	commitOnly = regexp.MustCompile(`^([0-9a-f]{7,40})(-dirty)?$`)
 )
 
-// Parse reads what git describe prints.  "devel" stands for source without its history.
+// Parse reads a version, or what git describe prints.  "devel" stands for source without its history.
 func Parse(text string) (Version, error) {
 	if text == "devel" {
 		return Version{}, nil
+	}
+	if m := developing.FindStringSubmatch(text); m != nil {
+		return Version{release: m[1], pre: m[2]}, nil
 	}
 	if m := commitOnly.FindStringSubmatch(text); m != nil {
 		return Version{commit: m[1], isDirty: m[2] != ""}, nil
@@ -43,6 +48,7 @@ func Parse(text string) (Version, error) {
 // release, and later commits after it.  A commit without a tag before it sorts by its time, and
 // before all releases.
 //
+//	1.2.3.dev0        1.2.3~dev0+20260102150405
 //	v1.2.3-rc.1       1.2.3~rc.1
 //	v1.2.3            1.2.3
 //	v1.2.3-5-gabcdef0 1.2.3+5.abcdef0
@@ -57,6 +63,9 @@ func (v Version) Package(committed time.Time) string {
 	}
 	if v.pre != "" {
 		text += "~" + v.pre
+	}
+	if strings.HasPrefix(v.pre, "dev") { // many commits have this version, and a package must upgrade the earlier ones
+		text += "+" + committed.UTC().Format("20060102150405")
 	}
 	return text + v.build()
 }
