@@ -479,3 +479,32 @@ func TestIntervalsAreSmall(t *testing.T) {
 		t.Errorf("5000 calls with a mean of 1 ms take %d bytes, want at most 32 KiB", got)
 	}
 }
+
+// A call that times out is no outage while others succeed, and does not hide one either.
+func TestGapAmidTimeouts(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		name         string
+		hangs        func(call int64) bool
+		timeout, gap time.Duration
+	}{
+		{"every tenth", func(n int64) bool { return n%10 == 9 }, time.Second, 1090 * ms}, // after the last success
+		{"one", func(n int64) bool { return n == 10 }, time.Second, 110 * ms},
+		{"all for a second", func(n int64) bool { return n >= 10 && n < 20 }, 3 * time.Second, 1010 * ms},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int64
+			_, r := measure(t, Load{Callers: 64, Steps: []Step{{10, 5 * time.Second}}}, work("call", func(ctx context.Context) Result {
+				if !tt.hangs(calls.Add(1) - 1) {
+					return pause(ctx, 10*ms)
+				}
+				pause(ctx, tt.timeout)
+				return Result{Fate: ledger.Unknown, Error: "timed out"}
+			}), RecorderOptions{})
+			if (r.Total.Gap - tt.gap).Abs() > 100*ms {
+				t.Errorf("%s: gap %v, want %v within the time between calls", tt.name, r.Total.Gap, tt.gap)
+			}
+		})
+	}
+}

@@ -237,6 +237,9 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 	} else if c.g.works[work].NeedsDue {
 		ctx = context.WithValue(ctx, dueKey{}, c.g.start.Add(due))
 	}
+	if due >= 0 && c.shard != nil {
+		c.gap.begin(due)
+	}
 	res := c.g.works[work].Call(ctx, id)
 	end := c.g.now()
 	if c.g.journal != nil {
@@ -264,7 +267,7 @@ func (c *caller) record(ctx context.Context, work int, failure string, due, begi
 		c.shard.good(work, begin, end, end-due, c.gap.good(due, end))
 		return
 	}
-	c.gap.failed(due)
+	c.gap.failed()
 	if ctx.Err() == nil { // otherwise it failed since it was cut short, which says nothing of the target
 		c.shard.failed(work, c.g.rec.kind(failure))
 	}
