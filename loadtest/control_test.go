@@ -96,7 +96,7 @@ func TestControl(t *testing.T) {
 	checkReport(t, rep)
 	checkPhases(t, rep, told)
 	for _, problem := range rep.Problems {
-		if !strings.HasPrefix(problem, "the offered rate was not sustained") { // a machine that is busy says that rightly
+		if !ofBusyMachine(problem) {
 			t.Errorf("problem %q, want none", problem)
 		}
 	}

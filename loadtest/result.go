@@ -3,6 +3,7 @@ package loadtest
 import (
 	"context"
 	"fmt"
+	"math"
 	"runtime"
 	"slices"
 	"time"
@@ -48,6 +49,7 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 	}
 	rep.MeasureRecovery()
 	r.doubts(m)
+	r.doubtWarmup(rep)
 	return rep
 }
 
@@ -81,11 +83,27 @@ func (r *run) doubts(m *measurement) {
 		r.overload("the offered rate was not sustained: the backlog grew, and latency with it by %.0f ms each second: %s", 1e3*s.Growth, why)
 	case !s.Kept():
 		why := "lower --rate, or raise --callers"
-		if len(total.Errors) > 0 {
+		switch {
+		case float64(s.Lag.TotalCount()) >= 0.99*float64(s.Due): // these calls found a free caller
+			why = "callers were free, but the generator was late: run it on an idle machine"
+		case len(total.Errors) > 0:
 			why = "calls failed, and callers waited for them"
 		}
 		r.overload("the offered rate was not sustained: %d of %d calls had begun when the load ended, and %d never did: %s", s.Begun, s.Due, s.Unsent, why)
 	}
+}
+
+// doubtWarmup warns if an open loop's rate is too low because no replies could arrive at its start.
+func (r *run) doubtWarmup(rep *report.Report) {
+	const tolerance = 0.02
+	length, total := rep.Load.DurationS, rep.Total
+	latency := min(total.Latency.P50/1e6, total.FirstGoodMS/1e3) // a stall or a backlog raises only one of them
+	succeeded := float64(total.Good) / length
+	if len(r.cfg.steps) == 0 || !rep.Generator.Kept || latency-rep.Load.WarmupS <= tolerance*length || total.Rate >= (1-tolerance)*succeeded {
+		return
+	}
+	r.problem(false, "the warm-up is shorter than a call, so the rate of %.2f/s is too low: %.2f/s were due and succeeded: give --warmup %.0fs",
+		total.Rate, succeeded, math.Floor(total.Latency.P99/1e6)+1)
 }
 
 // finalPhase returns the last phase, ignoring those that were too short for any call to end.

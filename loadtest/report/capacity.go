@@ -168,7 +168,8 @@ func (c *Capacity) caveats() []string {
 func (c *Capacity) queuedFrom() float64 {
 	for _, s := range c.Searches[:min(len(c.Searches), 1)] {
 		for _, t := range s.byRate() {
-			if t.Rate > s.Rate && float64(t.Generator.Begun) < 0.99*float64(t.Generator.Due) {
+			// Lag has the calls that found a free caller, however late they began.
+			if g := t.Generator; t.Rate > s.Rate && float64(max(g.Begun, g.Lag.Count)) < 0.99*float64(g.Due) {
 				return t.Rate
 			}
 		}

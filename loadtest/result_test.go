@@ -1,0 +1,41 @@
+package loadtest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+)
+
+func TestWarmupShorterThanCall(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		service, warmup time.Duration
+		warns           bool
+	}{{5 * time.Second, 2 * time.Second, true}, {5 * time.Second, 6 * time.Second, false}, {30 * time.Millisecond, 0, false}} {
+		_, rep := model{service: test.service, workers: 64}.run(t, modelConfig(t, 10, func(s *Settings) { s.Warmup = test.warmup }))
+		if !rep.OK || strings.Contains(fmt.Sprint(rep.Problems), "--warmup 6s") != test.warns || (rep.Total.Rate < 9.8) != test.warns {
+			t.Errorf("%+v: got %v calls/s, and the problems %q", test, rep.Total.Rate, rep.Problems)
+		}
+	}
+}
+
+func TestLateGeneratorNeedsNoCallers(t *testing.T) {
+	t.Parallel()
+	lag := hdrhistogram.NewPacked(1, 1000, 1)
+	for range 198 {
+		lag.RecordValue(1)
+	}
+	r := new(run)
+	r.doubts(&measurement{
+		summary: traffic.Summary{Due: 198, Begun: 196, Lag: lag},
+		record:  traffic.Record{Phases: []traffic.Phase{{Counts: traffic.Counts{Good: 198}}}},
+	})
+	if text := fmt.Sprint(r.problems); !strings.Contains(text, "idle machine") || strings.Contains(text, "--callers") {
+		t.Errorf("got %s", text)
+	}
+}
