@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -66,8 +67,8 @@ func margin(figure string) float64 {
 // Compare compares two runs phase by phase, phases being matched by name (those of the same name in
 // their order).  Runs that were not asked for the same are an error that says what differs: the
 // kind of target, the load with its length and works, the contract, the serializer, the faults.
-// Seed, machine and versions may differ; mind that figures of two machines compare the machines,
-// too.
+// Seed, clients, machine and versions may differ; mind that figures of two machines compare the
+// machines, too.
 //
 // It is a question of what two single runs can tell, so a difference has to be larger than what
 // each run does on its own:
@@ -145,9 +146,12 @@ func sameKind(a, b *Report, nameA, nameB string) error {
 
 // essence is what makes a load the same.
 func (l Load) essence() string {
-	l.WarmupS = 0
+	l.WarmupS, l.Clients = 0, nil
 	return l.describe() + "; " + seconds(l.DurationS)
 }
+
+// clients names the libraries that made the calls.
+func (l Load) clients() string { return cmp.Or(strings.Join(l.Clients, ","), "go") }
 
 func faultSpecs(r *Report) string {
 	var specs []string
@@ -346,6 +350,9 @@ func WriteRunsComparison(w io.Writer, a, b []*Report, d []Difference) error {
 			writeWrapped(&text, fmt.Sprintf("%c  ", 'A'+side), plain(fmt.Sprintf("%s, started %s, pyro-cluster %s, %s",
 				r.title(), r.Started.Format("2006-01-02 15:04:05 MST"), r.Environment.Version, r.Environment.CPU)))
 		}
+	}
+	if len(a) > 0 && len(b) > 0 && a[0].Load.clients() != b[0].Load.clients() {
+		writeWrapped(&text, "", plain(fmt.Sprintf("clients: %s in A, %s in B", a[0].Load.clients(), b[0].Load.clients())))
 	}
 	text.WriteByte('\n')
 	t := table{left: 2}

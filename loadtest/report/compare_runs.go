@@ -36,6 +36,9 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 			if err := sameKind(a[0], r, "run 1 of A", name); err != nil {
 				return nil, fmt.Errorf("report: compare: %w", err)
 			}
+			if first, own := runs[0].Load.clients(), r.Load.clients(); own != first {
+				return nil, fmt.Errorf("report: compare: %s has the clients %s, and run 1 %s: only the sides may differ in them", name, own, first)
+			}
 			if slices.ContainsFunc(runs[:i], func(o *Report) bool { return r.Run != "" && o.Run == r.Run }) {
 				return nil, fmt.Errorf("report: compare: %s is given twice, which would hide the spread", name)
 			}

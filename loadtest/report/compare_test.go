@@ -159,3 +159,28 @@ func TestComparePhaseOfOne(t *testing.T) {
 		t.Errorf("worse: %+v", d)
 	}
 }
+
+func TestCompareClients(t *testing.T) {
+	t.Parallel()
+	var runs []*Report
+	for seed := range uint64(4) {
+		runs = append(runs, oneStage(seed+1, 1).report())
+		if runs[seed].Run = ""; seed >= 2 {
+			runs[seed].Load.Clients = []string{"python-threads"}
+		}
+	}
+	for _, n := range []int{1, 2} {
+		a, b := runs[:n], runs[2:2+n]
+		d, err := CompareRuns(a, b)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var text strings.Builder
+		if err := WriteRunsComparison(&text, a, b, d); err != nil || !strings.Contains(text.String(), "go in A, python-threads in B") {
+			t.Errorf("got %v, and no clients in\n%s", err, &text)
+		}
+	}
+	if _, err := CompareRuns(runs[:1], runs[1:]); err == nil || !strings.Contains(err.Error(), "clients") {
+		t.Errorf("a side of mixed clients: got %v, want a refusal", err)
+	}
+}
