@@ -87,7 +87,7 @@ func (g *globals) describeGroup(ctx context.Context, target failover.Group, f *c
 		}
 	}
 	code, hint := classifyUnreachable(rootCause(err), "--handshake-file", hintServers)
-	return nil, &failure{code, fmt.Errorf("no answer from %s: %w", target.Name, rootCause(err)), hint}
+	return nil, &failure{code, unreachable(target.Name, err), hint}
 }
 
 // rank puts members that are alive first.

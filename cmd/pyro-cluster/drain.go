@@ -77,7 +77,7 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 			return &failure{exitFailed, fmt.Errorf("%s runs an earlier release", node), "use its web UI"}
 		case isUnanswered(err):
 			code, hint := classifyUnreachable(err, "--secret-file", "check that it runs")
-			return &failure{code, fmt.Errorf("no answer from %s: %w", node, rootCause(err)), hint}
+			return &failure{code, unreachable(node, err), hint}
 		case err != nil:
 			return err
 		}

@@ -182,6 +182,20 @@ func classifyUnreachable(err error, secretFlag, down string) (code int, hint str
 	return exitUnreachable, down
 }
 
+// unreachable returns the error for servers that refused the connection or could not be reached.
+func unreachable(servers string, err error) error {
+	if err = rootCause(err); isHandshakeFailure(err) {
+		return fmt.Errorf("handshake with %s failed: %w", servers, err)
+	}
+	return fmt.Errorf("no answer from %s: %w", servers, err)
+}
+
+// isHandshakeFailure reports whether a server has answered, but the two ends disagree on TLS or
+// credentials.
+func isHandshakeFailure(err error) bool {
+	return errors.Is(err, core.ErrAccessDenied) || errors.Is(err, core.ErrTLSRequired) || isTLSError(err)
+}
+
 // isTLSError reports whether a TLS handshake failed at either end.
 func isTLSError(err error) bool {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
@@ -203,7 +217,7 @@ func namingError(err error, nodes []string) error {
 		if call.Outcome == core.CallUnknown && changes[call.Method] {
 			hint += "; it may have been done all the same"
 		}
-		return &failure{code, fmt.Errorf("no answer from %s: %w", strings.Join(nodes, ","), rootCause(call)), hint}
+		return &failure{code, unreachable(strings.Join(nodes, ","), call), hint}
 	}
 	if e, ok := errors.AsType[*python.Exception](err); ok && e.Is(python.NamingError) {
 		code, hint := classify(err)

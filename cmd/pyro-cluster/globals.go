@@ -109,7 +109,7 @@ func (g *globals) withEvents(ctx context.Context, f func(ctx context.Context, c 
 	}
 	if isUnanswered(err) || errors.Is(err, context.DeadlineExceeded) {
 		code, hint := classifyUnreachable(err, "--secret-file", hintReach)
-		return &failure{code, fmt.Errorf("no answer from %s: %w", strings.Join(g.nodes, ","), rootCause(err)), hint}
+		return &failure{code, unreachable(strings.Join(g.nodes, ","), err), hint}
 	}
 	return err
 }
@@ -122,7 +122,7 @@ func (g *globals) viewsError(err error) error {
 		return namingError(err, g.nodes)
 	}
 	code, hint := classifyUnreachable(e, "--secret-file", hintReach)
-	return &failure{code, fmt.Errorf("no answer from %s: %w", strings.Join(g.nodes, ","), rootCause(e)), hint}
+	return &failure{code, unreachable(strings.Join(g.nodes, ","), e), hint}
 }
 
 // nodeProxy returns the options for connections to nodes.

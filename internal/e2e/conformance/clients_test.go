@@ -143,7 +143,8 @@ func (w *world) callByCommand(timeout time.Duration, method string, args ...any)
 	}
 	r := reply{Outcome: raised, Error: string(exit.Stderr)}
 	switch {
-	case strings.Contains(r.Error, "did not run"), strings.Contains(r.Error, "call: no answer from"): // the lookup has failed
+	case strings.Contains(r.Error, "did not run"),
+		strings.Contains(r.Error, "call: no answer from"), strings.Contains(r.Error, "call: handshake with"): // the lookup has failed
 		r.Outcome = notExecuted
 	case strings.Contains(r.Error, "may have run"):
 		r.Outcome = unknown
