@@ -43,14 +43,26 @@ func classDict(v any) (Dict, bool) {
 func exceptionDict(e *Exception) Dict {
 	attrs := Dict{}
 	if e.Traceback != nil {
-		attrs = append(attrs, Pair{TracebackKey, e.Traceback})
+		attrs = append(attrs, Pair{TracebackKey, withValidText(e.Traceback)})
 	}
 	for _, p := range sortedItems(e.Attributes) {
 		if p.Key != TracebackKey || e.Traceback == nil {
 			attrs = append(attrs, p)
 		}
 	}
-	return Dict{{classKey, string(e.Class)}, {exceptionKey, true}, {"args", Tuple(e.Args)}, {"attributes", attrs}}
+	return Dict{{classKey, string(e.Class)}, {exceptionKey, true}, {"args", Tuple(withValidText(e.Args))}, {"attributes", attrs}}
+}
+
+// withValidText returns items, or a copy in which U+FFFD replaces the bytes of strings that no
+// serializer accepts.  An error may quote any input, and must arrive all the same.
+func withValidText[T any](items []T) []T {
+	for i, item := range items {
+		if s, ok := any(item).(string); ok && !validText(s) {
+			items = slices.Clone(items)
+			items[i] = any(strings.ToValidUTF8(s, "\uFFFD")).(T)
+		}
+	}
+	return items
 }
 
 func uriState(u URI) Tuple {
