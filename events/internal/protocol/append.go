@@ -39,17 +39,24 @@ func AppendData(b []byte, s python.Serializer, message any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("message: %w", err)
 	}
-	if n := len(b) - start - 1; n > MaxDurableBytes {
-		return nil, fmt.Errorf("message of %d bytes: want at most %d", n, MaxDurableBytes)
+	if err := checkMessageSize(len(b) - start - 1); err != nil {
+		return nil, err
 	}
 	return b, nil
+}
+
+func checkMessageSize(n int) error {
+	if n > MaxDurableBytes {
+		return fmt.Errorf("message of %d bytes: want at most %d", n, MaxDurableBytes)
+	}
+	return nil
 }
 
 // ParseNewEvents decodes and validates what [AppendNewEvent] wrote. The data alias b.
 func ParseNewEvents(b []byte) (events []fsm.NewEvent, err error) {
 	r := varint.NewReader(b, ErrMalformed)
 	for r.More() {
-		events = append(events, fsm.NewEvent{ID: r.Text(MaxIDBytes), Key: r.Text(MaxIDBytes), Data: r.BytesMax(MaxDurableBytes + 1)})
+		events = append(events, fsm.NewEvent{ID: r.Text(MaxIDBytes), Key: r.Text(MaxIDBytes), Data: r.Bytes()})
 	}
 	switch {
 	case r.Err() != nil:
@@ -60,6 +67,8 @@ func ParseNewEvents(b []byte) (events []fsm.NewEvent, err error) {
 	for i := range events {
 		if d := events[i].Data; len(d) == 0 {
 			return nil, ErrMalformed
+		} else if err := checkMessageSize(len(d) - 1); err != nil {
+			return nil, err
 		} else if _, ok := python.SerializerByID(d[0]); !ok {
 			return nil, fmt.Errorf("message in unknown serializer %d", d[0])
 		}
