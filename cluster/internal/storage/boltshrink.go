@@ -33,7 +33,8 @@ func shrinkBolt(path string, free int64) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(bbolt.Compact(to, from, 1<<20), to.Sync(), to.Close()); err != nil {
+	// Windows cannot replace an open file.
+	if err := errors.Join(bbolt.Compact(to, from, 1<<20), to.Sync(), to.Close(), from.Close()); err != nil {
 		return errors.Join(err, os.Remove(copied))
 	}
 	return os.Rename(copied, path)
