@@ -30,6 +30,9 @@ func unsavable(get, format string, args ...any) error {
 // ask omits that check.
 func checkState(state *pipeline.Reply, get string, ask func(*pipeline.Request) (*pipeline.Reply, error)) error {
 	if err := state.Err(); err != nil {
+		if get == joinedGet { // users have not written it
+			return unsavable(get, "%s", python.ExceptionOf(err).Text())
+		}
 		return unsavable(get, "%s raises %v", get, err)
 	}
 	scan, err := scanState(state)

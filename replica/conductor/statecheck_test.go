@@ -56,6 +56,27 @@ func TestCheckState(t *testing.T) {
 	}
 }
 
+// Users of pc.serve have not written the getter, so the error does not name it.
+func TestCheckStateNamesOnlyOwnGetters(t *testing.T) {
+	t.Parallel()
+	request, err := pipeline.NewRequest("get")
+	if err != nil {
+		t.Fatal(err)
+	}
+	raised, err := request.RaisedReply(python.TypeError.New("cannot save Bank.lock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for get, want := range map[string]string{
+		joinedGet:   "the state cannot be saved: cannot save Bank.lock",
+		"get_state": "the state cannot be saved: get_state raises TypeError: cannot save Bank.lock; let get_state return plain data, or bytes that the class encodes itself",
+	} {
+		if err := checkState(raised, get, nil); !errors.Is(err, errUnsavable) || err.Error() != want {
+			t.Errorf("%s: got %v, want %s", get, err, want)
+		}
+	}
+}
+
 // Whatever is cut off is refused, and no change of a byte makes the scan panic.
 func TestScanOfDamagedStates(t *testing.T) {
 	t.Parallel()
