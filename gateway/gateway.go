@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/core/python/re"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -220,6 +221,9 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 		return sendJSON(w, openAPI(c.object, d, g.opts.CheckKey != nil))
 	}
 	result, err := c.run(ctx, o, d)
+	if errcode.IsCallDenied(err, c.object, c.method) { // by the server, which knows an attribute by its name
+		return &refusal{http.StatusForbidden, "403 Forbidden - " + python.ExceptionOf(err).Text()}
+	}
 	if err != nil {
 		return err
 	}

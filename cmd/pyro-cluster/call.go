@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
@@ -257,7 +258,7 @@ func (f *callFlags) explain(stderr io.Writer, target, member string, err error) 
 	switch {
 	case err == nil:
 		return nil
-	case ok && isDenial(raised, target, member):
+	case ok && errcode.IsCallDenied(raised, target, member):
 		return &failure{exitRefused, raised, `see "pyro-cluster acl explain"`}
 	case !isUnanswered(err) && ok:
 		return &failure{exitFailed, raised, ""}
@@ -268,13 +269,6 @@ func (f *callFlags) explain(stderr io.Writer, target, member string, err error) 
 		return &failure{code, fmt.Errorf("%s of %s did not run: %w", member, target, rootCause(err)), hint}
 	}
 	return &failure{exitFailed, fmt.Errorf("%s of %s may have run: %w", member, target, rootCause(err)), "find out before calling again"}
-}
-
-// isDenial reports whether the ACL has denied this very call, and not one that the method made.
-func isDenial(e *python.Exception, target, member string) bool {
-	action := ` may not call:` + regexp.QuoteMeta(target) + `\.(?:__[gs]etattr__|` + regexp.QuoteMeta(member) + `)[ :]`
-	named, _ := regexp.MatchString(action, e.Text()) // fails only for invalid UTF-8, which names nothing
-	return named && e.Is(python.PermissionError)
 }
 
 // isUnanswered reports whether no server answered a call.

@@ -3,6 +3,7 @@ import json
 import os
 import subprocess
 import time
+import urllib.error
 import urllib.request
 
 import Pyro5.api
@@ -133,6 +134,15 @@ def test_each_node_names_its_clients(nodes, name):
                 assert json.load(reply) == secret[:3]
     with stock(f"PYRO:{name}@{address}", JOE) as shop, pytest.raises(PermissionError):
         _ = shop.margin
+
+
+def test_the_gateway_tells_a_denial_from_an_exception(nodes, name):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    url = f"http://127.0.0.1:{int(nodes.addresses[0].split(':')[1]) + 3}/pyro/{name}"
+    for member, status in {"wipe": 403, "margin": 403, "fail": 500}.items():
+        request = urllib.request.Request(f"{url}/{member}", headers={"Authorization": f"Bearer {JOE}"})
+        with pytest.raises(urllib.error.HTTPError, opener.open, request).value as reply:
+            assert (member, reply.status) == (member, status)
 
 
 def test_exit_codes(nodes, name):
