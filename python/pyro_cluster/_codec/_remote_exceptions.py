@@ -11,6 +11,7 @@ import builtins
 import contextlib
 import functools
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -31,10 +32,26 @@ class RemoteTraceback(Exception):
 
 
 def dump(serializer: Serializer, error: BaseException, server: str | None = None, typed: bool = False) -> bytes:
-    described = _describe(error)
+    """Leave out the attributes that cannot be sent, such as a handle of a C library. Raise if an argument cannot."""
+    with contextlib.suppress(Exception):
+        return _encode(serializer, _describe(error), server, typed)
+    return _encode(serializer, _describe(error, functools.partial(sendable, serializer, typed=typed)), server, typed)
+
+
+def sendable(serializer: Serializer, attributes: dict[str, Any], typed: bool = False) -> dict[str, Any]:
+    """Return those attributes of an exception that the serializer accepts."""
+    kept = {}
+    for name, value in attributes.items():
+        with contextlib.suppress(Exception):  # serializers raise all kinds
+            _encode(serializer, {"attributes": {name: value}}, None, typed)
+            kept[name] = value
+    return kept
+
+
+def _encode(serializer: Serializer, described: object, server: str | None, typed: bool) -> bytes:
     if typed and isinstance(described, dict):
         with contextlib.suppress(Exception):
-            return dump(serializer, error, server)
+            return _encode(serializer, dict(described), server, typed=False)
         described = Hint.of(Any, "exception").dump(described, serializer.serializer_id)  # such as UUIDs as keys
     if server and isinstance(described, dict):
         described["server"] = server
@@ -45,15 +62,16 @@ def dump(serializer: Serializer, error: BaseException, server: str | None = None
     return _values.dump(serializer, described)
 
 
-def _describe(error: BaseException) -> object:
+def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str, Any]] = dict) -> object:
     if isinstance(error, tuple(getattr(serpent, "_special_classes_registry", ()))):
         return error  # the application has its own encoding for it
     data = serializers.SerializerBase.class_to_dict(error)
     if not data.get("__exception__"):
         return error
     cls = type(error)
+    data["attributes"] = select(data["attributes"])
     if isinstance(error, _GROUP):
-        data["args"] = (error.message, [_describe(each) for each in error.exceptions])
+        data["args"] = (error.message, [_describe(each, select) for each in error.exceptions])
     elif cls.__module__.startswith("pydantic") and not error.args:
         data["args"] = (str(error),)
     if cls.__module__ not in ("builtins", "Pyro5.errors"):

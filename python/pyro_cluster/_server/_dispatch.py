@@ -135,7 +135,7 @@ class Dispatcher:
             is_lost = _never if oneway else connection.is_lost
             if batch:
                 call._member = None  # its calls are counted one by one
-                result = self._batch(call, target, args, is_lost, request.size)
+                result = self._batch(call, target, args, is_lost, request)
             elif oneway and method in self._interface.methods:
                 call._member = None
                 self._spawn(lambda: self._subcall(call, "", request.size, target, method, args, kwargs, is_lost))
@@ -218,11 +218,11 @@ class Dispatcher:
                 self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
             STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
 
-    def _batch(self, batch: CallInfo, target: str, calls: Any, is_lost: Callable[[], bool], size: int) -> list[Any]:
+    def _batch(self, batch: CallInfo, target: str, calls: Any, is_lost: Callable[[], bool], request: Any) -> list[Any]:
         results: list[Any] = []
         try:
             for i, (method, args, kwargs) in enumerate(calls):
-                share = size // len(calls)
+                share = request.size // len(calls)
                 results.append(self._subcall(batch, f"-{i}", share, target, method, args, kwargs, is_lost, i > 0))
         except Exception as error:
             if isinstance(error, Overloaded) and not results:
@@ -230,6 +230,8 @@ class Dispatcher:
             # Earlier calls have run, so a refusal must not have the code that says "not executed".
             failure = TimeoutError(str(error)) if isinstance(error, Overloaded) else error
             encoded = serializers.SerializerBase.class_to_dict(_with_traceback(failure))
+            if attributes := encoded.get("attributes"):
+                encoded["attributes"] = _remote_exceptions.sendable(serializer_of(request), attributes)
             del failure  # a cycle through the traceback would keep the method's locals alive
             results.append({"__class__": "Pyro5.core._ExceptionWrapper", "exception": encoded})
         return results
