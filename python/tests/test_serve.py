@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 import time
+import types
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -19,8 +20,10 @@ import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._server import _probes
 from pyro_cluster._server._address import choose_address
 from pyro_cluster._server._expose import Interface
+from pyro_cluster._server._registration import ReplicaMember
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "python"
 TTL = 9  # a server checks its membership three times as often, and gives a revocation no longer
@@ -136,6 +139,33 @@ def test_class_methods_of_pydantic_are_not_exposed():
 def test_mistakes_are_named(args, options, error):
     with pytest.raises((TypeError, ValueError), match=error):
         pc.Server(*args, **options)
+
+
+def test_an_asyncio_connection_needs_the_asyncio_server(shared_cluster):
+    async def serve():
+        async with await pc.aio.connect(shared_cluster.address) as cluster:
+            pc.Server("shop", Shop(), cluster=cluster).start()
+
+    with pytest.raises(TypeError, match=r"use pc\.aio\.Server"):
+        asyncio.run(serve())
+
+
+def test_nodes_without_replicated_servers_are_named():
+    class EarlierRelease:
+        async def read(self, method, *args, **options):
+            raise AttributeError(f"no attribute {method!r}")
+
+    with pytest.raises(AttributeError, match="upgrade them first"):
+        ReplicaMember(EarlierRelease(), "bank", "PYRO:bank@localhost:1", lambda: "token").join("lease")
+
+
+@pytest.mark.parametrize(("platform", "reuses"), [("linux", True), ("win32", False)])
+def test_the_probe_port_is_not_shared_on_windows(monkeypatch, platform, reuses):
+    with monkeypatch.context() as patch:
+        patch.setattr(_probes, "sys", types.SimpleNamespace(platform=platform))
+        probes = _probes.Probes("127.0.0.1", 0, {})
+    with contextlib.closing(probes):
+        assert bool(probes.socket.getsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR)) == reuses
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import socketserver
+import sys
 import time
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
@@ -17,12 +18,12 @@ from ._reactor import REACTOR
 class Probes(socketserver.ThreadingTCPServer):
     """Answers ``GET path`` with 200 if ``checks[path]()`` is None, and otherwise with 503 and that reason."""
 
-    allow_reuse_address = True
     daemon_threads = True
     request_queue_size = socket.SOMAXCONN
 
     def __init__(self, host: str, port: int, checks: Mapping[str, Callable[[], str | None]]) -> None:
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        self.allow_reuse_address = sys.platform != "win32"  # there it would let two servers share the port
         self.checks = checks
         super().__init__((host, port), _Handler)
         REACTOR.watch(self.socket, self._accept)

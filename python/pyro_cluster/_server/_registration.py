@@ -106,7 +106,10 @@ class ReplicaMember:
     new_token: Callable[[], str]
 
     def join(self, lease: str) -> None:
-        run(self.client.read("join", self.name, self.uri, lease, self.new_token(), obj=_REPLICATOR, attempt=10))
+        try:
+            run(self.client.read("join", self.name, self.uri, lease, self.new_token(), obj=_REPLICATOR, attempt=10))
+        except AttributeError:
+            raise AttributeError("replicated=True needs a later release on the nodes: upgrade them first") from None
 
     def check(self) -> Standing:
         status = json.loads(

@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
+from .._client import _aio_cluster
 from .._client._cluster import Cluster
 from .._client._core import DEFAULT_TIMEOUT
 from .._client._shared_cluster import shared_cluster
@@ -170,6 +171,8 @@ class Server:
             raise TypeError(
                 "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
             )
+        if isinstance(cluster, _aio_cluster.Cluster):
+            raise TypeError("cluster is an asyncio connection: use pc.aio.Server, or pass one of pc.connect")
         if not isinstance(acl, bool):
             raise TypeError(f"acl is {acl!r}: want True or False, and set the rules with `pyro-cluster acl set`")
         _check_limit("max_connections", max_connections)
