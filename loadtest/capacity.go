@@ -77,7 +77,8 @@ func (o CapacityOptions) Check(c *Config) error {
 
 // FindCapacity searches for the highest rate at which the SLO holds: first without faults, and then
 // with those of cfg, if any, up to the capacity without them.  It starts at the rate of cfg.  Each
-// trial is a [Run], so a spawned target starts afresh each time.
+// trial is a [Run], so a spawned target starts afresh each time.  Any other target first gets time to
+// work off the previous trial.
 //
 // The report is nil if no trial could run.  Later errors, and the end of ctx, become problems of a
 // report with the trials so far.
@@ -86,13 +87,16 @@ func FindCapacity(ctx context.Context, cfg *Config, opts CapacityOptions, progre
 	if err := opts.Check(cfg); err != nil {
 		return nil, err
 	}
-	if cfg.spawn == nil { // a misspelled fault target must not wait for the second search
-		if _, err := DryRun(ctx, cfg); err != nil {
+	var between *rest
+	if cfg.spawn == nil {
+		if _, err := DryRun(ctx, cfg); err != nil { // a misspelled fault target must not wait for the second search
 			return nil, err
 		}
+		between = newRest(cfg, progress)
 	}
 	execute := func(cfg *Config) (*run, *report.Report, error) {
 		r := newRun(cfg, withoutStages{progress})
+		r.rest = between
 		rep, err := r.execute(ctx)
 		return r, rep, err
 	}

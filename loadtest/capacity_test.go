@@ -1,6 +1,7 @@
 package loadtest
 
 import (
+	"context"
 	"math"
 	"strings"
 	"sync/atomic"
@@ -47,6 +48,59 @@ func TestCapacityStopsAtLostCalls(t *testing.T) {
 	}), CapacityOptions{}, &notes{t: t})
 	if err != nil || got.OK || !strings.Contains(got.Problems[0], "trial 1, 100 calls/s without faults: the ledger violates lost=0") {
 		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+// backlogged refuses as many calls as it has yet to work off.
+type backlogged struct{ backlog atomic.Int64 }
+
+func (b *backlogged) Work() error {
+	if b.backlog.Add(-1) >= 0 {
+		return errModel
+	}
+	return nil
+}
+
+// onStage passes the stages to a function.
+type onStage struct {
+	*notes
+	do func(text string)
+}
+
+func (o onStage) Stage(text string) { o.do(text) }
+
+func TestCapacityWaitsForBacklog(t *testing.T) {
+	t.Parallel()
+	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	server := new(backlogged)
+	uri, err := d.Register("shop", server, expose.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	go d.Serve(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	waits := 0
+	got, err := FindCapacity(ctx, config(t, func(s *Settings) {
+		s.Call, s.SLO, s.Rate, s.Warmup, s.Duration = uri.String()+" work", "p99<1m", "10", 0, 100*time.Millisecond
+	}), CapacityOptions{}, onStage{&notes{t: t}, func(text string) {
+		switch {
+		case strings.HasPrefix(text, "trial 2,"):
+			server.backlog.Store(preflightTries + 1)
+		case strings.HasPrefix(text, "trial 3,"):
+			server.backlog.Store(math.MaxInt64)
+		case strings.Contains(text, "waiting for the target"):
+			if waits++; waits == 2 {
+				cancel()
+			}
+		}
+	}})
+	if err != nil || got.OK || len(got.Searches[0].Trials) != 2 || got.Searches[0].Trials[1].Failed > 0 || waits != 2 {
+		t.Errorf("got %+v, %v after %d waits; want two trials without errors", got, err, waits)
 	}
 }
 

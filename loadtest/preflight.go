@@ -17,13 +17,18 @@ const (
 	preflightPause     = 25 * time.Millisecond
 )
 
+// hopeless reports whether a later successful call would not make up for err.
+func hopeless(err error) bool {
+	return errors.Is(err, core.ErrAccessDenied) || errors.Is(err, counter.ErrStale)
+}
+
 // preflight makes a call until it succeeds, so that a target that fails some of its calls can be
 // measured, and one that fails all is an error before the load starts.
 func preflight(ctx context.Context, timeout time.Duration, call func(context.Context, ledger.ID) error) error {
 	start := time.Now()
 	for try := 1; ; try++ {
 		err := call(ctx, ledger.ID{})
-		if err == nil || ctx.Err() != nil || errors.Is(err, core.ErrAccessDenied) || errors.Is(err, counter.ErrStale) {
+		if err == nil || ctx.Err() != nil || hopeless(err) {
 			return err
 		}
 		// A call that was not executed within the timeout has been tried at every member.

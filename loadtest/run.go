@@ -48,6 +48,7 @@ type run struct {
 	topic   *topic.Topic
 	phases  *phases
 	control *control // nil: nobody steers the run
+	rest    *rest    // nil unless the run is one of several trials on the same target
 
 	mu         sync.Mutex // protects what follows, and orders calls of progress
 	faults     []report.Fault
@@ -183,6 +184,13 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 		object: r.client, counter: r.counter, python: len(r.pythons) > 0, failed: r.onFailure, names: t.names, run: r.id, method: r.cfg.method, args: r.cfg.args,
 		topic: r.topic, breakdown: &t.breakdown,
 	}
+	if r.rest != nil {
+		for _, w := range r.cfg.works {
+			if err := r.rest.await(ctx, w, w.kind().make(w, on)); err != nil {
+				return on, nil, err
+			}
+		}
+	}
 	members, err := t.members(ctx)
 	if err != nil {
 		return on, nil, err
@@ -202,7 +210,12 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 		}
 	}
 	for _, w := range r.cfg.works {
-		if err := preflight(ctx, r.cfg.Timeout, w.kind().make(w, on)); err != nil {
+		call := w.kind().make(w, on)
+		err := preflight(ctx, r.cfg.Timeout, call)
+		if err == nil && r.rest != nil {
+			err = r.rest.learn(ctx, r.cfg.Timeout, w, len(members), call)
+		}
+		if err != nil {
 			if e, ok := errors.AsType[*python.Exception](err); ok && e.Is(python.AttributeError) && w.Kind != workCall {
 				err = fmt.Errorf("%w: use --replicated if and only if the target is the replicated counter, and --call for your own object", err)
 			}

@@ -1,0 +1,94 @@
+package loadtest
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+)
+
+const (
+	restSamples  = 3                      // calls that measure the unloaded latency
+	restSlack    = 50 * time.Millisecond  // a call is prompt within twice the unloaded latency, plus this
+	restPause    = 100 * time.Millisecond // at least, after a call that was not
+	restPatience = 5 * time.Minute        // at least
+)
+
+// rest lets a target work off the calls that one trial abandoned, before the next one is judged.
+type rest struct {
+	patience time.Duration
+	waiting  func()                 // hears that the target is still busy
+	unloaded map[Work]time.Duration // latency before the first trial
+	members  int                    // of the target at that time
+}
+
+func newRest(cfg *Config, progress Progress) *rest {
+	patience := max(restPatience, 10*(cfg.Warmup+cfg.Length()))
+	return &rest{patience: patience, unloaded: map[Work]time.Duration{}, waiting: func() {
+		progress.Stage(fmt.Sprintf("  waiting for the target to recover from the previous trial, for up to %v", patience))
+	}}
+}
+
+// learn measures the unloaded latency of a work, unless it is known.
+func (r *rest) learn(ctx context.Context, timeout time.Duration, w Work, members int, call func(context.Context, ledger.ID) error) error {
+	// Each trial has its own topic, and removes the names that it registers.
+	if _, known := r.unloaded[w]; known || w.Kind == workPublish || w.Kind == workRegister {
+		return nil
+	}
+	r.members = members
+	for range restSamples {
+		var took time.Duration
+		if err := preflight(ctx, timeout, func(ctx context.Context, id ledger.ID) error {
+			start := time.Now()
+			defer func() { took = time.Since(start) }()
+			return call(ctx, id)
+		}); err != nil {
+			return err
+		}
+		r.unloaded[w] = max(r.unloaded[w], took)
+	}
+	return nil
+}
+
+// await returns when the target answers promptly again: two to four calls, by the number of members,
+// with no slow one between them.  It returns at once if the work's unloaded latency is not known.
+func (r *rest) await(ctx context.Context, w Work, call func(context.Context, ledger.ID) error) error {
+	unloaded, known := r.unloaded[w]
+	if !known {
+		return nil
+	}
+	deadline, told := time.Now().Add(r.patience), false
+	for prompt := 0; prompt <= min(r.members, restSamples); {
+		start := time.Now()
+		err := call(ctx, ledger.ID{})
+		took := time.Since(start)
+		slow := took > 2*unloaded+restSlack
+		switch {
+		case err == nil && !slow:
+			prompt++
+			continue
+		case hopeless(err):
+			return err
+		case slow || outcomeOf(err) != core.CallException: // some methods raise now and then, at any load
+			prompt = 0
+		}
+		if time.Now().After(deadline) {
+			if err == nil {
+				err = fmt.Errorf("a call took %v, and %v before the first trial", took.Round(time.Millisecond), unloaded.Round(time.Millisecond))
+			}
+			return fmt.Errorf("the target did not recover from the previous trial within %v: %w", r.patience, err)
+		}
+		if !told {
+			r.waiting()
+			told = true
+		}
+		select {
+		case <-time.After(max(restPause, 4*unloaded)): // or these calls would keep the backlog up
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
