@@ -51,7 +51,7 @@ func (c *Config) checkClients() error {
 		{"TLS or a secret without Settings.PythonEnv", (c.Nodes.TLSSource != nil || c.Nodes.Handshake != nil) && c.PythonEnv == nil},
 		{"--via-router", c.ViaRouter},
 		{"--pick", c.Pick != ""},
-		{"--no-hedging", c.NoHedging},
+		{"--contract once", c.Contract == contractOnce},
 		{"--connections", c.Connections != 0},
 		{"--silence-timeout", c.Silence != 0},
 		{"--serializer", c.Serializer != ""},
@@ -70,6 +70,7 @@ func (r *run) startClients(ctx context.Context, nodes []string) (caller, error) 
 		return r.target.object, nil
 	}
 	opts := pyclient.Options{Python: c.Python, Env: c.PythonEnv, Nodes: nodes, Name: c.ref.Object, Callers: c.Callers, Timeout: c.Timeout, Contracts: c.contracts()}
+	opts.Secret, _ = c.Nodes.Handshake.(string)
 	turns := new(roundRobin)
 	for _, name := range c.Client {
 		if name == clientGo {

@@ -61,8 +61,8 @@ type Settings struct {
 	// nodes and objects.
 	Nodes   core.ProxyOptions `yaml:"-"`
 	Objects core.ProxyOptions `yaml:"-"`
-	// PythonEnv are variables for Python clients, as NAME=VALUE.  These clients cannot use Nodes and
-	// Objects, and take their credentials from the PCLUSTER_TLS_* variables and PCLUSTER_SECRET_FILE.
+	// PythonEnv are variables for Python clients, as NAME=VALUE.  Of Nodes and Objects these clients get
+	// only a secret that is Nodes.Handshake, and else use PCLUSTER_TLS_* and PCLUSTER_SECRET_FILE.
 	PythonEnv []string `yaml:"-"`
 }
 

@@ -274,12 +274,13 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 	return cfg, nil
 }
 
-// pythonEnv returns the variables that give a Python client the same credentials.  Empty ones replace
-// those of this process, which a flag may have overridden.
+// pythonEnv returns the variables that give a Python client the same TLS files.  Empty ones replace
+// those of this process, which a flag may have overridden.  The client is handed the secret itself,
+// since its file may be a pipe that has been read.
 func pythonEnv(s *security) []string {
 	return []string{
 		"PCLUSTER_TLS_CA=" + s.ca, "PCLUSTER_TLS_CERT=" + s.cert, "PCLUSTER_TLS_KEY=" + s.key,
-		fmt.Sprint("PCLUSTER_TLS_COMMON_NAME=", s.commonName), "PCLUSTER_SECRET_FILE=" + s.secretFile,
+		fmt.Sprint("PCLUSTER_TLS_COMMON_NAME=", s.commonName), "PCLUSTER_SECRET_FILE=",
 	}
 }
 
@@ -349,7 +350,7 @@ func missed(rep *report.Report) error {
 func loadtestError(err error, cfg *loadtest.Config) error {
 	if call, ok := errors.AsType[*failover.CallError](err); ok {
 		code, hint := classifyUnreachable(rootCause(call), "--secret-file", hintServers)
-		return &failure{code, fmt.Errorf("%s of %s: no answer: %w", call.Method, call.Group, rootCause(call)), hint}
+		return &failure{code, fmt.Errorf("%s: %w", call.Method, unreachable(call.Group, call)), hint}
 	}
 	if isUnanswered(err) {
 		code, hint := classifyUnreachable(err, "--secret-file", hintServers)

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -23,10 +25,18 @@ func TestLoadtestPythonClientsWithCredentials(t *testing.T) {
 	node.line("ready")
 	flags = append(flags, "--ns", join(uri.Host, uri.Port))
 	start(t, slices.Concat([]string{"loadtest", "serve", "--group", "loadtest", "--ledger", filepath.Join(dir, "ledger")}, flags)...).line("serving")
-	must(t, slices.Concat([]string{
+	args := slices.Concat([]string{
 		"loadtest", "run", "PYRONAME:loadtest", "--client", "python-threads,python-asyncio", "--python", e2e.Python(t), "--timeout", "1m",
 		"--duration", "200ms", "--warmup", "0s", "--callers", "2", "--slo", "errors=0,lost=0",
-	}, flags)...)
+	}, flags)
+	must(t, args...)
+	if runtime.GOOS != "windows" { // which has no name for standard input
+		piped := exec.CommandContext(t.Context(), e2e.Program(t), append(args, "--secret-file", "/dev/stdin")...)
+		piped.Stdin = strings.NewReader("open sesame\n")
+		if out, err := piped.CombinedOutput(); err != nil {
+			t.Errorf("the secret from a pipe: %v: %s", err, out)
+		}
+	}
 }
 
 func TestLoadtestCompareStrict(t *testing.T) {

@@ -104,7 +104,8 @@ def with_threads(settings: Message) -> None:
         except Exception as error:  # noqa: BLE001 (the generator counts every failure)
             send(failed(request, error))
 
-    with pc.connect(settings["nodes"]) as cluster, ThreadPoolExecutor(settings["callers"]) as threads:
+    nodes, secret = settings["nodes"], settings["secret"]
+    with pc.connect(nodes, secret=secret) as cluster, ThreadPoolExecutor(settings["callers"]) as threads:
         proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])
         send({"id": 0})
         for line in sys.stdin:
@@ -121,7 +122,7 @@ async def with_asyncio(settings: Message) -> None:
     tasks = set()  # the event loop keeps only weak references
     requests = asyncio.StreamReader(limit=1 << 30)
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
-    async with await pc.aio.connect(settings["nodes"]) as cluster:
+    async with await pc.aio.connect(settings["nodes"], secret=settings["secret"]) as cluster:
         proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])
         send({"id": 0})
         async for line in requests:
@@ -132,6 +133,7 @@ async def with_asyncio(settings: Message) -> None:
 
 def main() -> None:
     settings = json.loads(sys.argv[1])
+    settings["secret"] = json.loads(sys.stdin.buffer.readline()) or None  # no request follows before the first reply
     trace_attempts(settings["name"])
     if settings["asyncio"]:
         asyncio.run(with_asyncio(settings))

@@ -41,6 +41,7 @@ const (
 type Options struct {
 	Python    string   // the interpreter, which has pyro_cluster
 	Env       []string // variables that it gets in addition, as NAME=VALUE
+	Secret    string   // of the nodes; empty: that of the environment, if any
 	Nodes     []string // host:port of each
 	Name      string   // of the object or group
 	Asyncio   bool     // calls are tasks of one event loop; otherwise threads share a proxy
@@ -157,6 +158,8 @@ func Start(ctx context.Context, name string, opts Options) (*Process, error) {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
 	go p.read(stdout)
+	// Arguments and variables can be seen by others.  A failure shows as the end of the process.
+	_ = json.NewEncoder(p.stdin).Encode(opts.Secret)
 	if _, err := p.await(ctx, ready, startTimeout); err != nil {
 		p.Close()
 		return nil, err
