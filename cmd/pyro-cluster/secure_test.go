@@ -78,6 +78,9 @@ func TestSecureNode(t *testing.T) {
 			if r.code != tt.code || !strings.HasSuffix(r.lastLine(), tt.hint) {
 				t.Errorf("%s, %s: exit %d, %q; want %d and ... %q", tt.name, command, r.code, r.lastLine(), tt.code, tt.hint)
 			}
+			if strings.Contains(r.lastLine(), "no answer") {
+				t.Errorf("%s, %s: %q, but the node has answered", tt.name, command, r.lastLine())
+			}
 		}
 	}
 
