@@ -34,7 +34,7 @@ func preflight(ctx context.Context, timeout time.Duration, call func(context.Con
 		// A call that was not executed within the timeout has been tried at every member.
 		late := time.Since(start) >= timeout && (try >= preflightSlowTries || core.OutcomeOf(err) == core.CallNotExecuted)
 		switch {
-		case late && try == 1:
+		case late && (try == 1 || core.OutcomeOf(err) == core.CallNotExecuted):
 			return err
 		case late || try == preflightTries:
 			return fmt.Errorf("all %d calls failed: %w", try, err)
