@@ -400,6 +400,41 @@ def test_default_that_would_differ_at_each_read_is_refused(redefine):
         take_over(leader, Bank())
 
 
+def test_default_of_a_new_field_is_fixed_at_the_upgrade(redefine):
+    def version(**default):
+        since = ("since", int, dataclasses.field(**default))
+        redefine("Customer", dataclasses.make_dataclass("_", ["name", since]))
+        return take_over(leader, Bank())
+
+    def since(member):
+        return read(member, lambda bank: bank.accounts["ann"].since)
+
+    leader, old = start(Bank(2))
+    leader.write(old, assign("ann", lambda bank: Customer("ann")))
+    clock = [1]
+    new = version(default_factory=lambda: clock[0])
+    clock[0] = 2
+    assert since(new) == 1
+    leader.write(new, deposit)
+    assert since(version(default=3)) == since(version(default_factory=uuid.uuid4)) == 1
+
+
+def test_default_may_depend_on_its_record(redefine):
+    leader, old = start(Bank())
+    leader.write(old, lambda bank: bank.accounts.update(a=Carrier("a"), b=Carrier("bb")))
+    size = attrs.field(default=attrs.Factory(lambda carrier: len(carrier.name), takes_self=True))
+    redefine("Carrier", attrs.make_class("_", {"name": attrs.field(), "size": size}, slots=True))
+    assert read(take_over(leader, Bank()), lambda bank: [each.size for each in bank.accounts.values()]) == [1, 2]
+
+
+def test_dict_idioms():
+    table = pc.Table({"a": 1})
+    table |= {"b": 2}
+    other = table.copy()
+    del other["a"]
+    assert (list(reversed(table.keys())), other) == (["b", "a"], {"b": 2})
+
+
 def test_entries_of_earlier_versions_get_new_fields(redefine):
     leader, old = start(Bank())
     leader.write(old, assign("ann", lambda bank: Customer("ann")))

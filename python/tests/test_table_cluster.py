@@ -73,6 +73,14 @@ def test_state_is_saved_to_a_file_and_loaded(shared_cluster, tmp_path):
             assert (bank.total(), bank.deposit("a2")) == (5, 5)
 
 
+def test_initial_tables_are_no_large_plain_state(shared_cluster):
+    bank = Bank()
+    bank.open(2, 1 << 20)
+    with pc.connect(shared_cluster.address, timeout=BOUND) as cluster, serve(cluster, "tables.initial", bank):
+        assert cluster.proxy("tables.initial").total() == 1
+        assert status(shared_cluster, "tables.initial")["plain_bytes"] < 1000
+
+
 def test_full_table_fails_one_call_and_reruns_none(shared_cluster):
     runs = []
 

@@ -182,7 +182,9 @@ func (v *supervisor) do(ctx context.Context, kind requestKind, o operationArgs) 
 		err = v.withEngine(ctx, func(e engine) error {
 			_, err := e.save(ctx)
 			if p, ok := e.(*primary); ok && err == nil {
-				err = p.compact(ctx)
+				if err = p.compact(ctx); err != nil && ctx.Err() != nil {
+					err = fmt.Errorf("the changes of %s are saved, but its snapshot needs a longer --timeout", v.object)
+				}
 			}
 			return err
 		})

@@ -62,7 +62,7 @@ type primary struct {
 	lastErr  error
 	changed  notify.Broadcast // woken when a member or the primary changes
 
-	sizes       stateSizes // of a chain, as a member has last reported them
+	sizes       stateSizes // as a member has last reported them
 	snapshotErr error      // of the last attempt to take a snapshot of a chain
 
 	members     []*primaryMember
@@ -262,7 +262,7 @@ func (p *primary) status() *Status {
 		Object: p.object, Mode: ModePrimary, Different: []string{}, Trouble: textOf(p.lastErr),
 		Changes: h.through, Answered: h.through, Saved: h.through, StateBytes: h.size(), PlainBytes: len(h.state),
 	}
-	if h.chain != nil {
+	if h.chain != nil || p.sizes.tables > 0 { // an initial state with tables is whole until its first change
 		s.PlainBytes, s.TableBytes, s.MaxTableBytes = p.sizes.plain, p.sizes.tables, p.sizes.limit
 		if s.Trouble == "" && p.snapshotErr != nil {
 			s.Trouble = "no snapshot, so the log grows: " + textOf(p.snapshotErr)

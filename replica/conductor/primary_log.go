@@ -232,7 +232,8 @@ func (p *primary) commitLogLocked(results []byte, c change) (compacted bool, err
 	}
 	if err == nil && !c.isZero() {
 		p.mu.Lock()
-		if p.version++; c.delta != nil {
+		p.version++
+		if p.sizes = (stateSizes{}); c.delta != nil {
 			p.sizes = c.delta.sizes
 		}
 		p.mu.Unlock()

@@ -186,7 +186,7 @@ func (m *primaryMember) resync(link *memberLink) error {
 		return err
 	}
 	p.mu.Lock()
-	if p.current == nil || p.sizes == (stateSizes{}) {
+	if p.current == nil {
 		p.sizes = sizes
 	}
 	if !m.inSync {
@@ -209,7 +209,7 @@ func (m *primaryMember) resync(link *memberLink) error {
 	return nil
 }
 
-// setState returns sizes only for a chain.
+// setState returns the sizes that a server of the Python package reports.
 func (m *primaryMember) setState(link *memberLink, state *savedState) (sizes stateSizes, err error) {
 	if state.chain != nil {
 		return link.follow(m.ctx, state.chain)
@@ -225,6 +225,9 @@ func (m *primaryMember) setState(link *memberLink, state *savedState) (sizes sta
 	}
 	if err := reply.Err(); err != nil {
 		return sizes, fmt.Errorf("%s: %w", set, err)
+	}
+	if set == joinedSet {
+		sizes = parseSizes(valueOf(reply, nil))
 	}
 	return sizes, nil
 }

@@ -115,10 +115,11 @@ class Replica:
         with self._locked():
             self._last_resync = current_context.client.credentials.serial
             if not args:
-                return self._state.load(bytes(serpent.tobytes(state)))
-            if state == "rewind":
+                self._state.load(bytes(serpent.tobytes(state)))
+            elif state == "rewind":
                 return self._state.rewind(*args)
-            self._state.apply(*args)
+            else:
+                self._state.apply(*args)
             return self._state.sizes()
 
     @contextlib.contextmanager

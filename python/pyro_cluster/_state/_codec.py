@@ -19,6 +19,9 @@ from ._upgrade import check_rename, layout, upgrade
 
 _FORMAT = 1
 
+Name = tuple[str, str]
+"""The module and the qualified name of a class or function."""
+
 Opener = Callable[[int], Table[Any, Any]]
 """Returns the table that a pickle refers to by number."""
 
@@ -116,24 +119,27 @@ class StateCodec:
 
     def unpickle(
         self, pickled: bytes, writer: str | None = None, open_table: Opener | None = None
-    ) -> tuple[Any, dict[str, Any]]:
+    ) -> tuple[Any, dict[Name, Any]]:
         """Return the value in a pickle, and the classes and functions by their names there.
 
         ``writer`` is the module that the served class had where the pickle was written.
         """
-        here = self.module
         named = {}
 
         def resolve(module: str, name: str) -> Any:
-            # The module has another name when a script has become part of a package, or is imported.
-            moved = module == writer != here and hasattr(sys.modules[here], name.partition(".")[0])
-            found = self.allowed.resolve(here if moved else module, name)
+            found = self.resolve((module, name), writer)
             if found is Table:
                 return open_table or Table
-            named[f"{module}.{name}"] = found
+            named[module, name] = found
             return found
 
         return _Unpickler(pickled, resolve).load(), named
+
+    def resolve(self, name: Name, writer: str | None) -> Any:
+        module, qualname = name
+        # The module has another name when a script has become part of a package, or is imported.
+        moved = module == writer != self.module and hasattr(sys.modules[self.module], qualname.partition(".")[0])
+        return self.allowed.resolve(self.module if moved else module, qualname)
 
     def _unpickle_object(
         self, pickled: bytes, writer: str | None = None, open_table: Opener | None = None
@@ -141,7 +147,7 @@ class StateCodec:
         obj, named = self.unpickle(pickled, writer, open_table)
         if type(obj) is not self._class:
             raise pickle.UnpicklingError(f"it is an instance of {type(obj).__module__}.{type(obj).__qualname__}")
-        return obj, {name: found for name, found in named.items() if isinstance(found, type)}
+        return obj, {".".join(name): found for name, found in named.items() if isinstance(found, type)}
 
     def _complete(self, obj: object, known: list[str]) -> None:
         """Give a loaded object the attributes that its state cannot have.

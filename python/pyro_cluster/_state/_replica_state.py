@@ -191,6 +191,7 @@ class ReplicaState:
             tables[number]._attach(self._store.read(number), self._entries)
             return tables[number]
 
+        self._entries.pin_defaults()
         self._object = self._codec.load(self._store.rest if plain is None else plain, open_table)
         self._tables = tables
         if Table._latest is not latest:  # __setstate__ and new attributes may have added entries or tables

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import ItemsView, Iterable, Iterator, Mapping, MutableMapping, ValuesView
+from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, MutableMapping, ValuesView
 from itertools import chain, filterfalse, tee
 from typing import Any, ClassVar, Protocol, TypeVar, final
 
@@ -135,6 +135,17 @@ class Table(MutableMapping[K, V]):
         keep = keep and not (self._source is not None and self._source.reading)
         return ((key, self._get(key, keep)) for key in keys)
 
+    def copy(self) -> Table[K, V]:
+        """Return a shallow copy, which loads all entries."""
+        return Table(self)
+
+    def __ior__(self, other: Mapping[K, V]) -> Table[K, V]:
+        self.update(other)
+        return self
+
+    def keys(self) -> KeysView[K]:
+        return _Keys(self)
+
     def items(self) -> ItemsView[K, V]:
         return _Items(self)
 
@@ -146,6 +157,14 @@ class Table(MutableMapping[K, V]):
 
     def __repr__(self) -> str:
         return f"Table({dict(self)!r})" if len(self) <= _MAX_REPR else f"<Table of {len(self):,} entries>"
+
+
+class _Keys(KeysView[K]):
+    __slots__ = ()
+    _mapping: Table[K, Any]
+
+    def __reversed__(self) -> Iterator[K]:
+        return reversed(self._mapping)
 
 
 class _Items(ItemsView[K, V]):

@@ -2,6 +2,7 @@
 
 A *shape* is a line of JSON with the classes and functions that a pickle names, and their layouts where it was written.
 Entries outlive many versions of their classes, so each is upgraded when it is loaded. The shapes are table 0.
+So that an entry reads the same each time, table -1 keeps the default that a new field had when it appeared.
 """
 
 from __future__ import annotations
@@ -11,18 +12,18 @@ import datetime
 import json
 import operator
 import uuid
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from itertools import chain
-from pickle import PicklingError
+from pickle import PicklingError, UnpicklingError
 from typing import Any, NamedTuple, NoReturn, cast
 
-from ._codec import StateCodec, describe
+from ._codec import Name, StateCodec, describe
 from ._pickling import Pickle, dumps, reducers
 from ._table import Table
 from ._table_store import Store
-from ._upgrade import layout, upgrade
+from ._upgrade import layout, new_defaults, upgrade
 
-SHAPES = 0
+SHAPES, DEFAULTS = 0, -1
 
 _PREFIX = 3  # bytes of a shape's number
 _prefix_of = operator.itemgetter(slice(_PREFIX))
@@ -32,7 +33,7 @@ _MAX_RECENT = 10_000
 
 class _Shape(NamedTuple):
     module: str  # of the served class
-    names: dict[str, list[str]]
+    names: dict[Name, list[str]]
 
 
 def _refuse_table(table: Table[Any, Any]) -> NoReturn:
@@ -45,8 +46,9 @@ class EntryCodec:
     def __init__(self, codec: StateCodec, store: Store) -> None:
         self.reading = False
         self._codec, self._store = codec, store
-        self._texts: dict[tuple[str, ...], bytes] = {}  # this version's shapes, by their names
+        self._texts: dict[tuple[Name, ...], bytes] = {}  # this version's shapes, by their names
         self._shapes: dict[bytes, _Shape] = {}  # by their texts
+        self._gains: dict[bytes, list[tuple[Name, str, Callable[[], object]]]] = {}  # class, field, default
         self._loadable: set[bytes] = set()  # texts
         self._arrived: set[bytes] = set()  # numbers that entries have had since the last check
         self._recent: list[bytes] | None = []  # those entries, unless they are many
@@ -59,8 +61,8 @@ class EntryCodec:
         _, found = self._codec.unpickle(pickled)
         names = tuple(sorted(found))
         if names not in self._texts:
-            layouts = {name: layout(found[name]) if isinstance(found[name], type) else [] for name in names}
-            self._texts[names] = json.dumps(_Shape(self._codec.module, layouts)._asdict()).encode()
+            layouts = [(*name, layout(found[name]) if isinstance(found[name], type) else []) for name in names]
+            self._texts[names] = json.dumps({"module": self._codec.module, "names": layouts}).encode()
         return self._texts[names]
 
     def prefixes(self, texts: Iterable[bytes]) -> dict[bytes, bytes]:
@@ -82,19 +84,58 @@ class EntryCodec:
 
     def _load(self, stored: bytes, checking: bool = False) -> tuple[Any, bool]:
         """Also report whether its classes have lost nothing since it was written."""
-        text = self._store.read(SHAPES)[stored[:_PREFIX]]
-        if text not in self._shapes:
-            self._shapes[text] = _Shape(**json.loads(text))
-        shape = self._shapes[text]
+        prefix = stored[:_PREFIX]
+        shape = self._shape(self._store.read(SHAPES)[prefix])
         value, found = self._codec.unpickle(stored[_PREFIX:], shape.module)
         changed = {
             cls: shape.names[name]
             for name, cls in found.items()
             if isinstance(cls, type) and layout(cls) != shape.names[name]
         }
+
+        def choose(cls: type, field: str, default: Callable[[], object]) -> object:
+            key = prefix, next(name for name in found if found[name] is cls), field
+            if key in (defaults := self._store.read(DEFAULTS)):
+                return self._load(defaults[key], checking)[0]
+            if checking and dumps(default()) != dumps(default()):
+                raise UnpicklingError(
+                    f"the default of {cls.__qualname__}.{field} differs each time, but the entries that lack it "
+                    "can only share one: first deploy a constant default, and assign the field in all entries"
+                )
+            return default()
+
         if changed:
-            upgrade([value], changed, repeatable=checking)
+            upgrade([value], changed, choose)
         return value, all(set(old) <= set(layout(cls)) for cls, old in changed.items())
+
+    def _shape(self, text: bytes) -> _Shape:
+        if text not in self._shapes:
+            shape = json.loads(text)
+            self._shapes[text] = _Shape(shape["module"], {(module, name): old for module, name, old in shape["names"]})
+        return self._shapes[text]
+
+    def pin_defaults(self) -> None:
+        """Add to the open delta the defaults of the fields that stored shapes lack."""
+        store, shapes = self._store, self._store.read(SHAPES)
+        for prefix, text in [(prefix, shapes[prefix]) for prefix in shapes]:
+            for name, field, default in self._gained(text):
+                if (prefix, name, field) in store.read(DEFAULTS):
+                    continue
+                with contextlib.suppress(Exception):  # it needs a record; or cannot be saved, like the entry then
+                    if (pickled := dumps(default())) == dumps(default()):
+                        shape = self.shape_of(pickled)
+                        store.edit(DEFAULTS)[prefix, name, field] = self.prefixes([shape])[shape] + pickled
+                        store.update(store.rest, store.sizes | {DEFAULTS: 0})
+
+    def _gained(self, text: bytes) -> list[tuple[Name, str, Callable[[], object]]]:
+        if text not in self._gains:
+            shape = self._shape(text)
+            gains = self._gains[text] = []
+            for name, old in shape.names.items():
+                with contextlib.suppress(Exception):  # a class that is gone, or a function
+                    cls = self._codec.resolve(name, shape.module)
+                    gains += ((name, field, default) for field, default in new_defaults(cls, old).items())
+        return self._gains[text]
 
     def note_arrival(self, entries: Collection[bytes]) -> None:
         self._arrived.update(map(_prefix_of, entries))
@@ -110,7 +151,7 @@ class EntryCodec:
                 self._check(self._recent)
                 return
         self._recent = None
-        tables = (self._store.read(table) for table in self._store.sizes if table != SHAPES)
+        tables = (self._store.read(table) for table in self._store.sizes if table > SHAPES)
         # A committed state has no overlays.
         self._check(chain.from_iterable(cast("dict[Any, bytes]", entries).values() for entries in tables))
 

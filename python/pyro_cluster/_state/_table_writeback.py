@@ -160,4 +160,5 @@ class Writeback:
                     stored[key] = prefixes[shape] + pickled
             if changes.has_changes() or is_new:
                 table._attach(store.read(number), self._entries)
-        store.update(self.rest, self.sizes | ({SHAPES: 0} if shapes or SHAPES in store.sizes else {}))
+        own = {number: 0 for number in store.sizes if number <= SHAPES} | ({SHAPES: 0} if shapes else {})
+        store.update(self.rest, self.sizes | own)

@@ -14,9 +14,25 @@ from pickle import UnpicklingError
 from typing import Any
 
 from ._graph import attributes, is_mutable, reachable, slots
-from ._pickling import dumps
 
 _Default = Callable[[Any], object] | None  # makes the value of a field for a record
+Chooser = Callable[[type, str, Callable[[], object]], object]
+"""Returns the value of a new field of a class, given a function that makes its default."""
+
+
+def _make(cls: type, name: str, default: Callable[[], object]) -> object:
+    return default()
+
+
+class _NoRecord:
+    def __getattribute__(self, name: str) -> Any:
+        raise LookupError("the default depends on the record")
+
+
+def new_defaults(cls: type, old: list[str]) -> dict[str, Callable[[], object]]:
+    """Return how to make the defaults of the fields that a class has gained. Those that need a record raise."""
+    fields = _fields(cls).items()
+    return {name: functools.partial(default, _NoRecord()) for name, default in fields if default and name not in old}
 
 
 @functools.cache
@@ -76,11 +92,10 @@ def _pydantic_default(field: Any) -> _Default:
     return None if field.is_required() else lambda _: field.get_default(call_default_factory=True)
 
 
-def upgrade(root: object, written: Mapping[type, list[str] | None], repeatable: bool = False) -> None:
+def upgrade(root: object, written: Mapping[type, list[str] | None], choose: Chooser = _make) -> None:
     """Give the records below ``root`` the defaults of new fields. Raise UnpicklingError if data would be lost.
 
     ``written`` has the layout that each class had where the state was saved, or None if that is unknown.
-    ``repeatable`` refuses defaults that vary, for records that are upgraded anew at each read.
     """
     changed = {cls: old for cls, old in written.items() if layout(cls) and old != layout(cls)}
     for cls, old in changed.items():
@@ -88,7 +103,7 @@ def upgrade(root: object, written: Mapping[type, list[str] | None], repeatable: 
     parts = list(reachable(root).values()) if changed else []
     records = (each for each in parts if type(each) in changed and not isinstance(each, tuple | enum.Enum))
     completed = {
-        id(record) for record in records if record is not root and _complete(record, changed[type(record)], repeatable)
+        id(record) for record in records if record is not root and _complete(record, changed[type(record)], choose)
     }
     for part in parts if completed else ():
         if isinstance(part, dict | set | frozenset):
@@ -130,7 +145,7 @@ def _check_layout(cls: Any, old: list[str]) -> None:
         )
 
 
-def _complete(record: object, old: list[str] | None, repeatable: bool) -> bool:
+def _complete(record: object, old: list[str] | None, choose: Chooser) -> bool:
     """Set the fields that a record lacks, and report whether there are any."""
     cls: Any = type(record)
     declared, present = layout(cls), attributes(record)
@@ -138,13 +153,7 @@ def _complete(record: object, old: list[str] | None, repeatable: bool) -> bool:
     check_rename(cls, [name for name in old or () if name in present and name not in declared], new)
     for name in new if _fields(cls) else ():
         if default := _fields(cls)[name]:
-            value = default(record)
-            if repeatable and dumps(value) != dumps(default(record)):
-                raise UnpicklingError(
-                    f"the default of {cls.__qualname__}.{name} differs each time, and so would that of the entries "
-                    "that lack it: first deploy a constant default, and assign the field in all entries"
-                )
-            object.__setattr__(record, name, value)
+            object.__setattr__(record, name, choose(cls, name, functools.partial(default, record)))
         elif old is not None and not hasattr(record, name):
             raise UnpicklingError(
                 f"stored records lack {cls.__qualname__}.{name}: give it a default, or set it in __setstate__"
