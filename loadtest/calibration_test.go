@@ -26,9 +26,13 @@ type model struct {
 	workers int
 	spread  float64 // service times are uniform within this fraction of their mean
 	failing float64 // share of the calls that raise, after their service time
+	rare    float64 // share of the calls that take tail instead
+	tail    time.Duration
+	seed    uint64
 
 	outageAt, outage time.Duration // since the start of recording
 	refuses          bool          // in the outage calls fail; otherwise they wait for its end
+	crawls           bool          // in the outage all calls take tail
 	sheds            time.Duration // it refuses calls that would take longer; 0: none
 }
 
@@ -58,13 +62,18 @@ func (s *serving) admit(now time.Time) (time.Time, error) {
 	defer s.mu.Unlock()
 	worker := slices.Index(s.free, slices.MinFunc(s.free, time.Time.Compare))
 	begin := slices.MaxFunc([]time.Time{now, s.free[worker]}, time.Time.Compare)
-	if since := begin.Sub(s.start) - s.outageAt; since >= 0 && since < s.outage {
+	since := begin.Sub(s.start) - s.outageAt
+	out := since >= 0 && since < s.outage
+	if out && !s.crawls {
 		if s.refuses {
 			return begin.Add(s.service / 4), errModel
 		}
 		begin = s.start.Add(s.outageAt + s.outage)
 	}
 	done := begin.Add(time.Duration(float64(s.service) * (1 + s.spread*(2*s.rng.Float64()-1))))
+	if out && s.crawls || s.rare > 0 && s.rng.Float64() < s.rare {
+		done = begin.Add(s.tail)
+	}
 	if s.sheds > 0 && done.Sub(now) > s.sheds {
 		return now, errModel
 	}
@@ -83,7 +92,7 @@ func (m model) run(t *testing.T, cfg Config) (r *run, rep *report.Report) {
 		if cfg.faults = nil; !faulty {
 			m.outage = 0
 		}
-		s := &serving{model: m, start: time.Now().Add(cfg.Warmup), rng: rand.New(rand.NewPCG(1, 1)), free: make([]time.Time, m.workers)}
+		s := &serving{model: m, start: time.Now().Add(cfg.Warmup), rng: rand.New(rand.NewPCG(1, 1+m.seed)), free: make([]time.Time, m.workers)}
 		r = newRun(&cfg, withoutStages{&notes{t: t}})
 		r.target = new(target)
 		measured, err := r.measure(t.Context(), endpoints{object: s, args: cfg.args})
@@ -245,6 +254,9 @@ func TestSustained(t *testing.T) {
 		{"5 % above it", queue, "10.5", false},
 		{"callers absorb the backlog", queue, "14", false},
 		{"the last step is too high", queue, "5:10s,14:10s", false},
+		{"the last of many steps is too high", queue, "5:6s,7:6s,8:6s,14:6s", false},
+		{"the first step is too high", queue, "12:6s,2:20s", false},
+		{"no step is too high", queue, "5:6s,7:6s,8:6s,10:6s", true},
 		{"a slow server fills up", model{service: 2 * time.Second, workers: 64}, "20", true},
 		{"noise", model{service: 2 * time.Second, workers: 64, spread: 1}, "5", true},
 		{"a stall", stalled(6 * time.Second), "10", true},
@@ -321,4 +333,72 @@ func TestOverloadCurve(t *testing.T) {
 			t.Errorf("%+v: got %v, and\n%s", test, err, &text)
 		}
 	}
+}
+
+// Rare slow calls are no effect of a fault, unless they stop being rare.
+func TestRecoveryAmidSlowCalls(t *testing.T) {
+	t.Parallel()
+	for _, test := range []struct {
+		rate, rare float64
+		callers    int
+	}{{55, 0.01, 64}, {15, 0.03, 64}, {0, 0.01, 2}} {
+		for _, seed := range []uint64{2, 4} {
+			for _, outage := range []time.Duration{0, 3 * time.Second} {
+				m := model{
+					service: 50 * time.Millisecond, workers: 64, rare: test.rare, tail: 300 * time.Millisecond, seed: seed,
+					outageAt: 12 * time.Second, outage: outage, crawls: true,
+				}
+				cfg := modelConfig(t, test.rate, func(s *Settings) {
+					s.Callers, s.Duration, s.Interval, s.Settle = test.callers, 20*time.Second, 100*time.Millisecond, 4*time.Second
+				})
+				cfg.faults = make([]fault.Spec, 1)
+				_, rep := m.run(t, cfg)
+				if got := *rep.Faults[0].RecoveryMS; math.Abs(got-millis(outage)) > millis(outage)/4 {
+					t.Errorf("%+v, seed %d: recovery %v ms, want %v", test, seed, got, outage)
+				}
+			}
+		}
+	}
+}
+
+func TestRecoveryOfSlowMethod(t *testing.T) {
+	t.Parallel()
+	for _, m := range []model{{outage: 2500 * time.Millisecond}, {spread: 0.9}, {spread: 0.9, seed: 1}, {spread: 0.9, seed: 2}} {
+		m.service, m.workers, m.outageAt = 3*time.Second, 64, 6*time.Second
+		cfg := modelConfig(t, 10, func(s *Settings) {
+			s.Warmup, s.Duration, s.Interval = 6*time.Second, 18*time.Second, 250*time.Millisecond
+		})
+		cfg.faults = make([]fault.Spec, 1)
+		_, rep := m.run(t, cfg)
+		want := 0.0
+		if m.outage > 0 {
+			want = millis(m.outage + m.service)
+		}
+		if got := *rep.Faults[0].RecoveryMS; math.Abs(got-want) > want/10 {
+			t.Errorf("%+v: recovery %v ms, want %v", m, got, want)
+		}
+	}
+}
+
+// In an open loop a slow call is no gap while others are answered.
+func TestGapAmidSlowCalls(t *testing.T) {
+	t.Parallel()
+	for _, m := range []model{{service: 50 * time.Millisecond, rare: 0.05, tail: 1500 * time.Millisecond}, {service: 1500 * time.Millisecond}} {
+		m.workers = 64
+		_, rep := m.run(t, modelConfig(t, 20, func(*Settings) {}))
+		if total := rep.Total; total.GapMS > 200 || total.Latency.Max < 1.5e6 {
+			t.Errorf("%+v: gap %v ms, max %v µs; want at most 200 ms, and 1.5 s", m, total.GapMS, total.Latency.Max)
+		}
+	}
+}
+
+func TestGoodputStaysWithinCapacity(t *testing.T) {
+	t.Parallel()
+	m := model{service: 100 * time.Millisecond, workers: 1}
+	_, rep := m.run(t, modelConfig(t, 16, func(s *Settings) { s.Callers = 400 }))
+	got, err := rep.Goodput(10 * time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	within(t, "goodput", got, m.capacity(), 0.02)
 }

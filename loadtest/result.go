@@ -174,8 +174,11 @@ func countsOf(c traffic.Counts) report.Counts {
 		errs = map[string]int64{}
 	}
 	l := report.LatencyOf(c.Hist, true)
-	// A histogram rounds up.
-	return report.Counts{Good: c.Good, Errors: errs, Latency: l, GapMS: max(millis(c.Gap), l.Max/1000)}
+	gap := millis(c.Gap)
+	if slowest := l.Max / 1000; slowest <= gap*1.001+0.001 { // the same wait, which the histogram has rounded up
+		gap = max(gap, slowest)
+	}
+	return report.Counts{Good: c.Good, Errors: errs, Latency: l, GapMS: gap}
 }
 
 // compareBaselines sets the run's first phase, in which nothing was broken yet, against each

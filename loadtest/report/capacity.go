@@ -55,7 +55,7 @@ type Trial struct {
 	Rate       float64 `json:"rate"`       // offered calls per second
 	Throughput float64 `json:"throughput"` // successful calls per second
 	// Goodput is the calls per second that were due in the trial, and succeeded within the deadline of
-	// its search.
+	// its search; at most Throughput.
 	Goodput   float64   `json:"goodput"`
 	Failed    int64     `json:"failed"`
 	Latency   Latency   `json:"latency"`
@@ -88,6 +88,7 @@ func (r *Report) Trial(rate float64) Trial {
 }
 
 // Goodput returns the calls per second that were due in the run, and succeeded within the deadline.
+// It is at most the throughput: a backlog that is answered after the load adds nothing to what the target can do.
 func (r *Report) Goodput(deadline time.Duration) (float64, error) {
 	h, err := r.Total.Latency.Decode()
 	if h == nil || r.Load.DurationS == 0 {
@@ -96,7 +97,7 @@ func (r *Report) Goodput(deadline time.Duration) (float64, error) {
 	// The histogram has no cumulative counts, but its quantiles ascend.
 	calls := int(h.TotalCount())
 	inTime := sort.Search(calls, func(i int) bool { return h.ValueAtPercentile(100*float64(i+1)/float64(calls)) > int64(deadline) })
-	return float64(inTime) / r.Load.DurationS, nil
+	return min(float64(inTime)/r.Load.DurationS, r.Total.Rate), nil
 }
 
 // String returns the result of the trial in one line.

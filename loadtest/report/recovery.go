@@ -12,7 +12,7 @@ const (
 	gapSlackMillis = 100
 	stableSeconds  = 1
 	minExpected    = 4    // calls that an interval must expect for its throughput to count
-	byChance       = 1e-6 // probability below which failed calls are not those of the normal error rate
+	byChance       = 1e-6 // probability below which failed or slow calls are not the normal ones
 	inFlight       = 0.05 // seconds; a fault also delays calls that began just before it
 )
 
@@ -23,12 +23,12 @@ const (
 //
 // The intervals before the first fault define what is normal; without a successful call in them,
 // recovery is not measured.  An interval is degraded if its p99, longest gap or error rate is over
-// twice the normal one, or its throughput under half.  If calls fail normally, what they can cause by
-// chance does not count.  An open loop counts latency from when a call was due, so intervals stay
-// degraded until the backlog is gone.
+// twice the normal one, or its throughput under half.  If some calls normally fail or are slow, what
+// they can cause by chance does not count.  An open loop counts latency from when a call was due, so
+// intervals stay degraded until the backlog is gone.
 func (r *Report) MeasureRecovery() {
 	limits, known := r.normalLimits()
-	degraded := slices.DeleteFunc(slices.Clone(r.Intervals), func(v Interval) bool { return limits.hold(v, r.Load) })
+	degraded := slices.DeleteFunc(limits.withoutTail(r.Intervals), func(v Interval) bool { return limits.hold(v, r.Load) })
 	for i, f := range r.Faults {
 		r.Faults[i].RecoveryMS = nil
 		if known {
@@ -42,11 +42,14 @@ type serviceLimits struct {
 	p99Micros, gapMillis float64
 	errorRate            float64 // normal share of failed calls
 	closedRate           float64 // normal throughput of a closed loop
+	slowShare            float64 // normal share of the successful calls that take longer than p99Micros
+	tailMicros           float64 // limit for those
 }
 
 func (r *Report) normalLimits() (limits serviceLimits, known bool) {
-	var p99s, gaps []float64
-	var good, failed, replies, length float64
+	var normal []Interval
+	var p50s, p99s, gaps []float64
+	var good, failed, replies, length, slowest float64
 	for _, v := range r.Intervals {
 		if len(r.Faults) == 0 || v.To > r.Faults[0].At {
 			break
@@ -54,6 +57,7 @@ func (r *Report) normalLimits() (limits serviceLimits, known bool) {
 		good, failed, replies, length = good+float64(v.Good), failed+float64(v.Failed()), replies+float64(v.replies()), v.To
 		if v.Good > 0 {
 			p99s, gaps = append(p99s, v.Latency.P99), append(gaps, v.GapMS)
+			normal, p50s, slowest = append(normal, v), append(p50s, v.Latency.P50), max(slowest, v.Latency.Max)
 		}
 	}
 	if good == 0 {
@@ -66,7 +70,16 @@ func (r *Report) normalLimits() (limits serviceLimits, known bool) {
 	}
 	limits = serviceLimits{
 		p99Micros: limit(p99s, p99SlackMicros), gapMillis: limit(gaps, gapSlackMillis),
-		errorRate: failed / (good + failed), closedRate: replies / length,
+		errorRate: failed / (good + failed), closedRate: replies / length, tailMicros: slowest * degradedFactor,
+	}
+	for _, v := range normal {
+		limits.slowShare += limits.slowCalls(v) / good
+	}
+	if offered := r.Load.asked(0); offered != nil && *offered > 0 {
+		// Uneven latency scatters the replies of an open loop, at worst as if they came at random.
+		slices.Sort(p50s)
+		scatter := degradedFactor * (slowest - quantile(p50s, 0.5)) / 1e3
+		limits.gapMillis = max(limits.gapMillis, min(scatter, -math.Log(byChance)*1e3 / *offered))
 	}
 	if failed > 0 { // several calls in a row may fail by chance, and their gap is normal
 		spacing := quantile(p99s, 0.5) / 1e3
@@ -92,20 +105,74 @@ func (l serviceLimits) hold(v Interval, load Load) bool {
 // normalFailures returns the failed calls of an interval if the normal error rate explains them, and
 // otherwise 0.
 func (l serviceLimits) normalFailures(v Interval) int64 {
-	calls, p := float64(v.ended()), l.errorRate
-	share := float64(v.Failed()) / calls
-	if v.Failed() == 0 || share <= degradedFactor*p {
+	if likely(float64(v.Failed()), float64(v.ended()), l.errorRate) {
 		return v.Failed()
+	}
+	return 0
+}
+
+// likely reports whether it is normal that some of the calls do what a share p of all calls does.
+func likely(some, calls, p float64) bool {
+	share := some / calls
+	if some == 0 || share <= degradedFactor*p {
+		return true
 	}
 	// The Chernoff bound of the binomial distribution's tail.
 	divergence := share * math.Log(share/p)
 	if share < 1 {
 		divergence += (1 - share) * math.Log((1-share)/(1-p))
 	}
-	if math.Exp(-calls*divergence) > byChance {
-		return v.Failed()
+	return math.Exp(-calls*divergence) > byChance
+}
+
+// slowCalls returns how many successful calls of an interval took longer than the limit of the p99.
+func (l serviceLimits) slowCalls(v Interval) (n float64) {
+	if v.Latency.Max <= l.p99Micros {
+		return 0
 	}
-	return 0
+	h, _ := v.Latency.Decode()
+	if h == nil { // without a histogram, only the slowest call is known
+		return 1
+	}
+	for nanos, count := range h.ForEachBucket {
+		if micros(nanos) > l.p99Micros {
+			n += float64(count)
+		}
+	}
+	return n
+}
+
+// withoutTail returns a copy of the intervals, without the p99 and gaps that the normal share of slow calls
+// explains.  Slow intervals in a row are also tested together, since one alone may have too few calls to tell.
+func (l serviceLimits) withoutTail(intervals []Interval) []Interval {
+	intervals = slices.Clone(intervals)
+	if l.slowShare == 0 {
+		return intervals
+	}
+	for rest := intervals; len(rest) > 0; {
+		n := slices.IndexFunc(rest, func(v Interval) bool { return v.Good > 0 && v.Latency.P99 <= l.p99Micros })
+		if n < 0 {
+			n = len(rest)
+		}
+		row := rest[:max(n, 1)]
+		rest = rest[len(row):]
+		var slow, calls float64
+		for _, v := range row {
+			slow, calls = slow+l.slowCalls(v), calls+float64(v.Good)
+		}
+		if !likely(slow, calls, l.slowShare) {
+			continue
+		}
+		for i, v := range row {
+			if v.Latency.Max <= l.p99Micros || v.Latency.Max > l.tailMicros || !likely(l.slowCalls(v), float64(v.Good), l.slowShare) {
+				continue
+			}
+			if row[i].Latency.P99 = 0; v.GapMS <= v.Latency.Max/1e3 {
+				row[i].GapMS = 0
+			}
+		}
+	}
+	return intervals
 }
 
 // recovery follows the chain of degraded intervals that starts at a fault.
@@ -120,7 +187,7 @@ func (r *Report) recovery(f Fault, degraded []Interval, limits serviceLimits) fl
 	end, stable := f.At, min(over+max(r.Load.SettleS, stableSeconds), next)
 	for _, v := range degraded {
 		// A call is recorded when it ends, so the degradation began when its caller began to wait.
-		began := min(v.From, v.To-v.GapMS/1e3)
+		began := min(v.From, v.To-max(v.GapMS/1e3, v.Latency.Max/1e6))
 		// Clients avoid a failing member, so its errors may be seconds apart.  Unlike latency, they are no noise.
 		failing := v.To <= next && limits.normalFailures(v) < v.Failed()
 		if v.To > end && (began < stable || failing) {

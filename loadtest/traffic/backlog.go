@@ -3,6 +3,7 @@ package traffic
 import (
 	"math"
 	"slices"
+	"sort"
 	"sync/atomic"
 	"time"
 )
@@ -67,4 +68,42 @@ func (b *backlog) trend(first int) float64 {
 	}
 	slices.Sort(slopes)
 	return slopes[len(slopes)/2]
+}
+
+// backlogs watch the whole load and each of its steps, whose trend the other steps would hide.
+type backlogs struct {
+	whole backlog
+	steps []backlog
+	ends  []time.Duration // of the steps
+}
+
+func newBacklogs(load Load) *backlogs {
+	b := &backlogs{whole: backlog{length: load.Duration()}}
+	if len(load.Steps) > 1 {
+		b.steps = make([]backlog, len(load.Steps))
+	}
+	var end time.Duration
+	for i := range b.steps {
+		b.steps[i].length = load.Steps[i].For
+		end += load.Steps[i].For
+		b.ends = append(b.ends, end)
+	}
+	return b
+}
+
+func (b *backlogs) add(due, end time.Duration) {
+	b.whole.add(due, end)
+	if i := sort.Search(len(b.ends), func(i int) bool { return b.ends[i] > due }); i < len(b.ends) {
+		from := b.ends[i] - b.steps[i].length
+		b.steps[i].add(due-from, end-from)
+	}
+}
+
+// growth returns the steepest trend.
+func (b *backlogs) growth() float64 {
+	growth := b.whole.growth()
+	for i := range b.steps {
+		growth = max(growth, b.steps[i].trend(0))
+	}
+	return growth
 }

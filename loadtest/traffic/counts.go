@@ -43,8 +43,8 @@ type Counts struct {
 	// Gap is the longest outage that ended in this span: from when the first call was due that got
 	// no immediate successful reply, across any failed calls, to the next successful reply.  In a
 	// closed loop it is the wait of one caller.  The callers of an open loop share their calls, and
-	// count as one caller, whose wait any successful reply ends.  It is at least the latency of
-	// each successful call.  An outage that never ended belongs to the last span.
+	// count as one caller, whose wait any successful reply ends.  So only in a closed loop is it at
+	// least the latency of each successful call.  An outage that never ended belongs to the last span.
 	Gap time.Duration
 
 	replies replies

@@ -22,7 +22,7 @@ type Summary struct {
 	// empty for a closed loop.
 	Lag *hdrhistogram.PackedHistogram
 	// Growth is how fast the backlog of an open loop grew, in seconds of latency per second of load.
-	// It is 0 unless latency rose steadily, by more than 0.02, over the load or its second half.
+	// It is 0 unless latency rose steadily, by more than 0.02, over the load, its second half or a step.
 	Growth float64
 }
 
@@ -89,7 +89,7 @@ type generator struct {
 	journal *ledger.Journal
 	run     uint64 // of the ids
 	callers []caller
-	backlog *backlog // nil in a closed loop
+	backlog *backlogs // nil in a closed loop
 }
 
 func newGenerator(load Load, works []Work, rec *Recorder, journal *ledger.Journal) *generator {
@@ -157,7 +157,7 @@ func (g *generator) openLoop(ctx context.Context) Summary {
 	}
 	p := newPacer(ctx, g)
 	defer p.close()
-	g.backlog = &backlog{length: g.end}
+	g.backlog = newBacklogs(g.load)
 	g.begin()
 	g.each(func(c *caller) { c.openLoop(ctx, p) })
 	g.sleepUntil(ctx, g.end) // at a low rate the last call ends well before, which would inflate the throughput
@@ -247,7 +247,7 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 	}
 	if due < 0 { // warm-up
 		if end > 0 && c.shard != nil && res.failure() == "" {
-			c.shard.warm(c.g.names[work], end)
+			c.shard.warm(c.g.names[work], end, c.gap.warm(end))
 		}
 		return end
 	}

@@ -45,10 +45,12 @@ func (s *shard) good(work int, begin, end, latency, gap time.Duration) {
 }
 
 // warm records a successful call that was due in the warm-up, and ended after it.
-func (s *shard) warm(work int, end time.Duration) {
+func (s *shard) warm(work int, end, gap time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.replyLocked(&s.tallies[work], end)
+	t := &s.tallies[work]
+	s.replyLocked(t, end)
+	t.gap = max(t.gap, gap)
 }
 
 func (s *shard) replyLocked(t *tally, end time.Duration) {

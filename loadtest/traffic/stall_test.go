@@ -147,8 +147,9 @@ func TestRateNotKept(t *testing.T) {
 					t.Errorf("due %d, begun %d, unsent %d, kept %v; want %d, %d, %d, %v",
 						s.Due, s.Begun, s.Unsent, s.Kept(), due, q.inTime, due-q.inTime-q.drained, tt.kept)
 				}
-				if slowest := q.latencies[len(q.latencies)-1]; rec.Total.Good != q.inTime+q.drained || rec.Total.Gap != slowest {
-					t.Errorf("%d calls recorded, gap %v; want %d, %v", rec.Total.Good, rec.Total.Gap, q.inTime+q.drained, slowest)
+				// A backlog is no outage: replies keep coming.
+				if rec.Total.Good != q.inTime+q.drained || rec.Total.Gap != takes20(0) {
+					t.Errorf("%d calls recorded, gap %v; want %d, %v", rec.Total.Good, rec.Total.Gap, q.inTime+q.drained, takes20(0))
 				}
 				if s.Lag.Max() > int64(minLatency) {
 					t.Errorf("lag %v: a caller that was busy is none", time.Duration(s.Lag.Max()))
