@@ -19,7 +19,22 @@ const (
 
 // hopeless reports whether a later successful call would not make up for err.
 func hopeless(err error) bool {
-	return errors.Is(err, core.ErrAccessDenied) || errors.Is(err, counter.ErrStale)
+	return errors.Is(err, core.ErrAccessDenied) || errors.Is(err, counter.ErrStale) || errors.Is(err, errIterator)
+}
+
+var errIterator = errors.New("the method returns an iterator, whose items a load test does not read: call a method that returns its whole result")
+
+// noIterators discards results, and fails if one is an iterator: its work is only done when it is read.
+type noIterators struct{ caller }
+
+// Call implements caller.
+func (c noIterators) Call(ctx context.Context, method string, _ any, args ...any) error {
+	var result core.Raw
+	if err := c.caller.Call(ctx, method, &result, args...); err != nil || result.Stream == nil {
+		return err
+	}
+	_ = result.Stream.Close(ctx) // the refusal matters more
+	return errIterator
 }
 
 // preflight makes a call until it succeeds, so that a target that fails some of its calls can be

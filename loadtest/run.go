@@ -210,7 +210,11 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 		}
 	}
 	for _, w := range r.cfg.works {
-		call := w.kind().make(w, on)
+		probe := on
+		if w.Kind == workCall {
+			probe.object = noIterators{on.object}
+		}
+		call := w.kind().make(w, probe)
 		err := preflight(ctx, r.cfg.Timeout, call)
 		if err == nil && r.rest != nil {
 			err = r.rest.learn(ctx, r.cfg.Timeout, w, len(members), call)

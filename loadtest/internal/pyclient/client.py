@@ -77,8 +77,9 @@ def begin(proxy: Any, request: Message) -> Any:
 
 
 def succeeded(request: Message, result: object) -> Message:
+    iterator = hasattr(result, "__next__") or hasattr(result, "__anext__")
     result = result if request["want_result"] else None
-    return {"id": request["id"], "outcome": "ok", "result": result, "tries": request["tries"]}
+    return {"id": request["id"], "outcome": "ok", "result": result, "iterator": iterator, "tries": request["tries"]}
 
 
 def failed(request: Message, error: Exception) -> Message:
@@ -104,8 +105,8 @@ def with_threads(settings: Message) -> None:
         except Exception as error:  # noqa: BLE001 (the generator counts every failure)
             send(failed(request, error))
 
-    nodes, secret = settings["nodes"], settings["secret"]
-    with pc.connect(nodes, secret=secret) as cluster, ThreadPoolExecutor(settings["callers"]) as threads:
+    nodes, secret, callers = settings["nodes"], settings["secret"], settings["callers"]
+    with pc.connect(nodes, secret=secret, max_connections=callers) as cluster, ThreadPoolExecutor(callers) as threads:
         proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])
         send({"id": 0})
         for line in sys.stdin:
@@ -122,7 +123,8 @@ async def with_asyncio(settings: Message) -> None:
     tasks = set()  # the event loop keeps only weak references
     requests = asyncio.StreamReader(limit=1 << 30)
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(requests), sys.stdin)
-    async with await pc.aio.connect(settings["nodes"], secret=settings["secret"]) as cluster:
+    nodes, secret, callers = settings["nodes"], settings["secret"], settings["callers"]
+    async with await pc.aio.connect(nodes, secret=secret, max_connections=callers) as cluster:
         proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])
         send({"id": 0})
         async for line in requests:

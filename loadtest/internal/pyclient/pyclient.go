@@ -73,12 +73,13 @@ type request struct {
 }
 
 type reply struct {
-	ID      uint64          `json:"id"`
-	Outcome string          `json:"outcome"` // ok, raised, not executed, unknown
-	Result  json.RawMessage `json:"result"`
-	Class   string          `json:"class"`
-	Text    string          `json:"text"`
-	Tries   []try           `json:"tries"`
+	ID       uint64          `json:"id"`
+	Outcome  string          `json:"outcome"` // ok, raised, not executed, unknown
+	Result   json.RawMessage `json:"result"`
+	Iterator bool            `json:"iterator"` // the result is one
+	Class    string          `json:"class"`
+	Text     string          `json:"text"`
+	Tries    []try           `json:"tries"`
 }
 
 // try is one attempt of a call.
@@ -199,8 +200,10 @@ func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
 // Call calls a method, and stores its result in out unless that is nil.  Both arguments and result
 // must be values that JSON has.  The error is a [python.Exception] if the object raised one, and
 // otherwise an [Error].  It fills in the members, times and errors of a [failover.WithReceipt].
+// A [core.Raw] as out gets no result, only a Stream, not to be read, if the result is an iterator.
 func (p *Process) Call(ctx context.Context, method string, out any, args ...any) error {
-	q := request{Method: method, WantResult: out != nil}
+	raw, _ := out.(*core.Raw)
+	q := request{Method: method, WantResult: out != nil && raw == nil}
 	q.Correlation, _ = ctx.Value(correlationKey{}).(string)
 	var err error
 	if q.Args, err = (python.JSON{}).AppendValue(nil, args); err != nil {
@@ -219,7 +222,10 @@ func (p *Process) Call(ctx context.Context, method string, out any, args ...any)
 		return &Error{p.name, core.CallNotExecuted, r.Class, r.Text}
 	case r.Outcome != "ok":
 		return &Error{p.name, core.CallUnknown, r.Class, r.Text}
-	case out == nil:
+	case raw != nil && r.Iterator:
+		raw.Stream = new(core.Stream)
+		return nil
+	case !q.WantResult:
 		return nil
 	}
 	return json.Unmarshal(r.Result, out)
