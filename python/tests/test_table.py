@@ -419,6 +419,58 @@ def test_default_of_a_new_field_is_fixed_at_the_upgrade(redefine):
     assert since(version(default=3)) == since(version(default_factory=uuid.uuid4)) == 1
 
 
+def test_stored_default_is_not_lost_in_a_rename(redefine):
+    leader, old = start(Bank(2))
+    leader.write(old, assign("ann", lambda bank: Customer("ann")))
+    redefine("Customer", second := dataclasses.make_dataclass("_", ["name", ("cur", str, "EUR")]))
+    leader.write(take_over(leader, Bank()), deposit)
+
+    def migrate(self, state):
+        vars(self).update(name=state["name"], currency=state.get("cur", ""))
+
+    third = dataclasses.make_dataclass("_", ["name", ("currency", str, "")], namespace={"__setstate__": migrate})
+    redefine("Customer", third)
+    with pytest.raises(ValueError, match="Customer.cur only as a default"):
+        take_over(leader, Bank())
+    redefine("Customer", second)
+    leader.write(take_over(leader, Bank()), lambda bank: list(bank.accounts.values()))
+    redefine("Customer", third)
+    assert read(take_over(leader, Bank()), lambda bank: bank.accounts["ann"].currency) == "EUR"
+
+
+def test_default_of_a_named_tuple_must_stay(redefine):
+    redefine("Customer", collections.namedtuple("_", "name"))
+    leader, old = start(Bank(2))
+    leader.write(old, assign("ann", lambda bank: Customer("ann")))
+    redefine("Customer", collections.namedtuple("_", "name cur", defaults=["EUR"]))
+    leader.write(take_over(leader, Bank()), deposit)
+    assert read(take_over(leader, Bank()), lambda bank: bank.accounts["ann"].cur) == "EUR"
+    redefine("Customer", collections.namedtuple("_", "name cur", defaults=["USD"]))
+    with pytest.raises(ValueError, match="Customer.cur only as a default"):
+        take_over(leader, Bank())
+
+
+def test_field_without_a_default_is_sought_in_all_entries(redefine):
+    def fill(bank):
+        bank.accounts.update({i: Customer("ann") for i in range(150)})
+        for i in range(149):
+            bank.accounts[i].ref = i  # as a later version has left it
+
+    leader, old = start(Bank())
+    leader.write(old, fill)
+    redefine("Customer", dataclasses.make_dataclass("_", ["name", "ref"]))
+    with pytest.raises(ValueError, match="stored records lack Customer.ref"):
+        take_over(leader, Bank())
+
+
+def test_tables_in_a_defaultdict():
+    leader, primary = start(Bank())
+    leader.write(primary, lambda bank: setattr(bank, "tenants", collections.defaultdict(pc.Table)))
+    for name in "abc":
+        leader.write(take_over(leader, Bank()), lambda bank: bank.tenants[name].update(x=1))  # noqa: B023
+    assert read(take_over(leader, Bank()), lambda bank: bank.tenants == {name: {"x": 1} for name in "abc"})
+
+
 def test_default_may_depend_on_its_record(redefine):
     leader, old = start(Bank())
     leader.write(old, lambda bank: bank.accounts.update(a=Carrier("a"), b=Carrier("bb")))
@@ -432,6 +484,7 @@ def test_dict_idioms():
     table |= {"b": 2}
     other = table.copy()
     del other["a"]
+    assert other | {"c": 3} == {"b": 2, "c": 3}
     assert (list(reversed(table.keys())), other) == (["b", "a"], {"b": 2})
 
 

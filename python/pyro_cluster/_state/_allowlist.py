@@ -53,7 +53,7 @@ _STANDARD = {
     "pydantic.types": "ByteSize SecretBytes SecretStr",
     "pydantic_core._pydantic_core": "MultiHostUrl TzInfo Url",
     "Pyro5.core": "URI",
-    "pyro_cluster": "Table",
+    "pyro_cluster": "Table Table._numbered",
 }
 
 # Where release 0.3 had Change, Holder and Event.
@@ -114,6 +114,11 @@ class AllowList:
         if cls not in self._owned:
             self._owned[cls] = self._is_application(cls.__module__)
         return self._owned[cls]
+
+    def migrates(self, cls: type) -> bool:
+        """Report whether the application has given a class a ``__setstate__``."""
+        module = getattr(getattr(cls, "__setstate__", None), "__module__", None)
+        return bool(module and self._is_application(module))
 
     def _is_application(self, module: str) -> bool:
         package = module.partition(".")[0]

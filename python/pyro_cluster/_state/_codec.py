@@ -128,8 +128,10 @@ class StateCodec:
 
         def resolve(module: str, name: str) -> Any:
             found = self.resolve((module, name), writer)
-            if found is Table:
-                return open_table or Table
+            if found is Table._numbered and open_table:
+                return open_table
+            if found is Table:  # it has no layout to record
+                return found
             named[module, name] = found
             return found
 
@@ -242,7 +244,7 @@ class _Unpickler(pickle.Unpickler):
 def _pickle_with(value: object, tables: References | None) -> Pickle:
     if tables is None:
         return Pickle(value)
-    return Pickle(value, reducers({Table: lambda table: (Table, (tables.number(table),))}))
+    return Pickle(value, reducers({Table: lambda table: (Table._numbered, (tables.number(table),))}))
 
 
 def describe(error: Exception) -> str:

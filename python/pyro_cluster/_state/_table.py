@@ -46,6 +46,11 @@ class Table(MutableMapping[K, V]):
     def __init_subclass__(cls) -> None:
         raise TypeError("Table cannot be subclassed: make it an attribute of your class")
 
+    @staticmethod
+    def _numbered(number: int) -> Table[Any, Any]:
+        """The name by which a state refers to a table that is stored apart. The state's codec stands in for it."""
+        raise TypeError(f"table {number} is not in this state")
+
     def _attach(self, stored: Any, source: Source | None) -> None:
         """Forget all loaded and changed entries, and read from ``stored``."""
         self._entries = Overlay(stored)  # ``updated`` has every entry that was loaded
@@ -139,6 +144,9 @@ class Table(MutableMapping[K, V]):
         """Return a shallow copy, which loads all entries."""
         return Table(self)
 
+    def __or__(self, other: Mapping[K, V]) -> Table[K, V]:
+        return self.copy().__ior__(other)
+
     def __ior__(self, other: Mapping[K, V]) -> Table[K, V]:
         self.update(other)
         return self
@@ -157,6 +165,9 @@ class Table(MutableMapping[K, V]):
 
     def __repr__(self) -> str:
         return f"Table({dict(self)!r})" if len(self) <= _MAX_REPR else f"<Table of {len(self):,} entries>"
+
+
+Table._numbered.__module__ = Table.__module__
 
 
 class _Keys(KeysView[K]):

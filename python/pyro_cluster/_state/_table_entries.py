@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import datetime
 import json
+import math
 import operator
 import uuid
 from collections.abc import Callable, Collection, Iterable
@@ -21,13 +22,13 @@ from ._codec import Name, StateCodec, describe
 from ._pickling import Pickle, dumps, reducers
 from ._table import Table
 from ._table_store import Store
-from ._upgrade import layout, new_defaults, upgrade
+from ._upgrade import has_fields, layout, new_defaults, upgrade
 
 SHAPES, DEFAULTS = 0, -1
 
 _PREFIX = 3  # bytes of a shape's number
 _prefix_of = operator.itemgetter(slice(_PREFIX))
-_SAMPLE = 100  # entries to try of a shape whose classes have at most gained fields; of others, all are tried
+_SAMPLE = 100  # entries to try of a shape whose classes have at most gained defaults; of others, all are tried
 _MAX_RECENT = 10_000
 
 
@@ -38,6 +39,14 @@ class _Shape(NamedTuple):
 
 def _refuse_table(table: Table[Any, Any]) -> NoReturn:
     raise PicklingError("an entry cannot contain a table, or refer to an object that has one: use a dict, or a key")
+
+
+def _constant(default: Callable[[], object]) -> bytes | None:
+    """Return the pickle of a default, unless it varies or needs a record."""
+    with contextlib.suppress(Exception):
+        if (pickled := dumps(default())) == dumps(default()):
+            return pickled
+    return None
 
 
 class EntryCodec:
@@ -78,12 +87,11 @@ class EntryCodec:
 
     def load(self, stored: bytes) -> Any:
         try:
-            return self._load(stored)[0]
+            return self._load(stored)
         except Exception as error:
             raise ValueError(f"cannot load an entry of a table: {describe(error)}") from error
 
-    def _load(self, stored: bytes, checking: bool = False) -> tuple[Any, bool]:
-        """Also report whether its classes have lost nothing since it was written."""
+    def _load(self, stored: bytes, checking: bool = False) -> Any:
         prefix = stored[:_PREFIX]
         shape = self._shape(self._store.read(SHAPES)[prefix])
         value, found = self._codec.unpickle(stored[_PREFIX:], shape.module)
@@ -96,7 +104,7 @@ class EntryCodec:
         def choose(cls: type, field: str, default: Callable[[], object]) -> object:
             key = prefix, next(name for name in found if found[name] is cls), field
             if key in (defaults := self._store.read(DEFAULTS)):
-                return self._load(defaults[key], checking)[0]
+                return self._load(defaults[key], checking)
             if checking and dumps(default()) != dumps(default()):
                 raise UnpicklingError(
                     f"the default of {cls.__qualname__}.{field} differs each time, but the entries that lack it "
@@ -106,7 +114,7 @@ class EntryCodec:
 
         if changed:
             upgrade([value], changed, choose)
-        return value, all(set(old) <= set(layout(cls)) for cls, old in changed.items())
+        return value
 
     def _shape(self, text: bytes) -> _Shape:
         if text not in self._shapes:
@@ -121,8 +129,8 @@ class EntryCodec:
             for name, field, default in self._gained(text):
                 if (prefix, name, field) in store.read(DEFAULTS):
                     continue
-                with contextlib.suppress(Exception):  # it needs a record; or cannot be saved, like the entry then
-                    if (pickled := dumps(default())) == dumps(default()):
+                with contextlib.suppress(Exception):  # it cannot be saved, and neither can the entry
+                    if pickled := _constant(default):
                         shape = self.shape_of(pickled)
                         store.edit(DEFAULTS)[prefix, name, field] = self.prefixes([shape])[shape] + pickled
                         store.update(store.rest, store.sizes | {DEFAULTS: 0})
@@ -157,18 +165,48 @@ class EntryCodec:
 
     def _check(self, entries: Iterable[bytes]) -> None:
         shapes = self._store.read(SHAPES)
-        due = {prefix: _SAMPLE for prefix in self._arrived if prefix in shapes and shapes[prefix] not in self._loadable}
-        loadable = set()
+        due = {prefix for prefix in self._arrived if prefix in shapes and shapes[prefix] not in self._loadable}
+        left: dict[bytes, float] = {}  # entries to try, for the shapes that have any
         for stored in entries if due else ():
-            if (prefix := stored[:_PREFIX]) in due and self._load(stored, checking=True)[1]:
-                loadable.add(shapes[prefix])
-                due[prefix] -= 1
-                if not due[prefix]:
-                    del due[prefix]
+            if (prefix := stored[:_PREFIX]) in due:
+                if prefix not in left:
+                    left[prefix] = _SAMPLE if self._check_shape(prefix) else math.inf
+                self._load(stored, checking=True)
+                left[prefix] -= 1
+                if not left[prefix]:
+                    due.remove(prefix)
                     if not due:
                         break
-        self._loadable |= loadable
+        self._loadable.update(shapes[prefix] for prefix, count in left.items() if count < math.inf)
         self._arrived, self._recent = set(), []
+
+    def _check_shape(self, prefix: bytes) -> bool:
+        """Refuse to lose a stored default. Report whether all entries of the shape load if some do."""
+        shape, defaults = self._shape(self._store.read(SHAPES)[prefix]), self._store.read(DEFAULTS)
+        alike = True
+        for name, old in shape.names.items():
+            if not isinstance(cls := self._codec.resolve(name, shape.module), type):
+                continue
+            now, present = layout(cls), new_defaults(cls, old)
+            pinned = {key[2]: defaults[key] for key in defaults if key[:2] == (prefix, name)}
+            unpinned = set(now) - set(old) - pinned.keys()
+            # Neither __setstate__ nor the constructor of a named tuple gets to see a stored default.
+            migrates = bool(unpinned) or self._codec.allowed.migrates(cls)
+            for field, stored in pinned.items():
+                if field not in now:
+                    is_lost = migrates
+                else:
+                    is_lost = issubclass(cls, tuple) and (
+                        field not in present or self._load(stored) != present[field]()
+                    )
+                if is_lost:
+                    raise UnpicklingError(
+                        f"older entries have {cls.__qualname__}.{field} only as a default, which this version would "
+                        "lose: first let a method of the previous version, not a read_only one, touch all entries"
+                    )
+            lacks_default = has_fields(cls) and not all(f in present and _constant(present[f]) for f in unpinned)
+            alike = alike and set(old) <= set(now) and not lacks_default
+        return alike
 
     def check_key(self, key: object) -> None:
         """Keys stay loaded, so they must not depend on the version of the application."""

@@ -32,6 +32,9 @@ class _NoRecord:
 def new_defaults(cls: type, old: list[str]) -> dict[str, Callable[[], object]]:
     """Return how to make the defaults of the fields that a class has gained. Those that need a record raise."""
     fields = _fields(cls).items()
+    if issubclass(cls, tuple):  # its constructor applies them
+        constants = getattr(cls, "_field_defaults", {})
+        return {name: functools.partial(constants.get, name) for name in constants if name not in old}
     return {name: functools.partial(default, _NoRecord()) for name, default in fields if default and name not in old}
 
 
@@ -45,6 +48,10 @@ def layout(cls: Any) -> list[str]:
     codes = (getattr(vars(base).get("__init__"), "__code__", None) for base in cls.__mro__)
     steps = (step for code in codes if code for step in dis.get_instructions(code))
     return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
+
+
+def has_fields(cls: type) -> bool:
+    return bool(_fields(cls))
 
 
 def _stable_repr(value: object) -> str:
