@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
@@ -29,12 +30,34 @@ const (
 func (r *Report) MeasureRecovery() {
 	limits, known := r.normalLimits()
 	degraded := slices.DeleteFunc(limits.withoutTail(r.Intervals), func(v Interval) bool { return limits.hold(v, r.Load) })
+	degraded = append(degraded, r.silences(limits)...)
+	slices.SortStableFunc(degraded, func(a, b Interval) int { return cmp.Compare(a.To, b.To) })
 	for i, f := range r.Faults {
 		r.Faults[i].RecoveryMS = nil
 		if known {
 			r.Faults[i].RecoveryMS = new(r.recovery(f, degraded, limits))
 		}
 	}
+}
+
+// silences returns the unusually long periods in which a closed loop got no reply.  For a slow method,
+// no single interval expects enough replies to be starved.
+func (r *Report) silences(limits serviceLimits) (long []Interval) {
+	if len(r.Faults) == 0 || r.Load.asked(0) != nil || limits.closedRate == 0 {
+		return nil
+	}
+	normal, from := minExpected/limits.closedRate, 0.0
+	for _, v := range r.Intervals {
+		switch {
+		case v.replies() > 0:
+			from = v.To
+		case v.To <= r.Faults[0].At:
+			normal = max(normal, v.To-from)
+		case v.To <= r.Load.DurationS && v.To-from > degradedFactor*normal:
+			long = append(long, Interval{From: from, To: v.To})
+		}
+	}
+	return long
 }
 
 // serviceLimits separate normal intervals from degraded ones.

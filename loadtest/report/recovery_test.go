@@ -71,3 +71,21 @@ func TestRecoveryAfterHealing(t *testing.T) {
 		}
 	}
 }
+
+// No single interval expects enough replies of a slow method, and its latency does not double.
+func TestRecoveryOfASlowMethod(t *testing.T) {
+	t.Parallel()
+	for outage, want := range map[int]float64{0: 0, 27: 2900} {
+		r := &Report{Schema: Schema, Load: Load{DurationS: 20}, Total: Phase{To: 20}, Faults: []Fault{{At: 6}}}
+		for i := range 200 {
+			v := Interval{From: float64(i) / 10, To: float64(i+1) / 10}
+			if i%3 == 2 && (i < 60 || i >= 60+outage) {
+				v.Counts = Counts{Good: 1, GapMS: 3000, Latency: Latency{P50: 3e6, P99: 3e6, Max: 3e6}}
+			}
+			r.Intervals = append(r.Intervals, v)
+		}
+		if r.MeasureRecovery(); *r.Faults[0].RecoveryMS != want {
+			t.Errorf("%d intervals of outage: got %v ms, want %v", outage, *r.Faults[0].RecoveryMS, want)
+		}
+	}
+}

@@ -246,7 +246,14 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 		c.g.journal.Note(id, res.Fate)
 	}
 	if due < 0 { // warm-up
-		if end > 0 && c.shard != nil && res.failure() == "" {
+		if end <= 0 || c.shard == nil {
+			return end
+		}
+		if c.g.backlog == nil { // in a closed loop, no later call of this caller has noted its wait
+			c.gap.begin(0)
+			c.gap.failed()
+		}
+		if res.failure() == "" {
 			c.shard.warm(c.g.names[work], end, c.gap.warm(end))
 		}
 		return end

@@ -319,3 +319,15 @@ func TestRunRefuses(t *testing.T) {
 		})
 	}
 }
+
+func TestGapThatBeginsInTheWarmup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		back := time.Now().Add(8 * time.Second)
+		works := work("call", func(ctx context.Context) Result { return pause(ctx, max(time.Until(back), 50*time.Millisecond)) })
+		_, rec := measure(t, Load{Callers: 2, Warmup: time.Second, For: 10 * time.Second}, works, RecorderOptions{})
+		if got := rec.Total.Gap; !near(int64(got), 7*time.Second) {
+			t.Errorf("got a gap of %v, want 7s", got)
+		}
+	})
+}
