@@ -114,7 +114,7 @@ func TestCalculator(t *testing.T) {
 // TestGeneratedStubs: Python's type hints are Python.
 func TestGeneratedStubs(t *testing.T) {
 	t.Parallel()
-	stubs := []string{"../../gen/testdata/kinds/kinds.pyi", "../../gen/testdata/kinds/shelf.pyi", "../../../examples/calculator/calculator.pyi"}
+	stubs := []string{"../../cli/gen/testdata/kinds/kinds.pyi", "../../cli/gen/testdata/kinds/shelf.pyi", "../../../examples/calculator/calculator.pyi"}
 	for i := range stubs {
 		path, err := filepath.Abs(stubs[i])
 		if err != nil {

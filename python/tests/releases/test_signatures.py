@@ -18,9 +18,18 @@ def breakages(old_path, new_path):
         breakage.explain()
         for breakage in griffe.find_breaking_changes(old, new)
         # The "value" of an instance attribute is the source text that __init__ assigns.
-        if breakage.kind is not griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE
-        or breakage.obj.labels != {"instance-attribute"}
+        if (breakage.kind, breakage.obj.labels) != (griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE, {"instance-attribute"})
+        and not is_moved_private_base(breakage)
     ]
+
+
+def is_moved_private_base(breakage):
+    """The members that a class inherits from it are still compared."""
+    if breakage.kind is not griffe.BreakageKind.CLASS_REMOVED_BASE:
+        return False
+    [old] = breakage.old_value
+    names = {base.canonical_name for base in breakage.obj.bases}
+    return old.canonical_path.startswith("pyro_cluster._") and old.canonical_name in names
 
 
 @pytest.mark.parametrize("release", PACKAGES)

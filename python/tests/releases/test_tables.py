@@ -84,11 +84,13 @@ def test_tables_outlive_the_upgrade_of_the_nodes(tmp_path):
         nodes._program = str(program(TODAY))
         nodes.start(0)
         count, deadline = 1, time.monotonic() + BOUND
-        while "its tables have" not in nodes.run("replicate", "status", "bank"):  # the log format has risen
+        released = [program(RELEASE), "--ns", nodes.address, "replicate"]
+        # It reads the whole state until the log format has risen, and a delta was committed.
+        while subprocess.run([*released, "state", "bank"], capture_output=True, check=False).returncode == 0:
             assert bank.deposit() == (count := count + 1) and time.monotonic() < deadline
         assert bank.deposit() == count + 1
-        command = [program(RELEASE), "replicate", "end", "bank", "--force", "--file", tmp_path / "state"]
-        old = subprocess.run([*command, "--ns", nodes.address], capture_output=True, text=True, check=False)
+        command = [*released, "end", "bank", "--force", "--file", tmp_path / "state"]
+        old = subprocess.run(command, capture_output=True, text=True, check=False)
         assert old.returncode and "upgrade this client" in old.stderr
         nodes.run("replicate", "resume", "bank")
         assert bank.deposit() == count + 2
