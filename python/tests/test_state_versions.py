@@ -1,5 +1,6 @@
 """Loading a state that another version of the classes has saved."""
 
+import pickle
 import re
 import sys
 import types
@@ -209,3 +210,8 @@ def test_key_with_a_new_field_is_found(define):
 def test_records_of_the_package_load_from_where_they_were():
     allowed = AllowList(object, [pc.Holder])
     assert allowed.resolve("pyro_cluster._lock", "Holder") is pc.Holder
+
+
+@pytest.mark.parametrize(("module", "name"), [("_names", "Change"), ("_lock", "Holder"), ("_subscribe", "Event")])
+def test_pickles_of_release_03_find_the_records_of_the_package(module, name):
+    assert pickle.loads(f"cpyro_cluster.{module}\n{name}\n.".encode()) is getattr(pc, name)

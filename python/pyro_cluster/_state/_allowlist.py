@@ -8,6 +8,7 @@ import importlib
 import importlib.util
 import pickle
 import site
+import sys
 import sysconfig
 import zoneinfo
 from collections.abc import Callable, Iterable
@@ -58,6 +59,7 @@ _STANDARD = {
 
 # Where release 0.3 had Change, Holder and Event.
 _MOVED = {f"pyro_cluster.{name}": f"pyro_cluster._services.{name}" for name in ("_names", "_lock", "_subscribe")}
+sys.modules.update({old: importlib.import_module(new) for old, new in _MOVED.items()})  # for users' own pickles
 
 
 class AllowList:
