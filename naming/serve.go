@@ -22,7 +22,9 @@ import (
 type ServeOptions struct {
 	Address string // address to listen on; empty means localhost:0
 	Daemon  core.DaemonOptions
-	Object  expose.Options // options for each object
+	// Object has the options of all objects.  Its Params, Oneway, Contracts and Docs apply to the
+	// objects that have the method.
+	Object expose.Options
 	// Group, if not nil, makes each object a member of the group with its name until Serve returns.
 	// Its contract must match the group's ([ErrDisagreement]).  Nil registers each object under its
 	// name.
@@ -55,6 +57,10 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	if opts.Health != nil && opts.Group == nil {
 		return errors.New("naming: serve: Health requires Group")
 	}
+	options, err := optionsByObject(objects, opts.Object)
+	if err != nil {
+		return err
+	}
 	stats := newMeters(objects, opts.Daemon.Observer)
 	if opts.Group != nil {
 		opts.Daemon.Observer = stats
@@ -65,13 +71,13 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	}
 	uris := make(map[string]python.URI, len(objects))
 	for _, name := range slices.Sorted(maps.Keys(objects)) {
-		if uris[name], err = d.Register(name, objects[name], opts.Object); err != nil {
+		if uris[name], err = d.Register(name, objects[name], options[name]); err != nil {
 			return errors.Join(fmt.Errorf("naming: serve %q: %w", name, err), d.Close())
 		}
 	}
 	served := make(chan error, 1)
 	go func() { served <- d.Serve(context.WithoutCancel(ctx)) }() // serve before the names are visible
-	withdraw, err := publish(ctx, objects, uris, stats, opts)
+	withdraw, err := publish(ctx, objects, options, uris, stats, opts)
 	if err == nil {
 		if opts.Ready != nil {
 			opts.Ready(uris)
@@ -126,7 +132,7 @@ func listen(ctx context.Context, address string, opts core.DaemonOptions) (*core
 
 // publish registers the objects.  withdraw removes those that joined a group, and must be called
 // even after an error.
-func publish(ctx context.Context, objects map[string]any, uris map[string]python.URI, stats *meters, opts ServeOptions) (withdraw func(context.Context) error, err error) {
+func publish(ctx context.Context, objects map[string]any, options map[string]expose.Options, uris map[string]python.URI, stats *meters, opts ServeOptions) (withdraw func(context.Context) error, err error) {
 	ns, err := Locate(ctx, opts.Nodes, opts.Client)
 	if err != nil {
 		return func(context.Context) error { return nil }, err
@@ -150,7 +156,7 @@ func publish(ctx context.Context, objects map[string]any, uris map[string]python
 	for name, uri := range uris {
 		m := newMember{uri, *opts.Group}
 		if m.Contract == nil {
-			if m.Contract, err = contractOfObject(objects[name], opts.Object); err != nil {
+			if m.Contract, err = contractOfObject(objects[name], options[name]); err != nil {
 				return withdraw, fmt.Errorf("naming: serve %q: %w", name, err)
 			}
 		}
