@@ -114,6 +114,7 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	}); err != nil {
 		return &LocalError{Err: fmt.Errorf("core: handshake: %w", err)}
 	}
+	size := len(c.Out)
 	m, err := c.exchange(ctx, true)
 	if err == nil {
 		err = c.connected(m, validate)
@@ -123,6 +124,10 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	}
 	if e, ok := errors.AsType[*TransportError](err); ok {
 		err = e.Err
+		if size > maxConnectBytes && ctx.Err() == nil && err != context.DeadlineExceeded {
+			// A server that hangs up while the rest is on the way loses its refusal.
+			err = fmt.Errorf("the handshake has %d bytes with its credentials, and a server in Go takes %d: %w", size, maxConnectBytes, err)
+		}
 	}
 	return &TransportError{Endpoint: c.endpoint, Op: opHandshake, Err: err}
 }

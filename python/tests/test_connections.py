@@ -198,6 +198,12 @@ def test_the_handshake_is_copied(cluster, daemon, mailbox):
     assert set(seen) == {"ann"}
 
 
+def test_a_huge_handshake_is_named_as_the_cause(connect, shared_cluster):
+    node = f"PYRO:Pyro.NameServer@{shared_cluster.address.split(',')[0]}"
+    with connect(shared_cluster.address, timeout=2) as cluster, pytest.raises(pc.NotExecuted, match="too large"):
+        cluster.proxy(node, handshake="x" * (16 << 20)).ping()
+
+
 def test_a_refused_call_leaves_its_slot_to_open_sessions(connect, shared_cluster, daemon, mailbox):
     refused = threading.Event()
 

@@ -13,7 +13,7 @@ from .. import _contract
 from .._codec import _codes, _remote_exceptions, _values
 from .._codec._encoding import PACKED, ClientCodec
 from .._codec._values import Serializer
-from .._codec._wire import HEADER_SIZE, Message, encode
+from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode
 from .._io._runtime import RemoteStopIteration, Stream, is_deadline
 from .._settings import _token
 
@@ -71,8 +71,14 @@ class Connection:
         annotations = {"PCAB": b"\0", "PCNS": b"", PACKED: b""}
         if token:
             annotations[_token.ANNOTATION] = token
-        await self.stream.send(self._encode(protocol.MSG_CONNECT, 0, payload, annotations, None), deadline)
-        reply = await self._read(deadline)
+        try:
+            await self.stream.send(self._encode(protocol.MSG_CONNECT, 0, payload, annotations, None), deadline)
+            reply = await self._read(deadline)
+        except ConnectionError as error:
+            if len(payload) <= MAX_HANDSHAKE_BYTES:
+                raise
+            # Its refusal is lost if it hangs up while the rest is on the way.
+            raise Refused(f"the server hung up on a handshake of {len(payload):,} bytes: is that too large?") from error
         try:
             answer = serializers.serializers_by_id[reply.serializer_id].loads(reply.data)
             if reply.type == protocol.MSG_CONNECTOK:

@@ -19,6 +19,7 @@ _LARGE = 128 << 10
 
 PREFIX = b"PYRO" + PROTOCOL_VERSION.to_bytes(2, "big")
 HEADER_SIZE = _HEADER.size
+MAX_HANDSHAKE_BYTES = 64 << 10  # by default, at a Python server
 
 
 def encode(

@@ -16,6 +16,7 @@ from typing import Any
 from Pyro5 import config, errors, protocol, serializers, socketutil
 
 from .._codec._encoding import PACKED
+from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._io._runtime import reset_after_fork
 from .._settings import _token
 from ._capacity import ShuttingDown
@@ -31,7 +32,6 @@ if sys.platform != "win32":
 log = logging.getLogger("pyro_cluster.serve")
 
 MAX_CONNECTIONS = 10_000
-MAX_HANDSHAKE_BYTES = 64 << 10
 _HANDSHAKE_TIMEOUT = 10.0
 _REFUSAL_TIMEOUT = 1.0  # for a handshake beyond max_connections
 _SPARE_FILES = 12  # few enough for 1,000 clients within the common limit of 1,024

@@ -16,6 +16,7 @@ from .._client import _aio_cluster
 from .._client._cluster import Cluster
 from .._client._core import DEFAULT_TIMEOUT
 from .._client._shared_cluster import shared_cluster
+from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._contract import announce, contract_of
 from .._interceptor import Interceptor, check_interceptors
 from .._io._runtime import reset_after_fork
@@ -25,7 +26,7 @@ from .._state._replica_state import MAX_TABLE_BYTES
 from . import _health
 from ._address import choose_address
 from ._capacity import MAX_ABANDONED, Capacity
-from ._daemon import MAX_CONNECTIONS, MAX_HANDSHAKE_BYTES, Daemon
+from ._daemon import MAX_CONNECTIONS, Daemon
 from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation
 from ._guard import Guard
