@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
@@ -59,5 +61,12 @@ func preflight(ctx context.Context, timeout time.Duration, call func(context.Con
 		case <-ctx.Done():
 			return err
 		}
+	}
+}
+
+// doubtOneway warns if the method to call sends no reply.
+func (r *run) doubtOneway(ctx context.Context, member python.URI) {
+	if meta, err := r.target.metadata(ctx, member); err == nil && slices.Contains(meta.Oneway, r.cfg.method) {
+		r.problem(false, "%s is a one-way method: the figures are those of sending the calls, not of running them", r.cfg.method)
 	}
 }

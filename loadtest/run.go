@@ -225,6 +225,9 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 			}
 			return on, nil, fmt.Errorf("preflight %s: %w", w, err)
 		}
+		if w.Kind == workCall {
+			r.doubtOneway(ctx, members[0].URI)
+		}
 	}
 	return on, members, r.checkLedger(ctx, members)
 }

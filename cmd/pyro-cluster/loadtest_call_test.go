@@ -32,6 +32,10 @@ class Shop:
     def export(self):
         yield 1
 
+    @pyro.oneway
+    def mail(self):
+        pass
+
 daemon = pyro.Daemon("127.0.0.1")
 pyro.Proxy(sys.argv[1]).register("shop", daemon.register(Shop()))
 print("serving", flush=True)
@@ -70,6 +74,12 @@ func TestLoadtestCallWithEachClient(t *testing.T) {
 			}
 			if r := cli(t, args("export")...); r.code == exitOK || !strings.Contains(r.stderr, "returns an iterator") {
 				t.Errorf("a generator: exit %d, %s; want a refusal", r.code, r.stderr)
+			}
+			if client != "go" {
+				return
+			}
+			if r := cli(t, append(args("mail"), "--rate", "10")...); !strings.Contains(r.stdout, "mail is a one-way method") {
+				t.Errorf("a one-way method: exit %d, %s%s; want a warning", r.code, r.stdout, r.stderr)
 			}
 		})
 	}
