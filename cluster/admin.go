@@ -31,7 +31,7 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	return members, nil
 }
 
-// LeaderAddress returns the address at which clients reach the node that leads.  It returns "" if
+// LeaderAddress returns the address at which clients reach the leader.  It returns "" if
 // this node leads, or knows no leader.
 func (n *Node) LeaderAddress() string {
 	if n.IsLeader() {

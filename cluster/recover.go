@@ -16,7 +16,7 @@ import (
 // should one come back after all.
 //
 // The directory keeps its kind of log store.  Its previous content moves to the subdirectory old.
-// A crash in the midst leaves a directory that no node starts on, with the data in old.
+// A crash halfway leaves a directory that no node starts on, with the data in old.
 func Recover(dir string) (id Identity, old string, err error) {
 	d := storage.DirAt(dir)
 	if err := d.LockExisting(); err != nil {

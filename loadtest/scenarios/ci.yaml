@@ -1,4 +1,4 @@
-# Short enough for every change: a replica and the leading node are killed under load, and no call may run twice or be lost.
+# Short enough for every change: a replica and the leader are killed under load, and no call may run twice or be lost.
 name: ci
 spawn: nodes=3,replicas=3
 work: add=3,echo:1KiB=1

@@ -1,4 +1,4 @@
-# What callers see when a replica dies, when the leading node dies, and when a replica hangs:
+# What callers see when a replica dies, when the leader dies, and when a replica hangs:
 #
 #   pyro-cluster loadtest run --scenario loadtest/scenarios/failover.yaml --html failover.html
 #

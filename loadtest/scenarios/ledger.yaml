@@ -1,5 +1,5 @@
 # Calls that run once, whatever happens to servers, nodes and connections: each one ends with an answer, and has run once.  Every 4 seconds
-# one replica is killed, one hangs, one is restarted and one loses what is sent to it; messages are cut, and the leading node dies.  The seed chooses them.
+# one replica is killed, one hangs, one is restarted and one loses what is sent to it; messages are cut, and the leader dies.  The seed chooses them.
 # Three of the four replicas may be away at a time, if it takes long to start them.
 # For ten million calls: --rate 10000 --duration 1000s
 name: ledger

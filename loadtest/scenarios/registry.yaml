@@ -1,4 +1,4 @@
-# The name server itself: lookups and registrations while the leading node is killed, hangs, and is cut off.
+# The name server itself: lookups and registrations while the leader is killed, hangs, and is cut off.
 name: registry
 spawn: nodes=3,replicas=1
 work: lookup=9,register=1

@@ -112,7 +112,7 @@ class LocalCluster:
         return ",".join(self.addresses)
 
     def leader(self) -> int:
-        """Return the node that leads. Waits for an election."""
+        """Return the leader. Waits for an election."""
         deadline = time.monotonic() + _TIMEOUT
         while True:
             if len(self._awake()) <= self._size // 2:
@@ -125,7 +125,7 @@ class LocalCluster:
             time.sleep(0.05)
 
     def kill_leader(self) -> int:
-        """Kill the node that leads, and return it."""
+        """Kill the leader, and return it."""
         node = self.leader()
         self.kill(node)
         return node

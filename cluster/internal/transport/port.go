@@ -32,7 +32,7 @@ type Config struct {
 	Listen    string // host:port; port 0 picks one
 	Advertise string // empty means the address that Listen has bound
 	TLS       TLS
-	Timeout   time.Duration // idle deadline in the midst of one of raft's requests
+	Timeout   time.Duration // idle deadline during one of raft's requests
 	Logger    *slog.Logger
 	Network   Network
 	// Cut, if not nil, refuses all new connections while it returns true.  It is for tests.

@@ -29,7 +29,7 @@ type Server struct {
 	// Quick reports whether requests of a kind never block.  The reading goroutine handles those
 	// itself, and each other request gets a goroutine.
 	Quick   func(RequestKind) bool
-	Timeout time.Duration // of writing a response, and the idle deadline in the midst of a request
+	Timeout time.Duration // of writing a response, and the idle deadline during a request
 }
 
 // maxErrorBytes bounds the text of an error in a response.

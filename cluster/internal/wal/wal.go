@@ -360,7 +360,7 @@ func (l *Log) DeleteRange(low, high uint64) error {
 	case low <= first:
 		return l.deleteUpTo(high)
 	}
-	return fmt.Errorf("journal: entries %d to %d are in the midst of the log", low, high)
+	return fmt.Errorf("journal: entries %d to %d are in the middle of the log", low, high)
 }
 
 // deleteUpTo deletes the first entries, and leaves some.

@@ -73,14 +73,14 @@ func play(ctx context.Context, s *stage.Stage) error {
 	}
 	restart := func(ctx context.Context) error { return killed.Start(ctx) }
 	err := s.Play(ctx, nil,
-		stage.Scene{At: 3 * time.Second, What: "kill -9 of a manager in the midst of a job", Do: func(ctx context.Context) error { return strike(ctx, true) }},
+		stage.Scene{At: 3 * time.Second, What: "kill -9 of a manager during a job", Do: func(ctx context.Context) error { return strike(ctx, true) }},
 		stage.Scene{At: 6 * time.Second, What: "the manager starts again", Do: restart},
-		stage.Scene{At: 8 * time.Second, What: "kill -9 of a machine in the midst of a job", Do: func(ctx context.Context) error { return strike(ctx, false) }},
+		stage.Scene{At: 8 * time.Second, What: "kill -9 of a machine during a job", Do: func(ctx context.Context) error { return strike(ctx, false) }},
 		stage.Scene{At: 14 * time.Second, What: "the machine starts again", Do: restart},
-		stage.Scene{At: 16 * time.Second, What: "kill -9 of the node that passes orders on", Do: s.KillFirst},
+		stage.Scene{At: 16 * time.Second, What: "kill -9 of the node that routes orders", Do: s.KillFirst},
 		stage.Scene{At: 19 * time.Second, What: "the node starts again", Do: s.StartNode},
-		stage.Scene{At: 21 * time.Second, What: "kill -9 of the leading node", Do: s.KillLeader},
-		stage.Scene{At: 24 * time.Second, What: "the operators go home"})
+		stage.Scene{At: 21 * time.Second, What: "kill -9 of the Raft leader", Do: s.KillLeader},
+		stage.Scene{At: 24 * time.Second, What: "the end"})
 	if err := errors.Join(err, s.EndUsers()); err != nil {
 		return err
 	}

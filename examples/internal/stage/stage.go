@@ -230,7 +230,7 @@ func (p *Program) launch() (*spawn.Process, error) {
 	return spawn.Start(p.Name, cmd)
 }
 
-// KillLeader kills the node that leads. It waits for the end of an election.
+// KillLeader kills the leader. It waits for the end of an election.
 func (s *Stage) KillLeader(ctx context.Context) error {
 	leader, err := s.Leader(ctx)
 	for err != nil && ctx.Err() == nil {
@@ -262,7 +262,7 @@ func (s *Stage) StartNode(ctx context.Context) error {
 	return s.Nodes.AwaitReady(ctx, s.killed)
 }
 
-// Leader returns the address of the node that leads. It is safe for concurrent use.
+// Leader returns the address of the leader. It is safe for concurrent use.
 func (s *Stage) Leader(ctx context.Context) (string, error) {
 	nodes, err := s.Names.Nodes(ctx)
 	if err != nil {

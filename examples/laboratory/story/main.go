@@ -54,10 +54,10 @@ func play(ctx context.Context, s *stage.Stage) error {
 			return leader.Signal(spawn.Pause)
 		}},
 		stage.Scene{At: 13 * time.Second, What: "it goes on", Do: func(context.Context) error { return leader.Signal(spawn.Resume) }},
-		stage.Scene{At: 15 * time.Second, What: "kill -9 of the leading node", Do: s.KillLeader},
+		stage.Scene{At: 15 * time.Second, What: "kill -9 of the Raft leader", Do: s.KillLeader},
 		stage.Scene{At: 18 * time.Second, What: "the node starts again", Do: s.StartNode},
 		stage.Scene{At: 20 * time.Second, What: "kill -9 of all servers, which start again", Do: stage.Restart(servers...)},
-		stage.Scene{At: 24 * time.Second, What: "the people go home"})
+		stage.Scene{At: 24 * time.Second, What: "the end"})
 	if err := errors.Join(err, s.EndUsers()); err != nil {
 		return err
 	}

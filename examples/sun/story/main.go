@@ -89,7 +89,7 @@ func tell(ctx context.Context, s *stage.Stage) error {
 			return err
 		}},
 		stage.Scene{At: 20 * time.Second, What: "the first darkroom goes on, beside the second one", Do: func(context.Context) error { return darkroom.Signal(spawn.Resume) }},
-		stage.Scene{At: 23 * time.Second, What: "the node that leads is killed", Do: s.KillLeader},
+		stage.Scene{At: 23 * time.Second, What: "the leader is killed", Do: s.KillLeader},
 		stage.Scene{At: 26 * time.Second, What: "the end"},
 	); err != nil {
 		return err

@@ -60,7 +60,7 @@ func tell(ctx context.Context, s *stage.Stage) error {
 		stage.Scene{At: 16 * time.Second, What: "a replica of the book is killed and started again", Do: stage.Restart(floor["book 1"])},
 		stage.Scene{At: 19 * time.Second, What: "all replicas of the book are killed and started again", Do: stage.Restart(floor["book 1"], floor["book 2"], floor["book 3"])},
 		stage.Scene{At: 23 * time.Second, What: "the server of the spreadsheets is killed and started again", Do: stage.Restart(floor["credit 1"])},
-		stage.Scene{At: 26 * time.Second, What: "the node that leads is killed", Do: s.KillLeader},
+		stage.Scene{At: 26 * time.Second, What: "the leader is killed", Do: s.KillLeader},
 		stage.Scene{At: 30 * time.Second, What: "the end"},
 	); err != nil {
 		return err
