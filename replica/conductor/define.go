@@ -164,13 +164,15 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 			}
 		}
 		ours := anyMember || d.isThatOf(&last)
+		stuck := ours && last.Starting && last.Trouble != ""
 		switch {
 		case ours && (works && all || last.Group != "" && len(last.Members) == 0):
 			b, err := json.Marshal(last)
 			return string(b), true, err
-		case ours && last.Starting && last.Trouble != "":
+		// An unchanged definition has worked before.  After a restore its members need time to join again.
+		case (!stuck || d == nil) && deadline.Sleep(ctx, 4*pollInterval):
+		case stuck:
 			return "", false, python.ValueError.New("%s cannot start: %s", name, last.Trouble)
-		case deadline.Sleep(ctx, 4*pollInterval):
 		case !ours:
 			return "", true, python.PyroError.New("another client has changed the members of %s meanwhile", name)
 		case works:

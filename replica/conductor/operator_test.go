@@ -89,6 +89,30 @@ func TestSuspendedObjectRefusesCalls(t *testing.T) {
 	})
 }
 
+// A backup without events has no state, and the members that it lists may not admit the leader yet.
+func TestResumeWaitsForFirstState(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.mustOperate("suspend", nil, "bank")
+		topic, _ := w.nodes["a"].LocalView().Topic(topicOf("bank"))
+		if _, err := w.nodes["a"].Apply(w.Context(), fsm.Command{Kind: fsm.KindPurge, Name: topic.Name, Number: topic.Last + 1}); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range w.members {
+			m.kill()
+		}
+		if err := w.operateAt("resume", nil, "bank"); err == nil || !strings.Contains(err.Error(), "cannot start") {
+			t.Errorf("without members: got %v, want the cause", err)
+		}
+		resumed := make(chan error, 1)
+		go func() { resumed <- w.operateAt("resume", nil, "bank") }()
+		time.Sleep(2 * time.Second)
+		w.start("x")
+		if err := <-resumed; err != nil {
+			t.Errorf("a member returns in time: got %v", err)
+		}
+	})
+}
+
 // The status of an object that all members have left says why its calls fail.
 func TestStatusOfEmptyGroup(t *testing.T) {
 	inWorld(t, func(w *world) {
