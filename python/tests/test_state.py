@@ -8,7 +8,9 @@ import decimal
 import enum
 import fractions
 import functools
+import gc
 import importlib
+import io
 import ipaddress
 import logging
 import pathlib
@@ -303,12 +305,14 @@ def test_local_attribute_may_share_only_what_is_constant(settings):
 
 class Closing(WithLocal):
     def __del__(self):
-        getattr(self, "local", []).append("closed")
+        self.local.close()
 
 
+@pytest.mark.filterwarnings("error::pytest.PytestUnraisableExceptionWarning")
 def test_discarded_copy_closes_nothing():
-    initial = Closing(lambda _: [])
+    initial = Closing(lambda _: io.BytesIO())
     codec, obj = served(initial)
     codec.discard(obj)
     del obj
-    assert initial.local == []
+    gc.collect()
+    assert not initial.local.closed

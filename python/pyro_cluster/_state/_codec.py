@@ -55,6 +55,7 @@ class StateCodec:
         self._shared: dict[str, str] = {}  # saved attributes, each with a local one that refers to it even then
         if self._local:
             self._find_links(pristine)
+        self.discard(pristine)
 
     def dump(self, obj: object) -> bytes:
         """Return the state of ``obj``. Raises TypeError unless it loads again."""
@@ -96,17 +97,19 @@ class StateCodec:
         return ValueError(f"cannot load the state as {self._class.__qualname__}: {problem}")
 
     def discard(self, obj: object) -> None:
-        """Take the local attributes from a loaded object, so that its ``__del__`` cannot close them."""
-        initial, present = attributes(self._initial), attributes(obj)
-        for name in self._local & present.keys() if hasattr(self._class, "__del__") else ():
-            if present[name] is initial.get(name):
-                object.__delattr__(obj, name)
+        """Give a copy stand-ins for the local attributes, so that its ``__del__`` neither closes nor misses them."""
+        if hasattr(self._class, "__del__"):
+            present = attributes(obj)
+            for name, value in attributes(self._initial).items():
+                if name not in present or (name in self._local and present[name] is value):
+                    object.__setattr__(obj, name, _Withdrawn())
 
     def _pickle(self, obj: object, tables: References | None) -> Pickle:
         try:
             pickled = _pickle_with(obj, tables)
             if pickled.data != self._verified:
-                _, classes = self._unpickle_object(pickled.data, None, tables.open if tables else None)
+                trial, classes = self._unpickle_object(pickled.data, None, tables.open if tables else None)
+                self.discard(trial)
                 self._fields = {name: layout(cls) for name, cls in classes.items() if layout(cls)}
         except Exception as error:
             name = self._class.__qualname__
@@ -230,6 +233,16 @@ class StateCodec:
             except Exception:  # noqa: BLE001 - __reduce__ and __setstate__ may raise anything
                 culprits.append(name)
         return culprits
+
+
+class _Withdrawn:
+    """Takes the place of a file or connection in a discarded object, for its ``__del__`` to close."""
+
+    def __bool__(self) -> bool:
+        return False
+
+    def close(self) -> None:
+        pass
 
 
 class _Unpickler(pickle.Unpickler):
