@@ -88,13 +88,14 @@ cross: ## check that the program and the tests compile for macOS and Windows
 	GOOS=windows $(GO) vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
 	GOOS=windows $(GO) build -o bin/cross/ ./cmd/pyro-cluster
 
-# This test moves gigabytes, which takes the race detector minutes.
-BULKY = TestOverloadSparesRegistry
+# These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
+BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
 .PHONY: test-long
 test-long: venv ## the tests that "make test" shortens or leaves out, at their full size
-	$(RACE) scripts/test-long.sh $(RACEFLAGS) -skip $(BULKY)
-	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run $(BULKY) ./cluster
+	$(RACE) scripts/test-long.sh Long $(RACEFLAGS) -skip '$(BULKY)'
+	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test" has a tenth of them under the race detector
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest
 	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
 
 .PHONY: test-conformance
@@ -107,10 +108,14 @@ test-python-oldest test-python-newest: test-python-%: build
 	@scripts/python.sh $*
 	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) --ignore python/tests/releases --ignore python/tests/replicate --ignore python/tests/postgres
 
-.PHONY: test-faults
+.PHONY: test-faults faults-simulation faults-python
 test-faults: build venv ## nodes, servers and hosts of agents as real processes that are killed and paused
 	$(RACE) go test $(RACEFLAGS) $(FAULTS)
-	$(RACE) scripts/in-memory.sh go test $(RACEFLAGS) ./internal/e2e/simulation
+	@$(MAKE) --no-print-directory -j2 faults-simulation faults-python
+# The first only computes, in simulated time, and the second mostly waits.
+faults-simulation:
+	$(RACE) nice -n 19 scripts/in-memory.sh go test $(RACEFLAGS) ./internal/e2e/simulation
+faults-python:
 	$(PYTEST) -m faults
 
 .PHONY: test-tools

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
@@ -208,6 +209,7 @@ func TestCalibrateDefaults(t *testing.T) {
 }
 
 func TestCalibrateOutage(t *testing.T) {
+	tier.Long(t)
 	eachModel(t, func(t *testing.T, m model) {
 		unit := max(m.service, 5*time.Millisecond) // an outage of 100 is well above the slack for noise
 		m.outageAt, m.outage = 30*unit, 100*unit
@@ -298,6 +300,7 @@ func TestCalibrateCapacity(t *testing.T) {
 }
 
 func TestSearchWithFaultsStaysBelowCapacity(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	m := model{service: 100 * time.Millisecond, workers: 4, outageAt: 2 * time.Second, outage: 2 * time.Second}
 	for slo, want := range map[string]float64{"p99<1h": 40, "recovery<=4s": 20} {
@@ -337,6 +340,7 @@ func TestOverloadCurve(t *testing.T) {
 
 // Rare slow calls are no effect of a fault, unless they stop being rare.
 func TestRecoveryAmidSlowCalls(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, test := range []struct {
 		rate, rare float64

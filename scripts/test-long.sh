@@ -1,12 +1,14 @@
 #!/bin/sh
-# Runs the tests that "make test" shortens or leaves out: those that call package internal/tier.
-# The arguments are flags for "go test".
+# Runs the tests that call a function of package internal/tier: Long, which "make test" leaves out, or Samples, which it
+# shortens.  The first argument is that name, and the others are flags for "go test".
 set -eu
 cd "$(dirname "$0")/.."
-files=$(grep -rl --include='*_test.go' --exclude-dir='.?*' 'pyro-cluster/internal/tier"' .)
-tests=$(awk '
+call="tier.${1:?usage: test-long.sh Long|Samples [FLAG...]}("
+shift
+files=$(grep -rlF --include='*_test.go' --exclude-dir='.?*' "$call" .)
+tests=$(awk -v call="$call" '
 	/^func / { name = $2; sub(/\(.*/, "", name) }
-	/tier\.(Long|Samples)\(/ {
+	index($0, call) {
 		if (name ~ /^Test/) print name
 		else { print FILENAME ":" FNR ": call package tier from the test function itself" >"/dev/stderr"; exit 1 }
 	}' $files)

@@ -4,7 +4,8 @@ package tier
 
 import "testing"
 
-// Long leaves a test to "make test-long".  It is for tests that fill a real limit, or kill processes.
+// Long leaves a test to "make test-long".  It is for tests that fill a real limit, kill processes, or simulate
+// many runs.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
