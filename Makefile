@@ -52,7 +52,7 @@ TOOLS = ./deploy/k8s/story/... ./internal/testutil/powercut/... ./loadtest/bench
 SERIAL_TOOLS = ./deploy/k8s ./internal/release/...
 
 .PHONY: test
-test: ## unit tests, clusters in one process, stock Python programs and the Python package, with the race detector, five minutes
+test: ## unit tests, clusters in one process, stock Python programs and the Python package, with the race detector, five to ten minutes
 	@$(MAKE) --no-print-directory -j2 build venv
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED))")
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) $(UNRACED)
