@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
@@ -17,6 +17,7 @@ const (
 	preflightTries     = 20
 	preflightSlowTries = 3 // if they outlast the timeout
 	preflightPause     = 25 * time.Millisecond
+	askTimeout         = 2 * time.Second // so that a member that hangs does not hold up the start
 )
 
 // hopeless reports whether a later successful call would not make up for err.
@@ -64,9 +65,18 @@ func preflight(ctx context.Context, timeout time.Duration, call func(context.Con
 	}
 }
 
-// doubtOneway warns if the method to call sends no reply.
-func (r *run) doubtOneway(ctx context.Context, member python.URI) {
-	if meta, err := r.target.metadata(ctx, member); err == nil && slices.Contains(meta.Oneway, r.cfg.method) {
-		r.problem(false, "%s is a one-way method: the figures are those of sending the calls, not of running them", r.cfg.method)
+// doubtOneway warns if the first member that answers sends no reply to the method.
+func (r *run) doubtOneway(ctx context.Context, members []failover.Member) {
+	for _, m := range members {
+		asking, cancel := context.WithTimeout(ctx, askTimeout)
+		meta, err := r.target.metadata(asking, m.URI)
+		cancel()
+		if err != nil {
+			continue
+		}
+		if slices.Contains(meta.Oneway, r.cfg.method) {
+			r.problem(false, "%s is a one-way method: the figures are those of sending the calls, not of running them", r.cfg.method)
+		}
+		return
 	}
 }

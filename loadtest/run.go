@@ -226,7 +226,7 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 			return on, nil, fmt.Errorf("preflight %s: %w", w, err)
 		}
 		if w.Kind == workCall {
-			r.doubtOneway(ctx, members[0].URI)
+			r.doubtOneway(ctx, members)
 		}
 	}
 	return on, members, r.checkLedger(ctx, members)
