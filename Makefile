@@ -42,8 +42,8 @@ RACE = GOGC=400 CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 suppressions="$(CURDIR)/
 RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
 QUICK = -m 'not faults and not install and not releases and not postgres'
-# The race detector makes these ten times slower.  The first has it in "make test-faults"; the others have no goroutines.
-UNRACED = ./internal/e2e/simulation ./internal/repocheck ./loadtest/report
+# The race detector makes these ten times slower, and they have no goroutines.
+UNRACED = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
 FAULTS = ./internal/e2e/chaos ./internal/e2e/agents ./internal/e2e/releases
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
@@ -51,14 +51,15 @@ TOOLS = ./deploy/k8s/story/... ./internal/testutil/powercut/... ./loadtest/bench
 # These tools do one thing at a time, and need no race detector.
 SERIAL_TOOLS = ./deploy/k8s ./internal/release/...
 
-.PHONY: test
-test: ## unit tests, clusters in one process, stock Python programs and the Python package, with the race detector, five to ten minutes
-	@$(MAKE) --no-print-directory -j2 build venv
-	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED))")
-	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) $(UNRACED)
-	$(GO) test $(TESTFLAGS) -run Alloc ./core ./failover ./metrics
-	scripts/in-memory.sh $(PYTEST) $(QUICK)
-	@echo 'Passed.  The slower tests are in: make test-long test-conformance test-faults test-tools'
+.PHONY: test quick-go quick-python
+test: ## unit tests, clusters in one process, and the Python package with real nodes and stock Pyro5, three minutes
+	@echo "Testing Go and Python side by side.  Each prints its results when it ends."
+	@$(MAKE) --no-print-directory --jobs=2 --keep-going --output-sync=target quick-go quick-python
+	@echo 'Passed.  The slower tests are in: make test-race test-long test-conformance test-faults test-tools'
+quick-go: build venv
+	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -v /internal/e2e)
+quick-python: build venv
+	scripts/in-memory.sh $(PYTEST) -n 3 $(QUICK)
 
 .PHONY: lint
 lint: venv ## formatting, vet, staticcheck; ruff, mypy
@@ -73,11 +74,20 @@ lint: venv ## formatting, vet, staticcheck; ruff, mypy
 venv:
 	@scripts/venv.sh
 
+.PHONY: cc
+cc:
+	@scripts/cc.sh
+
 .PHONY: clean
 clean: ## remove what the other targets made
 	rm -rf bin .venv .cache
 
 ##@ Slower tests, which .ci/run has too
+
+.PHONY: test-race
+test-race: cc venv ## the Go tests of "make test" and the quick end-to-end suites, with the race detector
+	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 \
+	  $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED) ./internal/e2e/simulation)")
 
 # What these test needs Linux, or a Python installation as Unix has it.
 UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
@@ -92,9 +102,9 @@ cross: ## check that the program and the tests compile for macOS and Windows
 BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
 .PHONY: test-long
-test-long: venv ## the tests that "make test" shortens or leaves out, at their full size
+test-long: cc venv ## the tests that "make test" shortens or leaves out, at their full size
 	$(RACE) scripts/test-long.sh Long $(RACEFLAGS) -skip '$(BULKY)'
-	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test" has a tenth of them under the race detector
+	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test-race" has a tenth of them under the race detector
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest
 	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
 
@@ -109,7 +119,7 @@ test-python-oldest test-python-newest: test-python-%: build
 	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) --ignore python/tests/releases --ignore python/tests/replicate --ignore python/tests/postgres
 
 .PHONY: test-faults faults-simulation faults-python
-test-faults: build venv ## nodes, servers and hosts of agents as real processes that are killed and paused
+test-faults: build cc venv ## nodes, servers and hosts of agents as real processes that are killed and paused
 	$(RACE) go test $(RACEFLAGS) $(FAULTS)
 	@$(MAKE) --no-print-directory -j2 faults-simulation faults-python
 # The first only computes, in simulated time, and the second mostly waits.
@@ -119,7 +129,7 @@ faults-python:
 	$(PYTEST) -m faults
 
 .PHONY: test-tools
-test-tools: venv ## the release tools, the Kubernetes manifests and the benchmark programs
+test-tools: cc venv ## the release tools, the Kubernetes manifests and the benchmark programs
 	$(RACE) go test $(RACEFLAGS) $(TOOLS)
 	$(GO) test $(TESTFLAGS) -timeout 20m $(SERIAL_TOOLS)
 

@@ -1,23 +1,18 @@
 #!/bin/sh
 # Makes .venv with stock Pyro, this checkout's pyro_cluster and its tools.  Does nothing if it is there and up to date.
-# On Debian as root it installs what is missing of python3, its venv module and the C compiler that `go test -race` needs.
-# Elsewhere it goes on without a C compiler: only `make test` needs one, and Go says so there.
+# On Debian as root it installs python3 and its venv module if they are missing.
 set -eu
 cd "$(dirname "$0")/.."
 want=$(cat internal/e2e/interop/requirements.txt python/requirements-dev.txt | cksum)
 [ "$(cat .venv/made-from 2>/dev/null || true)" = "$want" ] && exit 0
 
-missing=
-python3 -c 'import venv, ensurepip' 2>/dev/null || missing="python3 python3-venv"
-compiler=
-command -v cc >/dev/null 2>&1 || compiler="gcc libc6-dev"
-if [ -n "$missing$compiler" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1; then
+if ! python3 -c 'import venv, ensurepip' 2>/dev/null; then
+    if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null 2>&1; then
+        echo "venv.sh: missing: python3 python3-venv: install these packages and run it again" >&2
+        exit 1
+    fi
     apt-get update -q
-    # shellcheck disable=SC2086
-    DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends $missing $compiler
-elif [ -n "$missing" ]; then
-    echo "venv.sh: missing: $missing: install these packages and run it again" >&2
-    exit 1
+    DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends python3 python3-venv
 fi
 if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))'; then
     echo "venv.sh: python3 is $(python3 --version), want 3.10 or newer" >&2

@@ -1,7 +1,7 @@
 // Package e2e gives tests the real programs of the project.  The end-to-end suites are below it:
 //
-//	interop        stock Pyro5 and Pyro4 programs                   make test
-//	simulation     whole clusters in simulated time                 make test, make simulate
+//	interop        stock Pyro5 and Pyro4 programs                   make test-race
+//	simulation     whole clusters in simulated time                 make test-faults, make simulate
 //	conformance    what every call can rely on                      make test-conformance
 //	chaos          nodes and servers that are killed and paused     make test-faults, make chaos
 //	agents         mobile agents whose hosts are killed and paused  make test-faults

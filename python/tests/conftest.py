@@ -1,6 +1,8 @@
 import os
 from pathlib import Path
 
+import hypothesis
+import hypothesis.configuration
 import pyro_cluster as pc
 import pytest
 import runtimes
@@ -11,6 +13,13 @@ ROOT = Path(__file__).parents[2]
 
 os.environ.setdefault("PCLUSTER_PROGRAM", str(ROOT / "bin" / "pyro-cluster"))
 os.environ["PYTHONPATH"] = str(ROOT / "python")  # for the programs that tests start
+
+# Property tests try the same examples in every run, and a busy machine must not fail them.
+hypothesis.configuration.set_hypothesis_home_dir(ROOT / ".cache" / "hypothesis")
+hypothesis.settings.register_profile(
+    "repeatable", derandomize=True, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("repeatable")
 
 
 @pytest.fixture(scope="session")
