@@ -10,7 +10,7 @@ from pyro_cluster.testing import LocalCluster
 
 ROOT = Path(__file__).parents[3]
 TODAY = "today"
-PACKAGES = ["b8caa184"]  # the releases that have the package
+PACKAGES = ["b8caa184", "6e1f8536"]  # the releases that have the package
 
 
 @functools.cache
