@@ -12,6 +12,16 @@ import (
 // newRepairer makes the part that gets events from other nodes which this one lacks.  It has
 // connections of its own, so that large answers do not delay what the cluster itself sends.
 func newRepairer(n *Node) *segments.Repairer {
+	call := func(ctx context.Context, node string, kind transport.RequestKind, body []byte) ([]byte, error) {
+		// A connection that is made now would say for as long as it lasts that this node is in no
+		// cluster.
+		if n.disk.Dir.Identity().Cluster == "" {
+			return nil, errNotRun
+		}
+		ctx, cancel := context.WithTimeout(ctx, n.opts.timing.request)
+		defer cancel()
+		return n.copies.Call(ctx, n.members.whereIs(peer{ID: node}), node, kind, body, nil)
+	}
 	return &segments.Repairer{
 		Files: n.disk.Events, View: n.LocalView, Log: n.opts.Logger,
 		CatchUp: func(ctx context.Context) error { _, err := n.View(ctx); return err },
@@ -24,14 +34,11 @@ func newRepairer(n *Node) *segments.Repairer {
 			return ids
 		},
 		Ask: func(ctx context.Context, node string, request []byte) ([]byte, error) {
-			// A connection that is made now would say for as long as it lasts that this node is in
-			// no cluster.
-			if n.disk.Dir.Identity().Cluster == "" {
-				return nil, errNotRun
-			}
-			ctx, cancel := context.WithTimeout(ctx, n.opts.timing.request)
-			defer cancel()
-			return n.copies.Call(ctx, n.members.whereIs(peer{ID: node}), node, requestEvents, request, nil)
+			return call(ctx, node, requestEvents, request)
+		},
+		Ping: func(ctx context.Context, node string) error {
+			_, err := call(ctx, node, transport.Ping, nil)
+			return err
 		},
 	}
 }

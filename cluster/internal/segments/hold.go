@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 const (
@@ -19,7 +20,8 @@ const (
 	// repairWithin is how long a backup waits for a segment that this node lacks.  The timeout of
 	// its client is less than twice that.
 	repairWithin = 5 * time.Second
-	loadBytes    = 1 << 20 // that Load reads at a time
+	repairPause  = 200 * time.Millisecond // between two attempts within that time
+	loadBytes    = 1 << 20                // that Load reads at a time
 )
 
 // Lost is a range of events that no node has any more.
@@ -109,9 +111,22 @@ func (r *Repairer) readAll(ctx context.Context, topic string, id ID, s *fsm.Segm
 	}
 	ctx, cancel := context.WithTimeout(ctx, repairWithin)
 	defer cancel()
-	failed := r.Repair(ctx, topic, id)
-	full, err = r.Files.readAll(id, s, b) // a repair that failed may have got some of the events
-	return full, cmp.Or(failed, err)
+	for {
+		failed := r.Repair(ctx, topic, id)
+		full, err = r.Files.readAll(id, s, b) // a repair that failed may have got some of the events
+		switch {
+		case err == nil:
+			return true, nil
+		case errors.Is(failed, ErrLost):
+			return full, failed
+		case isGone(r.View(), topic, id):
+			return full, fmt.Errorf("%w before this node had fetched them", ErrRemoved)
+		}
+		// A connection may have broken, or the other nodes may not have applied the newest events yet.
+		if !deadline.Sleep(ctx, repairPause) {
+			return full, fmt.Errorf("this node lacks some, and could not fetch them within %v: %w", repairWithin, cmp.Or(failed, err))
+		}
+	}
 }
 
 func (f *Files) readAll(id ID, s *fsm.Segment, b []byte) (full bool, err error) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -106,21 +107,87 @@ func TestHoldRepairs(t *testing.T) {
 	n.want("t", int(segments[3].First), 100, 3000)
 }
 
+// lacking returns the repairer of a node that has lost the only file of the topic "t", which
+// another node has.
+func lacking(t *testing.T) (*node, *Repairer, ID) {
+	t.Helper()
+	n, other := newNode(t), newNode(t)
+	for _, n := range []*node{n, other} {
+		n.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
+		n.publish("t", 1, 1, 10)
+	}
+	topic, _ := n.topic("t")
+	id := ID{topic.Created, 1}
+	if err := os.Remove(n.files.file(id)); err != nil {
+		t.Fatal(err)
+	}
+	return n, n.repairer(other), id
+}
+
+var errSilent = errors.New("no answer")
+
+// failRequests makes the next requests of a repairer fail, each after a second.
+func failRequests(r *Repairer, count int) {
+	ask := r.Ask
+	r.Ask = func(ctx context.Context, node string, request []byte) ([]byte, error) {
+		if count == 0 {
+			return ask(ctx, node, request)
+		}
+		count--
+		time.Sleep(time.Second)
+		return nil, errSilent
+	}
+}
+
 // TestHoldWithoutAnswer has the only node with a segment not answer.  The next backup can be
 // complete.
 func TestHoldWithoutAnswer(t *testing.T) {
 	t.Parallel()
-	n := newNode(t)
-	n.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
-	n.publish("t", 1, 1, 10)
-	topic, _ := n.topic("t")
-	if err := os.Remove(n.files.file(ID{topic.Created, 1})); err != nil {
-		t.Fatal(err)
-	}
-	r, silent := n.repairer(newNode(t)), errors.New("no answer")
-	r.Ask = func(context.Context, string, []byte) ([]byte, error) { return nil, silent }
-	if lost, err := r.Hold().Write(t.Context(), io.Discard, n.state.View()); !errors.Is(err, silent) {
-		t.Errorf("got lost %v, %v, want %v", lost, err, silent)
+	synctest.Test(t, func(t *testing.T) {
+		n, r, _ := lacking(t)
+		failRequests(r, 100)
+		if lost, err := r.Hold().Write(t.Context(), io.Discard, n.state.View()); !errors.Is(err, errSilent) {
+			t.Errorf("got lost %v, %v, want %v", lost, err, errSilent)
+		}
+	})
+}
+
+func TestHoldRetriesRepair(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, r, _ := lacking(t)
+		failRequests(r, 2)
+		var written bytes.Buffer
+		if lost, err := r.Hold().Write(t.Context(), &written, n.state.View()); err != nil || lost != nil {
+			t.Fatalf("got lost %v, %v, want a complete backup", lost, err)
+		}
+		restored(t, n.state.View(), &written).want("t", 1, 1, 10)
+	})
+}
+
+// The failure of a repair must not look like a success to a caller that has only waited for it.
+func TestRepairAfterFailedRepair(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n, r, id := lacking(t)
+		failRequests(r, 1)
+		go r.Repair(t.Context(), "t", id)
+		synctest.Wait()
+		if err := r.Repair(t.Context(), "t", id); err != nil {
+			t.Fatal(err)
+		}
+		n.want("t", 1, 1, 10)
+	})
+}
+
+// Events that are removed before the node has fetched them are not reported as a damaged file.
+func TestHoldOfRemovedEvents(t *testing.T) {
+	t.Parallel()
+	n, r, _ := lacking(t)
+	held, v := r.Hold(), n.state.View()
+	n.apply(fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{"t"}})
+	if lost, err := held.Write(t.Context(), io.Discard, v); !errors.Is(err, ErrRemoved) {
+		t.Errorf("got lost %v, %v, want %v", lost, err, ErrRemoved)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -36,14 +35,22 @@ type Repairer struct {
 	View    func() *fsm.View
 	CatchUp func(context.Context) error // has this node apply what is committed
 	// Others returns the ids of the other members.  Ask gives one of them a request, which it
-	// passes to [Repairer.Answer].
+	// passes to [Repairer.Answer].  Ping waits for a trivial answer on the connection that Ask uses.
+	// If its deadline passes in silence, the next request must get a new connection.
 	Others func() []string
 	Ask    func(ctx context.Context, node string, request []byte) ([]byte, error)
+	Ping   func(ctx context.Context, node string) error
 	Log    *slog.Logger
 
-	mu   sync.Mutex           // guards what follows
-	busy map[ID]chan struct{} // closed when a repair has ended
-	lost map[ID]bool          // no other node has them
+	mu   sync.Mutex      // guards what follows
+	busy map[ID]*attempt // the repairs that are running
+	lost map[ID]bool     // no other node has them
+}
+
+// attempt is a repair of one segment, which concurrent callers wait for.
+type attempt struct {
+	done chan struct{}
+	err  error // set before done is closed
 }
 
 // Run repairs what is missing, and scrubs the files, until ctx ends.
@@ -146,32 +153,50 @@ var (
 // Repair gets a segment from another node.  It returns nil if the segment is right, or gone.  The
 // error is [ErrLost] if all other nodes say that they lack it, too.
 func (r *Repairer) Repair(ctx context.Context, topic string, id ID) error {
-	r.mu.Lock()
-	if other := r.busy[id]; other != nil {
-		r.mu.Unlock()
+	for {
+		a, isOwn := r.begin(id)
+		if isOwn {
+			a.err = r.fetch(ctx, topic, id)
+			r.end(id, a)
+			return a.err
+		}
 		select {
-		case <-other:
-			return nil // the caller looks again
+		case <-a.done:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+		if a.err == nil || errors.Is(a.err, ErrLost) {
+			return a.err
+		}
+		// The other caller may only have run out of time, so this one makes its own attempt.
+	}
+}
+
+// begin returns the running repair of a segment.  If there is none it begins one, which the caller
+// must carry out and end.
+func (r *Repairer) begin(id ID) (a *attempt, isOwn bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if running := r.busy[id]; running != nil {
+		return running, false
 	}
 	if r.busy == nil {
-		r.busy, r.lost = map[ID]chan struct{}{}, map[ID]bool{}
+		r.busy, r.lost = map[ID]*attempt{}, map[ID]bool{}
 	}
-	done := make(chan struct{})
-	r.busy[id] = done
-	r.mu.Unlock()
-	err := r.fetch(ctx, topic, id)
+	a = &attempt{done: make(chan struct{})}
+	r.busy[id] = a
+	return a, true
+}
+
+func (r *Repairer) end(id ID, a *attempt) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	delete(r.busy, id)
 	delete(r.lost, id)
-	if errors.Is(err, ErrLost) {
+	if errors.Is(a.err, ErrLost) {
 		r.lost[id] = true
 	}
-	r.mu.Unlock()
-	close(done)
-	return err
+	close(a.done)
 }
 
 func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
@@ -179,9 +204,7 @@ func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
 		return err
 	}
 	last, lost := errors.New("there is no other node"), true
-	others := r.Others()
-	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	for _, node := range others {
+	for node := range r.sources(ctx) {
 		// The first round fills the gaps.  A second one is for events that are wrong although their
 		// own checksums are right, which shows only once there are no gaps.
 		for range 2 {

@@ -15,6 +15,7 @@ func (n *node) repairer(others ...*node) *Repairer {
 	r := &Repairer{
 		Files: n.files, View: n.state.View, Log: slog.New(slog.DiscardHandler),
 		CatchUp: func(context.Context) error { return nil },
+		Ping:    func(context.Context, string) error { return nil },
 	}
 	byID := map[string]*Repairer{}
 	for i, o := range others {

@@ -1,0 +1,49 @@
+package segments
+
+import (
+	"context"
+	"iter"
+	"sync"
+	"time"
+)
+
+// pingTimeout is the shortest request timeout of any profile.  It leaves a backup, which waits for
+// repairWithin, the time to fetch a segment over a new connection.
+const pingTimeout = 2 * time.Second
+
+// sources yields all other nodes, those first that answer a ping first.
+//
+// Repairs are rare, so their connections are idle for long, and a firewall may have dropped them.  A
+// node may also hang.  Asking the nodes in turn would cost a request timeout for each such case.
+func (r *Repairer) sources(ctx context.Context) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		var pings sync.WaitGroup
+		defer pings.Wait()
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+
+		others := r.Others()
+		pinged := make(chan string, len(others))
+		for _, node := range others {
+			pings.Go(func() {
+				// The second ping has a new connection, and so tells a dropped connection from a node
+				// that hangs.  A node that answers neither may only be slow, and is still asked.
+				if r.ping(ctx, node) != nil {
+					_ = r.ping(ctx, node)
+				}
+				pinged <- node
+			})
+		}
+		for range others {
+			if !yield(<-pinged) {
+				return
+			}
+		}
+	}
+}
+
+func (r *Repairer) ping(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	defer cancel()
+	return r.Ping(ctx, node)
+}
