@@ -16,6 +16,7 @@ from ._errors import (
     SerializeError,
 )
 from ._interceptor import Invocation
+from ._server._atomic import atomic
 from ._server._context import CallInfo, current_call
 from ._server._expose import typed
 from ._server._serve import Server, serve
@@ -51,6 +52,7 @@ __all__ = [
     "Stream",
     "Table",
     "aio",
+    "atomic",
     "connect",
     "current_call",
     "idempotent",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
+import functools
 import logging
 import marshal
 import math
@@ -23,7 +24,7 @@ from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from ._capacity import Capacity, Overloaded, ShuttingDown, Stalled
 from ._connection import Connection, reply_to
 from ._context import CURRENT, CallInfo, Identity
-from ._expose import Interface, Operation
+from ._expose import Interface, Operation, Surround
 from ._guard import Guard
 from ._iterators import Iterators
 from ._runner import contain
@@ -54,7 +55,10 @@ class Activity:
 
 
 class Dispatcher:
-    """Serves one object and ``Pyro.Daemon``. ``run`` executes the object's calls; ``extra`` are further methods."""
+    """Serves one object and ``Pyro.Daemon``.
+
+    ``run`` executes the object's calls, and ``run_atomic`` those that are transactions. ``extra`` are further methods.
+    """
 
     def __init__(
         self,
@@ -66,6 +70,7 @@ class Dispatcher:
         max_oneway: int = MAX_ONEWAY,
         interceptors: Sequence[Interceptor] = (),
         guard: Guard | None = None,
+        run_atomic: Callable[[Operation, Surround], Any] | None = None,
     ) -> None:
         extra = extra or {}
         if clash := extra.keys() & (interface.methods.keys() | interface.properties.keys()):
@@ -78,6 +83,7 @@ class Dispatcher:
         self.guard = guard
         self.iterators = Iterators(self._log, guard)
         self.name, self._interface, self._run = name, interface, run
+        self._run_atomic = run_atomic
         self._reads = {"__getattr__"} | {
             name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
         }
@@ -135,12 +141,12 @@ class Dispatcher:
             is_lost = _never if oneway else connection.is_lost
             if batch:
                 call._member = None  # its calls are counted one by one
-                result = self._batch(call, target, args, is_lost, request)
+                result = self._batch(call, target, args, is_lost, request, None if oneway else serializer)
             elif oneway and method in self._interface.methods:
                 call._member = None
                 self._spawn(lambda: self._subcall(call, "", request.size, target, method, args, kwargs, is_lost))
             else:
-                result = self._call(call, target, method, args, kwargs, is_lost)
+                result = self._call(call, target, method, args, kwargs, is_lost, None if oneway else serializer)
             if oneway:
                 return OK, b""
             if hasattr(result, "__next__") and isinstance(result, Iterator):
@@ -169,6 +175,7 @@ class Dispatcher:
         args: Any,
         kwargs: Any,
         is_lost: Callable[[], bool],
+        reply_codec: ServerCodec | None = None,
         mid_batch: bool = False,
     ) -> Any:
         kwargs = kwargs or {}
@@ -184,8 +191,11 @@ class Dispatcher:
         call._permitted = True
         self.capacity.acquire(call, is_lost, mid_batch)
         try:
+            if self._run_atomic and (method, member) in self._interface.atomic:
+                surround = functools.partial(self._surround, member, arguments(method, args), kwargs, reply_codec)
+                return self._run_atomic(operation, surround)
             if self._interceptors:
-                return self._intercept(member, arguments(method, args), kwargs, operation)
+                return self._intercept(member, arguments(method, args), kwargs, lambda: self._run(operation))
             return self._run(operation)
         except Exception as error:
             self._log(member, error)
@@ -193,10 +203,19 @@ class Dispatcher:
         finally:
             self.capacity.release(call)
 
-    def _intercept(self, member: str, args: Any, kwargs: Any, operation: Operation) -> Any:
+    def _surround(
+        self, member: str, args: Any, kwargs: Any, reply_codec: ServerCodec | None, run: Callable[[], Any]
+    ) -> Any:
+        """Run an atomic method with all that may still fail its call, so that a caller's error means no change."""
+        result = self._intercept(member, args, kwargs, run) if self._interceptors else run()
+        if reply_codec is not None and result is not None:
+            reply_codec.dumps(result)
+        return result
+
+    def _intercept(self, member: str, args: Any, kwargs: Any, run: Callable[[], Any]) -> Any:
         annotations = {key: bytes(value) for key, value in current_context.annotations.items()}
         invocation = Invocation(self.name, member, tuple(args), kwargs, annotations)
-        return contain(lambda each: run_intercepted(each, invocation, lambda: self._run(operation)), self._interceptors)
+        return contain(lambda each: run_intercepted(each, invocation, run), self._interceptors)
 
     def _subcall(self, parent: CallInfo, suffix: str, size: int, *request: Any) -> Any:
         """Run and count a call that has no reply of its own."""
@@ -218,12 +237,21 @@ class Dispatcher:
                 self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
             STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
 
-    def _batch(self, batch: CallInfo, target: str, calls: Any, is_lost: Callable[[], bool], request: Any) -> list[Any]:
+    def _batch(
+        self,
+        batch: CallInfo,
+        target: str,
+        calls: Any,
+        is_lost: Callable[[], bool],
+        request: Any,
+        reply_codec: ServerCodec | None,
+    ) -> list[Any]:
         results: list[Any] = []
         try:
             for i, (method, args, kwargs) in enumerate(calls):
                 share = request.size // len(calls)
-                results.append(self._subcall(batch, f"-{i}", share, target, method, args, kwargs, is_lost, i > 0))
+                call = target, method, args, kwargs, is_lost, reply_codec, i > 0
+                results.append(self._subcall(batch, f"-{i}", share, *call))
         except Exception as error:
             if isinstance(error, Overloaded) and not results:
                 raise

@@ -14,11 +14,15 @@ import Pyro5.errors
 import Pyro5.server
 
 from .._codec._signature import Signature, signatures_of
+from ._atomic import atomic_requests
 
 T = TypeVar("T", bound=type)
 
 Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
+
+Surround: TypeAlias = Callable[[Callable[[], Any]], Any]
+"""Takes a function that runs a method, and calls it amid the other steps that may fail the call."""
 
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
 
@@ -50,13 +54,15 @@ class Interface:
     properties: dict[str, Any]
     signatures: dict[tuple[str, str], Signature] = field(default_factory=dict)
     """Those of a typed class, by the method of a request and the member that it names."""
+    atomic: set[tuple[str, str]] = field(default_factory=set)
+    """The requests that are transactions, in the form of the keys of ``signatures``."""
 
     @classmethod
     def of(cls, served: type) -> Interface:
         found = cls._members(served)
-        if not is_typed(served):
-            return found
-        return cls(found.methods, found.properties, signatures_of(served, found.methods, found.properties))
+        methods, properties = found.methods, found.properties
+        signatures = signatures_of(served, methods, properties) if is_typed(served) else {}
+        return cls(methods, properties, signatures, atomic_requests(served, methods, properties))
 
     @classmethod
     def _members(cls, served: type) -> Interface:

@@ -7,7 +7,7 @@ import itertools
 import logging
 import secrets
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 import Pyro5.errors
@@ -20,7 +20,7 @@ from .._state._replica_state import MAX_TABLE_BYTES, ReplicaState
 from .._state._table import Table
 from .._state._table_store import PIECE_BYTES
 from ._context import CURRENT
-from ._expose import Operation
+from ._expose import Operation, Surround
 from ._runner import Runner
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -52,11 +52,12 @@ class Replica:
         runner: Runner,
         allow: Iterable[Allowed] = (),
         max_table_bytes: int = MAX_TABLE_BYTES,
+        has_atomic: bool = False,
     ) -> None:
         self._name = name
         self._runner = runner
         self._call_lock = threading.Lock()  # guards the next two
-        self._state = ReplicaState(name, initial, allow, max_table_bytes)
+        self._state = ReplicaState(name, initial, allow, max_table_bytes, has_atomic)
         self._last_resync = 0  # serial of its connection
         self._leader_lock = threading.Lock()  # a lock of its own, so that a slow call delays no handshake
         self._serials = itertools.count()
@@ -88,14 +89,27 @@ class Replica:
             return _Credentials(self._leader, next(self._serials))
 
     def run(self, operation: Operation) -> Any:
+        return self._call(lambda obj: self._execute(operation, obj), atomic=False)
+
+    def run_atomic(self, operation: Operation, surround: Surround) -> Any:
+        return self._call(lambda obj: surround(lambda: self._execute(operation, obj)), atomic=True)
+
+    def _call(self, run: Callable[[Any], Any], atomic: bool) -> Any:
+        call = CURRENT.get()
         with self._call_lock:
             self._check_caller()
-            result = self._state.call(lambda obj: self._runner.run(operation, obj), CURRENT.get()._reads)
+            return self._state.call(run, call._reads, atomic, call._member or "a method")
+
+    def _execute(self, operation: Operation, obj: object) -> Any:
+        result = self._runner.run(operation, obj)
         if isinstance(result, Iterator):
             raise TypeError(
                 "a method of a replicated object cannot return an iterator, which would stay on one server: return a list"
             )
         return result
+
+    def close(self) -> None:
+        self._state.close()
 
     def get_state(self, step: str | None = None, committed: bytes = b"") -> Any:
         """Return the state, a delta, or a step of a snapshot. replica/conductor/chain_member.go has the protocol."""

@@ -197,9 +197,15 @@ class Server:
         """Set while the server is a member that can take calls. ``/readyz`` reports the same."""
         self._object = obj
         self._interface = Interface.of(type(obj))
+        has_atomic = bool(self._interface.atomic)
+        if has_atomic and not replicated:
+            raise ValueError(
+                f"{type(obj).__qualname__} uses @atomic, and only a replicated object can be rolled back: "
+                "add replicated=True"
+            )
         self._runner = Runner()
         self._health = None if health is None else _health.Health(health, self._runner)
-        self._replica = Replica(name, obj, self._runner, allow, max_table_bytes) if replicated else None
+        self._replica = Replica(name, obj, self._runner, allow, max_table_bytes, has_atomic) if replicated else None
         self._cluster, self._host, self._port, self._advertise, self._http_port = (
             cluster,
             host,
@@ -219,6 +225,8 @@ class Server:
             raise RuntimeError("a server can be started only once")
         with contextlib.ExitStack() as stack:
             stack.callback(self._runner.close)
+            if self._replica is not None:
+                stack.callback(self._replica.close)
             if not isinstance(cluster := self._cluster, Cluster):
                 cluster = stack.enter_context(shared_cluster(_config.load(cluster), DEFAULT_TIMEOUT))
             config = cluster._client.config
@@ -288,6 +296,7 @@ class Server:
             self._max_oneway,
             self._interceptors,
             guard,
+            replica.run_atomic if replica else None,
         )
 
     def _run(self, operation: Operation) -> Any:

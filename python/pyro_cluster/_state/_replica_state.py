@@ -29,8 +29,15 @@ class ReplicaState:
     """Not thread-safe. Saving raises TypeError, and loading ValueError."""
 
     def __init__(
-        self, name: str, initial: object, allow: Iterable[Allowed] = (), max_table_bytes: int = MAX_TABLE_BYTES
+        self,
+        name: str,
+        initial: object,
+        allow: Iterable[Allowed] = (),
+        max_table_bytes: int = MAX_TABLE_BYTES,
+        has_atomic: bool = False,
     ) -> None:
+        self.rolled_back = False
+        """Whether the latest call was undone."""
         self._name, self._limit = name, max_table_bytes
         self._codec = StateCodec(initial, allow)
         self._declared = [name for name, value in attributes(initial).items() if type(value) is Table]
@@ -48,19 +55,35 @@ class ReplicaState:
         self._entries = EntryCodec(self._codec, self._store)
         self._leader_has_snapshot = False  # to which the next delta applies
 
-    def call(self, run: Callable[[Any], Any], reads: bool) -> Any:
-        """Run a call, and write back what it has touched, also if it raises."""
+    def call(self, run: Callable[[Any], Any], reads: bool, atomic: bool = False, method: str = "a method") -> Any:
+        """Run a call, and write back what it has touched. Unless it is atomic, also if it raises."""
+        self.rolled_back = False
         obj, latest, had_tables = self._loaded(), Table._latest, bool(self._tables)
         if had_tables and reads:
             return self._read(run)
         if had_tables and self._after_reads:
             self._end_call(had_tables)  # this call is not to blame for what they have changed
             obj = self._object
+        savepoint = self._write_back(limited=True) if atomic and not had_tables else None
         try:
             return run(obj)
+        except BaseException:
+            if atomic:
+                self.rolled_back = True
+                self._open(savepoint)
+            raise
         finally:
-            if (had_tables or Table._latest is not latest) and (error := self._end_call(had_tables)):
+            may_have_tables = had_tables or Table._latest is not latest
+            if may_have_tables and not self.rolled_back and (error := self._end_call(had_tables)):
+                self.rolled_back = True
                 raise Pyro5.errors.PyroError(f"the call was rolled back: {error}") from error
+
+    def notes(self) -> list[str]:
+        """Return what the status should say about the object."""
+        return sorted(self._noted)
+
+    def close(self) -> None:
+        self._noted.clear()
 
     def _read(self, run: Callable[[Any], Any]) -> Any:
         self._entries.reading = self._after_reads = True

@@ -1,0 +1,71 @@
+"""Marks the methods of a replicated object whose calls are transactions."""
+
+from __future__ import annotations
+
+import inspect
+import weakref
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+T = TypeVar("T", bound=Callable[..., Any])
+
+_MARK = "_pyro_cluster_atomic"
+_ATOMIC_CLASSES = weakref.WeakSet[type]()  # not an attribute, which would become a member of a Protocol
+
+
+def atomic(target: T) -> T:
+    """Make the calls of a replicated object transactions: one that raises changes nothing, and publishes nothing.
+
+    Example::
+
+        @pc.atomic
+        class Bank:
+            def transfer(self, source: str, target: str, amount: int) -> None:
+                self.accounts[source].balance -= amount
+                self.accounts[target].balance += amount  # a KeyError here undoes the line above
+
+    The method that a client calls decides. The methods that it calls in turn are part of its transaction,
+    whether they are marked or not. A server without ``replicated=True`` refuses an atomic object.
+
+    Args:
+        target: A method, or a class. On a class it applies to all methods and setters of properties,
+            including those that the class inherits and those of its subclasses.
+
+    Raises:
+        TypeError: ``target`` is neither a class nor a method.
+    """
+    if isinstance(target, type):
+        _ATOMIC_CLASSES.add(target)
+        return target
+    function = getattr(target, "__func__", target)  # staticmethod, classmethod
+    if not callable(function):
+        raise TypeError(f"@atomic is for classes and methods, not for {target!r}: with a property, put it innermost")
+    setattr(function, _MARK, True)
+    return target
+
+
+def atomic_requests(served: type, methods: Mapping[str, Any], properties: Mapping[str, Any]) -> set[tuple[str, str]]:
+    """Return the requests that are transactions, each as its method and the member that it names.
+
+    Raises TypeError for a mark that would have no effect.
+    """
+    for name in dir(served):
+        is_exposed = name in methods or name in properties
+        if not is_exposed and _is_marked(inspect.getattr_static(served, name, None)):
+            raise TypeError(
+                f"{served.__qualname__}.{name} is @atomic, but clients cannot call it, and an inner call is no "
+                "transaction of its own: mark the methods that call it"
+            )
+
+    whole_class = any(base in _ATOMIC_CLASSES for base in served.__mro__)
+    calls = {(name, name) for name, method in methods.items() if whole_class or _is_marked(method)}
+    assignments = {("__setattr__", name) for name, member in properties.items() if whole_class or _is_marked(member)}
+    return calls | assignments
+
+
+def _is_marked(member: object) -> bool:
+    if isinstance(member, property):
+        return _is_marked(member.fget) or _is_marked(member.fset)
+    if not inspect.isroutine(member):
+        return False
+    return getattr(getattr(member, "__func__", member), _MARK, None) is True
