@@ -106,7 +106,10 @@ func (f *fixture) comparePrograms() {
 	if f.answers["served"] != nil {
 		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served.py")), "serving")
 	}
-	f.compare("objects", "served")
+	if f.answers["tables"] != nil {
+		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served_tables.py")), "serving")
+	}
+	f.compare("objects", "served", "tables")
 	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
 		var agents []struct{ At string }
 		must(f.T, json.Unmarshal(f.run("agent", "list", "-o", "json"), &agents))

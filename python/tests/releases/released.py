@@ -1,6 +1,7 @@
 """The releases that the Python package is tested with."""
 
 import functools
+import json
 import os
 import subprocess
 from pathlib import Path
@@ -11,6 +12,7 @@ from pyro_cluster.testing import LocalCluster
 ROOT = Path(__file__).parents[3]
 TODAY = "today"
 PACKAGES = ["b8caa184", "6e1f8536"]  # the releases that have the package
+RECORDED = ["6e1f8536"]  # those whose typed calls and states record.py has recorded
 
 
 @functools.cache
@@ -24,6 +26,16 @@ def program(version):
 
 def python_path(version):
     return (ROOT if version == TODAY else _built(version)) / "python"
+
+
+def records(release):
+    return Path(__file__).with_name(release)
+
+
+def recorded_calls(release, encoding):
+    """Return the typed calls of a release in one encoding, by their case."""
+    calls = map(json.loads, (records(release) / "typed_calls.jsonl").read_text().splitlines())
+    return {call["case"]: call for call in calls if call["encoding"] == encoding}
 
 
 def cluster_of(version):

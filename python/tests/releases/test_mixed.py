@@ -13,25 +13,26 @@ from pathlib import Path
 
 import pyro_cluster as pc
 import pytest
-from released import PACKAGES, TODAY, cluster_of, environment
+from released import PACKAGES, RECORDED, TODAY, cluster_of, environment, recorded_calls
 
 pytestmark = pytest.mark.releases
 
 APPLICATION = [sys.executable, Path(__file__).with_name("application.py")]
+TYPED_APPLICATION = [sys.executable, Path(__file__).with_name("typed_calls.py")]
 RECORD = Path(__file__).with_name("values.json")
 COORDINATED = ["PYRO:thing@127.0.0.1:1", "registered", "removed", "joe", None]
 EVENT = repr({"raw": b"\xff", "sizes": [1, 2.5]})
 MIXES = sorted({mix for release in PACKAGES for mix in itertools.product([release, TODAY], repeat=3) if TODAY in mix})
 
 
-def run(cluster, version, *args):
-    return json.loads(subprocess.check_output([*APPLICATION, *args], env=environment(cluster, version), timeout=300))
+def run(cluster, version, *args, application=APPLICATION):
+    return json.loads(subprocess.check_output([*application, *args], env=environment(cluster, version), timeout=300))
 
 
 @contextlib.contextmanager
-def serving(cluster, version):
+def serving(cluster, version, application=APPLICATION):
     env = environment(cluster, version)
-    with subprocess.Popen([*APPLICATION, "serve"], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+    with subprocess.Popen([*application, "serve"], env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
         try:
             assert server.stdout.readline() == b"serving\n"
             yield
@@ -54,6 +55,18 @@ def test_versions_work_together(client, server, nodes):
         assert run(cluster, server, "add") == 2, "the other version takes the state over"
         assert run(cluster, client, "coordinate") == COORDINATED
         assert run(cluster, server, "consume") == EVENT
+
+
+@pytest.mark.parametrize("release", RECORDED)
+@pytest.mark.parametrize("released_end", ["client", "server"])
+def test_typed_calls_between_versions(release, released_end):
+    client, server = (release, TODAY) if released_end == "client" else (TODAY, release)
+    recorded = recorded_calls(release, "fast")
+    want = {case: {"argument": call["argument"], "result": call["result"]} for case, call in recorded.items()}
+    with cluster_of(TODAY) as cluster, serving(cluster, server, TYPED_APPLICATION):
+        for target in "group", "replicated":
+            seen = run(cluster, client, "call", target, application=TYPED_APPLICATION)
+            assert {case: seen[case] for case in want} == want, target
 
 
 @pytest.mark.parametrize("release", PACKAGES)

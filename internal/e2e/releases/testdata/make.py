@@ -160,6 +160,26 @@ def store_served(r: Release) -> None:
     r.record("served", "call", "PYRONAME:journal", "words")
 
 
+def store_tables(r: Release) -> None:
+    """Leaves a checkpoint, and after it deltas that add, change, remove and reorder entries."""
+
+    def call(*args: str) -> None:
+        r.run("call", "PYRONAME:shelf", *args)
+
+    r.start(sys.executable, str(HERE / "served_tables.py"), until="serving")
+    for word in WORDS[:5]:
+        call("add", word)
+    call("lend", "one", "ann")
+    r.run("replicate", "save", "shelf")
+    for word in WORDS[5:]:
+        call("add", word)
+    call("lend", "one", "bob")
+    call("remove", "two")
+    call("remove", "three")
+    call("add", "three")
+    r.record("tables", "call", "PYRONAME:shelf", "contents")
+
+
 def store_agents(r: Release) -> None:
     r.run("agent", "keygen", "signer")
     r.start(r.program, "agent", "host", "site", "--signers", "signer.pub", "--host", "127.0.0.1", "--ttl", "2s")
@@ -205,10 +225,12 @@ def store(r: Release) -> None:
     store_objects(r)
     if (r.source / "python/pyro_cluster").is_dir():
         store_served(r)
+    if any(r.source.glob("python/pyro_cluster/**/_table.py")):
+        store_tables(r)
     store_agents(r)
     # A node probes the members of groups, and in a test their ports would belong to somebody else.
     r.kill(but=others)
-    groups = {"tally", "standby", "journal.members"}
+    groups = {"tally", "standby", "journal.members", "shelf.members"}
     wait_for("the replicas' leases", lambda: not groups & {e["name"] for e in r.ask("ns", "list")[0]})
     r.record("state", "events", "topics")
     r.run("backup", "save", "pyro.backup")
