@@ -141,7 +141,7 @@ func (m *activeMember) leave(err error) (was, leaving bool) {
 func (m *activeMember) serve(ctx context.Context) error {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	l, err := m.fence.dial(ctx, m.uri, m.token, m.term)
+	l, err := m.fence.dial(ctx, m.endpoint, m.term)
 	if err != nil {
 		return err
 	}

@@ -242,7 +242,7 @@ func (s *activeSaver) store(ctx context.Context, reply *pipeline.Reply, through 
 	s.writing = through
 	s.active.mu.Unlock()
 
-	state := &savedState{through: through, data: reply.Message, results: base.results}
+	state := &savedState{through: through, state: plainState(reply.Message), results: base.results}
 	if len(keys) > 0 {
 		state.results = base.results.clone()
 		for i, key := range keys {

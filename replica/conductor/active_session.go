@@ -70,7 +70,7 @@ func (s *activeSession) replay() (answers []repeated, slowest time.Duration, err
 	state, last := s.state, s.read
 	s.sent, s.done, s.last = state.through, state.through, 0
 	s.mu.Unlock()
-	set, err := state.setRequest(s.definition.Set)
+	set, err := state.plain().setRequest(s.definition.Set)
 	if err != nil {
 		return nil, 0, err
 	}

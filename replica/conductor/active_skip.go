@@ -58,7 +58,7 @@ func (c *active) countCrash(to *activeCall, request *pipeline.Request) {
 // countLeaseLossLocked counts a crash if a joined member has left during a long call.  A call that
 // holds the GIL costs each server its lease, and would otherwise be replayed for ever.
 func (m *activeMember) countLeaseLossLocked() {
-	if m.token == "" || m.conn == nil {
+	if !m.kind().hasLease() || m.conn == nil {
 		return
 	}
 	if j, age := m.conn.oldest(); j.call != nil && age >= stallAfter {

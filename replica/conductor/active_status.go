@@ -50,7 +50,7 @@ func (c *active) progress() *Status {
 	}
 	s.Trouble, s.Changes, s.Answered = textOf(lastErr), c.read, c.answers
 	if c.state != nil {
-		s.Saved, s.StateBytes = c.state.through, len(c.state.data)
+		s.Saved, s.StateBytes = c.state.through, len(c.state.plain())
 	}
 	for _, m := range c.members {
 		s.Members = append(s.Members, MemberStatus{URI: m.uri.String(), InStep: m.inSync, Behind: m.lagLocked(), Since: m.since, Trouble: textOf(m.lastErr)})

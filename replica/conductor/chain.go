@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
@@ -69,6 +70,19 @@ func newChain(snapshot span, size int, number uint64) *chain {
 
 // first returns the number of the first event that the chain needs.
 func (c *chain) first() uint64 { return min(c.snapshot.first, c.base.number+1) }
+
+func (c *chain) hasTables() bool                { return true }
+func (c *chain) checkpointKind(bool) recordKind { return recordChainState }
+func (c *chain) firstNeeded(uint64) uint64      { return c.first() }
+func (c *chain) savedTail() int                 { return c.tail }
+func (c *chain) resyncBytes(tail int) int       { return c.size + tail }
+func (c *chain) unchanged() change              { return &delta{id: rand.Uint64()} }
+
+func (c *chain) withTail(tail int) storedState {
+	next := *c
+	next.tail = tail
+	return &next
+}
 
 func (c *chain) encode() []byte {
 	return varint.AppendUint(nil, c.snapshot.id, c.snapshot.first, c.snapshot.last,

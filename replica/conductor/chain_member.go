@@ -50,6 +50,8 @@ type delta struct {
 	sizes      stateSizes
 }
 
+func (d *delta) reportedSizes() stateSizes { return d.sizes }
+
 // deltaRequest returns the request for the state after a batch.  c may be nil.
 func deltaRequest(id uint64, c *chain) (*pipeline.Request, error) {
 	get, err := pipeline.NewRequest(joinedGet)
@@ -111,8 +113,8 @@ func (l *memberConn) stepBytes(method, step string, args ...any) ([]byte, error)
 	return b, err
 }
 
-// follow sets the member to the head of a chain.  It sends only deltas if the member's state is in the chain.
-func (l *memberConn) follow(ctx context.Context, c *chain) (stateSizes, error) {
+// giveTo sets the member to the head of the chain.  It sends only deltas if the member's state is in the chain.
+func (c *chain) giveTo(ctx context.Context, l *memberConn, _ string) (stateSizes, error) {
 	s, object := l.fence.service, l.fence.object
 	b, err := l.stepBytes(joinedSet, "rewind", c.head.bytes())
 	if errors.Is(err, python.TypeError) {

@@ -256,7 +256,7 @@ func TestMarkOfAnotherHistoryIsNotInTheChain(t *testing.T) {
 		for i := range 3 {
 			w.expect(w.client, scrollBytes+i+1, "add", 1)
 			p.mu.Lock()
-			c = p.history.chain
+			c = p.history.chain()
 			p.mu.Unlock()
 			marks = append(marks, c.head)
 		}

@@ -88,7 +88,7 @@ func (s *Service) chainObjectFor(ctx context.Context, arg any) (string, error) {
 		return "", err
 	case view.Format() < chainFormat:
 		return "", python.PyroError.New("a state with tables needs log format %d: upgrade all nodes first", chainFormat)
-	case d.Get != joinedGet || d.mode() != ModePrimary:
+	case !d.hasPackageMethods() || d.mode() != ModePrimary:
 		return "", python.ValueError.New("a state with tables is for an object of pc.serve in primary mode, which %s is not", name)
 	}
 	return name, nil
@@ -153,7 +153,7 @@ func (v *supervisor) loadParts(ctx context.Context, u *upload) error {
 	if err != nil {
 		return fmt.Errorf("%s is unchanged: %s", v.object, plainText(err))
 	}
-	if err := v.replaceState(&savedState{through: last.through, chain: c, results: last.results}); err != nil {
+	if err := v.replaceState(&savedState{through: last.through, state: c, results: last.results}); err != nil {
 		return err
 	}
 	// If this fails, the next snapshot makes up for it.
@@ -185,11 +185,11 @@ func (v *supervisor) tryChain(ctx context.Context, c *chain) error {
 
 // giveChain sets the state of a member outside of an engine.
 func (v *supervisor) giveChain(ctx context.Context, m endpoint, term uint64, c *chain) error {
-	l, err := v.fence.dial(ctx, m.uri, m.token, term)
+	l, err := v.fence.dial(ctx, m, term)
 	if err != nil {
 		return err
 	}
 	defer l.close()
-	_, err = l.follow(ctx, c)
+	_, err = c.giveTo(ctx, l, joinedSet)
 	return err
 }

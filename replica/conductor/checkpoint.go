@@ -9,7 +9,6 @@ import (
 	"net"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
@@ -17,31 +16,22 @@ import (
 // savedState is a checkpoint: the object's state and idempotency keys after the calls through an
 // event number.  Both modes store it in the same records.  It is immutable.
 type savedState struct {
-	through uint64   // number of the last event that the checkpoint covers
-	data    []byte   // the reply of the state getter, as a Pyro message; nil if chain is set
-	chain   *chain   // only in primary mode
-	results *results // idempotency keys of these calls; nil if there are none
+	through uint64      // number of the last event that the checkpoint covers
+	state   storedState // in active mode, a plainState
+	results *results    // idempotency keys of these calls; nil if there are none
 }
 
-// setRequest returns the call that sets a member to this state.  It shares the memory of s.
-func (s *savedState) setRequest(method string) (*pipeline.Request, error) {
-	reply, err := pipeline.ParseReply(s.data)
-	if err != nil {
-		return nil, err
-	}
-	return reply.PassTo(method)
+// plain returns the state if it is a plain one, as always in active mode, and otherwise nil.
+func (s *savedState) plain() plainState {
+	state, _ := s.state.(plainState)
+	return state
 }
 
-// records yields the records of the checkpoint, one for each part.  A checkpoint without keys uses
-// the record that nodes of log format 3 can read.
+// records yields the records of the checkpoint, one for each part.
 func (s *savedState) records() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		kind, pieces := recordState, net.Buffers{s.data}
-		if s.chain != nil {
-			kind, pieces = recordChainState, net.Buffers{s.chain.encode()}
-		} else if !s.results.isEmpty() {
-			kind = recordKeyedState
-		}
+		kind := s.state.checkpointKind(!s.results.isEmpty())
+		pieces := net.Buffers{s.state.encode()}
 		if kind != recordState {
 			table := cmp.Or(s.results, newResults()).encode()
 			pieces = slices.Concat([][]byte{varint.AppendUint(nil, uint64(totalLen(table)))}, table, pieces)
@@ -123,20 +113,25 @@ func (r *stateReader) add(record []byte, atLeast uint64) (*savedState, error) {
 		return nil, nil
 	}
 	clear(r.partial)
-	state := &savedState{through: p.through, data: partial.data}
-	kind := recordKind(record[0])
+	return parseCheckpoint(recordKind(record[0]), p.through, partial.data)
+}
+
+// parseCheckpoint decodes the joined parts of a checkpoint.
+func parseCheckpoint(kind recordKind, through uint64, data []byte) (saved *savedState, err error) {
+	saved = &savedState{through: through}
 	if kind != recordState {
-		d := newReader(partial.data)
-		if state.results, err = parseResults(d.Bytes()); err != nil || d.Err() != nil {
+		d := newReader(data)
+		if saved.results, err = parseResults(d.Bytes()); err != nil || d.Err() != nil {
 			return nil, fmt.Errorf("conductor: idempotency keys of a checkpoint: %w", fsm.ErrCorrupt)
 		}
-		state.data = d.Rest()
+		data = d.Rest()
 	}
-	if kind == recordChainState {
-		if state.chain, err = parseChain(state.data); err != nil {
-			return nil, fmt.Errorf("conductor: chain of a checkpoint: %w", err)
-		}
-		state.data = nil
+	if kind != recordChainState {
+		saved.state = plainState(data)
+		return saved, nil
 	}
-	return state, nil
+	if saved.state, err = parseChain(data); err != nil {
+		return nil, fmt.Errorf("conductor: chain of a checkpoint: %w", err)
+	}
+	return saved, nil
 }

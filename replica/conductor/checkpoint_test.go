@@ -18,18 +18,18 @@ func TestCheckpointRoundTrip(t *testing.T) {
 		"an empty table": {newResults(), recordState}, // which nodes of log format 3 have to read
 		"a large table":  {keyed, recordKeyedState},
 	} {
-		state := &savedState{through: 9, data: bytes.Repeat([]byte("state"), maxRecordBytes/3), results: row.results}
+		state := &savedState{through: 9, state: plainState(bytes.Repeat([]byte("state"), maxRecordBytes/3)), results: row.results}
 		records := slices.Collect(state.records())
-		abandoned := slices.Collect((&savedState{through: 9, data: make([]byte, 2*maxRecordBytes+1)}).records())
+		abandoned := slices.Collect((&savedState{through: 9, state: make(plainState, 2*maxRecordBytes+1)}).records())
 		// Before it come the end of a checkpoint that was dropped, and one that is too old.
-		log := slices.Concat(records[1:], slices.Collect((&savedState{through: 4, data: []byte("old")}).records()), records[:1], abandoned[:2], records[1:])
+		log := slices.Concat(records[1:], slices.Collect((&savedState{through: 4, state: plainState("old")}).records()), records[:1], abandoned[:2], records[1:])
 		var reader stateReader
 		for i, record := range log {
 			got, err := reader.add(record, 5)
 			if err != nil || (got != nil) != (i == len(log)-1) {
 				t.Fatalf("%s: record %d of %d: got a checkpoint: %v, %v", name, i+1, len(log), got != nil, err)
 			}
-			if got != nil && (got.through != 9 || !bytes.Equal(got.data, state.data) || !bytes.Equal(slices.Concat(got.results.clone().encode()...), slices.Concat(row.results.clone().encode()...))) {
+			if got != nil && (got.through != 9 || !bytes.Equal(got.state.encode(), state.state.encode()) || !bytes.Equal(slices.Concat(got.results.clone().encode()...), slices.Concat(row.results.clone().encode()...))) {
 				t.Errorf("%s: the checkpoint has changed", name)
 			}
 		}

@@ -122,7 +122,7 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 		}
 	}
 	message, err := r.Message()
-	if err == nil && c.definition.Get == "pc_get_state" {
+	if err == nil && c.definition.hasPackageMethods() {
 		message, err = pipeline.Annotate(message, annotationCaller, c.caller)
 	}
 	if err != nil {
@@ -183,7 +183,8 @@ func (c *client) follow(t *fsm.Topic) error {
 // isReserved reports whether only the nodes may call a method: the state setter, and the getter by
 // which servers of the Python package return their pickled object.
 func (c *client) isReserved(method string) bool {
-	return method == c.definition.Set || method == c.definition.Get && method == "pc_get_state"
+	returnsPickle := method == c.definition.Get && c.definition.hasPackageMethods()
+	return method == c.definition.Set || returnsPickle
 }
 
 // change runs a call that may change the object, at most once, in the object's current mode.

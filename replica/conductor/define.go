@@ -118,7 +118,7 @@ func (s *Service) try(ctx context.Context, name string, d *Definition) (absent [
 			seen[key] = m.uri
 		}
 		for _, method := range append([]string{d.Get, d.Set}, d.Read...) {
-			if m.token == "" && !slices.Contains(methods, method) {
+			if m.kind().needsProbe() && !slices.Contains(methods, method) {
 				return nil, fmt.Errorf("member %s has no method %q", m.uri, method)
 			}
 		}

@@ -64,6 +64,10 @@ func (d *Definition) isOnlyMode() bool {
 	return d.Mode != "" && len(d.Members)+len(d.Read) == 0 && d.Get+d.Set+d.Group+d.From == ""
 }
 
+// hasPackageMethods reports whether the state methods are those of pc.serve, which speak the protocol
+// of chain_member.go.
+func (d *Definition) hasPackageMethods() bool { return d.Get == joinedGet }
+
 // isURI reports whether text is a spelling of uri.
 func isURI(text string, uri python.URI) bool {
 	parsed, err := python.ParseURI(text)

@@ -47,7 +47,7 @@ func (v *supervisor) leaveStates(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx)) // a member may hang
 	defer cancel()
-	errs := forEachMember(v.endpoints, func(m endpoint) error { return v.leaveState(ctx, m, term, last) })
+	errs := forEachMember(v.endpoints, func(m endpoint) error { return last.state.leaveWith(ctx, v, m, term) })
 	if err := errors.Join(errs...); !slices.Contains(errs, nil) {
 		return err
 	} else if err != nil {
@@ -71,12 +71,13 @@ func (v *supervisor) hasMemberInSync(ctx context.Context) bool {
 	}
 }
 
-// leaveState sets a member to the state, and checks that a new connection still finds it.
-func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, last *savedState) error {
-	if last.chain != nil {
-		return v.giveChain(ctx, m, term, last.chain)
-	}
-	state, err := pipeline.ParseReply(last.data)
+func (c *chain) leaveWith(ctx context.Context, v *supervisor, m endpoint, term uint64) error {
+	return v.giveChain(ctx, m, term, c)
+}
+
+// leaveWith also checks that a new connection still finds the state.
+func (s plainState) leaveWith(ctx context.Context, v *supervisor, m endpoint, term uint64) error {
+	state, err := pipeline.ParseReply(s)
 	if err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func (v *supervisor) leaveState(ctx context.Context, m endpoint, term uint64, la
 	if x.err != nil || sameState(x.state, state) {
 		return x.err
 	}
-	if err := x.give(d.Set, state); err != nil || m.token != "" {
+	if err := x.give(d.Set, state); err != nil || !m.kind().needsProbe() {
 		return err
 	}
 	taken, err := x.invoke(d.Get) // the class may encode it anew

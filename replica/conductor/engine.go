@@ -52,12 +52,6 @@ var (
 	errNothingToSkip = python.ValueError.New("no call is waiting")
 )
 
-// endpoint is the address and credential of a member.
-type endpoint struct {
-	uri   python.URI
-	token string // secret that the server supplied when it joined; empty for a stock server
-}
-
 // assignment is what an engine gets from its supervisor.
 type assignment struct {
 	*Service

@@ -111,7 +111,7 @@ func (v *supervisor) load(ctx context.Context, upload uint64) error {
 	if err != nil {
 		return fmt.Errorf("%s is unchanged: %s", v.object, plainText(err))
 	}
-	return v.replaceState(&savedState{through: last.through, data: state.Message, results: last.results})
+	return v.replaceState(&savedState{through: last.through, state: plainState(state.Message), results: last.results})
 }
 
 // replaceState appends a checkpoint while no engine runs.

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -72,33 +71,18 @@ type memberConn struct {
 	since   time.Time // when the member could start on pending[0]
 }
 
-// memberOptions returns the options for a connection to a member.  A member with a token checks it,
-// and refuses connections of a lower term than it has seen.
-func (s *Service) memberOptions(token string, term uint64) core.ProxyOptions {
-	opts := s.opts.Proxy
-	if token != "" {
-		opts.Handshake = map[string]any{"token": token, "term": int64(term)}
-	}
-	return opts
-}
-
-// dial connects to a member, whose token may be empty.  The connection lasts until it is closed or
+// dial connects to a member as the leader of a term.  The connection lasts until it is closed or
 // ctx ends; the caller must close it in either case.
-func (f *fence) dial(ctx context.Context, uri python.URI, token string, term uint64) (*memberConn, error) {
-	return f.dialWith(ctx, uri, f.service.memberOptions(token, term))
+func (f *fence) dial(ctx context.Context, m endpoint, term uint64) (*memberConn, error) {
+	return f.dialOffering(ctx, m, term, nil)
 }
 
-// dialPrimary is like dial, and lets a server of the Python package take calls in its own encoding.
-// Only primary mode can allow that: it replays no calls, which an older member could not read.
-func (f *fence) dialPrimary(ctx context.Context, uri python.URI, token string, term uint64) (*memberConn, error) {
-	opts := f.service.memberOptions(token, term)
-	if token != "" {
-		opts.Handshake.(map[string]any)["packed"] = true
+// dialOffering is like dial, with offers for [memberKind.handshake].
+func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offers map[string]any) (*memberConn, error) {
+	uri, opts := m.uri, f.service.opts.Proxy
+	if handshake := m.kind().handshake(term, offers); handshake != nil {
+		opts.Handshake = handshake
 	}
-	return f.dialWith(ctx, uri, opts)
-}
-
-func (f *fence) dialWith(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*memberConn, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := pipeline.Dial(dialing, uri, opts)

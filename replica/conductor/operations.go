@@ -206,14 +206,15 @@ func (v *supervisor) latestState(ctx context.Context) (answer []byte, err error)
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2) // the transfer takes time, too
 	defer cancel()
 	err = v.withEngine(ctx, func(e engine) error {
-		state, err := e.save(ctx)
-		if state == nil {
+		last, err := e.save(ctx)
+		if last == nil {
 			return err
 		}
-		answer = append(varint.AppendBytes(varint.AppendUint(nil, state.through), textOf(err)), state.data...)
-		if state.chain != nil {
-			answer = append(append(answer, byte(recordChainState)), state.chain.encode()...)
+		answer = varint.AppendBytes(varint.AppendUint(nil, last.through), textOf(err))
+		if last.state.hasTables() {
+			answer = append(answer, byte(recordChainState))
 		}
+		answer = append(answer, last.state.encode()...)
 		return nil
 	})
 	return answer, err

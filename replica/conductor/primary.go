@@ -137,7 +137,7 @@ func (p *primary) beginLogLocked() error {
 	if err := p.catchUpLogLocked(); err != nil {
 		return err
 	}
-	if !p.history.hasState() {
+	if p.history.state == nil {
 		return errNoCheckpoint
 	}
 	return p.recordUseLogLocked(true)
@@ -150,7 +150,7 @@ func (p *primary) takeOverLocked() {
 	for i, uri := range p.history.used {
 		p.orphans[uri] = now.Add(time.Duration(i)) // keeps their order
 		for _, m := range p.members {
-			if m.uri.String() == uri && m.token == "" {
+			if m.uri.String() == uri && !m.kind().isFenced() {
 				m.version, m.refresh = 0, true
 				p.outdated = p.outdated || m == p.current
 			}
@@ -260,9 +260,12 @@ func (p *primary) status() *Status {
 	h := &p.history
 	s := &Status{
 		Object: p.object, Mode: ModePrimary, Different: []string{}, Trouble: textOf(p.lastErr),
-		Changes: h.through, Answered: h.through, Saved: h.through, StateBytes: h.size(), PlainBytes: len(h.state),
+		Changes: h.through, Answered: h.through, Saved: h.through, PlainBytes: len(h.plain()),
 	}
-	if h.chain != nil || p.sizes.tables > 0 { // an initial state with tables is whole until its first change
+	if h.state != nil {
+		s.StateBytes = h.state.resyncBytes(h.tail)
+	}
+	if h.chain() != nil || p.sizes.tables > 0 { // an initial state with tables is whole until its first change
 		s.PlainBytes, s.TableBytes, s.MaxTableBytes = p.sizes.plain, p.sizes.tables, p.sizes.limit
 		if s.Trouble == "" && p.snapshotErr != nil {
 			s.Trouble = "no snapshot, so the log grows: " + textOf(p.snapshotErr)

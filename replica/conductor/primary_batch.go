@@ -42,7 +42,7 @@ type batch struct {
 // outcome is the result of running a batch on the primary.
 type outcome struct {
 	replies []*pipeline.Reply // replies to a prefix of the calls; to all unless err is set
-	change  change            // zero if all calls are reads, or err is set
+	change  change            // nil if all calls are reads, or err is set
 	err     error             // an errUnsavable, or why the member is lost
 	took    time.Duration
 	times   []time.Duration // service times of the replies
@@ -75,7 +75,7 @@ func (p *primary) runBatches(m *primaryMember) {
 			return
 		}
 		o := p.execute(m, b)
-		b.afterReads, afterReads = afterReads, o.change.isZero()
+		b.afterReads, afterReads = afterReads, o.change == nil
 		switch {
 		case !previous.wait(): // b has run on a state that is rolled back
 			p.requeue(b.calls)
@@ -107,7 +107,7 @@ func (p *primary) measure(o *outcome, commit time.Duration) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.pace.tail.add(tail); !o.change.isZero() {
+	if p.pace.tail.add(tail); o.change != nil {
 		p.pace.overhead.add(o.took - o.times[0] - tail + commit)
 	}
 }
@@ -197,7 +197,7 @@ func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o
 		state := o.replies[n-1]
 		o.replies, o.times = o.replies[:n-1], o.times[:n-1]
 		o.change, o.err = p.changeIn(state, deltaID, l)
-	case n > 0 && m.token == "" && endsConnection(o.replies[n-1]): // the package keeps the connection
+	case n > 0 && m.kind().closesAfter(o.replies[n-1]):
 		o.err = errClosedByCall
 	}
 	for _, r := range o.replies {
@@ -212,12 +212,12 @@ func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o
 
 // stateRequest returns the request that ends a batch, and the id of its delta unless it asks for none.
 func (p *primary) stateRequest() (get *pipeline.Request, deltaID uint64, err error) {
-	if p.definition.Get != joinedGet || p.cluster.LocalView().Format() < chainFormat {
+	if !p.definition.hasPackageMethods() || p.cluster.LocalView().Format() < chainFormat {
 		get, err = pipeline.NewRequest(p.definition.Get)
 		return get, 0, err
 	}
 	p.mu.Lock()
-	c := p.history.chain
+	c := p.history.chain()
 	p.mu.Unlock()
 	deltaID = rand.Uint64() | 1
 	get, err = deltaRequest(deltaID, c)
@@ -227,17 +227,21 @@ func (p *primary) stateRequest() (get *pipeline.Request, deltaID uint64, err err
 // changeIn checks the reply to a stateRequest.
 func (p *primary) changeIn(reply *pipeline.Reply, deltaID uint64, l *memberConn) (change, error) {
 	if err := reply.Err(); errors.Is(err, python.ConnectionClosedError) { // the server is shutting down
-		return change{}, err
+		return nil, err
 	}
 	if deltaID != 0 {
-		if d, err := deltaIn(reply, deltaID); d != nil || err != nil {
-			return change{delta: d}, err
+		d, err := deltaIn(reply, deltaID)
+		if err != nil {
+			return nil, err
+		}
+		if d != nil {
+			return d, nil
 		}
 	}
 	if err := checkState(reply, p.definition.Get, l.call); err != nil {
-		return change{}, err
+		return nil, err
 	}
-	return change{state: reply.Message}, nil
+	return plainState(reply.Message), nil
 }
 
 // commitBatch commits a batch and answers its calls.  If it reports false, the calls have failed or
@@ -252,7 +256,7 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, ch
 	answer := func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if !change.isZero() {
+		if change != nil {
 			p.lastErr = nil
 		}
 		for i, c := range calls {
@@ -344,7 +348,7 @@ func (p *primary) abort(m *primaryMember, b *batch, o *outcome) {
 	p.mu.Unlock()
 	p.requeue(again)
 	if len(failed) > 0 {
-		p.commitBatch(failed, replies, change{})
+		p.commitBatch(failed, replies, nil)
 	}
 }
 
@@ -375,11 +379,7 @@ func (p *primary) verdictLocked(m *primaryMember, b *batch, o *outcome, i int) *
 		return o.replies[0]
 	default:
 		p.log.Warn("conductor: a call has failed on two members, and is dropped", "object", p.object, "method", c.request.Method(), "error", o.err)
-		hint := ""
-		if m.token == "" && c.request.Serializer().ID() == (python.Msgpack{}).ID() { // a stock server without it hangs up
-			hint = ". Check that the servers have the package msgpack, which this call uses"
-		}
-		failure = errFailedTwice(p.object, c.request.Method(), hint)
+		failure = errFailedTwice(p.object, c.request.Method(), m.kind().lossHint(c.request))
 	}
 	if failure == nil {
 		return nil

@@ -14,8 +14,7 @@ import (
 // followPause is the interval at which standbys get the deltas of a chain.
 const followPause = 200 * time.Millisecond
 
-// commitDeltaLogLocked is [primary.commitLogLocked] for a delta.
-func (p *primary) commitDeltaLogLocked(results []byte, d *delta) (compacted bool, err error) {
+func (d *delta) commitLogLocked(p *primary, results []byte) (compacted bool, err error) {
 	h := &p.history
 	r := deltaRecord{id: d.id, results: results, data: d.data}
 	chunks := span{id: d.id}
@@ -26,13 +25,13 @@ func (p *primary) commitDeltaLogLocked(results []byte, d *delta) (compacted bool
 		r.firstChunk, r.data = chunks.first, nil
 	}
 	if d.isSnapshot {
-		next := &savedState{chain: newChain(chunks, len(d.data), chunks.last), results: h.results.clone()}
+		next := &savedState{state: newChain(chunks, len(d.data), chunks.last), results: h.results.clone()}
 		if err := next.results.apply(results); err != nil {
 			return false, err
 		}
 		return true, p.checkpointLogLocked(next, p.mayCommitLocked)
 	}
-	if h.chain == nil {
+	if h.chain() == nil {
 		return false, errors.New("conductor: the member has returned a delta, but the log has no snapshot")
 	}
 	for ; len(r.results) > maxRecordBytes; r.results = r.results[maxRecordBytes:] {
@@ -94,7 +93,10 @@ func (p *primary) keepChainShort() {
 
 // compact replaces the deltas of a chain by a snapshot.
 func (p *primary) compact(ctx context.Context) error {
-	return p.takeSnapshot(ctx, func(h *history) bool { return h.chain != nil && h.chain.base != h.chain.head })
+	return p.takeSnapshot(ctx, func(h *history) bool {
+		c := h.chain()
+		return c != nil && c.base != c.head
+	})
 }
 
 // takeSnapshot copies the state of a member to the log, in pieces between the commits, and purges the deltas
@@ -107,7 +109,7 @@ func (p *primary) takeSnapshot(ctx context.Context, isDue func(*history) bool) e
 	}
 	defer func() { <-p.snapshotLock }()
 	p.mu.Lock()
-	due, old, covered := isDue(&p.history), p.history.chain, p.history.tail
+	due, old, covered := isDue(&p.history), p.history.chain(), p.history.tail
 	p.mu.Unlock()
 	if !due {
 		return nil
@@ -131,16 +133,16 @@ func (p *primary) takeSnapshot(ctx context.Context, isDue func(*history) bool) e
 		if !h.beginsLike(old) {
 			return errOutdated
 		}
-		switch known, err := p.chainHas(p.ctx, p.object, h.chain, base); {
+		switch known, err := p.chainHas(p.ctx, p.object, h.chain(), base); {
 		case err != nil:
 			return err
 		case !known || size == 0:
 			return errors.New("conductor: the snapshot of the member is not of a committed state")
 		}
-		head := h.chain.head
+		head := h.chain().head
 		next := &chain{snapshot: chunks, base: base, head: head, size: size, tail: max(h.tail-covered-size, 0)}
-		err := p.checkpointLogLocked(&savedState{chain: next, results: h.results.clone()}, func() error {
-			if err := valid(); err != nil || h.chain.head == head {
+		err := p.checkpointLogLocked(&savedState{state: next, results: h.results.clone()}, func() error {
+			if err := valid(); err != nil || h.chain().head == head {
 				return err
 			}
 			return errOutdated
@@ -193,7 +195,7 @@ func (p *primary) freezeState(ctx context.Context, least mark) (*memberLink, mar
 	for {
 		p.mu.Lock()
 		source, head := p.snapshotSourceLocked(), least
-		if c := p.history.chain; c != nil {
+		if c := p.history.chain(); c != nil {
 			head = c.head
 		}
 		p.mu.Unlock()
@@ -240,9 +242,10 @@ func (p *primary) askBetweenBatches(ctx context.Context, link *memberLink, step 
 	}
 }
 
-// hasChain reports whether the committed state still begins with the snapshot of c.
-func (p *primary) hasChain(c *chain) bool {
+// isReplaced reports whether a state is a chain whose snapshot the committed state no longer has.
+func (p *primary) isReplaced(s storedState) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.history.beginsLike(c)
+	c, isChain := s.(*chain)
+	return isChain && !p.history.beginsLike(c)
 }

@@ -48,7 +48,7 @@ const (
 )
 
 func (p *primary) checkHealth(ctx context.Context, m *primaryMember) health {
-	l, err := p.fence.dial(ctx, m.uri, m.token, p.term)
+	l, err := p.fence.dial(ctx, m.endpoint, p.term)
 	switch op, _ := errors.AsType[*net.OpError](err); {
 	case err == nil:
 		l.close()

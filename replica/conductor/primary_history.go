@@ -34,9 +34,8 @@ func usedRecord(term uint64, members []string) []byte {
 
 // history is the committed state of an object in primary mode, as computed from its log.
 type history struct {
-	state   []byte // as [savedState].data; nil before the first checkpoint
-	chain   *chain // in place of state, for an object with tables
-	through uint64 // number of the last commit, or what the checkpoint after it covers
+	state   storedState // nil before the first checkpoint
+	through uint64      // number of the last commit, or what the checkpoint after it covers
 	results *results
 	tail    int  // bytes of the records after the last checkpoint, or after the snapshot of the chain
 	changed bool // there is a commit after the last checkpoint
@@ -66,13 +65,13 @@ func (h *history) add(e *fsm.Event) error {
 			h.adopt(state)
 		}
 		return err
-	case kind == recordCommit && h.state != nil: // without a state, a later checkpoint covers the commit
+	case kind == recordCommit && h.plain() != nil: // without a state, a later checkpoint covers the commit
 		d.Uint()
 		if err := h.results.apply(d.Bytes()); err != nil {
 			return err
 		}
 		if d.More() {
-			h.state = d.Rest()
+			h.state = plainState(d.Rest())
 		}
 		h.through, h.changed = e.Number, true
 	case kind == recordResults:
@@ -80,7 +79,7 @@ func (h *history) add(e *fsm.Event) error {
 			h.early, h.earlyID = nil, id
 		}
 		h.early = append(h.early, d.Rest()...)
-	case kind == recordDelta && h.chain != nil:
+	case kind == recordDelta && h.chain() != nil:
 		return h.addDelta(e)
 	case kind == recordUsed:
 		h.used = nil
@@ -105,48 +104,47 @@ func (h *history) addDelta(e *fsm.Event) error {
 	if r.id == h.earlyID {
 		r.results = append(h.early, r.results...)
 	}
-	next := *h.chain
+	next := *h.chain()
 	next.head = mark{r.id, e.Number}
-	h.chain, h.through, h.changed, h.early = &next, e.Number, true, nil
+	h.state, h.through, h.changed, h.early = &next, e.Number, true, nil
 	return h.results.apply(r.results)
 }
 
 // lastRecordKind is the highest kind that this version has reserved.
 const lastRecordKind = recordChainState
 
-func (h *history) hasState() bool { return h.state != nil || h.chain != nil }
+// plain returns the state if it is a plain one, and otherwise nil.
+func (h *history) plain() plainState {
+	s, _ := h.state.(plainState)
+	return s
+}
 
-func (h *history) beginsLike(c *chain) bool { return h.chain != nil && h.chain.snapshot == c.snapshot }
+// chain returns the state if it is a chain, and otherwise nil.
+func (h *history) chain() *chain {
+	c, _ := h.state.(*chain)
+	return c
+}
 
-// size returns how many bytes a new member gets.
-func (h *history) size() int {
-	if h.chain != nil {
-		return h.chain.size + h.tail
-	}
-	return len(h.state)
+// beginsLike reports whether the state is a chain with the snapshot of c.
+func (h *history) beginsLike(c *chain) bool {
+	own := h.chain()
+	return own != nil && own.snapshot == c.snapshot
 }
 
 // needsSnapshot reports whether the deltas of a chain outweigh its snapshot.
 func (h *history) needsSnapshot() bool {
-	return h.chain != nil && h.tail > max(compactBytes, h.chain.size+h.results.size())
+	c := h.chain()
+	return c != nil && h.tail > max(compactBytes, c.size+h.results.size())
 }
 
 // saved returns a checkpoint of the committed state.
 func (h *history) saved() *savedState {
-	s := &savedState{through: h.through, data: h.state, results: h.results.clone()}
-	if h.chain != nil {
-		s.chain = new(*h.chain)
-		s.chain.tail = h.tail
-	}
-	return s
+	return &savedState{through: h.through, state: h.state.withTail(h.tail), results: h.results.clone()}
 }
 
 // adopt replaces the state and the results with those of a checkpoint.
 func (h *history) adopt(s *savedState) {
-	h.state, h.through, h.results = s.data, s.through, s.results.clone()
-	h.chain, h.tail, h.changed = s.chain, 0, false
-	if s.chain != nil {
-		h.tail = s.chain.tail
-	}
+	h.state, h.through, h.results = s.state, s.through, s.results.clone()
+	h.tail, h.changed = s.state.savedTail(), false
 	h.strays = slices.DeleteFunc(h.strays, func(e fsm.Event) bool { return e.Number <= s.through })
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -200,14 +199,6 @@ func (p *primary) recordUseLogLocked(evenIfSame bool) error {
 	}
 }
 
-// change is the state after a batch: either all of it, or a delta.  Both are nil if the batch has only reads.
-type change struct {
-	state []byte // as [savedState].data
-	delta *delta
-}
-
-func (c change) isZero() bool { return c.state == nil && c.delta == nil }
-
 // mayCommitLocked returns errOutdated if the primary's batches must not be committed.
 func (p *primary) mayCommitLocked() error {
 	if p.outdated || p.closed {
@@ -216,46 +207,42 @@ func (p *primary) mayCommitLocked() error {
 	return nil
 }
 
-// commitLogLocked commits the results of a batch, and its change unless that is zero.  It reports
+// commitLogLocked commits the results of a batch, and its change unless that is nil.  It reports
 // whether it wrote a checkpoint, after which the caller calls purgeLogLocked.
 func (p *primary) commitLogLocked(results []byte, c change) (compacted bool, err error) {
-	if bytes.Equal(c.state, p.history.state) {
-		c.state = nil
+	if c == nil {
+		c = p.history.state.unchanged()
+		return c.commitLogLocked(p, results)
 	}
-	switch {
-	case c.delta != nil:
-		compacted, err = p.commitDeltaLogLocked(results, c.delta)
-	case c.state == nil && p.history.chain != nil:
-		compacted, err = p.commitDeltaLogLocked(results, &delta{id: rand.Uint64()})
-	default:
-		compacted, err = p.commitStateLogLocked(results, c.state)
+	state, isPlain := c.(plainState)
+	isSame := isPlain && bytes.Equal(state, p.history.plain())
+	if compacted, err = c.commitLogLocked(p, results); err != nil || isSame {
+		return compacted, err
 	}
-	if err == nil && !c.isZero() {
-		p.mu.Lock()
-		p.version++
-		if p.sizes = (stateSizes{}); c.delta != nil {
-			p.sizes = c.delta.sizes
-		}
-		p.mu.Unlock()
-		signal(p.stale)
-	}
-	return compacted, err
+	p.mu.Lock()
+	p.version++
+	p.sizes = c.reportedSizes()
+	p.mu.Unlock()
+	signal(p.stale)
+	return compacted, nil
 }
 
-// commitStateLogLocked is commitLogLocked for a plain state, which is nil if it is unchanged.
-func (p *primary) commitStateLogLocked(results, state []byte) (compacted bool, err error) {
+func (s plainState) commitLogLocked(p *primary, results []byte) (compacted bool, err error) {
 	h := &p.history
-	if h.chain == nil && len(results)+len(state) <= maxRecordBytes && h.tail <= max(compactBytes, compactFactor*(len(h.state)+h.results.size())) {
-		return false, p.addLogLocked(commitRecord(p.term, results, state), p.mayCommitLocked)
+	before, written := h.plain(), s
+	if bytes.Equal(s, before) {
+		written = nil
 	}
-	next := &savedState{data: h.state, results: h.results.clone()}
-	if state != nil {
-		next.data = state
+	fitsRecord := before != nil && len(results)+len(written) <= maxRecordBytes
+	isLogShort := h.tail <= max(compactBytes, compactFactor*(len(before)+h.results.size()))
+	if fitsRecord && isLogShort {
+		return false, p.addLogLocked(commitRecord(p.term, results, written), p.mayCommitLocked)
 	}
-	if err = next.results.apply(results); err == nil {
-		err = p.checkpointLogLocked(next, p.mayCommitLocked)
+	next := &savedState{state: s, results: h.results.clone()}
+	if err := next.results.apply(results); err != nil {
+		return false, err
 	}
-	return true, err
+	return true, p.checkpointLogLocked(next, p.mayCommitLocked)
 }
 
 // checkpointLogLocked writes a checkpoint that covers the whole log.  It takes effect when its last
@@ -276,10 +263,7 @@ func (p *primary) checkpointLogLocked(s *savedState, valid func() error) error {
 // purgeLogLocked purges the log before the checkpoint that was just written.  If that fails, the
 // next checkpoint makes up for it.
 func (p *primary) purgeLogLocked() {
-	before := p.history.through + 1
-	if c := p.history.chain; c != nil {
-		before = c.first()
-	}
+	before := p.history.state.firstNeeded(p.history.through)
 	if pinned := p.pinned.Load(); pinned != 0 {
 		before = min(before, pinned)
 	}

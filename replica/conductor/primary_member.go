@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"syscall"
@@ -85,7 +84,7 @@ func (m *primaryMember) run() {
 		return !slices.ContainsFunc(p.leavers, func(old *primaryMember) bool { return old.uri == m.uri })
 	})
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
-		l, err := p.fence.dialPrimary(m.ctx, m.uri, m.token, p.term)
+		l, err := p.fence.dialOffering(m.ctx, m.endpoint, p.term, p.offers())
 		abandoned := false
 		if err == nil {
 			err = m.serve(&memberLink{memberConn: l, tasks: make(chan func() error)})
@@ -101,6 +100,13 @@ func (m *primaryMember) run() {
 			return
 		}
 	}
+}
+
+// offers returns what the engine allows a server of the Python package.
+func (p *primary) offers() map[string]any {
+	// Only primary mode can let the server take calls in its own encoding: it replays no calls, which
+	// an older member could not read.
+	return map[string]any{"packed": true}
 }
 
 // disconnected records why the member has no connection, and whether a request was orphaned.
@@ -176,11 +182,11 @@ func (m *primaryMember) resync(link *memberLink) error {
 		return err
 	}
 	p.mu.Lock()
-	state, version, began := savedState{data: p.history.state, chain: p.history.chain}, p.version, time.Now()
+	state, version, began := p.history.state, p.version, time.Now()
 	orphaned := p.orphans[m.uri.String()]
 	p.mu.Unlock()
-	sizes, err := m.setState(link, &state)
-	if errors.Is(err, errChainPurged) && !p.hasChain(state.chain) { // serve tries again with the new one
+	sizes, err := state.giveTo(m.ctx, link.memberConn, p.definition.Set)
+	if errors.Is(err, errChainPurged) && p.isReplaced(state) { // serve tries again with the new one
 		return nil
 	} else if err != nil {
 		return err
@@ -209,34 +215,11 @@ func (m *primaryMember) resync(link *memberLink) error {
 	return nil
 }
 
-// setState returns the sizes that a server of the Python package reports.
-func (m *primaryMember) setState(link *memberLink, state *savedState) (sizes stateSizes, err error) {
-	if state.chain != nil {
-		return link.follow(m.ctx, state.chain)
-	}
-	set := m.engine.definition.Set
-	request, err := state.setRequest(set)
-	if err != nil {
-		return sizes, err
-	}
-	reply, err := link.call(request)
-	if err != nil {
-		return sizes, err
-	}
-	if err := reply.Err(); err != nil {
-		return sizes, fmt.Errorf("%s: %w", set, err)
-	}
-	if set == joinedSet {
-		sizes = parseSizes(valueOf(reply, nil))
-	}
-	return sizes, nil
-}
-
 // orphanLocked reports whether the member may still be running an orphaned request: one of an
 // earlier leader, or of a broken connection.  A stock server gives no sign when an orphan ends.
 func (m *primaryMember) orphanLocked() (since time.Time, ok bool) {
 	since, ok = m.engine.orphans[m.uri.String()]
-	return since, ok && m.token == "" && time.Since(since) < maxSettle
+	return since, ok && !m.kind().isFenced() && time.Since(since) < maxSettle
 }
 
 // usedLocked returns the content of a [recordUsed].  Members with a token are not in it: they refuse
@@ -245,7 +228,7 @@ func (p *primary) usedLocked() []string {
 	maps.DeleteFunc(p.orphans, func(_ string, since time.Time) bool { return time.Since(since) >= maxSettle })
 	used := slices.SortedFunc(maps.Keys(p.orphans), func(a, b string) int { return cmp.Or(p.orphans[a].Compare(p.orphans[b]), cmp.Compare(a, b)) })
 	add := func(m *primaryMember) {
-		if uri := m.uri.String(); m.token == "" {
+		if uri := m.uri.String(); !m.kind().isFenced() {
 			used = append(slices.DeleteFunc(used, func(other string) bool { return other == uri }), uri)
 		}
 	}
@@ -385,9 +368,9 @@ func (p *primary) refreshStandbys() {
 			return
 		}
 		p.mu.Lock()
-		isChain := p.history.chain != nil
+		hasTables := p.history.state.hasTables()
 		p.mu.Unlock()
-		if !isChain && !deadline.Sleep(p.ctx, pause-followPause) {
+		if !hasTables && !deadline.Sleep(p.ctx, pause-followPause) {
 			return
 		}
 		p.mu.Lock()
@@ -395,7 +378,7 @@ func (p *primary) refreshStandbys() {
 			return m == p.current || !m.inSync || m.syncing || m.version == p.version
 		})
 		if len(due) > 0 && !p.sealed {
-			if !isChain {
+			if !hasTables {
 				due = []*primaryMember{slices.MinFunc(due, func(a, b *primaryMember) int { return cmp.Compare(a.version, b.version) })}
 				pause = max(refreshPause, refreshShare*due[0].syncTook)
 			}

@@ -123,7 +123,7 @@ func (w *tills) create(d *Definition) {
 	if _, err := a.Apply(w.Context(), fsm.Command{Kind: fsm.KindPutTopic, Name: topicOf("till"), Settings: string(settings)}); err != nil {
 		w.Fatal(err)
 	}
-	if _, _, err := a.service.saveState(w.Context(), "till", &savedState{data: state.Message}); err != nil {
+	if _, _, err := a.service.saveState(w.Context(), "till", &savedState{state: plainState(state.Message)}); err != nil {
 		w.Fatal(err)
 	}
 	w.elect("a")

@@ -29,7 +29,7 @@ func probe(d *Definition, inspections []*inspection, state *pipeline.Reply) erro
 	given := make([]any, len(inspections)) // each member's state after its variation; nil if the class did not accept it
 	for i, x := range inspections {
 		varied, ok := vary(value, int64(i+1))
-		if !ok || x.err != nil || x.token != "" {
+		if !ok || x.err != nil || !x.kind().needsProbe() {
 			continue
 		}
 		batch, err := pipeline.NewBatch(python.Request{Method: d.Set, Args: []any{varied}}, python.Request{Method: d.Get})

@@ -30,14 +30,14 @@ func (v *supervisor) checkChange(ctx context.Context, d *Definition) error {
 	// cannot save it, the new ones may be the remedy.
 	saving, cancel := context.WithTimeout(ctx, budget(ctx)/2)
 	defer cancel()
-	state, err := v.seal(saving)
+	last, err := v.seal(saving)
 	if err != nil {
 		return nil
 	}
-	if state.chain != nil {
+	if last.state.hasTables() {
 		return fmt.Errorf("%s is unchanged, since its state has tables, which need the state methods of pc.serve", v.object)
 	}
-	if err := v.tryStateMethods(ctx, members[i], d, state.data); err != nil {
+	if err := v.tryStateMethods(ctx, members[i], d, last.plain()); err != nil {
 		return fmt.Errorf("%s is unchanged, since --state %s,%s fails at %s: %w", v.object, d.Get, d.Set, members[i].uri, err)
 	}
 	return nil

@@ -31,7 +31,7 @@ type inspection struct {
 // inspect connects to a member and reads its state.  The caller closes the result.
 func (f *fence) inspect(ctx context.Context, m endpoint, term uint64, get string) *inspection {
 	x := &inspection{endpoint: m}
-	if x.conn, x.err = f.dial(ctx, m.uri, m.token, term); x.err == nil {
+	if x.conn, x.err = f.dial(ctx, m, term); x.err == nil {
 		x.state, x.err = x.invoke(get)
 	}
 	return x
@@ -116,7 +116,7 @@ func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint
 	if err := v.fence.pass(ctx); err != nil {
 		return err
 	}
-	_, last, err := v.saveState(ctx, v.object, &savedState{data: source.state.Message})
+	_, last, err := v.saveState(ctx, v.object, &savedState{state: plainState(source.state.Message)})
 	if err != nil {
 		return err
 	}

@@ -152,7 +152,7 @@ func TestLargeStateIsNotDecoded(t *testing.T) {
 	const n = 10_000
 	state := rawReply(t, python.Marshal{}, string(binary.LittleEndian.AppendUint32([]byte("["), n))+strings.Repeat("{z\x02idz\x03joe0", n))
 	allocations := testing.AllocsPerRun(1, func() {
-		_, err := (&savedState{data: state.Message}).setRequest("set_state")
+		_, err := plainState(state.Message).setRequest("set_state")
 		if err := errors.Join(err, checkState(state, "get_state", nil)); err != nil {
 			t.Fatal(err)
 		}

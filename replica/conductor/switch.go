@@ -23,7 +23,7 @@ const (
 func (v *supervisor) switchMode(ctx context.Context) error {
 	s := v.settings
 	last, err := v.seal(ctx)
-	if err == nil && last.chain != nil {
+	if err == nil && last.state.hasTables() {
 		err = errors.New("it has tables, which only primary mode supports")
 	}
 	if err != nil {
