@@ -312,7 +312,7 @@ class Closing(WithLocal):
 def test_discarded_copy_closes_nothing():
     initial = Closing(lambda _: io.BytesIO())
     codec, obj = served(initial)
-    codec.discard(obj)
+    codec.initial.discard(obj)
     del obj
     gc.collect()
     assert not initial.local.closed

@@ -1,7 +1,6 @@
 """Loading a state that another version of the classes has saved."""
 
 import pickle
-import re
 import sys
 import types
 
@@ -127,11 +126,8 @@ def state_with(codec, **values):
     return codec.dump(bank)
 
 
-@pytest.mark.parametrize("lists_fields", [True, False])
-def test_new_fields_get_their_defaults(version, lists_fields):
+def test_new_fields_get_their_defaults(version):
     state = state_with(version("balance: int"), balance=10)
-    if not lists_fields:
-        state = re.sub(rb', "fields": {.*?}', b"", state, count=1)
     codec = version("balance: int", "limit: int = 5", "tags: list = LIST")
     ann, joe = codec.load(codec.dump(codec.load(state))).accounts.values()
     assert (ann.balance, ann.limit, ann.tags) == (10, 5, [])

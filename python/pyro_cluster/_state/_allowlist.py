@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import builtins
 import enum
+import functools
 import importlib
 import importlib.util
 import pickle
@@ -12,9 +13,8 @@ import sys
 import sysconfig
 import zoneinfo
 from collections.abc import Callable, Iterable
-from functools import reduce
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any, TypeAlias, TypeGuard
 
 Allowed: TypeAlias = "Callable[..., object] | str"
 """A class, a function, or the name of a package."""
@@ -56,6 +56,7 @@ _STANDARD = {
     "Pyro5.core": "URI",
     "pyro_cluster": "Table Table._numbered",
 }
+_STANDARD_NAMES = frozenset((module, name) for module, names in _STANDARD.items() for name in names.split())
 
 # Where release 0.3 had Change, Holder and Event.
 _MOVED = {f"pyro_cluster.{name}": f"pyro_cluster._services.{name}" for name in ("_names", "_lock", "_subscribe")}
@@ -92,7 +93,7 @@ class AllowList:
         return self._resolved[module, name]
 
     def _find(self, module: str, name: str) -> Any:
-        if name in _STANDARD.get(module, "").split():
+        if (module, name) in _STANDARD_NAMES:
             return _import("pathlib" if module == "pathlib._local" else module, name)
         # Whether the module qualifies is decided before it is imported, since an import runs code.
         # The check of __module__ keeps out what a module has only imported.
@@ -117,11 +118,6 @@ class AllowList:
             self._owned[cls] = self._is_application(cls.__module__)
         return self._owned[cls]
 
-    def migrates(self, cls: type) -> bool:
-        """Report whether the application has given a class a ``__setstate__``."""
-        module = getattr(getattr(cls, "__setstate__", None), "__module__", None)
-        return bool(module and self._is_application(module))
-
     def _is_application(self, module: str) -> bool:
         package = module.partition(".")[0]
         if package in ("__main__", self._package):
@@ -131,6 +127,11 @@ class AllowList:
             raise ModuleNotFoundError(f"No module named {package!r}")
         places = [spec.origin] if spec.origin and spec.has_location else list(spec.submodule_search_locations or ())
         return bool(places) and not any(map(_is_installed, places))
+
+
+def is_record_class(found: object) -> TypeGuard[type]:
+    """Report whether a pickle names a class whose definition may change, and not a standard type or a function."""
+    return isinstance(found, type) and (found.__module__, found.__qualname__) not in _STANDARD_NAMES
 
 
 def _is_installed(path: str) -> bool:
@@ -147,7 +148,7 @@ def _is_installed(path: str) -> bool:
 
 
 def _import(module: str, name: str) -> Any:
-    return reduce(getattr, name.split("."), importlib.import_module(module))
+    return functools.reduce(getattr, name.split("."), importlib.import_module(module))
 
 
 def _restricted_getattr(owner: object, name: str) -> Any:

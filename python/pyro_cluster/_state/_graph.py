@@ -6,20 +6,22 @@ import functools
 import gc
 import logging
 import types
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Any
 
 from ._table import Table
 
 _SCALARS = frozenset({str, bytes, int, float, bool, type(None)})
-_GLOBAL = (type, types.ModuleType, types.FrameType, logging.Logger)  # these lead to the whole program
+GLOBAL = (type, types.ModuleType, types.FrameType, logging.Logger)  # these lead to the whole program
 
 
 def attributes(obj: object) -> dict[str, Any]:
     """Return the instance attributes, from ``__dict__`` and from slots."""
-    return {name: getattr(obj, name) for name in slots(type(obj)) if hasattr(obj, name)} | getattr(obj, "__dict__", {})
+    cls: type = type(obj)
+    return {name: getattr(obj, name) for name in slots(cls) if hasattr(obj, name)} | getattr(obj, "__dict__", {})
 
 
+@functools.cache
 def slots(cls: type) -> list[str]:
     return [
         name
@@ -35,19 +37,30 @@ def reachable(root: object, stop: object = None) -> dict[int, Any]:
 
     The entries of a table are left out too.
     """
+    return walk(root, {id(stop)}, GLOBAL)[0]
+
+
+def walk(root: object, stops: Container[int], barriers: tuple[type, ...]) -> tuple[dict[int, Any], int]:
+    """Like ``reachable``, with the ids and the classes to leave out. Also count the references that were followed."""
     found: dict[int, Any] = {}
     stack = [root]
+    steps = 0
     while stack:
+        steps += 1
         obj = stack.pop()
         kind = type(obj)  # isinstance() would run code of proxies
-        if kind in _SCALARS or obj is stop or id(obj) in found or issubclass(kind, _GLOBAL):
+        if kind in _SCALARS or id(obj) in stops or id(obj) in found or issubclass(kind, barriers):
             continue
         found[id(obj)] = obj
         if type(obj) is types.FunctionType:
             stack += (obj.__closure__, obj.__defaults__, obj.__kwdefaults__)
         elif kind is not Table:
             stack += gc.get_referents(obj)
-    return found
+    return found, steps
+
+
+def is_scalar(obj: object) -> bool:
+    return type(obj) in _SCALARS
 
 
 def is_mutable(obj: object) -> bool:

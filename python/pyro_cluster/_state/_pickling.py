@@ -1,4 +1,4 @@
-"""Pickling of object graphs that are deeper than the recursion limit, such as records that link to each other."""
+"""Pickles with the objects in them, also of graphs that are deeper than the recursion limit."""
 
 from __future__ import annotations
 
@@ -10,6 +10,9 @@ from typing import Any
 
 _PROTOCOL = 5  # fixed, so that members with different versions of Python read each other's states
 _MAX_DEPTH = 1_000_000  # stops a __reduce__ that makes new objects without end
+
+Name = tuple[str, str]
+"""The module and the qualified name of a class or function."""
 
 _Step = tuple[Callable[[Any], object], Any]
 Reducers = Mapping[type, Callable[[Any], Any]]
@@ -46,6 +49,32 @@ class Pickle:
 
 def dumps(obj: object) -> bytes:
     return Pickle(obj).data
+
+
+class Loaded(pickle.Unpickler):
+    """The value in a pickle, whose classes and functions come from ``resolve``."""
+
+    __slots__ = ("_resolve", "found", "value")
+
+    def __init__(self, pickled: bytes, resolve: Callable[[str, str], Any]) -> None:
+        super().__init__(io.BytesIO(pickled))
+        self._resolve = resolve
+        self.found: dict[Name, Any] = {}
+        """The classes and functions, by their names in the pickle."""
+        self.value = self.load()
+
+    def find_class(self, module: str, name: str) -> Any:
+        found = self.found[module, name] = self._resolve(module, name)
+        return found
+
+    def parts(self) -> dict[int, Any]:
+        """Return the objects by the positions that ``Pickle.parts`` gives them."""
+        memo: dict[int, Any] = self.memo.copy()
+        return memo
+
+
+def describe(error: Exception) -> str:
+    return str(error) if isinstance(error, pickle.PickleError) else f"{type(error).__name__}: {error}"
 
 
 # The pickler that is written in Python. A deeper stack would not help the fast one: it has a fixed limit since 3.12.

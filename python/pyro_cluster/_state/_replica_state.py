@@ -1,32 +1,40 @@
-"""The object of a replica: saves it, whole or as deltas, and follows the committed state."""
+"""The object of a replica: runs calls on it, saves it whole or as deltas, and follows the committed state."""
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import Pyro5.errors
 
 from ._allowlist import Allowed
-from ._codec import StateCodec
-from ._graph import attributes
-from ._table import Table
+from ._codec import StateCodec, pickle_with
+from ._misuse import Misuse
+from ._mutable import MutableRecords
+from ._notes import Notes
+from ._table import AnyTable, Table, TableNumbers
+from ._table_check import EntryCheck
 from ._table_entries import EntryCodec
 from ._table_store import HEADER, Store
-from ._table_writeback import AnyTable, Writeback
-
-log = logging.getLogger("pyro_cluster.serve")
+from ._table_writeback import Writeback
 
 MAX_TABLE_BYTES = 256 << 20
 _LARGE_STATE = 1 << 20  # the nodes note the same size
+
+_INITIAL_TABLE = "this table belongs to the object that was passed to serve, and calls run on a copy: use a proxy"
+_REPLACED_TABLE = "this table belongs to a copy of the object that a rollback or a failover has replaced: use self"
 
 Sizes = tuple[int, int, int]
 """Bytes of the object without its entries, of the entries, and their limit."""
 
 
 class ReplicaState:
-    """Not thread-safe. Saving raises TypeError, and loading ValueError."""
+    """Not thread-safe. Saving raises TypeError, and loading ValueError.
+
+    An object with tables is saved after each call, and so is any object after an atomic call. That state is the
+    *savepoint*, and a call is rolled back by loading it. Other calls are saved only when the leader asks for the state
+    of their batch. If that fails, the leader rolls the batch back.
+    """
 
     def __init__(
         self,
@@ -40,117 +48,190 @@ class ReplicaState:
         """Whether the latest call was undone."""
         self._name, self._limit = name, max_table_bytes
         self._codec = StateCodec(initial, allow)
-        self._declared = [name for name, value in attributes(initial).items() if type(value) is Table]
-        self._noted: set[str] = set()
+        self._mutable = MutableRecords(self._codec)
+        self._notes = Notes(name, initial, self._codec)
+        self._misuse = Misuse(initial, self._codec, self._mutable, self._notes, has_atomic, ReplicaState)
         self._object: Any = None  # None while it does not match the store
         self._tables: dict[int, AnyTable] = {}
+        self._savepoint: bytes | None = None  # None if a call may have changed the object since it was saved
         self._after_reads = False
+        self._unsavable: TypeError | None = None  # the leader must learn of this, whatever later calls repair
         self._reset()
         # Even the first member works on a copy, so that it behaves like one that has taken over.
-        self._object = self._codec.load(self._codec.dump(initial))
-        self._write_back(limited=True)
+        self._object = self._codec.load(self._codec.dump(initial), check=False)
+        self._save()
+        self._notes.follow(self._object)
+
+        initial_tables = TableNumbers({})
+        pickle_with(initial, initial_tables)
+        self._initial_tables = list(initial_tables.found.values())
+        _refuse_changes(self._initial_tables, _INITIAL_TABLE)
+
+    def close(self) -> None:
+        """Give the initial object back to the application."""
+        _refuse_changes(self._initial_tables, None)
 
     def _reset(self) -> None:
         self._store = Store()
         self._entries = EntryCodec(self._codec, self._store)
+        self._entry_check = EntryCheck(self._codec, self._entries, self._store)
         self._leader_has_snapshot = False  # to which the next delta applies
 
-    def call(self, run: Callable[[Any], Any], reads: bool, atomic: bool = False, method: str = "a method") -> Any:
-        """Run a call, and write back what it has touched. Unless it is atomic, also if it raises."""
-        self.rolled_back = False
-        obj, latest, had_tables = self._loaded(), Table._latest, bool(self._tables)
-        if had_tables and reads:
-            return self._read(run)
-        if had_tables and self._after_reads:
-            self._end_call(had_tables)  # this call is not to blame for what they have changed
-            obj = self._object
-        savepoint = self._write_back(limited=True) if atomic and not had_tables else None
-        try:
-            return run(obj)
-        except BaseException:
-            if atomic:
-                self.rolled_back = True
-                self._open(savepoint)
-            raise
-        finally:
-            may_have_tables = had_tables or Table._latest is not latest
-            if may_have_tables and not self.rolled_back and (error := self._end_call(had_tables)):
-                self.rolled_back = True
-                raise Pyro5.errors.PyroError(f"the call was rolled back: {error}") from error
-
     def notes(self) -> list[str]:
-        """Return what the status should say about the object."""
-        return sorted(self._noted)
+        """Return what the status should say about the object. Any thread may call this."""
+        return self._notes.all()
 
-    def close(self) -> None:
-        self._noted.clear()
+    def call(self, run: Callable[[Any], Any], reads: bool, atomic: bool = False, method: str = "a method") -> Any:
+        """Run a call, and keep what it has changed. If it raises, that depends on ``atomic``."""
+        self.rolled_back = False
+        self._loaded()
+        try:
+            if reads:
+                return self._read(run, method)
+            if atomic or self._tables:
+                return self._write(run, atomic)
+            return self._write_unsaved(run)
+        finally:
+            self._misuse.check_class_attributes()
 
-    def _read(self, run: Callable[[Any], Any]) -> Any:
-        self._entries.reading = self._after_reads = True
+    def _run(self, run: Callable[[Any], Any], reading: bool = False) -> Any:
+        self._entries.begin(reading)
         try:
             return run(self._object)
         finally:
-            self._entries.reading = False
+            self._entries.end()
+
+    def _read(self, run: Callable[[Any], Any], method: str) -> Any:
+        self._after_reads = True
+        try:
+            with self._misuse.around_read(self._object, self._tables, method):
+                return self._run(run, reading=True)
+        finally:
             for table in self._tables.values():
                 table._entries.updated.clear()
+            self._misuse.check_read(self._object, self._entries.read_entries)
+            self._entries.read_entries.clear()
 
-    def _end_call(self, had_tables: bool) -> TypeError | None:
-        """Return the error for which the call was rolled back."""
+    def _write_unsaved(self, run: Callable[[Any], Any]) -> Any:
+        self._savepoint = None
+        latest_table = Table._latest
         try:
-            self._write_back(limited=True)
-        except TypeError as error:
-            if had_tables:  # otherwise the object was not saved before the call, and the leader rolls it back
-                self._open()
-                return error
-        return None
+            return self._run(run)
+        finally:
+            may_have_table = Table._latest is not latest_table
+            if may_have_table:
+                try:
+                    self._save()
+                except TypeError:
+                    pass  # it fails again when the leader asks for the state
 
-    def _write_back(self, limited: bool) -> bytes:
-        """Return the object without the entries of its tables."""
-        saved = Writeback(self._loaded(), self._tables, self._codec, self._entries, self._store)
+    def _write(self, run: Callable[[Any], Any], atomic: bool) -> Any:
+        self._make_savepoint()
+        self._misuse.begin_write()
+        try:
+            result = self._run(run)
+        except BaseException:
+            if atomic and self._entries.failure is None:
+                self._roll_back()
+            else:
+                self._end_call(atomic)
+            raise
+        self._end_call(atomic)
+        return result
+
+    def _make_savepoint(self) -> None:
+        """Save what earlier calls have left, for which the next one is not to blame."""
+        if self._tables:
+            self._save_after_reads()
+        elif self._savepoint is None:
+            try:
+                self._save()
+            except TypeError as error:
+                self._unsavable = error  # the leader will run the calls of the batch again, one by one
+                raise
+
+    def _save_after_reads(self) -> None:
+        if self._after_reads:
+            try:
+                self._save()
+            except TypeError:
+                self._open(self._savepoint, check=False)
+
+    def _end_call(self, atomic: bool) -> None:
+        # A method may have caught the error of an entry, after it has changed another one.
+        problem: Exception | None = self._entries.failure
+        if problem is None:
+            try:
+                saved = self._prepare(limited=True)
+                self._misuse.check_write(self._object, saved, atomic)
+            except TypeError as error:
+                problem = error
+            else:
+                self._keep(saved)
+                return
+        self._roll_back()
+        raise Pyro5.errors.PyroError(f"the call was rolled back: {problem}") from problem
+
+    def _roll_back(self) -> None:
+        self.rolled_back = True
+        self._open(self._savepoint, check=False)
+
+    def _save(self) -> bytes:
+        """Save the object between calls, and return it without the entries of its tables."""
+        saved = self._prepare(limited=True)
+        self._misuse.check_omitted(self._object, saved, atomic=False)
+        self._keep(saved)
+        return saved.rest
+
+    def _prepare(self, limited: bool) -> Writeback:
+        if self._unsavable is not None:
+            raise TypeError(*self._unsavable.args)
+        saved = Writeback(self._loaded(), self._tables, self._codec, self._entries, self._store, self._mutable)
         size = sum(saved.sizes.values())
-        if limited and size > max(self._limit, sum(self._store.sizes.values())):
+        if limited and size > self._limit and size > sum(self._store.sizes.values()):
             raise TypeError(
                 f"the tables of {self._name} would have {size:,} bytes, and max_table_bytes is {self._limit:,}: "
                 "delete entries, or raise the limit"
             )
+        return saved
+
+    def _keep(self, saved: Writeback) -> None:
         if saved.tables or self._tables:
             saved.store()
-        self._tables, self._after_reads = saved.tables, False
+        has_other_tables = saved.tables.keys() != self._tables.keys()
+        self._tables, self._savepoint, self._after_reads = saved.tables, saved.rest, False
+        self._misuse.follow_tables(self._object, self._tables)
+        if has_other_tables:
+            self._notes.follow(self._object)
         if len(saved.rest) > _LARGE_STATE:
-            self._note(
+            self._notes.log(
                 "its state has over 1 MiB outside of tables, all saved at each change: keep records in a pc.Table"
             )
-        return saved.rest
 
     def _loaded(self) -> Any:
         if self._object is None:
             raise TypeError("this server has not loaded the state")
         return self._object
 
-    def _note(self, text: str) -> None:
-        if text not in self._noted:
-            self._noted.add(text)
-            log.warning("%s: %s", self._name, text)
-
     def sizes(self) -> Sizes:
         return len(self._store.rest), sum(self._store.sizes.values()), self._limit
 
     def dump(self) -> bytes:
         """Return all of the state."""
-        rest = self._write_back(limited=True)
+        rest = self._save()
         return self._store.dump() if self._tables else rest
 
     def delta(self, delta_id: bytes, committed: bytes) -> bytes | tuple[bytes, bool, Sizes]:
         """Return the changes since the last delta, and whether they are a snapshot; without tables, the state."""
         self._store.confirm(committed)
         if self._tables:
-            if self._after_reads:
-                self._end_call(had_tables=True)
-        else:
-            rest = self._write_back(limited=True)
-            if not self._tables:
-                self._reset()
-                return rest
+            self._save_after_reads()
+        elif self._savepoint is None or self._after_reads:
+            self._save()
+        if not self._tables:
+            assert self._savepoint is not None
+            self._reset()
+            return self._savepoint
         whole, self._leader_has_snapshot = not self._leader_has_snapshot, True
         return self._store.send(delta_id, whole), whole, self.sizes()
 
@@ -162,69 +243,78 @@ class ReplicaState:
     def load(self, state: bytes) -> None:
         """Replace the state by a result of ``dump``. A failure changes nothing."""
         before = vars(self).copy()
-        self._object = None
+        self._object, self._tables = None, {}
         self._reset()
         try:
             if state.startswith(HEADER):
                 self.apply(state, False, b"complete")
                 self._store.mark, self._leader_has_snapshot = b"", False
             else:
-                self._open(state)
+                self._open(state, check=True)
         except BaseException:
             vars(self).update(before)
             raise
-        if before["_object"] is not None:
-            self._codec.discard(before["_object"])
+        self._retire(before["_object"], before["_tables"])
 
     def rewind(self, committed: bytes) -> bytes:
         """Roll back to the latest state that is known to be committed, and return its mark. ``apply`` must follow."""
         self._store.confirm(committed)
-        self._close()
+        self._unload()
         self._store.rewind()
         return self._store.mark
 
     def apply(self, data: bytes, is_snapshot: bool, mark: bytes) -> None:
         """Take the next bytes of the committed state. With a mark they are the last, and the object is loaded."""
-        self._close()
+        self._unload()
         if is_snapshot:
             self._reset()
         try:
-            for entries in self._store.apply(data, mark, lambda frame: self._codec.unpickle(frame)[0]):
-                self._entries.note_arrival(entries)
+            for entries in self._store.apply(data, mark, lambda frame: self._codec.unpickle(frame).value):
+                self._entry_check.note_arrival(entries)
             if mark:
-                self._entries.check()
+                self._entry_check.check()
+                self._entries.pin_defaults()
         except Exception as error:
             raise self._codec.cannot_load(error) from error
         if mark:
-            self._open()
+            self._open(self._store.rest, check=True)
             self._leader_has_snapshot = True
 
-    def _close(self) -> None:
-        if self._object is not None:
-            self._codec.discard(self._object)
-        self._object, self._tables = None, {}
+    def _unload(self) -> None:
+        self._retire(self._object, self._tables)
+        self._object, self._tables, self._savepoint, self._unsavable = None, {}, None, None
 
-    def _open(self, plain: bytes | None = None) -> None:
-        """Load the object from the store, or from a state without tables."""
-        self._close()
-        latest, tables = Table._latest, dict[int, AnyTable]()
+    def _retire(self, obj: object, tables: dict[int, AnyTable]) -> None:
+        if obj is not None:
+            self._codec.initial.discard(obj)
+        _refuse_changes(tables.values(), _REPLACED_TABLE)
+
+    def _open(self, state: bytes | None, check: bool) -> None:
+        """Load the object, whose tables are in the store. ``check`` is false for a savepoint."""
+        assert state is not None
+        self._unload()
+        latest_table, tables = Table._latest, dict[int, AnyTable]()
 
         def open_table(number: int) -> AnyTable:
             tables[number] = Table()
             tables[number]._attach(self._store.read(number), self._entries)
             return tables[number]
 
-        self._entries.pin_defaults()
-        self._object = self._codec.load(self._store.rest if plain is None else plain, open_table)
-        self._tables = tables
-        if Table._latest is not latest:  # __setstate__ and new attributes may have added entries or tables
+        self._object = self._run(lambda _: self._codec.load(state, open_table, check))
+        self._tables, self._after_reads = tables, False
+        # Another version's state is no savepoint: each load of it may give a new field another default.
+        self._savepoint = None if check else state
+        if Table._latest is not latest_table:  # __setstate__ and new attributes may have added entries or tables
             try:
-                self._write_back(limited=False)
+                saved = self._prepare(limited=False)
             except TypeError as error:
-                self._close()
+                self._unload()
                 raise self._codec.cannot_load(error) from error
-        for name in self._declared:
-            if isinstance(getattr(self._object, name, None), dict):
-                self._note(
-                    f"{name} is stored as a dict, and stays one until a method runs self.{name} = pc.Table(self.{name})"
-                )
+            self._misuse.check_loaded(self._object, saved)
+            self._keep(saved)
+        self._notes.follow(self._object)
+
+
+def _refuse_changes(tables: Iterable[AnyTable], reason: str | None) -> None:
+    for table in tables:
+        table._refusal = reason

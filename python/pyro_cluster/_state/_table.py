@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, MutableMapping, ValuesView
 from itertools import chain, filterfalse, tee
 from typing import Any, ClassVar, Protocol, TypeVar, final
@@ -19,8 +20,9 @@ class Source(Protocol):
     """Turns a table's stored entries into values."""
 
     reading: bool  # a read-only call is running
+    refusal: str | None  # why no table may be changed now
 
-    def load(self, stored: Any) -> Any: ...
+    def load(self, key: Any, stored: Any) -> Any: ...
 
 
 @final
@@ -33,7 +35,7 @@ class Table(MutableMapping[K, V]):
     """
 
     __module__ = "pyro_cluster"  # stored states have this name
-    __slots__ = ("_entries", "_first", "_last", "_source", "_version")
+    __slots__ = ("_entries", "_first", "_last", "_refusal", "_source", "_version")
 
     _latest: ClassVar[object] = None  # differs whenever a table has been created
 
@@ -55,6 +57,7 @@ class Table(MutableMapping[K, V]):
         """Forget all loaded and changed entries, and read from ``stored``."""
         self._entries = Overlay(stored)  # ``updated`` has every entry that was loaded
         self._source = source
+        self._refusal: str | None = None  # why this table may no longer be changed
         # The stored keys without those that were deleted at either end, so that a queue drains in linear time.
         self._first: Iterator[K] | None = None
         self._last: Iterator[K] | None = None
@@ -71,8 +74,9 @@ class Table(MutableMapping[K, V]):
     def _get(self, key: K, keep: bool) -> V:
         entries = self._entries
         value: V = entries[key]
-        if self._source is not None and key not in entries.updated and key not in entries.added:
-            value = self._source.load(value)
+        is_loaded = key in entries.updated or key in entries.added
+        if self._source is not None and not is_loaded:
+            value = self._source.load(key, value)
             if keep:
                 entries.updated[key] = value
         return value
@@ -107,8 +111,9 @@ class Table(MutableMapping[K, V]):
         return key, self.pop(key)
 
     def _check_writable(self) -> None:
-        if self._source is not None and self._source.reading:
-            raise TypeError("a read_only method or the getter of a property cannot change a table")
+        refusal = self._refusal or (self._source and self._source.refusal)
+        if refusal:
+            raise TypeError(refusal)
 
     def __iter__(self) -> Iterator[K]:
         entries = self._entries
@@ -168,6 +173,52 @@ class Table(MutableMapping[K, V]):
 
 
 Table._numbered.__module__ = Table.__module__
+
+
+AnyTable = Table[Any, Any]
+
+
+class TableNumbers:
+    """Lets the pickle of an object refer to its tables by number, in place of containing their entries."""
+
+    def __init__(self, attached: Mapping[int, AnyTable]) -> None:
+        self._numbers = {id(table): number for number, table in attached.items()}
+        self._next = max(attached, default=0) + 1  # the numbers below 1 are for the package's own tables
+        self._copies: list[AnyTable] = []  # the references keep the ids unique
+        self.found: dict[int, AnyTable] = {}
+        """The tables that were pickled."""
+
+    def reduce(self, table: AnyTable) -> tuple[Any, ...]:
+        if id(table) not in self._numbers:
+            self._numbers[id(table)] = self._next
+            self._next += 1
+        number = self._numbers[id(table)]
+        self.found.setdefault(number, table)
+        return Table._numbered, (number,)
+
+    def open_copy(self, number: int) -> AnyTable:
+        """Return a table for a trial load, whose ``__setstate__`` may use it, and even change it."""
+        table: AnyTable = Table()
+        table._attach(self.found[number], _Copies())
+        self._numbers[id(table)] = number
+        self._copies.append(table)
+        return table
+
+    def for_trial(self) -> TableNumbers:
+        """Return numbers for copies of the object, whose new tables are not those of the object."""
+        trial = TableNumbers(self.found)
+        trial.found = dict(self.found)
+        return trial
+
+
+class _Copies:
+    """The source of a throwaway table on top of another one."""
+
+    reading = False
+    refusal: str | None = None
+
+    def load(self, key: Any, stored: Any) -> Any:
+        return copy.deepcopy(stored)
 
 
 class _Keys(KeysView[K]):

@@ -2,163 +2,163 @@
 
 from __future__ import annotations
 
-import contextlib
-import copy
-import enum
-import functools
 import reprlib
-from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from ._codec import References, StateCodec, describe
-from ._graph import attributes, is_mutable
-from ._pickling import dumps
-from ._table import Table
-from ._table_entries import SHAPES, EntryCodec, is_same, key_size, stored_size
+from ._codec import StateCodec
+from ._graph import attributes
+from ._mutable import MutableRecords, Parts
+from ._pickling import describe
+from ._table import AnyTable, TableNumbers
+from ._table_entries import EntryCodec, key_size, stored_size
+from ._table_shapes import SHAPES
 from ._table_store import Store
 
-AnyTable = Table[Any, Any]
 
-_VALUES = (type, str, bytes, int, float, tuple, frozenset, enum.Enum)
+class Owner(NamedTuple):
+    """The entry to which a record belongs."""
 
-
-@functools.cache
-def _is_frozen(cls: Any) -> bool:
-    """Recognize the frozen classes of dataclasses, msgspec, pydantic and attrs."""
-    return bool(
-        any(
-            getattr(getattr(cls, name, None), "frozen", False) for name in ("__dataclass_params__", "__struct_config__")
-        )
-        or getattr(cls, "model_config", {}).get("frozen")
-        or cls.__setattr__.__name__ == "_frozen_setattrs"
-    )
-
-
-class _Owner(NamedTuple):
     table: AnyTable
     key: object
-    parts: dict[int, tuple[int, Any]]  # of its pickle; the references keep the ids unique
+    parts: Parts
 
 
-class _Copies:
-    """The source of a throwaway table on top of another one."""
-
-    reading = False
-    load = staticmethod(copy.deepcopy)
+class _Write(NamedTuple):
+    key: object
+    shape: bytes
+    pickled: bytes
 
 
 class Writeback:
     """Raises TypeError if the state cannot be saved. Nothing is stored before ``store``."""
 
     def __init__(
-        self, obj: object, attached: dict[int, AnyTable], codec: StateCodec, entries: EntryCodec, store: Store
+        self,
+        obj: object,
+        attached: dict[int, AnyTable],
+        codec: StateCodec,
+        entries: EntryCodec,
+        store: Store,
+        mutable: MutableRecords,
     ) -> None:
-        self._object, self._codec, self._entries, self._store = obj, codec, entries, store
-        self._numbers = {id(table): number for number, table in attached.items()}
-        self._next = max(attached, default=SHAPES) + 1
-        self.tables: dict[int, AnyTable] = {}  # those that the object has now
-        self.rest, pickled = codec.dump_with(obj, References(self._number, self._open))
+        self._object, self._entries, self._store, self._mutable = obj, entries, store, mutable
+        numbers = TableNumbers(attached)
+        self.rest, self._rest_pickle = codec.dump_with(obj, numbers)
+        self._rest_parts: Parts | None = None
+        self.tables = numbers.found
+        """The tables that the object has now."""
         self.sizes: dict[int, int] = {}
-        self._owners: dict[int, _Owner] = {}  # of the mutable records in entries, by id
-        self._harmless: set[int] = set()
-        self._written: dict[int, list[tuple[Any, bytes, bytes]]] = {}  # key, shape and pickle
+        self.touched: list[Any] = []
+        """The values of the entries that the call has loaded or assigned."""
+        self.owners: dict[int, Owner] = {}
+        """The mutable records in those values, by id."""
+        self._writes: dict[int, list[_Write]] = {}
+
         for number, table in self.tables.items():
-            if number not in attached and table._source is not None:  # it was dropped or rolled back, and returns
-                table._entries.added = dict(table.items())
-                table._entries.below, table._entries.updated, table._entries.deleted = {}, {}, set()
-            self._prepare(number, table, store.sizes[number] if number in attached else 0)
-        rest = pickled.parts() if self._owners else {}
-        for shared in sorted(self._owners.keys() & rest.keys(), key=lambda identity: rest[identity][0]):
-            self._refuse_sharing(self._owners[shared], {shared}, lambda _: "the rest of the object")
+            is_attached = number in attached
+            if not is_attached and table._source is not None:
+                _load_all(table)
+            self._prepare(number, table, store.sizes[number] if is_attached else 0)
+        if self.owners:
+            self._refuse_sharing_with_rest()
 
-    def _number(self, table: AnyTable) -> int:
-        if id(table) not in self._numbers:
-            self._numbers[id(table)] = self._next
-            self._next += 1
-        self.tables[self._numbers[id(table)]] = table
-        return self._numbers[id(table)]
-
-    def _open(self, number: int) -> AnyTable:
-        """Return a table for the load that checks the pickle, whose ``__setstate__`` may use it."""
-        view: AnyTable = Table()
-        view._attach(self.tables[number], _Copies)
-        return view
+    @property
+    def rest_parts(self) -> Parts:
+        if self._rest_parts is None:
+            self._rest_parts = self._rest_pickle.parts()
+        return self._rest_parts
 
     def _prepare(self, number: int, table: AnyTable, size: int) -> None:
         changes, stored = table._entries, table._entries.below
-        size = 0 if changes.cleared else size - sum(key_size(key) + len(stored[key]) for key in changes.deleted)
-        written = []
-        for key in changes.deleted:  # it may only be equal to the stored one
-            try:
-                self._entries.check_key(key)
-            except Exception as error:
-                raise TypeError(f"cannot delete {self._name(table, key)}: {describe(error)}") from error
-        for values in changes.updated, changes.added:
-            for key, value in values.items():
-                try:
-                    pickled = self._entries.pickle(value)
-                    if values is changes.added or not is_same(stored[key], pickled.data):
-                        self._entries.check_key(key)
-                        written.append((key, self._entries.shape_of(pickled.data), pickled.data))
-                        size += stored_size(key, pickled.data)
-                        size -= 0 if values is changes.added else key_size(key) + len(stored[key])
-                except Exception as error:
-                    raise TypeError(f"cannot save {self._name(table, key)}: {describe(error)}") from error
-                self._claim(_Owner(table, key, pickled.parts()))
-        self.sizes[number], self._written[number] = size, written
+        if changes.cleared:
+            size = 0
+        for key in changes.deleted:
+            self._check_deletion(table, key)
+            size -= key_size(key) + len(stored[key])
 
-    def _claim(self, entry: _Owner) -> None:
-        records = [identity for identity, (_, part) in entry.parts.items() if self._is_record(part)]
-        if shared := self._owners.keys() & records:
-            self._refuse_sharing(entry, shared, lambda identity: self._name(*self._owners[identity][:2]))
-        self._owners.update(dict.fromkeys(records, entry))
+        writes = []
+        for key, value in changes.updated.items():
+            old = stored[key]
+            if write := self._prepare_entry(table, key, value, old):
+                writes.append(write)
+                size += stored_size(key, write.pickled) - key_size(key) - len(old)
+        for key, value in changes.added.items():
+            if write := self._prepare_entry(table, key, value, None):
+                writes.append(write)
+                size += stored_size(key, write.pickled)
+        self.sizes[number], self._writes[number] = size, writes
 
-    def _is_record(self, part: object) -> bool:
-        """Report whether an object may change. Applications also give mutable classes a hash."""
-        cls: Any = type(part)
-        if issubclass(cls, _VALUES):
-            return False
-        return is_mutable(part) or (self._codec.allowed.owns(cls) and not _is_frozen(cls))
+    def _check_deletion(self, table: AnyTable, key: object) -> None:
+        """The key may only be equal to the stored one, and of another type."""
+        try:
+            self._entries.check_key(key)
+        except Exception as error:
+            raise TypeError(f"cannot delete {self.name(table, key)}: {describe(error)}") from error
 
-    def _refuse_sharing(self, entry: _Owner, shared: set[int], other: Callable[[int], str]) -> None:
-        for identity in sorted(shared - self._harmless, key=lambda identity: entry.parts[identity][0]):
-            part = entry.parts[identity][1]
-            if not self._is_harmless(part, entry):
-                raise TypeError(
-                    f"cannot save {self._name(entry.table, entry.key)}: it shares a mutable {type(part).__qualname__} "
-                    f"with {other(identity)}, and each entry is stored separately. Refer to the record by its key, "
-                    "copy it, or make it immutable"
-                )
-            self._harmless.add(identity)
+    def _prepare_entry(self, table: AnyTable, key: object, value: object, old: bytes | None) -> _Write | None:
+        """Return what to store, unless the entry is as it was."""
+        entries, write = self._entries, None
+        try:
+            saved = entries.pickle(value)
+            if old is None or not entries.is_stored_as(old, saved.data):
+                entries.check_key(key)
+                write = _Write(key, entries.verify(saved), saved.data)
+        except Exception as error:
+            raise TypeError(f"cannot save {self.name(table, key)}: {describe(error)}") from error
+        self.touched.append(value)
+        self._claim(Owner(table, key, saved.parts()))
+        return write
 
-    def _is_harmless(self, part: object, entry: _Owner) -> bool:
-        """Recognize the attributes of a frozen record, and what is pickled by name, like a function or a time zone."""
-        for _, holder in entry.parts.values():
-            if any(getattr(holder, name, None) is part for name in ("__dict__", "__pydantic_fields_set__")):
-                return not self._is_record(holder)
-        with contextlib.suppress(Exception):
-            return self._codec.unpickle(dumps(part))[0] is part
-        return False
+    def _claim(self, entry: Owner) -> None:
+        records = self._mutable.among(entry.parts)
+        if shared := self.owners.keys() & records:
+            identity = self._mutable.first_shared(shared, entry.parts)
+            if identity is not None:
+                other = self.owners[identity]
+                raise self._shared(entry, identity, self.name(other.table, other.key))
+        for identity in records:
+            self.owners[identity] = entry
 
-    def _name(self, table: AnyTable, key: object) -> str:
+    def _refuse_sharing_with_rest(self) -> None:
+        shared = self.owners.keys() & self.rest_parts.keys()
+        for identity in sorted(shared, key=lambda identity: self.rest_parts[identity][0]):  # the outermost first
+            owner = self.owners[identity]
+            if not self._mutable.may_be_shared(identity, owner.parts):
+                raise self._shared(owner, identity, "the rest of the object")
+
+    def _shared(self, entry: Owner, identity: int, other: str) -> TypeError:
+        _, record = entry.parts[identity]
+        return TypeError(
+            f"cannot save {self.name(entry.table, entry.key)}: it shares a mutable {type(record).__qualname__} "
+            f"with {other}, and each entry is stored separately. Refer to the record by its key, "
+            "copy it, or make it immutable"
+        )
+
+    def name(self, table: AnyTable, key: object) -> str:
         name = next((name for name, value in attributes(self._object).items() if value is table), "<table>")
         return f"{type(self._object).__qualname__}.{name}[{reprlib.repr(key)}]"
 
     def store(self) -> None:
         """Add the changes to the open delta. The tables forget the entries that they have loaded."""
-        store, shapes = self._store, dict.fromkeys(each[1] for written in self._written.values() for each in written)
-        prefixes = self._entries.prefixes(shapes) if shapes else {}
+        store, shapes = self._store, self._entries.shapes
         for number, table in self.tables.items():
             changes, is_new = table._entries, number not in store.sizes
-            if self._written[number] or changes.deleted or changes.cleared or is_new:
+            if self._writes[number] or changes.deleted or changes.cleared or is_new:
                 stored = store.edit(number)
                 if changes.cleared:
                     stored.clear()
                 for key in changes.deleted:
                     del stored[key]
-                for key, shape, pickled in self._written[number]:
-                    stored[key] = prefixes[shape] + pickled
+                for key, shape, pickled in self._writes[number]:
+                    stored[key] = shapes.prefix_for(shape) + pickled
             if changes.has_changes() or is_new:
                 table._attach(store.read(number), self._entries)
-        own = {number: 0 for number in store.sizes if number <= SHAPES} | ({SHAPES: 0} if shapes else {})
-        store.update(self.rest, self.sizes | own)
+        own_tables = {number: 0 for number in store.sizes if number <= SHAPES}
+        store.update(self.rest, self.sizes | own_tables)
+
+
+def _load_all(table: AnyTable) -> None:
+    """Make all entries new ones, for a table that returns to the state after it was dropped or rolled back."""
+    changes = table._entries
+    changes.added = dict(table.items())
+    changes.below, changes.updated, changes.deleted = {}, {}, set()

@@ -1,177 +1,234 @@
-"""Records that another version of their class has saved: new fields get defaults, and losses are refused."""
+"""Loads records that another version of their class has saved. They keep their values, or the load is refused.
+
+Pickle hands stored values to whatever class has the stored name today, and most mismatches raise no error. So an
+upgrade has three steps:
+
+1. Read how each record is stored, without its class, and check that today's class takes that form whole.
+2. Load the records.
+3. Check that none has lost a value, and give them the defaults of new fields.
+"""
 
 from __future__ import annotations
 
-import dataclasses
-import dis
-import enum
 import functools
-import sys
 from collections.abc import Callable, Collection, Mapping
-from datetime import timedelta
-from decimal import Decimal
 from pickle import UnpicklingError
-from typing import Any
+from typing import Any, NamedTuple
 
-from ._graph import attributes, is_mutable, reachable, slots
+from ._classes import Definition, RecordClass, examine, held_values
+from ._graph import is_mutable, reachable
+from ._pickling import Loaded, Name, describe
+from ._stored import StoredRecord, stored_records
+from ._stored_forms import check_enum, check_form, check_rename
 
-_Default = Callable[[Any], object] | None  # makes the value of a field for a record
-Chooser = Callable[[type, str, Callable[[], object]], object]
-"""Returns the value of a new field of a class, given a function that makes its default."""
+Chooser = Callable[[Name, str, Callable[[], object]], object]
+"""Returns the value of a new field, given the stored name of its class and a function that makes its default."""
 
 
-def _make(cls: type, name: str, default: Callable[[], object]) -> object:
+class Change(NamedTuple):
+    """A class that is not known to be the one that has written its records."""
+
+    name: Name
+    now: RecordClass
+    written: Definition
+
+    @property
+    def has_other_code(self) -> bool:
+        """Whether other code loads the records. If the state does not record that, other fields suggest it."""
+        if self.written.code is None:
+            return self.written.layout not in (None, self.now.layout)
+        return (self.written.kind, self.written.code) != (self.now.kind, self.now.definition.code)
+
+
+def _own_default(name: Name, field: str, default: Callable[[], object]) -> object:
     return default()
 
 
-class _NoRecord:
-    def __getattribute__(self, name: str) -> Any:
-        raise LookupError("the default depends on the record")
+class Upgrade:
+    """Loads pickles whose classes had the definitions in ``written``.
 
-
-def new_defaults(cls: type, old: list[str]) -> dict[str, Callable[[], object]]:
-    """Return how to make the defaults of the fields that a class has gained. Those that need a record raise."""
-    fields = _fields(cls).items()
-    if issubclass(cls, tuple):  # its constructor applies them
-        constants = getattr(cls, "_field_defaults", {})
-        return {name: functools.partial(constants.get, name) for name in constants if name not in old}
-    return {name: functools.partial(default, _NoRecord()) for name, default in fields if default and name not in old}
-
-
-@functools.cache
-def layout(cls: Any) -> list[str]:
-    """Return what a state records of a class: its fields, its enum members, or what its ``__init__`` assigns."""
-    if issubclass(cls, enum.Enum):
-        return [f"{name}={_stable_repr(each.value)}" for name, each in cls.__members__.items()]
-    if _fields(cls) or cls.__reduce__ is not object.__reduce__:
-        return list(_fields(cls))
-    codes = (getattr(vars(base).get("__init__"), "__code__", None) for base in cls.__mro__)
-    steps = (step for code in codes if code for step in dis.get_instructions(code))
-    return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
-
-
-def has_fields(cls: type) -> bool:
-    return bool(_fields(cls))
-
-
-def _stable_repr(value: object) -> str:
-    """Return nothing for a value whose repr may differ between processes."""
-    if type(value) is tuple:
-        return f"({', '.join(map(_stable_repr, value))})"
-    return repr(value) if isinstance(value, int | str | bytes | float | Decimal | timedelta | None) else ""
-
-
-@functools.cache
-def _fields(cls: Any) -> dict[str, _Default]:
-    """Return the fields that a class declares, in order, with their defaults."""
-    if dataclasses.is_dataclass(cls):
-        return {field.name: _dataclass_default(field) for field in dataclasses.fields(cls)}
-    if hasattr(cls, "__attrs_attrs__"):
-        return {field.name: _attrs_default(field) for field in cls.__attrs_attrs__}
-    if hasattr(cls, "__pydantic_validator__"):
-        return {name: _pydantic_default(field) for name, field in cls.model_fields.items()}
-    if issubclass(cls, tuple):
-        return dict.fromkeys(getattr(cls, "_fields", ()))
-    if cls.__reduce__ is object.__reduce__ and not hasattr(cls, "__setstate__"):
-        return dict.fromkeys(slots(cls))
-    return {}
-
-
-def _dataclass_default(field: Any) -> _Default:
-    if field.default_factory is not dataclasses.MISSING:
-        return lambda _: field.default_factory()
-    if hasattr(field.default, "is_required"):  # pydantic's Field() in its dataclasses
-        return _pydantic_default(field.default)
-    return None if field.default is dataclasses.MISSING else lambda _: field.default
-
-
-def _attrs_default(field: Any) -> _Default:
-    attr, default = sys.modules["attr"], field.default
-    convert = field.converter if callable(field.converter) else lambda value: value
-    if isinstance(default, attr.Factory):
-        return lambda record: convert(default.factory(record) if default.takes_self else default.factory())
-    return None if default is attr.NOTHING else lambda _: convert(default)
-
-
-def _pydantic_default(field: Any) -> _Default:
-    if getattr(field, "default_factory_takes_validated_data", False):
-        return lambda record: field.default_factory(attributes(record))
-    return None if field.is_required() else lambda _: field.get_default(call_default_factory=True)
-
-
-def upgrade(root: object, written: Mapping[type, list[str] | None], choose: Chooser = _make) -> None:
-    """Give the records below ``root`` the defaults of new fields. Raise UnpicklingError if data would be lost.
-
-    ``written`` has the layout that each class had where the state was saved, or None if that is unknown.
+    Records of the classes in ``incomplete`` may lack attributes that ``__init__`` assigns, since a release has
+    already served them so.
     """
-    changed = {cls: old for cls, old in written.items() if layout(cls) and old != layout(cls)}
-    for cls, old in changed.items():
-        (_check_enum if issubclass(cls, enum.Enum) else _check_layout)(cls, old or [])
-    parts = list(reachable(root).values()) if changed else []
-    records = (each for each in parts if type(each) in changed and not isinstance(each, tuple | enum.Enum))
-    completed = {
-        id(record) for record in records if record is not root and _complete(record, changed[type(record)], choose)
-    }
-    for part in parts if completed else ():
-        if isinstance(part, dict | set | frozenset):
-            keys = [key for key in part if not is_mutable(key)]  # the others hash by identity
-            if not completed.isdisjoint(reachable(keys)):
-                _rehash(part)
+
+    def __init__(self, written: Mapping[Name, tuple[type, Definition]], incomplete: Collection[type] = ()) -> None:
+        self.changes = {
+            name: Change(name, examine(cls), definition)
+            for name, (cls, definition) in written.items()
+            if definition != examine(cls).definition
+        }
+        self.with_other_code = {change.now.cls for change in self.changes.values() if change.has_other_code}
+        self._incomplete = incomplete
+        self.undeclared: set[str] = set()
+        """The fields that loaded records have, and that their class does not declare."""
+
+    def load(
+        self, pickled: bytes, unpickle: Callable[[bytes], Loaded], served: type | None, choose: Chooser = _own_default
+    ) -> Any:
+        """Raise UnpicklingError if a value would be lost. The caller completes an instance of ``served``."""
+        if not self.changes:
+            return unpickle(pickled).value
+
+        stored = self._check_stored(pickled)
+        loaded = self._unpickle(pickled, unpickle)
+        parts = loaded.parts()
+        completed = set()
+        for position, (change, stored_record) in stored.items():
+            record = parts[position]
+            if type(record) is not change.now.cls:  # a __new__ or an allowed function has made something else
+                continue
+            names = stored_record.form().names
+            _check_loaded(record, change, names)
+            if change.now.kind == "pydantic":
+                _complete_model(record, names)
+            if record is loaded.value and type(record) is served:
+                continue
+            if self._complete(record, change, names, choose):
+                completed.add(id(record))
+        if completed:
+            _rehash(parts.values(), completed)
+        return loaded.value
+
+    def _check_stored(self, pickled: bytes) -> dict[int, tuple[Change, StoredRecord]]:
+        """Return the records of changed classes, by their position in the pickle."""
+        for _, now, written in self.changes.values():
+            if "enum" in (now.kind, written.kind):
+                check_enum(now, written)
+        found = {}
+        for position, record in stored_records(pickled).items():
+            change = self.changes.get(record.class_name)
+            if change is not None and change.now.kind != "enum":
+                check_form(record, change.now, change.written)
+                found[position] = change, record
+        return found
+
+    def _unpickle(self, pickled: bytes, unpickle: Callable[[bytes], Loaded]) -> Loaded:
+        try:
+            return unpickle(pickled)
+        except UnpicklingError:
+            raise
+        except Exception as error:
+            classes = ", ".join(sorted(change.now.name for change in self.changes.values()))
+            raise UnpicklingError(
+                f"a stored record does not load as today's {classes} ({describe(error)}): "
+                "keep what the previous version had, or migrate it in __setstate__"
+            ) from error
+
+    def _complete(self, record: object, change: Change, stored_names: list[str], choose: Chooser) -> bool:
+        """Set the fields that a record lacks, and report whether there are any."""
+        now, written = change.now, change.written
+        if now.is_positional:
+            return False
+        present = vars(record) if now.kind == "pydantic" else held_values(record)
+        old = stored_names if written.layout is None else written.layout
+        new = [name for name in now.layout if name not in present and name not in old]
+
+        dropped = [name for name in old if name not in now.layout]
+        kept = [name for name in dropped if name in present]
+        # A __setstate__ that this version has not touched cannot have moved or deleted a field on purpose.
+        has_old_migration = now.migrates and written.code == now.definition.code
+        check_rename(now.cls, dropped if has_old_migration else kept, new)
+        if now.fields and written.layout is not None:
+            self.undeclared.update(f"{now.name}.{name}" for name in kept)
+
+        extra = getattr(record, "__pydantic_extra__", None) or {}
+        for name in new:
+            if name in extra:
+                object.__setattr__(record, name, extra.pop(name))
+            elif default := now.fields.get(name):
+                object.__setattr__(record, name, choose(change.name, name, functools.partial(default, record)))
+            elif self._is_required(change, name) and not hasattr(record, name):
+                raise UnpicklingError(
+                    f"stored records lack {now.name}.{name}: give it a default, or set it in __setstate__"
+                )
+        return bool(new)
+
+    def _is_required(self, change: Change, name: str) -> bool:
+        if change.written.layout is None:  # the field may be an old one that is not always assigned
+            return change.now.requires(name)
+        return bool(change.now.fields) or change.now.cls not in self._incomplete
 
 
-def _rehash(table: Any) -> None:
-    """Repair a dict or set whose keys have gained fields."""
-    if not isinstance(table, frozenset):
-        items = dict(list(table.items())) if isinstance(table, dict) else list(table)  # a copy would keep the hashes
-        table.clear()
-        table.update(items)
-    elif not all(key in table for key in table):
-        raise UnpicklingError("a new field changes the hash of records in a frozenset: set it in __setstate__")
-
-
-def _check_enum(cls: Any, old: list[str]) -> None:
-    """Members are stored by value, so an inserted one must not renumber the others."""
-    before, now = (dict(member.split("=", 1) for member in members) for members in (old, layout(cls)))
-    for name, value in before.items():
-        if now.get(name, value) != value:
-            raise UnpicklingError(f"{cls.__qualname__}.{name} is stored as {value}, but is {now[name]}: keep its value")
-
-
-def _check_layout(cls: Any, old: list[str]) -> None:
-    """Refuse what the code that libraries generate would load without an error, but wrongly."""
-    new = layout(cls)
-    loader = getattr(getattr(cls, "__setstate__", None), "__module__", None)
-    by_position = loader == "dataclasses" or issubclass(cls, tuple)
-    if by_position and (moved := [name for name in old if name in new and old.index(name) != new.index(name)]):
+def _check_loaded(record: Any, change: Change, stored_names: list[str]) -> None:
+    """Check what the form of a record cannot show, since the application's code decides it."""
+    now, written = change.now, change.written
+    if now.kind == "pydantic" and not hasattr(record, "__pydantic_fields_set__"):
         raise UnpicklingError(
-            f"{cls.__qualname__} is stored by position, and {moved[0]} has moved: add fields at the end"
-        )
-    if (by_position or loader == "attr._make") and (lost := [name for name in old if name not in new]):
-        raise UnpicklingError(
-            f"this version would drop {cls.__qualname__}.{lost[0]}: declare that field, or migrate it in __setstate__"
+            f'{now.name} is a pydantic model, whose stored fields are in state["__dict__"]: '
+            "change them there, and end its __setstate__ with super().__setstate__(state)"
         )
 
+    if now.migrates:
+        present = held_values(record)
+        declared = [name for name in stored_names if name in now.layout and name not in now.computed]
+        lost = [name for name in declared if name not in present]
+        # An unchanged __setstate__ may drop a stored cache, but not everything.
+        if lost and (change.has_other_code or lost == declared):
+            raise UnpicklingError(f"{now.name} loses its stored {lost[0]} when it is loaded: set it in __setstate__")
 
-def _complete(record: object, old: list[str] | None, choose: Chooser) -> bool:
-    """Set the fields that a record lacks, and report whether there are any."""
-    cls: Any = type(record)
-    declared, present = layout(cls), attributes(record)
-    new = [name for name in declared if name not in present and name not in (old or ())]
-    check_rename(cls, [name for name in old or () if name in present and name not in declared], new)
-    for name in new if _fields(cls) else ():
-        if default := _fields(cls)[name]:
-            object.__setattr__(record, name, choose(cls, name, functools.partial(default, record)))
-        elif old is not None and not hasattr(record, name):
+    if written.computed is not None and now.has_dict:
+        for name in now.computed:
+            if name not in written.computed and name in vars(record) and not _shows_stored_value(record, name):
+                raise UnpicklingError(
+                    f"the new property {now.name}.{name} hides a stored value: move or delete that in __setstate__"
+                )
+
+
+def _shows_stored_value(record: object, name: str) -> bool:
+    try:
+        return bool(getattr(record, name) == vars(record)[name])
+    except Exception:  # noqa: BLE001 - the property reads something that the record lacks
+        return False
+
+
+def _complete_model(model: Any, stored_names: list[str]) -> None:
+    """Give a pydantic model what its constructor would have added for private attributes and extra fields."""
+    cls = type(model)
+    if cls.model_config.get("extra") == "allow" and model.__pydantic_extra__ is None:
+        object.__setattr__(model, "__pydantic_extra__", {})
+
+    declared = cls.__private_attributes__
+    if not declared:
+        return
+    private = getattr(model, "__pydantic_private__", None)
+    had_none = private is None
+    private = private or {}
+    object.__setattr__(model, "__pydantic_private__", private)
+    for name in declared.keys() & vars(model).keys():  # an earlier kind of class has stored it
+        private[name] = vars(model).pop(name)
+
+    new = [name for name in declared if name not in private]
+    check_rename(cls, [name for name in private if name not in declared], new)
+    for name in new:
+        attribute = declared[name]
+        if attribute.default_factory is not None:
+            private[name] = _call_private_factory(attribute, model)
+        elif type(attribute.default).__name__ != "PydanticUndefinedType":
+            private[name] = attribute.get_default()
+        elif had_none and stored_names:
             raise UnpicklingError(
                 f"stored records lack {cls.__qualname__}.{name}: give it a default, or set it in __setstate__"
             )
-    return bool(new)
 
 
-def check_rename(cls: type, vanished: Collection[str], appeared: Collection[str]) -> None:
-    """Refuse what may be a renamed attribute, which would start empty."""
-    if vanished and appeared:
-        raise UnpicklingError(
-            f"the stored {cls.__qualname__} has {', '.join(vanished)}, and this version has {', '.join(appeared)} "
-            "instead: move the data to its new name in __setstate__, or delete it there"
-        )
+def _call_private_factory(attribute: Any, model: Any) -> object:
+    if getattr(attribute, "default_factory_takes_validated_data", False):
+        return attribute.default_factory(held_values(model))
+    return attribute.default_factory()
+
+
+def _rehash(parts: Collection[Any], completed: set[int]) -> None:
+    """Repair the dicts and sets whose keys have gained fields."""
+    for part in parts:
+        if not isinstance(part, dict | set | frozenset):
+            continue
+        hashed_by_value = [key for key in part if not is_mutable(key)]
+        if completed.isdisjoint(reachable(hashed_by_value)):
+            continue
+        if isinstance(part, frozenset):
+            if not all(key in part for key in part):
+                raise UnpicklingError("a new field changes the hash of records in a frozenset: set it in __setstate__")
+            continue
+        items: Any = dict(list(part.items())) if isinstance(part, dict) else list(part)  # a copy would keep the hashes
+        part.clear()
+        part.update(items)

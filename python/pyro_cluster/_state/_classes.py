@@ -1,0 +1,311 @@
+"""What a class declares about its records, and which of its code runs when pickle loads one."""
+
+from __future__ import annotations
+
+import dataclasses
+import dis
+import enum
+import functools
+import inspect
+import sys
+import types
+import zlib
+from collections.abc import Callable, Mapping
+from datetime import timedelta
+from decimal import Decimal
+from typing import Any, NamedTuple, cast
+
+import msgspec
+
+from ._graph import attributes, slots
+
+Default = Callable[[Any], object]
+"""Makes the value of a field for a record."""
+
+_LIBRARIES = sys.stdlib_module_names | {"attr", "msgspec", "pydantic"}
+_MIGRATING_HOOKS = ("__setstate__", "__reduce__", "__reduce_ex__")
+_HEAP_TYPE = 1 << 9  # the flag of a class that a class statement has made
+
+
+class Definition(NamedTuple):
+    """What a state records of a class. Release 0.4 recorded only the layout, and 0.3 nothing: the rest is None then."""
+
+    layout: list[str] | None = None
+    """The fields, the members of an enum, or the attributes that ``__init__`` assigns."""
+    kind: str | None = None
+    """The library that has made the class, or else its built-in base."""
+    form: str | None = None
+    """The options that decide where a record keeps its values."""
+    code: int | None = None
+    """A checksum of the application's code that runs when a record is loaded."""
+    arguments: list[str] | None = None
+    """The parameters of the constructor, if a pickle calls it with the application's own arguments."""
+    computed: list[str] | None = None
+    """The properties, which hide a stored attribute of the same name."""
+
+    @classmethod
+    def from_json(cls, layout: list[str] | None, rest: Mapping[str, Any] | None) -> Definition:
+        if rest is None:
+            return cls(layout or None)
+        return cls(layout or [], *(rest.get(name) for name in cls._fields[1:]))
+
+    def rest_as_json(self) -> dict[str, Any]:
+        """Return all but the layout, which stays where release 0.4 looks for it."""
+        return {name: getattr(self, name) for name in self._fields[1:]}
+
+
+class RecordClass:
+    """The result of :func:`examine`."""
+
+    def __init__(self, cls: Any) -> None:
+        self.cls: Any = cls
+        self.name: str = cls.__qualname__
+        self.kind = _kind(cls)
+        self.fields = _fields(cls, self.kind)
+        """The declared fields in order, each with its default if it has one."""
+        self.layout = _layout(cls, self.kind, self.fields)
+        chooses_arguments = any(_own_hook(cls, name) for name in ("__reduce__", "__reduce_ex__", "__getnewargs__"))
+        self.is_positional = self.kind in ("named tuple", "Struct") and not chooses_arguments
+        """Whether pickle passes the fields to the constructor, which then applies the defaults too."""
+        self.has_dict = cls.__dictoffset__ != 0
+        self.migrates = any(_own_hook(cls, name) for name in _MIGRATING_HOOKS)
+        """Whether the application decides what a stored record becomes."""
+        self.chooses_state = any(_own_hook(cls, name) for name in ("__getstate__", "__reduce__", "__reduce_ex__"))
+        """Whether the application decides what is stored of a record."""
+        self.is_constructed = _is_constructed(cls)
+        """Whether pickle makes a record from arguments, in place of filling an empty one."""
+
+        load_code = _load_code(cls, self.is_constructed)
+        self.runs_code = bool(load_code)
+        """Whether loading a record runs code of the application."""
+        self.may_drop_attributes = self.has_dict and not self.chooses_state and _pickles_only_fields(cls, self.kind)
+        self.computed = _computed(cls)
+        self.definition = Definition(
+            self.layout,
+            self.kind,
+            _form(cls, self.kind),
+            _checksum(cls, load_code),
+            _arguments(cls) if self.is_constructed and not self.is_positional else [],
+            self.computed,
+        )
+
+    def new_defaults(self, old: list[str]) -> dict[str, Callable[[], object]]:
+        """Return how to make the defaults of the fields that the class has gained. Those that need a record raise."""
+        gained = {name: default for name, default in self.fields.items() if name not in old}
+        return {name: functools.partial(default, _NoRecord()) for name, default in gained.items() if default}
+
+    def requires(self, name: str) -> bool:
+        """Report whether the constructor has always demanded a field, so that no record can be without it."""
+        if self.kind == "dataclass":
+            return bool(self.cls.__dataclass_fields__[name].init)
+        if self.kind == "attrs":
+            return bool(getattr(self.cls.__attrs_attrs__, name).init)
+        return self.kind == "pydantic"
+
+    def empty_record(self) -> Any:
+        """Return a record without running code of the application."""
+        return _builtin_base(self.cls).__new__(self.cls)
+
+
+@functools.cache
+def examine(cls: type) -> RecordClass:
+    return RecordClass(cls)
+
+
+def held_values(record: Any) -> dict[str, Any]:
+    """Return the values of a record by name, wherever its kind of class keeps them."""
+    cls: type = type(record)
+    kind = examine(cls).kind
+    if kind == "pydantic":
+        extra = getattr(record, "__pydantic_extra__", None) or {}
+        private = getattr(record, "__pydantic_private__", None) or {}
+        return {**extra, **private, **vars(record)}
+    if kind == "named tuple":
+        return attributes(record) | dict(zip(record._fields, record, strict=True))
+    return attributes(record)
+
+
+class _NoRecord:
+    def __getattribute__(self, name: str) -> Any:
+        raise LookupError("the default depends on the record")
+
+
+def _kind(cls: Any) -> str:
+    if issubclass(cls, enum.Enum):
+        return "enum"
+    if dataclasses.is_dataclass(cls):
+        return "dataclass"
+    if hasattr(cls, "__attrs_attrs__"):
+        return "attrs"
+    if hasattr(cls, "__pydantic_validator__"):
+        return "pydantic"
+    if issubclass(cls, msgspec.Struct):
+        return "Struct"
+    if issubclass(cls, tuple) and hasattr(cls, "_fields"):
+        return "named tuple"
+    return "Exception" if issubclass(cls, BaseException) else _builtin_base(cls).__name__
+
+
+def _builtin_base(cls: type) -> Any:
+    return next(base for base in cls.__mro__ if not base.__flags__ & _HEAP_TYPE)
+
+
+def _fields(cls: Any, kind: str) -> dict[str, Default | None]:
+    match kind:
+        case "dataclass":
+            return {field.name: _dataclass_default(field) for field in dataclasses.fields(cls)}
+        case "attrs":
+            return {field.name: _attrs_default(field) for field in cls.__attrs_attrs__}
+        case "pydantic":
+            return {name: _pydantic_default(field) for name, field in cls.model_fields.items()}
+        case "named tuple":
+            defaults = getattr(cls, "_field_defaults", {})
+            return {name: _constant(defaults[name]) if name in defaults else None for name in cls._fields}
+        case "Struct":
+            return _struct_fields(cls)
+    pickles_slots = cls.__reduce__ is object.__reduce__ and not hasattr(cls, "__setstate__")
+    return dict.fromkeys(slots(cls)) if pickles_slots and kind != "tuple" else {}
+
+
+def _constant(value: object) -> Default:
+    return lambda _: value
+
+
+def _dataclass_default(field: Any) -> Default | None:
+    if field.default_factory is not dataclasses.MISSING:
+        return lambda _: field.default_factory()
+    if hasattr(field.default, "is_required"):  # pydantic's Field() in its dataclasses
+        return _pydantic_default(field.default)
+    return None if field.default is dataclasses.MISSING else _constant(field.default)
+
+
+def _attrs_default(field: Any) -> Default | None:
+    attr, default = sys.modules["attr"], field.default
+    convert = field.converter if callable(field.converter) else lambda value: value
+    if isinstance(default, attr.Factory):
+        return lambda record: convert(default.factory(record) if default.takes_self else default.factory())
+    return None if default is attr.NOTHING else lambda _: convert(default)
+
+
+def _pydantic_default(field: Any) -> Default | None:
+    if getattr(field, "default_factory_takes_validated_data", False):
+        return lambda record: field.default_factory(attributes(record))
+    return None if field.is_required() else lambda _: field.get_default(call_default_factory=True)
+
+
+def _struct_fields(cls: Any) -> dict[str, Default | None]:
+    """``msgspec.structs.fields`` would evaluate the hints, which need not exist at run time."""
+    fields: dict[str, Default | None] = dict.fromkeys(cls.__struct_fields__)
+    for name, default in zip(reversed(fields), reversed(cls.__struct_defaults__), strict=False):
+        if default is not msgspec.NODEFAULT:
+            fields[name] = _struct_default(default)
+    return fields
+
+
+def _struct_default(default: Any) -> Default:
+    is_factory = type(default).__module__.startswith("msgspec") and hasattr(default, "factory")
+    return (lambda _: default.factory()) if is_factory else _constant(default)
+
+
+def _layout(cls: Any, kind: str, fields: Mapping[str, object]) -> list[str]:
+    if kind == "enum":
+        return [f"{name}={_stable_repr(member.value)}" for name, member in cls.__members__.items()]
+    if fields or cls.__reduce__ is not object.__reduce__:
+        return list(fields)
+    codes = (getattr(vars(base).get("__init__"), "__code__", None) for base in cls.__mro__)
+    steps = (step for code in codes if code for step in dis.get_instructions(code))
+    return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
+
+
+def _stable_repr(value: object) -> str:
+    """Return nothing for a value whose repr may differ between processes."""
+    if type(value) is tuple:
+        return f"({', '.join(map(_stable_repr, value))})"
+    return repr(value) if isinstance(value, int | str | bytes | float | Decimal | timedelta | None) else ""
+
+
+def _form(cls: Any, kind: str) -> str:
+    options = {
+        "dict": cls.__dictoffset__ != 0,
+        "slots": bool(slots(cls)),
+        "getstate": _own_hook(cls, "__getstate__") is not None,
+        "setstate": hasattr(cls, "__setstate__"),
+    }
+    words = [name for name, is_set in options.items() if is_set]
+    if kind == "pydantic":
+        words.append(f"extra={cls.model_config.get('extra')}")
+        words += sorted(cls.__private_attributes__)
+    return " ".join(words)
+
+
+def _own_hook(cls: type, name: str) -> types.FunctionType | None:
+    """Return a method of a class, unless it comes from Python or from a library of records."""
+    owner = next((base for base in cls.__mro__ if name in vars(base)), object)
+    member = vars(owner).get(name)
+    function = getattr(member, "__func__", member)
+    if not isinstance(function, types.FunctionType) or "_fields" in vars(owner):  # namedtuple generates __new__
+        return None
+    package = (function.__module__ or "").partition(".")[0]
+    return None if package in _LIBRARIES else function
+
+
+def _is_constructed(cls: Any) -> bool:
+    reduces = cls.__reduce__ is not object.__reduce__ or cls.__reduce_ex__ is not object.__reduce_ex__
+    return reduces or hasattr(cls, "__getnewargs__") or hasattr(cls, "__getnewargs_ex__")
+
+
+def _load_code(cls: Any, is_constructed: bool) -> list[types.FunctionType]:
+    names = [*_MIGRATING_HOOKS, "__new__"]
+    if is_constructed:
+        names += "__init__", "__post_init__"
+    if issubclass(cls, dict | list):  # pickle adds the items one by one
+        names += "__setitem__", "append", "extend"
+    if slots(cls) and not hasattr(cls, "__setstate__"):  # pickle assigns to slots, and writes past this to a __dict__
+        names.append("__setattr__")
+    hooks = (_own_hook(cls, name) for name in names)
+    return [] if issubclass(cls, enum.Enum) else [hook for hook in hooks if hook]
+
+
+def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
+    """Cover the hooks, and the methods and functions of their module that they name.
+
+    The names and constants in code outlast a new version of Python better than its bytecode does.
+    """
+    words: list[str] = []
+    functions = list(hooks)
+    for function in functions:  # the list grows meanwhile
+        code = function.__code__
+        words += code.co_name, *code.co_names
+        words += (repr(constant) for constant in code.co_consts if isinstance(constant, int | float | str))
+        for name in code.co_names:
+            callee = _own_hook(cls, name) or function.__globals__.get(name)
+            is_helper = isinstance(callee, types.FunctionType) and callee.__module__ == function.__module__
+            if is_helper and callee not in functions:
+                functions.append(cast("types.FunctionType", callee))
+    return zlib.crc32(" ".join(words).encode(errors="replace"))
+
+
+def _pickles_only_fields(cls: Any, kind: str) -> bool:
+    """Report whether a library decides what is pickled, and may leave out what the ``__dict__`` holds."""
+    if kind == "pydantic":
+        return bool(cls.__pydantic_root_model__ and cls.__private_attributes__)
+    has_getstate = getattr(cls, "__getstate__", None) is not getattr(object, "__getstate__", None)
+    return kind != "enum" and (has_getstate or cls.__reduce__ is not object.__reduce__)
+
+
+def _arguments(cls: type) -> list[str]:
+    constructor = _own_hook(cls, "__init__") or _own_hook(cls, "__new__")
+    if constructor is None or issubclass(cls, enum.Enum):
+        return []
+    return list(constructor.__code__.co_varnames[1 : constructor.__code__.co_argcount])
+
+
+def _computed(cls: type) -> list[str]:
+    names = {name for base in cls.__mro__ for name in vars(base) if not name.startswith("__")}
+    return sorted(name for name in names if _is_own_property(inspect.getattr_static(cls, name)))
+
+
+def _is_own_property(member: object) -> bool:
+    if not isinstance(member, property):
+        return False
+    return (getattr(member.fget, "__module__", None) or "").partition(".")[0] not in _LIBRARIES

@@ -1,0 +1,60 @@
+"""What the log and the status say about a replicated object."""
+
+from __future__ import annotations
+
+import logging
+
+from ._codec import StateCodec
+from ._graph import attributes
+from ._round_trip import explain
+from ._table import Table
+
+log = logging.getLogger("pyro_cluster.serve")
+
+
+class Notes:
+    """Logs each note once."""
+
+    def __init__(self, name: str, initial: object, codec: StateCodec) -> None:
+        self._name, self._codec = name, codec
+        self._logged: set[str] = set()
+        self._lasting: list[str] = []
+        self._of_state: list[str] = []
+        self._table_names = _table_names(initial)
+
+    def all(self) -> list[str]:
+        """Any thread may call this."""
+        return self._of_state + self._lasting
+
+    def add(self, text: str) -> None:
+        """Add a note about the program, which holds until another version runs."""
+        if text not in self._lasting:
+            self._lasting.append(text)
+            self.log(text)
+
+    def log(self, text: str) -> None:
+        if text not in self._logged:
+            self._logged.add(text)
+            log.warning("%s: %s", self._name, text)
+
+    def follow(self, obj: object) -> None:
+        """Renew the notes about the state, after it was loaded or has got other tables."""
+        self._table_names |= _table_names(obj)
+        notes = [
+            f"{name} is stored as a dict, and stays one until a method runs self.{name} = pc.Table(self.{name})"
+            for name in sorted(self._table_names)
+            if isinstance(getattr(obj, name, None), dict)
+        ]
+        notes += sorted(map(explain, self._codec.round_trip.tolerated))
+        if undeclared := ", ".join(sorted(self._codec.undeclared)):
+            notes.append(
+                f"stored records have {undeclared}, which this version does not declare. They keep that, but a record "
+                "that a method builds in their place does not, as with dataclasses.replace"
+            )
+        self._of_state = notes
+        for text in notes:
+            self.log(text)
+
+
+def _table_names(obj: object) -> set[str]:
+    return {name for name, value in attributes(obj).items() if type(value) is Table}

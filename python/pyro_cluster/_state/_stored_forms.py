@@ -1,0 +1,161 @@
+"""Decides whether today's class takes a stored record whole. What cannot be checked is refused."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Collection
+from pickle import UnpicklingError
+from typing import Any
+
+from ._classes import Definition, RecordClass, held_values
+from ._graph import slots
+from ._stored import Form, StoredRecord
+
+_OTHER_KIND = "keep the class as it was, give the new one a new name, and convert the records in a method"
+
+
+def check_form(record: StoredRecord, now: RecordClass, written: Definition) -> None:
+    """Raise UnpicklingError if loading the record would drop a value, or give it to another field."""
+    _check_construction(record, now, written)
+    if now.migrates:
+        return  # the result of its code is checked after the load
+
+    form = record.form()
+    names = form.names
+    if form.is_by_position and now.fields:
+        names = _check_positions(now, written.layout, form.length)
+    if problem := _state_problem(now, form, tuple(names)):
+        raise UnpicklingError(problem)
+
+
+def _check_construction(record: StoredRecord, now: RecordClass, written: Definition) -> None:
+    """Check the values that pickle passes to the constructor, and the items of a container."""
+    if now.is_positional:
+        was_same_kind = record.is_called == (now.kind == "Struct") and (record.arguments or record.state is None)
+        if not was_same_kind:
+            raise _other_kind(now)
+        if record.keywords is None:
+            _check_positions(now, written.layout, len(record.arguments))
+        else:
+            _check_kept(now, record.keywords)
+        return
+
+    if (record.arguments or record.is_called) and not now.is_constructed:
+        raise _other_kind(now)
+    has_unnamed_values = bool(record.arguments) or record.has_items
+    if has_unnamed_values and written.kind not in (None, now.kind):
+        raise _other_kind(now)
+    if record.arguments and written.arguments and now.definition.arguments:
+        stored = written.arguments[: len(record.arguments)]
+        if stored != now.definition.arguments[: len(stored)]:
+            raise UnpicklingError(
+                f"{now.name} is stored as the arguments {', '.join(stored)} of its constructor: "
+                "keep their names and their order, and add others at the end"
+            )
+
+
+def _check_positions(now: RecordClass, layout: list[str] | None, count: int) -> list[str]:
+    """Return the names of values that are stored by position."""
+    if layout is None:
+        if count != len(now.layout):
+            raise UnpicklingError(
+                f"{now.name} has {len(now.layout)} fields, and an earlier release has stored {count} without their "
+                "names: first run the previous version of the class with this package, and let it commit a call"
+            )
+        return now.layout
+
+    names = layout[:count]
+    for position, name in enumerate(names):
+        if name in now.layout and now.layout.index(name) != position:
+            raise UnpicklingError(f"{now.name} is stored by position, and {name} has moved: add fields at the end")
+    _check_kept(now, names)
+    return names
+
+
+def _check_kept(now: RecordClass, names: Collection[str]) -> None:
+    for name in names:
+        if name not in now.layout:
+            raise UnpicklingError(_would_drop(now, name))
+
+
+@functools.lru_cache(maxsize=1024)
+def _state_problem(now: RecordClass, form: Form, names: tuple[str, ...]) -> str | None:
+    """Let the class load a record whose values are markers, and look for each marker under its name.
+
+    The real records cannot show this, since the ``__setstate__`` of an object that holds them may change them.
+    """
+    has_unnamed_values = form.style == "unknown" or (form.length > 0 and not names)
+    if has_unnamed_values:
+        is_library_state = hasattr(now.cls, "__setstate__") and not now.fields  # as of a subclass of Random
+        return None if is_library_state else str(_other_kind(now))
+    if not names or _fills_only_dict(now, form):
+        return None
+
+    markers = {name: object() for name in names}
+    try:
+        record = now.empty_record()
+        _set_state(record, form.state_of(markers))
+        loaded = held_values(record)
+    except Exception:  # noqa: BLE001 - libraries raise all kinds for a state that they did not write
+        loaded = {}
+
+    lost = [name for name in names if loaded.get(name) is not markers[name]]
+    if not lost:
+        return None
+    undeclared = [name for name in names if name not in now.layout]
+    only_lacks_fields = undeclared and form.style != "pydantic" and not now.has_dict
+    return _would_drop(now, undeclared[0]) if only_lacks_fields else str(_other_kind(now))
+
+
+def _fills_only_dict(now: RecordClass, form: Form) -> bool:
+    """Recognize the usual case, so that no record with markers meets a ``__del__`` or a ``__setattr__``."""
+    has_python_setstate = inspect.isfunction(getattr(now.cls, "__setstate__", None))
+    return form.style == "attributes" and now.has_dict and not has_python_setstate and not slots(now.cls)
+
+
+def _set_state(record: Any, state: Any) -> None:
+    """Do what pickle does with the state of a record."""
+    if hasattr(type(record), "__setstate__"):
+        record.__setstate__(state)
+        return
+    attributes, slot_values = state if isinstance(state, tuple) and len(state) == 2 else (state, {})
+    if attributes:
+        vars(record).update(attributes)
+    for name, value in slot_values.items():
+        object.__setattr__(record, name, value)
+
+
+def _would_drop(now: RecordClass, name: str) -> str:
+    if now.is_positional:
+        return f"this version would drop {now.name}.{name}: declare that field, or {_OTHER_KIND}"
+    return f"this version would drop {now.name}.{name}: declare that field, or migrate it in __setstate__"
+
+
+def _other_kind(now: RecordClass) -> UnpicklingError:
+    return UnpicklingError(
+        f"{now.name} has become a kind of class that does not read its stored records, as when slots, frozen or "
+        f"the library changes: {_OTHER_KIND}"
+    )
+
+
+def check_enum(now: RecordClass, written: Definition) -> None:
+    """Members are stored by value, so an inserted one must not renumber the others."""
+    old = written.layout or []
+    was_enum = written.kind in (None, "enum") and all("=" in member for member in old)
+    if now.kind != "enum" or not was_enum:
+        raise _other_kind(now)
+    before = dict(member.split("=", 1) for member in old)
+    today = dict(member.split("=", 1) for member in now.layout)
+    for name, value in before.items():
+        if today.get(name, value) != value:
+            raise UnpicklingError(f"{now.name}.{name} is stored as {value}, but is {today[name]}: keep its value")
+
+
+def check_rename(cls: type, vanished: Collection[str], appeared: Collection[str]) -> None:
+    """Refuse what may be a renamed attribute, which would start empty."""
+    if vanished and appeared:
+        raise UnpicklingError(
+            f"the stored {cls.__qualname__} has {', '.join(vanished)}, and this version has {', '.join(appeared)} "
+            "instead: move the data to its new name in __setstate__, or delete it there"
+        )

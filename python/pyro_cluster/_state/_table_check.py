@@ -1,0 +1,166 @@
+"""Before a server is ready, it checks that its version of the classes takes over the entries of the tables."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import operator
+from collections.abc import Collection, Iterable, Iterator
+from pickle import UnpicklingError
+from typing import Any, cast
+
+from ._codec import StateCodec
+from ._pickling import Name
+from ._stored import stored_records
+from ._table_entries import DEFAULTS, EntryCodec, EntryCopier, is_constant, varying_default
+from ._table_shapes import PREFIX_BYTES, SHAPES, Shape
+from ._table_store import Store
+from ._upgrade import Change
+
+_SAMPLE = 100  # entries to try of a shape, if it is known that all of them load alike
+_MAX_RECENT = 10_000
+_prefix_of = operator.itemgetter(slice(PREFIX_BYTES))
+
+
+class EntryCheck:
+    """Checks each entry of one store at most once, when it has arrived from the nodes."""
+
+    def __init__(self, codec: StateCodec, entries: EntryCodec, store: Store) -> None:
+        self._codec, self._entries, self._store = codec, entries, store
+        self._shapes = entries.shapes
+        self._arrived: set[bytes] = set()  # the prefixes that entries have had since the last check
+        self._recent: list[bytes] | None = []  # those entries, unless they are many
+        self._sampled: set[Shape] = set()
+        self._named_structs: set[type] = set()
+
+    def note_arrival(self, entries: Collection[bytes]) -> None:
+        self._arrived.update(map(_prefix_of, entries))
+        if self._recent is not None and len(self._recent) + len(entries) <= _MAX_RECENT:
+            self._recent += entries
+        else:
+            self._recent = None
+
+    def check(self) -> None:
+        """Raise unless this version can load the entries that have arrived, as far as they still exist."""
+        self._shapes.reload()
+        self._name_struct_fields()
+        if self._recent is not None:
+            with contextlib.suppress(Exception):  # a later delta may have deleted the culprit
+                self._check(self._recent)
+                return
+        self._recent = None
+        self._check(self._all_entries())
+
+    def _all_entries(self) -> Iterator[bytes]:
+        for table in self._store.sizes:
+            if table > SHAPES:
+                yield from cast("dict[Any, bytes]", self._store.read(table)).values()  # committed, so no overlay
+
+    def _check(self, entries: Iterable[bytes]) -> None:
+        shapes = self._shapes.all()
+        due = {prefix for prefix in self._arrived if prefix in shapes and shapes[prefix] not in self._sampled}
+        left: dict[bytes, float] = {}  # entries to try, for the shapes that have any
+        for stored in entries:
+            if not due:
+                break
+            prefix = stored[:PREFIX_BYTES]
+            if prefix not in due:
+                continue
+            if prefix not in left:
+                self._refuse_lost_defaults(prefix, shapes[prefix])
+                left[prefix] = _SAMPLE if self._sample_suffices(prefix, shapes[prefix]) else math.inf
+            self._check_entry(stored, shapes[prefix])
+            left[prefix] -= 1
+            if not left[prefix]:
+                due.remove(prefix)
+        self._sampled.update(shapes[prefix] for prefix, count in left.items() if count < math.inf)
+        self._arrived, self._recent = set(), []
+
+    def _check_entry(self, stored: bytes, shape: Shape) -> None:
+        value = self._entries.decode(stored, checking=True)
+        is_unchanged = not shape.suspects or self._entries.pickle(value).data == stored[PREFIX_BYTES:]
+        if not is_unchanged:
+            copier = EntryCopier(self._entries, self._codec)
+            self._codec.round_trip.adopt(value, shape.suspects, shape.upgrade.with_other_code, copier)
+
+    def _sample_suffices(self, prefix: bytes, shape: Shape) -> bool:
+        """Report whether all entries of a shape load if some do. The application's code may fail for any one."""
+        if any(now.runs_code and now.cls in shape.suspects for now in shape.classes.values()):
+            return False
+        return all(self._only_gains_defaults(prefix, change) for change in shape.upgrade.changes.values())
+
+    def _only_gains_defaults(self, prefix: bytes, change: Change) -> bool:
+        now, written = change.now, change.written
+        if written.kind is not None and (written.kind, written.form) != (now.kind, now.definition.form):
+            return False
+        if written.layout is None:
+            return not now.is_positional
+        if not set(written.layout) <= set(now.layout):
+            return False
+        if now.kind == "enum":
+            return True
+
+        gained = set(now.layout) - set(written.layout) - self._pinned(prefix, change.name).keys()
+        if not now.fields:
+            return all(hasattr(now.cls, name) for name in gained)
+        defaults = now.new_defaults(written.layout)
+        return all(name in defaults and is_constant(defaults[name]) for name in gained)
+
+    def _pinned(self, prefix: bytes, name: Name) -> dict[str, bytes]:
+        defaults = self._store.read(DEFAULTS)
+        return {key[2]: defaults[key] for key in defaults if key[:2] == (prefix, name)}
+
+    def _refuse_lost_defaults(self, prefix: bytes, shape: Shape) -> None:
+        """Neither ``__setstate__`` nor a constructor gets to see the stored default of a field."""
+        for name, now in shape.classes.items():
+            old = shape.written[name].layout or now.layout
+            pinned, defaults = self._pinned(prefix, name), now.new_defaults(old)
+
+            if now.is_positional:
+                for field, default in defaults.items():
+                    if not is_constant(default):
+                        raise varying_default(name, field)
+
+            # A version that has served before is a rollback. Any other may have moved the field.
+            has_other_fields = bool(set(now.layout) - set(old) - pinned.keys())
+            may_have_moved = (has_other_fields or now.migrates) and not self._shapes.has_served(now)
+            for field, stored in pinned.items():
+                if field not in now.layout:
+                    is_lost = may_have_moved
+                elif now.is_positional:
+                    is_lost = field not in defaults or self._entries.decode(stored) != defaults[field]()
+                else:
+                    is_lost = False
+                if is_lost:
+                    raise UnpicklingError(
+                        f"older entries have {now.name}.{field} only as a default, which this version would "
+                        "lose: first let a method of the previous version, not a read_only one, touch all entries"
+                    )
+
+    def _name_struct_fields(self) -> None:
+        """Add the names of a Struct's fields to the shapes of release 0.4, which has stored only their values.
+
+        An entry with as many values as the class has fields shows that the class has served in that release. Shorter
+        ones are then from before a field was added. Without such an entry the shape stays as it is, and is refused.
+        """
+        for prefix, shape in self._shapes.all().items():
+            unnamed = {
+                name: now
+                for name, now in shape.classes.items()
+                if now.kind == "Struct" and shape.written[name].layout is None
+            }
+            if unnamed and prefix in self._arrived:
+                for name, now in unnamed.items():
+                    if now.cls not in self._named_structs and self._has_full_record(name, len(now.layout)):
+                        self._named_structs.add(now.cls)
+            if layouts := {name: now.layout for name, now in unnamed.items() if now.cls in self._named_structs}:
+                self._shapes.put(prefix, shape.with_layouts(layouts))
+
+    def _has_full_record(self, name: Name, fields: int) -> bool:
+        prefixes = {prefix for prefix, shape in self._shapes.all().items() if name in shape.written}
+        for stored in self._all_entries():
+            if stored[:PREFIX_BYTES] in prefixes:
+                records = stored_records(stored[PREFIX_BYTES:]).values()
+                if any(each.class_name == name and len(each.keywords or each.arguments) == fields for each in records):
+                    return True
+        return False

@@ -1,0 +1,267 @@
+"""Classes whose own code runs when their records are loaded: the manual's recipes, and what goes wrong with them."""
+
+import pyro_cluster as pc
+import pytest
+from class_versions import Server, new_record
+from pyro_cluster._state._replica_state import ReplicaState
+
+pytestmark = pytest.mark.parametrize("mapping", ["dict", "table"])
+
+
+def stored(source, mapping, records):
+    server = Server(source, mapping)
+    server.call(lambda shop: shop.accounts.update({key: new_record(**fields) for key, fields in enumerate(records)}))
+    return server.dump()
+
+
+def upgraded(state, mapping, *sources):
+    """Run the versions one after the other. Each commits a call that touches no record."""
+    for source in sources:
+        server = Server(source, mapping).load(state)
+        server.call(lambda shop: setattr(shop, "calls", getattr(shop, "calls", 0) + 1))
+        state = server.dump()
+    return server
+
+
+def touch_all(server):
+    server.call(lambda shop: list(shop.accounts.values()))
+    return server.dump()
+
+
+def field(server, name, key=0):
+    return server.call(lambda shop: getattr(shop.accounts[key], name))
+
+
+DATACLASS = "@dataclass\nclass Account:\n    {0}: int = 0\n    price: int = 0\n"
+DATACLASS_RENAME = """
+    def __setstate__(self, state):
+        if "{1}" in state:
+            state["{0}"] = state.pop("{1}")
+        vars(self).update(state)
+"""
+MODEL = "class Account(pydantic.BaseModel):\n    {0}: int = 0\n    price: int = 0\n"
+MODEL_RENAME = """
+    def __setstate__(self, state):
+        fields, assigned = state["__dict__"], state["__pydantic_fields_set__"]
+        if "{1}" in fields:
+            fields["{0}"] = fields.pop("{1}")
+        if "{1}" in assigned:
+            assigned ^= {{"{1}", "{0}"}}
+        super().__setstate__(state)
+"""
+RECIPES = pytest.mark.parametrize(
+    ("head", "rename"), [(DATACLASS, DATACLASS_RENAME), (MODEL, MODEL_RENAME)], ids=["dataclass", "pydantic"]
+)
+
+
+@RECIPES
+def test_rename_and_its_rollback(mapping, head, rename):
+    first, second = head.format("qty"), (head + rename).format("quantity", "qty")
+    server = upgraded(stored(first, mapping, [{"qty": 3, "price": 19}]), mapping, second)
+    assert server.call(lambda shop: shop.accounts[0] == new_record(quantity=3, price=19))
+
+    state = touch_all(server)
+    with pytest.raises(ValueError, match="has quantity, and this version has qty"):
+        upgraded(state, mapping, first)
+    server = upgraded(state, mapping, (head + rename).format("qty", "quantity"))
+    assert field(upgraded(touch_all(server), mapping, first), "qty") == 3
+
+
+@RECIPES
+def test_new_field_after_a_rename_can_be_rolled_back(mapping, head, rename):
+    second = (head + rename).format("quantity", "qty")
+    third = second + '    note: str = ""\n'
+    state = stored(head.format("qty"), mapping, [{"qty": 3}])
+    assert field(upgraded(state, mapping, second, third, second), "quantity") == 3
+
+
+@pytest.mark.parametrize("ending", ["vars(self).update(state)", "super().__setstate__(state)"])
+def test_recipe_for_dataclasses_does_not_misread_a_model(mapping, ending):
+    state = stored(MODEL.format("qty"), mapping, [{"qty": 3}])
+    wrong = (MODEL + DATACLASS_RENAME).format("quantity", "qty").replace("vars(self).update(state)", ending)
+    with pytest.raises(ValueError, match="Account.*__setstate__"):
+        upgraded(state, mapping, wrong)
+
+
+def test_old_migration_does_not_excuse_a_new_rename(mapping):
+    source = """
+@dataclass(slots=True)
+class Account:
+    NAME: int = 0
+    def __setstate__(self, state):
+        for name, value in state[1].items():
+            if name in self.__slots__:
+                setattr(self, name, value)
+"""
+    state = stored(source.replace("NAME", "qty"), mapping, [{"qty": 3}])
+    with pytest.raises(ValueError, match="has qty, and this version has quantity"):
+        upgraded(state, mapping, source.replace("NAME", "quantity"))
+
+
+def test_migration_that_forgets_a_field_is_refused(mapping):
+    state = stored(DATACLASS.format("qty"), mapping, [{"qty": 3, "price": 19}])
+    forgetful = DATACLASS.format("qty") + "    def __setstate__(self, state):\n        self.qty = state['qty']\n"
+    with pytest.raises(ValueError, match="loses its stored price"):
+        upgraded(state, mapping, forgetful)
+
+
+def test_migration_is_checked_on_all_records(mapping):
+    state = stored(DATACLASS.format("qty"), mapping, [{"qty": "x" if key == 400 else "1"} for key in range(500)])
+    converts = "    def __setstate__(self, state):\n        vars(self).update(state, qty=int(state['qty']))\n"
+    with pytest.raises(ValueError, match="Account .*invalid literal"):
+        upgraded(state, mapping, DATACLASS.format("qty") + converts)
+
+
+def test_migration_that_would_apply_at_each_load_is_refused(mapping):
+    source = DATACLASS.format("qty") + (
+        "    def __setstate__(self, state):\n        vars(self).update(convert(state))\n"
+        "def convert(state):\n    return state"
+    )
+    state = stored(source, mapping, [{"price": 19}])
+    with pytest.raises(ValueError, match=r"Account changes each time that it is loaded \(\d+ becomes \d+00\)"):
+        upgraded(state, mapping, source + " | {'price': state['price'] * 100}")
+
+
+def test_served_object_may_migrate_its_records(mapping):
+    state = stored(DATACLASS.format("qty"), "dict", [{"qty": 3}])
+    source = DATACLASS.format("quantity") + (
+        "def migrate(self, state):\n"
+        "    vars(self).update(state)\n"
+        "    for account in self.accounts.values():\n"
+        "        if 'qty' in vars(account):\n"
+        "            account.quantity = vars(account).pop('qty')\n"
+        "Shop.__setstate__ = migrate\n"
+    )
+    assert field(upgraded(state, mapping, source), "quantity") == 3
+
+
+def test_property_must_not_hide_a_stored_value(mapping):
+    plain = "class Account:\n    def __init__(self, balance):\n        self.balance = balance\n"
+    guarded = plain + (
+        "    _balance = 0\n"
+        "    balance = property(lambda self: self._balance, lambda self, value: setattr(self, '_balance', value))\n"
+    )
+    with pytest.raises(ValueError, match="property Account.balance hides a stored value"):
+        upgraded(stored(plain, mapping, [{"balance": 5}]), mapping, guarded)
+
+
+def test_new_attribute_of_a_plain_class_needs_a_default(mapping):
+    plain = "class Account:\n    def __init__(self, balance):\n        self.balance = balance\n"
+    state, longer = stored(plain, mapping, [{"balance": 5}]), plain + "        self.limit = 0\n"
+    with pytest.raises(ValueError, match="stored records lack Account.limit: give it a default"):
+        upgraded(state, mapping, longer)
+    assert field(upgraded(state, mapping, longer + "    limit = 7\n"), "limit") == 7
+
+
+def test_model_may_begin_to_allow_extra_fields_and_then_declare_one(mapping):
+    first = MODEL.format("qty")
+    second = first + "    model_config = {'extra': 'allow'}\n"
+    server = upgraded(stored(first, mapping, [{"qty": 3}]), mapping, second)
+    server.call(lambda shop: setattr(shop.accounts[0], "note", "kept"))
+    assert field(upgraded(server.dump(), mapping, second + "    note: str = ''\n"), "note") == "kept"
+
+
+def test_arguments_of_an_own_reduce_must_keep_their_order(mapping):
+    source = """
+class Account:
+    def __init__(self, ORDER):
+        self.number, self.balance = number, balance
+    def __reduce__(self):
+        return Account, tuple(getattr(self, name) for name in "ORDER".split(", "))
+"""
+    state = stored(source.replace("ORDER", "number, balance"), mapping, [{"number": 7, "balance": 500}])
+    with pytest.raises(ValueError, match="stored as the arguments number, balance"):
+        upgraded(state, mapping, source.replace("ORDER", "balance, number"))
+
+
+UNSTABLE = {
+    "fee": """
+class Account(msgspec.Struct):
+    balance: int
+    def __post_init__(self):
+        self.balance += 5
+""",
+    "history": """
+class Account(msgspec.Struct):
+    balance: int
+    history: list = []
+    def __post_init__(self):
+        self.history.append("opened")
+""",
+    "message": """
+class Account(Exception):
+    def __init__(self, balance):
+        super().__init__(f"short by {balance}")
+""",
+    "attribute of a counter": """
+import collections
+class Account(collections.Counter):
+    def __init__(self, counts=(), balance=0):
+        super().__init__(counts)
+        self.balance = balance
+""",
+    "setstate": """
+@dataclass
+class Account:
+    balance: int
+    def __setstate__(self, state):
+        self.balance = state["balance"] * 100
+""",
+}
+
+
+@pytest.mark.parametrize("name", UNSTABLE)
+def test_record_that_changes_at_each_load_is_refused_when_it_is_saved(mapping, name):
+    with pytest.raises((TypeError, pc.PyroError), match=r"cannot save Shop.accounts.*Account changes each time"):
+        stored(UNSTABLE[name], mapping, [{"balance": 100}])
+
+
+STABLE = {
+    "validation": """
+class Account(msgspec.Struct):
+    balance: float
+    tags: set
+    def __post_init__(self):
+        assert not self.balance < 0
+""",
+    "reset cache": """
+@dataclass
+class Account:
+    balance: float
+    tags: set
+    cache: str = "warm"
+    def __setstate__(self, state):
+        vars(self).update(state, cache="")
+""",
+    "exception": """
+class Account(Exception):
+    def __init__(self, balance, tags):
+        super().__init__(balance, tags)
+        self.balance, self.tags = balance, tags
+""",
+}
+
+
+@pytest.mark.parametrize("name", STABLE)
+def test_code_that_leaves_a_record_alone_is_accepted(mapping, name):
+    tags = {str(number) for number in range(1000)}
+    tags -= {str(number) for number in range(900)}  # its copy has another order
+    state = stored(STABLE[name], mapping, [{"balance": float("nan"), "tags": tags}])
+    server = upgraded(state, mapping, STABLE[name])
+    assert (field(server, "tags"), server.state.notes()) == (tags, [])
+
+
+class Counting:
+    def __init__(self, mapping):
+        self.accounts, self.loads = (dict if mapping == "dict" else pc.Table)(), 0
+
+    def __setstate__(self, state):
+        vars(self).update(state, loads=state["loads"] + 1)
+
+
+def test_served_object_that_has_always_changed_at_a_load_gets_a_note(mapping):
+    second = ReplicaState("shop", Counting(mapping))
+    second.load(ReplicaState("shop", Counting(mapping)).dump())
+    second.call(lambda shop: shop.accounts.update(ann=1), False)
+    assert second.dump()
+    assert "Counting changes each time that it is loaded" in second.notes()[0]

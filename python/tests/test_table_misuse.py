@@ -1,0 +1,244 @@
+"""Changes that would be acknowledged and never saved: an atomic call fails for them, and others get a note."""
+
+import functools
+import threading
+import types
+from concurrent.futures import ThreadPoolExecutor
+
+import pyro_cluster as pc
+import pytest
+from pyro_cluster._state._replica_state import ReplicaState
+from table_leader import read, start, take_over
+from table_model import Account
+
+
+class Bank:
+    def __init__(self, mapping=pc.Table):
+        self.accounts = mapping({number: Account(0) for number in range(3)})
+        self.index = {}
+
+    def __getstate__(self):
+        return {name: value for name, value in vars(self).items() if name != "index"}
+
+
+class RebuildingBank(Bank):
+    def __setstate__(self, state):
+        vars(self).update(state)
+        self.index = dict(self.accounts.items())
+
+
+def atomically(primary, function):
+    return primary.call(function, False, atomic=True)
+
+
+def deposit(account):
+    account.balance += 1
+    return account
+
+
+def balance(primary):
+    return read(primary, lambda bank: bank.accounts[1].balance)
+
+
+IN_INDEX = "Bank.index is left out of the state, but refers to records"
+LEAKS = {
+    "record": lambda bank: bank.index.update(ann=bank.accounts[1]),
+    "part": lambda bank: bank.index.update(ann=bank.accounts[1].notes),
+    "nested": lambda bank: bank.index.update(ann=[types.SimpleNamespace(account=bank.accounts[1])]),
+    "new": lambda bank: bank.index.update(joe=bank.accounts.setdefault(9, Account(0))),
+}
+
+
+@pytest.mark.parametrize("mapping", [pc.Table, dict])
+@pytest.mark.parametrize("leak", LEAKS)
+def test_atomic_call_that_leaves_a_record_in_an_index_fails_alone(leak, mapping):
+    _, primary = start(Bank(mapping), has_atomic=True)
+    with pytest.raises(pc.PyroError, match="rolled back: " + IN_INDEX):
+        atomically(primary, lambda bank: (deposit(bank.accounts[1]), LEAKS[leak](bank)))
+    atomically(primary, lambda bank: deposit(bank.accounts[1]))
+    assert balance(primary) == 1
+
+
+@pytest.mark.parametrize("mapping", [pc.Table, dict])
+def test_what_a_failed_call_has_left_in_an_index_takes_no_write(mapping):
+    _, primary = start(Bank(mapping), has_atomic=True)
+    with pytest.raises(pc.PyroError):
+        atomically(primary, LEAKS["record"])
+    with pytest.raises(pc.PyroError, match="only a copy now"):
+        atomically(primary, lambda bank: deposit(bank.index["ann"]))
+
+
+@pytest.mark.parametrize("reads", [False, True])
+def test_other_call_gets_a_note_and_stops_atomic_ones(reads, caplog):
+    _, primary = start(Bank(), has_atomic=True)
+    primary.call(lambda bank: bank.index.update(bank.accounts.items()), reads)
+    assert IN_INDEX in primary.notes()[0]
+    assert IN_INDEX in caplog.text
+    with pytest.raises(pc.PyroError, match=IN_INDEX):
+        atomically(primary, lambda bank: None)
+    atomically(primary, lambda bank: bank.index.clear())
+
+
+def test_index_of_setstate_can_still_be_read():
+    _, primary = start(RebuildingBank())
+    assert primary.call(lambda bank: bank.index[1].balance, False) == 0
+    assert IN_INDEX in primary.notes()[0]
+    with pytest.raises(pc.PyroError, match=IN_INDEX):
+        atomically(primary, lambda bank: deposit(bank.index[1]))
+
+
+def test_index_of_setstate_follows_a_plain_state():
+    _, primary = start(RebuildingBank(dict), has_atomic=True)
+    with pytest.raises(KeyError):
+        atomically(primary, lambda bank: [deposit(bank.index[number]) for number in (1, 9)])
+    atomically(primary, lambda bank: deposit(bank.index[1]))
+    assert (balance(primary), primary.notes()) == (1, [])
+
+
+def test_index_may_have_keys_and_copies_and_lead_to_the_server():
+    _, primary = start(Bank(), has_atomic=True)
+
+    def fill(bank):
+        account = deposit(bank.accounts[1])
+        bank.index.update(key=1, copy=Account(account.balance), server=primary, kind=Account)
+        return account
+
+    results = [atomically(primary, fill) for _ in range(3)]
+    assert ([each.balance for each in results], primary.notes()) == ([1, 2, 3], [])
+
+
+@pytest.mark.parametrize("atomic", [True, False])
+@pytest.mark.parametrize("filled_by_read", [True, False])
+def test_change_through_a_cache_is_caught(atomic, filled_by_read):
+    account = functools.lru_cache(lambda bank, number: bank.accounts[number])
+    _, primary = start(Bank(), has_atomic=atomic)
+    primary.call(lambda bank: account(bank, 1), filled_by_read, atomic)
+    for _ in range(100):
+        primary.call(lambda bank: (deposit(bank.accounts[2]), account(bank, 1).balance), False, atomic)
+    assert primary.notes() == []
+
+    if atomic:
+        with pytest.raises(pc.PyroError, match=r"changed a record \(Account\) that was kept from an earlier call"):
+            atomically(primary, lambda bank: deposit(account(bank, 1)))
+    else:
+        primary.call(lambda bank: deposit(account(bank, 1)), False)
+        assert "do not cache it" in primary.notes()[0]
+
+
+def test_kept_record_may_be_assigned_again():
+    _, primary = start(Bank(), has_atomic=True)
+    kept = atomically(primary, lambda bank: bank.accounts[1])
+    kept.balance = 10
+    atomically(primary, lambda bank: bank.accounts.update({1: deposit(kept)}))
+    assert balance(primary) == 11
+
+
+def test_table_is_changed_only_by_a_call():
+    initial = Bank()
+    leader, primary = start(initial)
+    table = primary.call(lambda bank: bank.accounts, False)
+    assert table[1] == Account(0)
+    for change in table.clear, table.popitem, lambda: table.pop(1), lambda: table.update(ann=1):
+        with pytest.raises(TypeError, match="only while a call runs"):
+            change()
+
+    with ThreadPoolExecutor() as pool:
+        primary.call(lambda bank: pool.submit(bank.accounts.update, {1: Account(5)}).result(), False)
+    assert balance(primary) == 5
+
+    leader.resync(primary)
+    with pytest.raises(TypeError, match="a rollback or a failover has replaced"):
+        primary.call(lambda bank: table.pop(1), False)
+    with pytest.raises(TypeError, match="calls run on a copy"):
+        initial.accounts.pop(1)
+    primary.close()
+    assert initial.accounts.pop(1) == Account(0)
+
+
+class Branches:
+    def __init__(self):
+        self.accounts = pc.Table({1: 1})
+        self.north = types.SimpleNamespace(holds=pc.Table({1: 1}))
+        self.tenants = {"south": pc.Table({1: 1})}
+
+
+@pytest.mark.parametrize(
+    ("undo", "place"),
+    [
+        (lambda bank: setattr(bank, "accounts", dict(bank.accounts)), "Branches.accounts"),
+        (lambda bank: setattr(bank.north, "holds", {}), "SimpleNamespace.holds"),
+        (lambda bank: bank.tenants.update(south={}), "the item 'south'"),
+    ],
+)
+def test_atomic_call_puts_no_dict_in_the_place_of_a_table(undo, place):
+    _, primary = start(Branches(), has_atomic=True)
+    for _ in range(2):
+        with pytest.raises(pc.PyroError, match=f"{place} is a table"):
+            atomically(primary, undo)
+        atomically(primary, lambda bank: setattr(bank, "accounts", pc.Table(bank.accounts)))
+
+
+def test_other_call_may_go_back_to_a_dict_and_gets_a_note():
+    _, primary = start(Branches(), has_atomic=True)
+    primary.call(lambda bank: setattr(bank, "accounts", dict(bank.accounts)), False)
+    atomically(primary, lambda bank: setattr(bank, "accounts", {2: 2}))
+    assert "accounts is stored as a dict" in primary.notes()[0]
+    primary.call(lambda bank: setattr(bank, "accounts", pc.Table(bank.accounts)), False)
+    assert primary.notes() == []
+
+
+class Fragile:
+    is_broken = False
+
+    def __setstate__(self, state):
+        assert not self.is_broken
+
+    def __getstate__(self):
+        return {"nothing": None}
+
+
+@pytest.mark.parametrize("catches", [False, True])
+def test_entry_that_cannot_be_loaded_commits_no_half_call(monkeypatch, catches):
+    def transfer(bank):
+        deposit(bank.accounts[1])
+        try:
+            bank.accounts["fragile"]
+        except ValueError:
+            if not catches:
+                raise
+
+    leader, primary = start(Bank())
+    leader.write(primary, lambda bank: bank.accounts.update(fragile=Fragile()))
+    monkeypatch.setattr(Fragile, "is_broken", True)
+    with pytest.raises(pc.PyroError, match="rolled back: cannot load the entry 'fragile'"):
+        primary.call(transfer, False)
+    leader.write(primary, lambda bank: bank.accounts.__delitem__("fragile"))
+    assert balance(take_over(leader, Bank())) == 0
+
+
+class InClass:
+    accounts = {}  # noqa: RUF012
+    limits = {"day": 100}  # noqa: RUF012
+
+
+class TableInClass:
+    accounts = pc.Table()
+
+
+def test_state_in_a_class_attribute_gets_a_note():
+    _, primary = start(InClass())
+    primary.call(lambda bank: bank.accounts.setdefault(len(bank.accounts), bank.limits["day"]), False)
+    assert [note.partition(",")[0] for note in primary.notes()] == ["InClass.accounts belongs to the class"]
+
+    assert "belongs to the class" in ReplicaState("bank", TableInClass()).notes()[0]
+    with pytest.raises(TypeError, match="TableInClass.accounts belongs to the class"):
+        ReplicaState("bank", TableInClass(), has_atomic=True)
+
+
+@pytest.mark.parametrize("mapping", [pc.Table, dict])
+def test_read_that_changes_the_object_gets_a_note(mapping):
+    _, primary = start(Bank(mapping))
+    primary.call(lambda bank: bank.index.update(lock=threading.Lock()), True, method="cache")
+    assert primary.notes() == []
+    primary.call(lambda bank: setattr(bank, "reads", 1), True, method="count")
+    assert "Bank.count only reads, but has changed the object" in primary.notes()[0]
