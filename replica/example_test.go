@@ -23,14 +23,19 @@ func (c *Counter) Add(n int) int {
 func (c *Counter) Value() int { return c.N }
 
 // Snapshot and Restore make it a [replica.Object].
-func (c *Counter) Snapshot() ([]byte, error)  { return json.Marshal(c) }
-func (c *Counter) Restore(state []byte) error { return json.Unmarshal(state, c) }
+func (c *Counter) Snapshot() ([]byte, error) { return json.Marshal(c) }
+
+// Restore resets the counter first, since json.Unmarshal would keep the old entries of any map.
+func (c *Counter) Restore(state []byte) error {
+	*c = Counter{}
+	return json.Unmarshal(state, c)
+}
 
 // Three machines run this program.  Callers see one counter.
 func ExampleServe() {
 	err := replica.Serve(context.Background(), "counter", &Counter{}, replica.Options{ServeOptions: naming.ServeOptions{
 		Nodes:   []string{"n1:9090", "n2:9090", "n3:9090"},
-		Address: ":7000",
+		Address: "app1:7000", // this machine, as callers reach it
 		Object:  expose.Options{Contracts: map[string]expose.Contract{"value": expose.ReadOnly}},
 	}})
 	if err != nil {

@@ -48,8 +48,9 @@ type member struct {
 	readIndexer readIndexer
 	saving      sync.WaitGroup // the goroutines that save snapshots
 
-	object rwLock // guards state; write-locked to run calls, read-locked by reads
-	state  *state
+	object  rwLock // guards state; write-locked to run calls, read-locked by reads
+	state   *state
+	spoiled bool // a Restore has failed, so the replica is about to stop; guarded by object
 
 	progress
 
@@ -182,6 +183,9 @@ func (m *member) read(ctx context.Context, _ string, f func() (any, error)) (any
 		return nil, err
 	}
 	defer m.object.RUnlock()
+	if m.spoiled {
+		return nil, errStopping
+	}
 	return f()
 }
 

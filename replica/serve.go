@@ -66,6 +66,7 @@ const (
 // name.  The error is [ErrDisagrees] if the replica has left because its state diverged from that
 // of the majority, and [events.ErrOtherCluster] if the nodes were restored from a backup, which may
 // lack calls that the replica has run.  In both cases restart the program, which resyncs it.
+// Serve also fails if Restore does not reproduce a snapshot, see [Object].
 func Serve(ctx context.Context, name string, object Object, opts Options) (err error) {
 	defer func() {
 		if errors.Is(err, errGap) {

@@ -219,6 +219,7 @@ func (m *member) restore(ctx context.Context) (restored bool, err error) {
 	m.object.Lock()
 	defer m.object.Unlock()
 	if err := m.state.restore(state); err != nil {
+		m.spoiled = true
 		return false, err
 	}
 	m.snapshot = nil

@@ -3,11 +3,9 @@ package replica
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"log/slog"
-	"reflect"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -19,8 +17,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/paniclog"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
-	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // Object is a Go value that package replica can replicate.  The methods of this interface are not
@@ -31,7 +27,11 @@ type Object interface {
 	// No other method runs meanwhile.
 	Snapshot() ([]byte, error)
 	// Restore replaces the state with one that Snapshot returned, perhaps on another machine.  It
-	// must not retain the slice.
+	// must not retain the slice, nor anything of the earlier state: [encoding/json.Unmarshal] keeps
+	// the entries of a map, so reset the object first.
+	//
+	// The replica then calls Snapshot.  If that is deterministic and gives other bytes, [Serve]
+	// fails.  If another build wrote the state, it only logs a warning.
 	Restore(state []byte) error
 }
 
@@ -39,6 +39,9 @@ type Object interface {
 type state struct {
 	object  Object
 	methods map[string]*expose.Method // the methods that change the object
+	initial []byte                    // the object's snapshot before the first call; nil if it has none
+	build   buildID
+	logger  *slog.Logger
 	panics  paniclog.Log
 	running memberstats.Serial
 	// intercept is the object's interceptor, or nil.  Only unintercepted calls pass it here.
@@ -52,7 +55,14 @@ type state struct {
 }
 
 func newState(object Object, methods map[string]*expose.Method, logger *slog.Logger) *state {
-	return &state{object: object, methods: methods, panics: paniclog.Log{Logger: logger}, results: newResults(), votes: votes{members: make(map[memberID]uint64)}}
+	s := &state{
+		object: object, methods: methods, logger: logger, panics: paniclog.Log{Logger: logger},
+		results: newResults(), votes: votes{members: make(map[memberID]uint64)},
+	}
+	initial, _ := s.snapshotObject()  // an object may become savable only by its first call
+	s.initial = slices.Clone(initial) // Snapshot may reuse its buffer
+	s.build = identifyBuild(initial)
+	return s
 }
 
 // tick advances the time to that of an event.  It never goes back, though a new leader's clock may.
@@ -185,60 +195,34 @@ func (o outcome) value(s python.Serializer) (any, error) {
 	return nil, fmt.Errorf("replica: exception is %s", python.TypeName(v))
 }
 
-// stateFormat begins a snapshot.
-const stateFormat = 1
-
 // snapshot returns the object's own snapshot, and the whole state in the form that restore takes.
 func (s *state) snapshot() (object, all []byte, err error) {
+	m, err := s.image()
+	if err != nil {
+		return nil, nil, err
+	}
+	return m.object, m.encode(), nil
+}
+
+// image takes the object's snapshot.  The result shares the reply cache with s.
+func (s *state) image() (*image, error) {
+	object, err := s.snapshotObject()
+	if err != nil {
+		return nil, err
+	}
+	return &image{time: s.time, sum: s.sum, build: s.build, votes: s.votes, results: s.results, object: object}, nil
+}
+
+func (s *state) snapshotObject() (object []byte, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("replica: panic in Snapshot: %v", p)
 		}
 	}()
 	if object, err = s.object.Snapshot(); err != nil {
-		return nil, nil, fmt.Errorf("replica: snapshot: %w", err)
+		return nil, fmt.Errorf("replica: snapshot: %w", err)
 	}
-	all = make([]byte, 0, len(object)+s.results.bytes+1024)
-	all = varint.AppendUint(all, stateFormat, uint64(s.time), uint64(s.sum))
-	all = s.votes.append(all)
-	all = s.results.append(all)
-	return object, varint.AppendBytes(all, object), nil
-}
-
-func (s *state) restore(all []byte) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("replica: panic in Restore: %v", p)
-		}
-	}()
-	r := newReader(all)
-	if format := r.Uint(); format == 0 {
-		return errors.New("replica: snapshot without a format")
-	} else if err := versions.Check(format, stateFormat); err != nil {
-		return fmt.Errorf("replica: snapshot: %w", err)
-	}
-	now, sum, votes, results, object := int64(r.Uint()), uint32(r.Uint()), readVotes(r), readResults(r), r.Bytes()
-	if err := r.End(); err != nil {
-		return err
-	}
-	if err := s.object.Restore(object); err != nil {
-		return fmt.Errorf("replica: restore: %w", err)
-	}
-	s.caching.Lock()
-	defer s.caching.Unlock()
-	s.time, s.sum, s.votes, s.results = now, sum, votes, results
-	return nil
-}
-
-// check returns an error if the object cannot restore a state.  It tries a zero value first, to
-// leave the object as it is: a Restore such as json.Unmarshal would keep deleted keys of a map.
-func (s *state) check(all []byte) error {
-	if t := reflect.TypeOf(s.object); t.Kind() == reflect.Pointer {
-		if newState(reflect.New(t.Elem()).Interface().(Object), nil, s.panics.Logger).restore(all) == nil {
-			return nil
-		}
-	}
-	return s.restore(all)
+	return object, nil
 }
 
 // isStable reports whether the object gives the same snapshot twice.

@@ -1,0 +1,59 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+)
+
+// stateFormat begins a snapshot, and a whole state in primary mode.  Every release reads it.
+const stateFormat = 1
+
+// image is a [state] as it is saved.
+type image struct {
+	time    int64
+	sum     uint32
+	build   buildID // of the replica that took the object's snapshot
+	votes   votes
+	results *results
+	object  []byte // the object's own snapshot
+}
+
+func (m *image) encode() []byte {
+	b := make([]byte, 0, len(m.object)+m.results.bytes+1024)
+	b = m.appendHead(varint.AppendUint(b, stateFormat))
+	b = m.votes.append(b)
+	b = m.results.append(b)
+	return varint.AppendBytes(b, m.object)
+}
+
+// appendHead puts the build into the upper half of the number that has the checksum.  Releases up to
+// 0.4 refuse further fields, but ignore those bits and write them as zeros.
+func (m *image) appendHead(b []byte) []byte {
+	return varint.AppendUint(b, uint64(m.time), uint64(m.build)<<32|uint64(m.sum))
+}
+
+func (m *image) readHead(r *varint.Reader) {
+	m.time = int64(r.Uint())
+	both := r.Uint()
+	m.build, m.sum = buildID(both>>32), uint32(both)
+}
+
+func decodeImage(all []byte) (*image, error) {
+	r := newReader(all)
+	format := r.Uint()
+	if format == 0 {
+		return nil, errors.New("replica: snapshot without a format")
+	}
+	if err := versions.Check(format, stateFormat); err != nil {
+		return nil, fmt.Errorf("replica: snapshot: %w", err)
+	}
+	m := new(image)
+	m.readHead(r)
+	m.votes = readVotes(r)
+	m.results = readResults(r)
+	m.object = r.Bytes()
+	return m, r.End()
+}

@@ -1,0 +1,175 @@
+package replica
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"reflect"
+	"sync"
+	"time"
+)
+
+// A replica verifies each Restore by taking a snapshot afterwards.  If the bytes differ, it would
+// serve another state than the others, so it stops.  That conclusion holds only if the same build
+// wrote the snapshot, since a new field changes the bytes too, and only if Snapshot is stable.
+
+var errNotReproduced = errors.New("replica: Restore does not reproduce the snapshot that it was given")
+
+// restoreAdvice completes the messages about errNotReproduced.
+const restoreAdvice = "make Restore replace the whole state and load all that Snapshot saves; " +
+	"json.Unmarshal keeps the old entries of a map, so reset the object first"
+
+// The order of a map with two entries changes in one of eight iterations, so a few equal snapshots
+// prove nothing.  The pauses add up to over a second, which exposes a timestamp.
+const (
+	stabilitySamples = 128
+	stabilityPause   = 10 * time.Millisecond
+)
+
+// buildID is equal for replicas that must encode equal states alike.  Zero means unknown.
+type buildID uint32
+
+// identifyBuild combines the executable with the snapshot of the initial object.  The latter tells
+// processes apart whose encodings depend on their settings or their machines.
+func identifyBuild(initial []byte) buildID {
+	program := executableSum()
+	if program == nil {
+		return 0
+	}
+	h := sha256.New()
+	h.Write(program)
+	h.Write(initial)
+	return buildID(binary.BigEndian.Uint32(h.Sum(nil)))
+}
+
+// executableSum returns the checksum of the running program, or nil if that cannot be read.
+var executableSum = sync.OnceValue(func() []byte {
+	// On Linux this is the running program even if a deployment has replaced its file.
+	file, err := os.Open("/proc/self/exe")
+	if err != nil {
+		path, _ := os.Executable()
+		file, err = os.Open(path)
+	}
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	h := sha256.New()
+	if _, err := io.Copy(h, file); err != nil {
+		return nil
+	}
+	return h.Sum(nil)
+})
+
+// restore replaces the state with a saved one.  After an error the object must not be served.
+func (s *state) restore(all []byte) error {
+	saved, err := decodeImage(all)
+	if err != nil {
+		return err
+	}
+	if err := s.restoreObject(saved.object); err != nil {
+		return err
+	}
+	if err := s.verify(saved); err != nil {
+		return err
+	}
+	s.caching.Lock()
+	defer s.caching.Unlock()
+	s.time, s.sum, s.votes, s.results = saved.time, saved.sum, saved.votes, saved.results
+	return nil
+}
+
+func (s *state) restoreObject(snapshot []byte) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("replica: panic in Restore: %v", p)
+		}
+	}()
+	if err := s.object.Restore(snapshot); err != nil {
+		return fmt.Errorf("replica: restore: %w", err)
+	}
+	return nil
+}
+
+// verify returns an error if the object that was just restored certainly has another state than
+// the saved one.
+func (s *state) verify(saved *image) error {
+	again, err := s.snapshotObject()
+	if err == nil && bytes.Equal(again, saved.object) {
+		return nil
+	}
+	again = bytes.Clone(again) // Snapshot may reuse its buffer
+	difference := fmt.Sprintf("Snapshot then returns %d bytes instead of %d, which differ from byte %d on",
+		len(again), len(saved.object), commonPrefix(again, saved.object))
+	if err != nil {
+		difference = fmt.Sprintf("Snapshot then fails: %v", err)
+	}
+
+	isSameBuild := s.build != 0 && s.build == saved.build
+	switch {
+	case isPermutation(again, saved.object), isGob(saved.object), isSameBuild && s.varies(again):
+		s.logger.Warn("Snapshot is not deterministic, so Restore cannot be verified")
+		return nil
+	case !isSameBuild:
+		s.logger.Warn("Restore does not reproduce a snapshot of another or an unknown build. "+
+			"That is expected if the state has a new layout; otherwise "+restoreAdvice, slog.String("difference", difference))
+		return nil
+	}
+	return fmt.Errorf("%w, although this build wrote it (%s): %s", errNotReproduced, difference, restoreAdvice)
+}
+
+// varies reports whether the object gives another snapshot than this one, although no method runs.
+func (s *state) varies(snapshot []byte) bool {
+	for range stabilitySamples {
+		if next, _ := s.snapshotObject(); !bytes.Equal(next, snapshot) {
+			return true
+		}
+		time.Sleep(stabilityPause)
+	}
+	return false
+}
+
+// isPermutation reports whether a and b have the same bytes in some order.  A hash table may keep
+// its order for as long as it lives, so [state.varies] would not notice that it has one.
+func isPermutation(a, b []byte) bool {
+	var surplus [256]int
+	for _, c := range a {
+		surplus[c]++
+	}
+	for _, c := range b {
+		surplus[c]--
+	}
+	return surplus == [256]int{}
+}
+
+// isGob reports whether package gob wrote a snapshot.  It numbers types in the order in which a
+// process first encodes them, so its bytes may be stable within each process and differ between them.
+func isGob(snapshot []byte) bool {
+	return gob.NewDecoder(bytes.NewReader(snapshot)).DecodeValue(reflect.Value{}) == nil // discards the value
+}
+
+func commonPrefix(a, b []byte) (length int) {
+	for length < min(len(a), len(b)) && a[length] == b[length] {
+		length++
+	}
+	return length
+}
+
+// check returns an error if the object cannot restore a state.  It tries a copy first, to leave the
+// object as it is: a Restore such as json.Unmarshal may be right only for the initial object.
+func (s *state) check(all []byte) error {
+	if t := reflect.TypeOf(s.object); t.Kind() == reflect.Pointer {
+		trial := &state{object: reflect.New(t.Elem()).Interface().(Object), build: s.build, logger: s.logger}
+		_ = trial.restoreObject(s.initial) // if that fails, the zero value has to do
+		if trial.restore(all) == nil {
+			return nil
+		}
+	}
+	return s.restore(all)
+}
