@@ -6,14 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // errStandby is what callers get from a standby replica.  It makes them fail over.
@@ -21,14 +19,15 @@ var errStandby = python.ConnectionClosedError.New("another replica is the primar
 
 // primary is a replica in active/standby mode.
 //
-// The log holds the states of the object.  The active replica writes them by compare-and-append.  A
-// replica that takes over appends a claim, which fences off its predecessor: that can write nothing
-// more, and fails the calls whose changes it could not save.
+// The log holds the states of the object, whole or as deltas.  The active replica writes them by
+// compare-and-append.  A replica that takes over appends a claim, which fences off its predecessor:
+// that can write nothing more, and fails the calls whose changes it could not save.
 type primary struct {
 	config
 	saveEvery time.Duration // zero: after each change
 	// isChosen reports whether the name server directs callers to this replica.
 	isChosen func(context.Context) (bool, error)
+	rollCall rollCall
 
 	id          memberID
 	gate        *gate
@@ -39,6 +38,9 @@ type primary struct {
 	unfit    chan error // size 1; stops a replica that cannot restore the state, so that another takes over
 	draining atomic.Bool
 	restored atomic.Uint64 // the last epoch in which this replica has loaded the saved state
+
+	allReadDeltas atomic.Bool   // the last verdict of rollCall
+	wantsWhole    chan struct{} // size 1; has a token after a negative verdict
 
 	lock  chan struct{} // semaphore of size 1 that guards what follows; unlike a mutex, its wait can be canceled
 	state *state
@@ -55,7 +57,7 @@ type observed struct {
 	sync.Mutex
 	epoch   uint64 // number of the last claim
 	claimed uint64 // number at which this replica has last tried to append one
-	state   []byte // the last complete state; nil if there is none
+	state   latestState
 	parts   []byte // the parts of the next state so far
 	unread  uint64 // number of the next event
 }
@@ -63,6 +65,9 @@ type observed struct {
 func newPrimary(s *state, c config) *primary {
 	p := &primary{config: c, state: s, unfit: make(chan error, 1), lock: make(chan struct{}, 1)}
 	rand.Read(p.id[:])
+	s.tracksReplies = true
+	p.rollCall = rollCall{topic: c.snapshots, logger: c.logger, registered: make(chan python.URI, 1)}
+	p.wantsWhole = make(chan struct{}, 1)
 	p.gate = newGate(s, p.isLogged)
 	p.queue.wake = make(chan struct{}, 1)
 	p.readIndexer.log = c.log
@@ -71,7 +76,7 @@ func newPrimary(s *state, c config) *primary {
 }
 
 func (p *primary) start(ctx context.Context) (wait func() error) {
-	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work)
+	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followRollCall)
 }
 
 // join waits until the replica has read the log.  It fails if the replica could not take over.
@@ -80,20 +85,18 @@ func (p *primary) join(ctx context.Context) error {
 	if err == nil {
 		err = p.waitApplied(ctx, last)
 	}
-	if state := p.savedState(); err == nil && state != nil {
-		err = p.state.check(state)
+	if err != nil {
+		return err
 	}
-	return err
+	state, err := p.savedState()
+	if err != nil || state == nil {
+		return err
+	}
+	return p.state.check(state)
 }
 
-// savedState returns the last complete state in the log, or nil.
-func (p *primary) savedState() []byte {
-	p.observed.Lock()
-	defer p.observed.Unlock()
-	return p.observed.state
-}
-
-// leave saves any unsaved changes.
+// leave saves any unsaved changes.  It also sees to it that the log ends with a whole state, since
+// an earlier release may be about to replace this replica.
 func (p *primary) leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -101,7 +104,17 @@ func (p *primary) leave(ctx context.Context) error {
 		return err
 	}
 	defer p.exit()
-	return p.save(ctx)
+	if p.isActive() && p.endsWithDelta() {
+		p.dirty = true
+	}
+	if err := p.save(ctx); err != nil {
+		return err
+	}
+	// The primary writes a whole state when it sees that a standby has left the group.
+	if err := p.awaitWhole(ctx); err != nil {
+		p.logger.Warn("the log ends with a state that releases up to 0.4 cannot read", slog.Any("error", err))
+	}
+	return nil
 }
 
 func (p *primary) enter(ctx context.Context) error {
@@ -142,6 +155,9 @@ func (p *primary) observe(number uint64, data []byte) error {
 	if number < p.observed.unread {
 		return nil
 	}
+	if p.observed.unread != 0 && number > p.observed.unread {
+		p.observed.state = latestState{err: errGap} // until the whole state before which the log was purged
+	}
 	p.observed.unread = number + 1
 	defer p.advance(number)
 	r := newReader(data)
@@ -161,7 +177,8 @@ func (p *primary) observe(number uint64, data []byte) error {
 			p.observed.parts = nil
 		}
 		if p.observed.parts = append(p.observed.parts, r.Rest()...); place == parts-1 {
-			p.observed.state, p.observed.parts = p.observed.parts, nil
+			p.observed.state.add(p.observed.parts)
+			p.observed.parts = nil
 		}
 	default:
 		return errors.New("replica: other replicas do not set Options.Primary, and this one does")
@@ -213,20 +230,8 @@ func (p *primary) takeOver(ctx context.Context) error {
 		if err := p.observe(last+1, claim); err != nil {
 			return err
 		}
-		state := p.savedState()
 		p.epoch = last + 1
-		if state == nil { // save the initial state, to roll back to if the next cannot be saved
-			p.dirty = true
-			err = p.save(ctx)
-		} else if err = p.state.restore(state); err != nil {
-			p.epoch = 0
-			select {
-			case p.unfit <- err:
-			default:
-			}
-			err = errStopping
-		}
-		if err != nil {
+		if err := p.loadState(ctx); err != nil {
 			return err
 		}
 		p.restored.Store(p.epoch)
@@ -235,58 +240,25 @@ func (p *primary) takeOver(ctx context.Context) error {
 	return nil
 }
 
-// save appends the state to the log, if it has changed.  The error is errStandby if another replica
-// has taken over.  An unsavable state is rolled back.  After other errors the replica must take over
-// again, which does the same.
-func (p *primary) save(ctx context.Context) (err error) {
-	if !p.dirty {
+// loadState restores the saved state after a takeover.  A replica that cannot do so stops.
+func (p *primary) loadState(ctx context.Context) error {
+	state, err := p.savedState()
+	if err == nil && state == nil { // save the initial state, to roll back to if the next cannot be saved
+		p.dirty = true
+		return p.save(ctx)
+	}
+	if err == nil {
+		err = p.state.restore(state)
+	}
+	if err == nil {
 		return nil
 	}
-	_, all, err := p.state.snapshot()
-	if err != nil && len(p.unsaved) > 0 {
-		all, err = p.rerunSavable()
+	p.epoch = 0
+	select {
+	case p.unfit <- err:
+	default:
 	}
-	p.unsaved = nil
-	if err != nil {
-		if p.dirty = false; p.state.restore(p.savedState()) != nil {
-			p.epoch = 0
-		}
-		return unsavableError{err}
-	}
-	defer func() {
-		if err != nil {
-			p.epoch, p.dirty = 0, false
-		}
-	}()
-	p.observed.Lock()
-	first, isActive := p.observed.unread, p.epoch == p.observed.epoch
-	p.observed.Unlock()
-	if !isActive {
-		return errStandby
-	}
-	next := first // a concurrent claim takes this number, or that of a later part
-	parts := slices.Collect(slices.Chunk(all, maxEventBytes-64))
-	for i, part := range parts {
-		event := varint.AppendUint(append(make([]byte, 0, len(part)+64), kindState), p.epoch, uint64(i), uint64(len(parts)))
-		event = append(event, part...)
-		if err := p.log.append(ctx, next, event); err == errConflict {
-			return errStandby
-		} else if err != nil {
-			return appendError{err}
-		}
-		if err := p.observe(next, event); err != nil {
-			return err
-		}
-		next++
-	}
-	p.dirty = false
-	if p.bytes += len(all); p.bytes >= p.marks.bytes {
-		p.bytes = 0
-		if err := p.log.purge(ctx, first); err != nil {
-			p.logger.Warn("old states not purged", slog.Any("error", err))
-		}
-	}
-	return nil
+	return errStopping
 }
 
 // work runs the calls in the queue, and saves the state.
@@ -298,13 +270,15 @@ func (p *primary) work(ctx context.Context) error {
 		tick = ticker.C
 	}
 	for {
-		late := false
+		late, wantsWhole := false, false
 		select {
 		case <-p.queue.wake:
 		case err := <-p.unfit:
 			return err
 		case <-tick:
 			late = true
+		case <-p.wantsWhole:
+			wantsWhole = true
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -315,6 +289,9 @@ func (p *primary) work(ctx context.Context) error {
 			if err := p.save(ctx); err != nil {
 				p.logger.Error("acknowledged changes were lost", slog.Any("error", err))
 			}
+		}
+		if wantsWhole {
+			p.saveWhole(ctx)
 		}
 		p.exit()
 	}

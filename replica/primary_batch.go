@@ -93,7 +93,9 @@ type acknowledged struct {
 // rerunSavable runs the unsaved calls again, except those that leave an unsavable state, and returns
 // the state after them.
 func (p *primary) rerunSavable() (good []byte, err error) {
-	good = p.savedState()
+	if good, err = p.savedState(); err != nil {
+		return nil, err
+	}
 	err = p.state.restore(good)
 	for i := 0; i < len(p.unsaved) && err == nil; i++ {
 		c := p.unsaved[i]

@@ -15,8 +15,8 @@ import (
 // successor.  While it finishes the calls that it has, it sends heartbeats, and the successor waits
 // before it takes over.  Safety does not depend on that: the successor's claim fences as ever.
 //
-// The heartbeats are in the topic of the snapshots, which primary mode does not use otherwise.  In
-// the log they would disturb the conditional appends.
+// The heartbeats are in the topic of the snapshots, of which primary mode has none.  In the log
+// they would disturb the conditional appends.
 
 const (
 	drainHeartbeat = 500 * time.Millisecond

@@ -82,6 +82,7 @@ func (s *state) restore(all []byte) error {
 	s.caching.Lock()
 	defer s.caching.Unlock()
 	s.time, s.sum, s.votes, s.results = saved.time, saved.sum, saved.votes, saved.results
+	s.newReplies = nil
 	return nil
 }
 

@@ -28,7 +28,7 @@ func TestDescribe(t *testing.T) {
 		opts   expose.Options
 		want   string // part of the error
 	}{
-		{"good", &bank{}, expose.Options{Readable: []string{"calls"}, Names: map[string]string{"Draw": "-", "Secret": "-", "Clock": "-"}}, ""},
+		{"good", &bank{}, expose.Options{Readable: []string{"calls"}, Names: map[string]string{"Draw": "-", "Statement": "-", "Secret": "-", "Clock": "-"}}, ""},
 		{"iterator", &lister{}, expose.Options{}, "all returns an iterator"},
 		{"field to set", &bank{}, expose.Options{Writable: []string{"calls"}}, "calls can be set"},
 		{"lock", &bank{}, expose.Options{Lock: new(sync.Mutex)}, "not needed"},

@@ -113,7 +113,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		defer ns.Close()
 		p := newPrimary(state, c)
 		p.saveEvery = opts.SaveEvery
-		p.isChosen = chosen(ns, name, &opts.ServeOptions)
+		p.useGroup(ns, name, &opts.ServeOptions)
 		group.Primary, e = true, p
 	}
 	return serve(memberstats.WithSerial(ctx, &state.running), name, servant, e, opts.ServeOptions, logger)
@@ -156,18 +156,22 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	return err
 }
 
-// chosen returns a function that asks the name server whether this replica is the active member of
-// its group.  It wraps opts.Ready to learn the replica's address.
-func chosen(ns *naming.Client, name string, opts *naming.ServeOptions) func(context.Context) (bool, error) {
+// useGroup connects a replica to its group at the name server.  It wraps opts.Ready to learn the
+// replica's address.
+func (p *primary) useGroup(ns *naming.Client, name string, opts *naming.ServeOptions) {
 	var own atomic.Pointer[python.URI]
 	ready := opts.Ready
 	opts.Ready = func(uris map[string]python.URI) {
 		own.Store(new(uris[name]))
+		p.rollCall.registered <- uris[name]
 		if ready != nil {
 			ready(uris)
 		}
 	}
-	return func(ctx context.Context) (bool, error) {
+	p.rollCall.groupAfter = func(ctx context.Context, version uint64) (failover.Group, error) {
+		return ns.GroupAfter(ctx, name, version)
+	}
+	p.isChosen = func(ctx context.Context) (bool, error) {
 		g, err := ns.Group(ctx, name)
 		uri := own.Load()
 		return err == nil && uri != nil && slices.ContainsFunc(g.Members, func(m failover.Member) bool { return m.URI == *uri && !m.Standby }), err

@@ -52,6 +52,9 @@ type state struct {
 	time    int64  // time of the last event, in nanoseconds since 1970
 	sum     uint32 // checksum of the results of all calls
 	votes   votes
+
+	tracksReplies bool    // the replica is in primary mode
+	newReplies    []reply // with tracksReplies, the additions to results since the last save or restore
 }
 
 func newState(object Object, methods map[string]*expose.Method, logger *slog.Logger) *state {
@@ -94,6 +97,9 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 		s.caching.Lock()
 		defer s.caching.Unlock()
 		s.results.remember(c, o, s.time)
+		if s.tracksReplies {
+			s.newReplies = append(s.newReplies, reply{c.session, c.sequence, c.floor, s.time, o})
+		}
 		s.sum = crc32.Update(s.sum, castagnoli, o.payload)
 	}()
 	began := time.Now()
