@@ -1,8 +1,10 @@
 """Classes whose own code runs when their records are loaded: the manual's recipes, and what goes wrong with them."""
 
+import sys
+
 import pyro_cluster as pc
 import pytest
-from class_versions import Server, new_record
+from class_versions import MODULE, Server, new_record
 from pyro_cluster._state._replica_state import ReplicaState
 
 pytestmark = pytest.mark.parametrize("mapping", ["dict", "table"])
@@ -81,6 +83,13 @@ def test_recipe_for_dataclasses_does_not_misread_a_model(mapping, ending):
     wrong = (MODEL + DATACLASS_RENAME).format("quantity", "qty").replace("vars(self).update(state)", ending)
     with pytest.raises(ValueError, match="Account.*__setstate__"):
         upgraded(state, mapping, wrong)
+
+
+def test_other_kind_of_class_under_a_new_name(mapping):
+    model = MODEL.format("qty").replace("Account", "AccountModel")
+    server = upgraded(stored(DATACLASS.format("qty"), mapping, [{"qty": 3}]), mapping, DATACLASS.format("qty") + model)
+    server.call(lambda shop: shop.accounts.update({0: sys.modules[MODULE].AccountModel(qty=shop.accounts[0].qty)}))
+    assert field(upgraded(server.dump(), mapping, model + "Account = AccountModel\n"), "qty") == 3
 
 
 def test_old_migration_does_not_excuse_a_new_rename(mapping):

@@ -5,6 +5,7 @@ import logging
 import pyro_cluster as pc
 
 
+@pc.atomic
 class Bank:
     def __init__(self) -> None:
         self.accounts: dict[str, int] = {}

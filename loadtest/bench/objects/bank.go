@@ -20,11 +20,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
-// bank is three nodes with default settings, and three servers of an object with a table of accounts.  Its
+// bank is three nodes with default settings, and three servers of an object with accounts.  Its
 // counter is a deposit to a random account.
 type bank struct {
 	settings
 	accounts int
+	options  []string // of pyro_bank.py
 	nodes    spawn.Cluster
 	servers  processes
 	deposits atomic.Int64
@@ -35,8 +36,9 @@ func (b *bank) start(ctx context.Context, dir string) error {
 	if err := b.nodes.Start(ctx, 3); err != nil {
 		return err
 	}
+	args := append([]string{filepath.Join(dir, "pyro_bank.py"), b.ns()}, b.options...)
 	for range 3 {
-		server, err := b.servers.launch("bank", exec.Command(b.python, filepath.Join(dir, "pyro_bank.py"), b.ns()))
+		server, err := b.servers.launch("bank", exec.Command(b.python, args...))
 		if err == nil {
 			_, err = server.Line(ctx, "ready ")
 		}

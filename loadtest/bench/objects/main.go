@@ -25,6 +25,9 @@ import (
 //go:embed *.py
 var scripts embed.FS
 
+// accountsInMiB is the number of accounts whose dict has a pickle of about 1 MiB.
+const accountsInMiB = 24_000
+
 // system is one of those compared.
 type system interface {
 	// start launches the nodes and the counter.  The caller calls stop, also after an error.
@@ -65,7 +68,7 @@ func run(ctx context.Context, args []string) error {
 		system
 	}
 	counters := &measure.Table{Title: "Replicated Python objects, calls per second (" + version + ")", Peer: "restate", Progress: os.Stderr}
-	banks := &measure.Table{Title: "Deposits to random accounts of a pc.Table, per second", Peer: "restate, 10,000 keys", Progress: os.Stderr}
+	banks := &measure.Table{Title: "Deposits to random accounts of a pc.Table or a dict, per second", Peer: "restate, 10,000 keys", Progress: os.Stderr}
 	for range s.Rounds {
 		for table, systems := range map[*measure.Table][]named{
 			counters: {
@@ -78,6 +81,9 @@ func run(ctx context.Context, args []string) error {
 				{banks.Peer, &restate{settings: s, keys: 10_000}},
 				{"10 accounts", &bank{settings: s, accounts: 10}},
 				{"a million", &bank{settings: s, accounts: 1_000_000}},
+				{"a million, atomic", &bank{settings: s, accounts: 1_000_000, options: []string{"atomic"}}},
+				{"dict of 1 MiB", &bank{settings: s, accounts: accountsInMiB, options: []string{"dict"}}},
+				{"dict, atomic", &bank{settings: s, accounts: accountsInMiB, options: []string{"dict", "atomic"}}},
 			},
 		} {
 			for _, sys := range systems {

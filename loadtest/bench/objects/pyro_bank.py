@@ -1,9 +1,10 @@
-"""A bank with a table, as a replica in the cluster whose nodes are the argument."""
+"""A bank, as a replica. Usage: pyro_bank.py NODES [dict] [atomic]"""
 
 import dataclasses
 import os
 import sys
 import threading
+from collections.abc import MutableMapping
 
 import pyro_cluster as pc
 
@@ -16,7 +17,7 @@ class Account:
 
 class Bank:
     def __init__(self) -> None:
-        self.accounts: pc.Table[str, Account] = pc.Table()
+        self.accounts: MutableMapping[str, Account] = {} if "dict" in sys.argv[2:] else pc.Table()
 
     def open(self, first: int, last: int) -> None:
         for number in range(first, last):
@@ -35,6 +36,9 @@ class Bank:
     def pid(self) -> int:
         return os.getpid()
 
+
+if "atomic" in sys.argv[2:]:
+    pc.atomic(Bank)
 
 with pc.Server("bank", Bank(), replicated=True, cluster=sys.argv[1], host="127.0.0.1") as server:
     server.ready.wait()
