@@ -26,7 +26,19 @@ class Identity(NamedTuple):
 class CallInfo:
     """The result of :func:`current_call`."""
 
-    __slots__ = ("_began", "_deadline", "_id", "_identity", "_member", "_permitted", "_reads", "_suffix", "caller")
+    # With __weakref__, a library can keep data for as long as one attempt of a call runs.
+    __slots__ = (
+        "__weakref__",
+        "_began",
+        "_deadline",
+        "_id",
+        "_identity",
+        "_member",
+        "_permitted",
+        "_reads",
+        "_suffix",
+        "caller",
+    )
 
     caller: str | None
     """The authenticated user. In a group without ``acl=True``, the name in the certificate of the client or router."""
