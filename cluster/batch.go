@@ -18,8 +18,8 @@ import (
 
 // Bounds of what the leader takes.
 const (
-	maxCommandBytes = 512 << 10       // one command, encoded, but for fsm.KindAppend
-	maxEventsBytes  = 1<<20 + 128<<10 // a fsm.KindAppend: 1 MiB of data, with its ids and keys
+	maxCommandBytes = 512 << 10       // one command, encoded, but for one with events
+	maxEventsBytes  = 1<<20 + 128<<10 // a command with events: 1 MiB of data, with its ids and keys
 	maxEntryBytes   = 512 << 10       // a log entry, but for one larger command alone in its entry
 	maxQueued       = 4096            // commands that wait for the next entry
 	maxInFlight     = 2               // entries; more only make each one smaller

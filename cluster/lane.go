@@ -30,11 +30,14 @@ const (
 	bulkWindowBytes  = maxInFlight * maxEventsBytes
 )
 
+// hasEvents reports whether commands of the kind append events to topics.
+func hasEvents(kind fsm.Kind) bool { return kind == fsm.KindAppend || kind == fsm.KindTransactTopics }
+
 func laneOf(kind fsm.Kind, size int) lane {
 	switch {
 	case size > bulkBytes:
 		return bulkLane
-	case kind == fsm.KindAppend:
+	case hasEvents(kind):
 		return eventLane
 	}
 	return controlLane

@@ -538,7 +538,7 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 		return fsm.Result{}, err
 	}
 	most := maxCommandBytes
-	if c.Kind == fsm.KindAppend {
+	if hasEvents(c.Kind) {
 		if c.Kind.Format() > n.LocalView().Format() {
 			return fsm.Result{Code: fsm.FormatNeeded}, nil // a leader of an earlier version could not read it
 		}
@@ -547,7 +547,7 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if size > most {
 		return fsm.Result{}, fmt.Errorf("cluster: command of %d bytes: want at most %d", size, most)
 	}
-	if c.Kind == fsm.KindAppend {
+	if hasEvents(c.Kind) {
 		if result, answered, err := n.answerWhileFull(ctx, &command[0]); answered || err != nil {
 			return result, err
 		}

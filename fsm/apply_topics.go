@@ -17,6 +17,8 @@ func (t topicTxn) do(c *Command) (r Result) {
 		r.Count = t.removeTopics(c.Names)
 	case KindAppend:
 		r = t.append(c)
+	case KindTransactTopics:
+		r = t.transactTopics(c)
 	case KindPurge:
 		r = t.purge(c.Name, c.Number)
 	case KindExpire:
@@ -120,8 +122,8 @@ func (t topicTxn) append(c *Command) (r Result) {
 	return r
 }
 
-// AppendWhileFull returns the result that a [KindAppend] would have, if a disk is full.  It then stores
-// nothing, and succeeds only as a retry.
+// AppendWhileFull returns the result that a [KindAppend] or [KindTransactTopics] would have, if a disk is
+// full.  It then stores nothing, and succeeds only as a retry.
 func (v *View) AppendWhileFull(c *Command) (r Result, full bool) {
 	if v.full.len() == 0 {
 		return r, false
@@ -134,7 +136,7 @@ func (v *View) AppendWhileFull(c *Command) (r Result, full bool) {
 	case c.Sequence < max(s.floor, c.Floor):
 		r = Result{Code: Forgotten}
 	default:
-		r = topicTxn{t}.append(c)
+		r = topicTxn{t}.do(c)
 		r.Revision = v.revision
 	}
 	return r, true

@@ -238,6 +238,9 @@ func codeFields(c coder, cmd *Command) {
 		codeList(c, &cmd.Conditions, 4, codeCondition)
 		codeList(c, &cmd.Steps, 2+headerFields, codeStep)
 		c.str(&cmd.Lease.ID)
+	case KindTransactTopics:
+		codeHeader(c, cmd, 1)
+		codeList(c, &cmd.Steps, 2+headerFields, codeTopicStep)
 	case KindPutTopic:
 		codeHeader(c, cmd, 5)
 		c.str(&cmd.Name)
@@ -294,10 +297,15 @@ func codeCondition(c coder, x *Condition) {
 }
 
 // codeStep codes a command inside of a KindTransact, which cannot be one itself.
-func codeStep(c coder, cmd *Command) {
+func codeStep(c coder, cmd *Command) { codeStepIf(c, cmd, Kind.isStep) }
+
+// codeTopicStep codes a command inside of a KindTransactTopics.
+func codeTopicStep(c coder, cmd *Command) { codeStepIf(c, cmd, Kind.isTopicStep) }
+
+func codeStepIf(c coder, cmd *Command, isAllowed func(Kind) bool) {
 	c.fields(2)
 	c.byte((*uint8)(&cmd.Kind))
-	if !cmd.Kind.isStep() {
+	if !isAllowed(cmd.Kind) {
 		c.fail(fmt.Errorf("step of kind %d: %w", cmd.Kind, ErrUnknownCommand))
 		return
 	}

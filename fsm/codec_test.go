@@ -72,6 +72,9 @@ func commandsOfAllKinds() map[string]struct {
 			c.Conditions, c.Lease.ID = []Condition{{"n", true, 7}}, "l"
 			c.Steps = []Command{{Kind: KindRegister, Name: "n", URI: "u"}, {Kind: KindUnlock, Name: "m", Lease: Lease{ID: "l"}}}
 		}), "0191921a99" + h + "9193a16ec3079292029a00a00000a0a0a16ea17590c292199800a00000a0a0a16da16ca16c"},
+		"transact topics": {with(KindTransactTopics, func(c *Command) {
+			c.Steps = []Command{{Kind: KindAppend, Name: "t", Events: []NewEvent{{Data: []byte("d")}}, Expect: 7}}
+		}), "0191922a97" + h + "91921d9900a00000a0a0a1749193a0a0c4016407"},
 		"put topic":     {with(KindPutTopic, func(c *Command) { c.Name, c.Limits, c.Settings = "t", Limits{1 << 40, 300, 7}, "s" }), "0191921b9b" + h + "a174cf0000010000000000cd012c07a173"},
 		"remove topics": {with(KindRemoveTopics, func(c *Command) { c.Names = []string{"t"} }), "0191921c97" + h + "91a174"},
 		"append": {with(KindAppend, func(c *Command) {

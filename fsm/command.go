@@ -136,17 +136,25 @@ const (
 	KindDrainMember  Kind = 40
 	KindResumeMember Kind = 41
 
-	lastKind = KindResumeMember
+	// KindTransactTopics is of format 7.  It uses Steps, of the kinds KindAppend and KindAck, and runs all
+	// of them or none.  It is refused if a topic or a cursor is missing, or a disk is full.  The code is
+	// [ConditionFailed] if an Expect is wrong before the first step, or if an event is acknowledged for the
+	// second time.  Count is then the index of that step.  Otherwise it counts the steps.
+	KindTransactTopics Kind = 42
+
+	lastKind = KindTransactTopics
 )
 
 // Format is the highest format of the log and of the state that this program knows.  A cluster
 // starts at format 0, and raises it (KindSetFormat) once all nodes know a higher one.  So during a
 // rolling upgrade an older node never meets data that it cannot read.
-const Format = 6
+const Format = 7
 
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {
 	switch {
+	case k >= KindTransactTopics:
+		return 7
 	case k >= KindExpireLeases:
 		return 5
 	case k >= KindSetClock:
@@ -234,8 +242,8 @@ type Command struct {
 
 	Format uint8
 	Lease  Lease
-	// Conditions and Steps belong to KindTransact.  Steps need no Time, Session, Actor and Reason
-	// of their own.
+	// Conditions and Steps belong to KindTransact, and Steps also to KindTransactTopics.  Steps need no
+	// Time, Session, Actor and Reason of their own.
 	Conditions []Condition
 	Steps      []Command
 

@@ -11,7 +11,7 @@ const portableFormat = 3
 func (v *View) Portable() *View {
 	next := *v
 	// Each format needs a step here.  Without one the state keeps its format, and nothing is lost.
-	if next.format >= 4 && next.format <= 6 { // which added commands, events and documents, but no records of snapshots
+	if next.format >= 4 && next.format <= 7 { // which added commands, events and documents, but no records of snapshots
 		next.format = portableFormat
 	}
 	return &next

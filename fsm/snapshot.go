@@ -26,12 +26,12 @@ package fsm
 //	documents     since version 7: their number, then each of them
 //
 // A state of format 0 is written as version 4, one of format 1 as version 5, and so on, which nodes
-// of earlier versions can read.  Versions 8 to 10 have the records of version 7, and mark formats 4 to 6.
+// of earlier versions can read.  Versions 8 to 11 have the records of version 7, and mark formats 4 to 7.
 //
 // Records of one kind are in the order of their keys.
 const (
 	snapshotMagic   = "pyrofsm"
-	snapshotVersion = 10 // 1 to 9 can be read
+	snapshotVersion = 11 // 1 to 10 can be read
 )
 
 type head struct {

@@ -232,12 +232,12 @@ groups:
           description: 'Calls of the object fail. Start one of its servers; "pyro-cluster cluster status" says more.'
 
       - alert: PyroReplicatedObjectStuck
-        expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"replicated_stalled|replicated_error"}) > 0
+        expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"replicated_stalled|replicated_error|events_waiting"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "the replicated object {{ $labels.object }} is stuck ({{ $labels.condition }})"
-          description: 'A call hangs on all members, or the state cannot be saved. "pyro-cluster replicate status OBJECT" says why.'
+          description: 'A call hangs on all members, the state cannot be saved, or events wait for their topic. "pyro-cluster replicate status OBJECT" says why.'
 
       - alert: PyroReplicatedStateLarge
         expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"state_large|tables_near_limit"}) > 0

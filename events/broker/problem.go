@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
 )
 
 // Problem is a condition of a durable subscription that needs an operator. It is the same type as
@@ -78,6 +79,9 @@ func (cs *cursors) check(problems []Problem) {
 		return
 	}
 	for t := range cs.cluster.LocalView().Topics("") {
+		if topic.IsCluster(t.Name) { // its cursor is no subscription
+			continue
+		}
 		for x := range t.Cursors() {
 			if x.Next < t.First { // a subscription without subscribers loses events, too
 				_, _ = cs.get(cursorID{t.Name, x.Name})

@@ -27,7 +27,9 @@ func TestConditionsHaveAlerts(t *testing.T) {
 	}
 	for _, k := range diagnosis.Kinds {
 		// An alert may use the figure behind the condition instead.
-		if expr := exprs[k.Alert]; expr == "" || strings.Contains(expr, "pyro_problems") && !strings.Contains(expr, k.Name) {
+		expr := exprs[k.Alert]
+		selects := expr != "" && (!strings.Contains(expr, "pyro_problems") || strings.Contains(expr, k.Name))
+		if !selects && k.Name != diagnosis.ReplicatedNote {
 			t.Errorf("%s: the alert %s is missing, or does not select it: %q", k.Name, k.Alert, expr)
 		}
 		if !slices.ContainsFunc(strings.Split(string(manual), "\n"), func(row string) bool {

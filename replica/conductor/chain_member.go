@@ -23,7 +23,8 @@ import (
 //	                                      With a mark they are the last: it loads the object, and returns sizes
 //
 // head is the mark of the latest commit.  A primary keeps the deltas that it has returned apart from its
-// committed state until a head confirms them.  Sizes are the three numbers of [stateSizes].
+// committed state until a head confirms them.  Sizes are the three numbers of [stateSizes],
+// which a setter follows with the server's notes.
 
 // annotationDelta has the id for the next delta, and the head if there is one.  Servers of earlier releases
 // ignore it.
@@ -31,6 +32,20 @@ const annotationDelta = "PCTB"
 
 // stateSizes are a member's measures of an object with tables, in bytes.
 type stateSizes struct{ plain, tables, limit int }
+
+// resyncReport is what a server of the package returns when it has taken a state.
+type resyncReport struct {
+	sizes stateSizes
+	notes []string
+}
+
+func parseResyncReport(v any) resyncReport {
+	report := resyncReport{sizes: parseSizes(v)}
+	if items, _ := python.Sequence(v); len(items) > 3 {
+		report.notes = parseNotes(items[3])
+	}
+	return report
+}
 
 func parseSizes(v any) (s stateSizes) {
 	if items, _ := python.Sequence(v); len(items) >= 3 {
@@ -114,19 +129,19 @@ func (l *memberConn) stepBytes(method, step string, args ...any) ([]byte, error)
 }
 
 // giveTo sets the member to the head of the chain.  It sends only deltas if the member's state is in the chain.
-func (c *chain) giveTo(ctx context.Context, l *memberConn, _ string) (stateSizes, error) {
+func (c *chain) giveTo(ctx context.Context, l *memberConn, _ string) (resyncReport, error) {
 	s, object := l.fence.service, l.fence.object
 	b, err := l.stepBytes(joinedSet, "rewind", c.head.bytes())
 	if errors.Is(err, python.TypeError) {
 		err = fmt.Errorf("the state has a pc.Table: upgrade pyro_cluster on this server (%w)", err)
 	}
 	if err != nil {
-		return stateSizes{}, err
+		return resyncReport{}, err
 	}
 	at, cursor := parseMark(b), c.cursor()
 	known, err := s.chainHas(ctx, object, c, at)
 	if err != nil {
-		return stateSizes{}, err
+		return resyncReport{}, err
 	}
 	if known {
 		cursor = chainCursor{next: at.number + 1, last: c.head.number}
@@ -134,15 +149,15 @@ func (c *chain) giveTo(ctx context.Context, l *memberConn, _ string) (stateSizes
 	for begins := !known; ; begins = false {
 		data, err := s.readChain(ctx, object, &cursor)
 		if err != nil {
-			return stateSizes{}, err
+			return resyncReport{}, err
 		}
 		end := []byte{}
 		if cursor.isDone() {
 			end = c.head.bytes()
 		}
-		sizes, err := l.step(joinedSet, "apply", append([]byte{}, data...), begins, end)
+		report, err := l.step(joinedSet, "apply", append([]byte{}, data...), begins, end)
 		if err != nil || cursor.isDone() {
-			return parseSizes(sizes), err
+			return parseResyncReport(report), err
 		}
 	}
 }

@@ -32,6 +32,9 @@
 // background when the deltas outweigh the last one.  chain.go has the records, and chain_member.go the
 // protocol with the servers.
 //
+// The calls of such a server can publish events, which commit with their batch.  outbox.go explains how
+// they reach their topics exactly once, and primary_publish.go has the protocol with the servers.
+//
 // # Active mode
 //
 // Every member runs every call (state machine replication; Schneider, Implementing fault-tolerant

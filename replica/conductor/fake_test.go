@@ -162,6 +162,8 @@ type world struct {
 	cuts       sync.Map // paths without new connections, such as "a>x:1"
 	transfers  atomic.Int64
 	appendTime atomic.Int64 // that each event takes
+	// intercept runs in place of each command, unless it is nil.
+	intercept atomic.Pointer[func(c fsm.Command, apply func() (fsm.Result, error)) (fsm.Result, error)]
 
 	mu      sync.Mutex // guards what follows
 	state   *fsm.State
@@ -176,8 +178,22 @@ type world struct {
 // fakeGuard refuses what a test says, such as "register:bank".
 type fakeGuard struct{ refused sync.Map }
 
-func (g *fakeGuard) Check(_ context.Context, action, name string) error {
-	if _, refused := g.refused.Load(action + ":" + name); refused {
+// fakeIdentity is that of every client.  A test refuses it alone with "shop@host register:bank".
+const fakeIdentity = "shop@host"
+
+type identityKey struct{}
+
+func (g *fakeGuard) Who(context.Context) string { return fakeIdentity }
+
+func (g *fakeGuard) As(ctx context.Context, who string) context.Context {
+	return context.WithValue(ctx, identityKey{}, who)
+}
+
+func (g *fakeGuard) Check(ctx context.Context, action, name string) error {
+	who, _ := ctx.Value(identityKey{}).(string)
+	_, refusedToAll := g.refused.Load(action + ":" + name)
+	_, refusedToCaller := g.refused.Load(who + " " + action + ":" + name)
+	if refusedToAll || refusedToCaller {
 		return python.PermissionError.New("you may not %s:%s", action, name)
 	}
 	return nil
@@ -408,6 +424,13 @@ func (n *node) Next(ctx context.Context, revision uint64) (*fsm.View, error) {
 }
 
 func (n *node) Apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
+	if intercept := n.intercept.Load(); intercept != nil {
+		return (*intercept)(c, func() (fsm.Result, error) { return n.commit(c) })
+	}
+	return n.commit(c)
+}
+
+func (n *node) commit(c fsm.Command) (fsm.Result, error) {
 	if d := n.appendTime.Load(); d > 0 {
 		time.Sleep(time.Duration(d) * time.Duration(len(c.Events)))
 	}
@@ -415,6 +438,9 @@ func (n *node) Apply(_ context.Context, c fsm.Command) (fsm.Result, error) {
 	entry, err := fsm.EncodeEntry([]fsm.Command{c})
 	if err != nil {
 		return fsm.Result{}, err
+	}
+	if len(entry) > 1<<20+128<<10 {
+		n.Errorf("a command of %d bytes, which a cluster refuses", len(entry))
 	}
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()

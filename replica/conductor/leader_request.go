@@ -63,6 +63,7 @@ const (
 	requestCall     requestKind = 6 // run and commit a request with an idempotency key
 	requestReach    requestKind = 7 // from the leader to a follower: connect to a member
 	requestUpload   requestKind = 8 // offset and bytes of a part of the state whose id is the number
+	requestGrant    requestKind = 9 // let a member publish to a topic; needs outboxFormat
 )
 
 // messagePrefix marks the messages of a [Service] among all messages between nodes.  It is as long

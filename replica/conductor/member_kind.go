@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"crypto/subtle"
 	"maps"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
@@ -25,6 +26,8 @@ type memberKind interface {
 	// handshake returns what the leader of a term sends when it connects, or nil for the node's
 	// default.  A server of the package gets the offers too, and ignores those that it does not know.
 	handshake(term uint64, offers map[string]any) any
+	// hasToken reports whether the server has joined with this token.
+	hasToken(token string) bool
 	// isFenced reports whether the server refuses the requests of a deposed leader, and those of a
 	// connection that the leader has given up.  Any other server may run them as orphans.
 	isFenced() bool
@@ -43,6 +46,7 @@ type memberKind interface {
 type stockServer struct{}
 
 func (stockServer) handshake(uint64, map[string]any) any   { return nil }
+func (stockServer) hasToken(string) bool                   { return false }
 func (stockServer) isFenced() bool                         { return false }
 func (stockServer) hasLease() bool                         { return false }
 func (stockServer) needsProbe() bool                       { return true }
@@ -63,6 +67,10 @@ func (s packageServer) handshake(term uint64, offers map[string]any) any {
 	handshake := map[string]any{"token": s.token, "term": int64(term)}
 	maps.Copy(handshake, offers)
 	return handshake
+}
+
+func (s packageServer) hasToken(token string) bool {
+	return subtle.ConstantTimeCompare([]byte(token), []byte(s.token)) == 1
 }
 
 func (packageServer) isFenced() bool                    { return true }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ import (
 //	primary_log.go      reading and writing the log
 //	primary_chain.go    deltas and snapshots, for an object with tables
 //	primary_history.go  the records, and the state that they add up to
+//	primary_publish.go  what calls may publish, and how their events get to the leader
+//	primary_outbox.go   committing those events
 type primary struct {
 	*assignment
 	fence *fence
@@ -42,10 +45,12 @@ type primary struct {
 	admission admission.Queue
 
 	// logLock, a semaphore of size 1, is held while the log is read or written.  It is acquired
-	// before mu, and guards the next two fields.
+	// before mu, and guards the next three fields.
 	logLock  chan struct{}
 	next     uint64   // number of the next event
 	recorded []string // content of the last recordUsed
+	// mayHaveStaged is set if the outbox may end with entries that no commit has settled.
+	mayHaveStaged bool
 
 	mu sync.Mutex // guards what follows, and the mutable fields of members and calls
 	// history changes only with both logLock and mu held, so either is enough to read it.
@@ -88,7 +93,7 @@ func newPrimary(a *assignment) *primary {
 		assignment: a, fence: newFence(a.Service, a.object, a.until),
 		begun: make(chan struct{}), work: make(chan struct{}, 1), stale: make(chan struct{}, 1), logLock: make(chan struct{}, 1),
 		outweighed: make(chan struct{}, 1), snapshotLock: make(chan struct{}, 1),
-		version: 1, vacantSince: time.Now(),
+		mayHaveStaged: true, version: 1, vacantSince: time.Now(),
 		orphans: make(map[string]time.Time), pending: make(map[once.Number]*queuedCall), abandoned: make(map[once.Number]int),
 	}
 	for _, e := range a.endpoints {
@@ -233,6 +238,8 @@ func (p *primary) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 		return nil, errOtherMode
 	case requestMetadata:
 		return p.offered(ctx)
+	case requestGrant:
+		return p.grant(q.request)
 	case requestStatus:
 		return json.Marshal(p.status())
 	}
@@ -273,6 +280,9 @@ func (p *primary) status() *Status {
 	}
 	for _, m := range p.members {
 		s.Members = append(s.Members, m.statusLocked())
+	}
+	if m := cmp.Or(p.current, p.lastPrimary); m != nil {
+		s.Notes = slices.Clone(m.notes)
 	}
 	if p.running != nil {
 		if request, age := p.running.link.running(); age > BlockedAfter {

@@ -43,6 +43,7 @@ type batch struct {
 type outcome struct {
 	replies []*pipeline.Reply // replies to a prefix of the calls; to all unless err is set
 	change  change            // nil if all calls are reads, or err is set
+	events  []publication     // committed with the change
 	err     error             // an errUnsavable, or why the member is lost
 	took    time.Duration
 	times   []time.Duration // service times of the replies
@@ -91,7 +92,7 @@ func (p *primary) runBatches(m *primaryMember) {
 		go func() {
 			defer close(c.done)
 			began := time.Now()
-			if c.ok = p.commitBatch(b.calls, o.replies, o.change); c.ok {
+			if c.ok = p.commitBatch(b.calls, o.replies, o.change, o.events); c.ok {
 				p.measure(&o, time.Since(began))
 			}
 		}()
@@ -173,12 +174,22 @@ func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o
 	}
 	replies := make(chan timed, len(calls)+1) // buffered: the receiving goroutine must not block
 	keep := func(r *pipeline.Reply, took time.Duration) { replies <- timed{r, took} }
-	jobs := make([]job, 0, len(calls)+1)
+	hasChanges := slices.ContainsFunc(calls, func(c *queuedCall) bool { return !c.read })
+	jobs := make([]job, 0, len(calls)+2)
+	if hasChanges {
+		begin, err := p.beginRequest(m)
+		if err != nil {
+			return outcome{err: err}
+		}
+		if begin != nil { // if it fails, the server only has to ask again
+			jobs = append(jobs, job{request: begin, done: func(*pipeline.Reply, time.Duration) {}})
+		}
+	}
 	for _, c := range calls {
 		jobs = append(jobs, job{request: c.request, forClient: true, done: keep})
 	}
 	var deltaID uint64
-	if slices.ContainsFunc(calls, func(c *queuedCall) bool { return !c.read }) {
+	if hasChanges {
 		var get *pipeline.Request
 		var err error
 		if get, deltaID, err = p.stateRequest(); err != nil {
@@ -196,7 +207,7 @@ func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o
 	case n > len(calls):
 		state := o.replies[n-1]
 		o.replies, o.times = o.replies[:n-1], o.times[:n-1]
-		o.change, o.err = p.changeIn(state, deltaID, l)
+		o.change, o.events, o.err = p.effectsIn(m, state, deltaID, l)
 	case n > 0 && m.kind().closesAfter(o.replies[n-1]):
 		o.err = errClosedByCall
 	}
@@ -224,7 +235,25 @@ func (p *primary) stateRequest() (get *pipeline.Request, deltaID uint64, err err
 	return get, deltaID, err
 }
 
-// changeIn checks the reply to a stateRequest.
+// effectsIn returns the change and the events in the reply to a stateRequest, and takes the member's notes.
+func (p *primary) effectsIn(m *primaryMember, reply *pipeline.Reply, deltaID uint64, l *memberConn) (c change, events []publication, err error) {
+	var report *batchReport
+	if deltaID != 0 {
+		if report, reply, err = p.reportIn(m, reply); err != nil {
+			return nil, nil, err
+		}
+	}
+	if report != nil {
+		events = report.events
+		p.mu.Lock()
+		m.notes = report.notes
+		p.mu.Unlock()
+	}
+	c, err = p.changeIn(reply, deltaID, l)
+	return c, events, err
+}
+
+// changeIn checks the state in the reply to a stateRequest.
 func (p *primary) changeIn(reply *pipeline.Reply, deltaID uint64, l *memberConn) (change, error) {
 	if err := reply.Err(); errors.Is(err, python.ConnectionClosedError) { // the server is shutting down
 		return nil, err
@@ -246,7 +275,7 @@ func (p *primary) changeIn(reply *pipeline.Reply, deltaID uint64, l *memberConn)
 
 // commitBatch commits a batch and answers its calls.  If it reports false, the calls have failed or
 // were requeued, and the primary must step down.
-func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, change change) bool {
+func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, change change, events []publication) bool {
 	var results []byte
 	for i, c := range calls {
 		if !c.read {
@@ -275,7 +304,7 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, ch
 		}
 	} else {
 		err = p.withLogLock(p.ctx, func() error {
-			compacted, err := p.commitLogLocked(results, change)
+			compacted, err := p.commitLogLocked(results, change, events)
 			if err != nil {
 				return err
 			}
@@ -348,7 +377,7 @@ func (p *primary) abort(m *primaryMember, b *batch, o *outcome) {
 	p.mu.Unlock()
 	p.requeue(again)
 	if len(failed) > 0 {
-		p.commitBatch(failed, replies, nil)
+		p.commitBatch(failed, replies, nil, nil)
 	}
 }
 

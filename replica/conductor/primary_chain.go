@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
@@ -14,7 +15,7 @@ import (
 // followPause is the interval at which standbys get the deltas of a chain.
 const followPause = 200 * time.Millisecond
 
-func (d *delta) commitLogLocked(p *primary, results []byte) (compacted bool, err error) {
+func (d *delta) commitLogLocked(p *primary, results []byte, entries []fsm.NewEvent) (compacted bool, err error) {
 	h := &p.history
 	r := deltaRecord{id: d.id, results: results, data: d.data}
 	chunks := span{id: d.id}
@@ -29,7 +30,7 @@ func (d *delta) commitLogLocked(p *primary, results []byte) (compacted bool, err
 		if err := next.results.apply(results); err != nil {
 			return false, err
 		}
-		return true, p.checkpointLogLocked(next, p.mayCommitLocked)
+		return true, p.checkpointLogLocked(next, p.mayCommitLocked, entries...)
 	}
 	if h.chain() == nil {
 		return false, errors.New("conductor: the member has returned a delta, but the log has no snapshot")
@@ -39,7 +40,7 @@ func (d *delta) commitLogLocked(p *primary, results []byte) (compacted bool, err
 			return false, err
 		}
 	}
-	if err := p.addLogLocked(r.encode(), p.mayCommitLocked); err != nil {
+	if err := p.addLogLocked(r.encode(), p.mayCommitLocked, entries...); err != nil {
 		return false, err
 	}
 	if h.needsSnapshot() {

@@ -100,11 +100,12 @@ func (p *primary) absorb(events []fsm.Event) error {
 }
 
 // appendLogLocked appends a record directly after the last one that the engine has read.  If others
-// have appended meanwhile, it reads their records, appends nothing and returns false.
+// have appended meanwhile, it reads their records, appends nothing and returns false.  The entries go to
+// the outbox if, and only if, the record is appended.
 //
 // The outcome is always known, unless the engine stops.
-func (p *primary) appendLogLocked(record []byte) (bool, error) {
-	command := fsm.Command{Kind: fsm.KindAppend, Name: topicOf(p.object), Expect: p.next, Events: []fsm.NewEvent{{Data: record}}}
+func (p *primary) appendLogLocked(record []byte, entries ...fsm.NewEvent) (bool, error) {
+	command := p.appendCommandLogLocked(record, entries)
 	for unsure := false; ; unsure = true {
 		if _, ok := p.topic(); !ok {
 			return false, unknownObject(p.object)
@@ -150,7 +151,7 @@ func (p *primary) isInLog(number uint64, record []byte) (bool, error) {
 
 // retryAppendLogLocked appends a record, and retries after each conflict for as long as valid,
 // which runs under p.mu, returns nil.
-func (p *primary) retryAppendLogLocked(record []byte, valid func() error) error {
+func (p *primary) retryAppendLogLocked(record []byte, valid func() error, entries ...fsm.NewEvent) error {
 	for {
 		p.mu.Lock()
 		err := valid()
@@ -158,15 +159,15 @@ func (p *primary) retryAppendLogLocked(record []byte, valid func() error) error 
 		if err != nil {
 			return err
 		}
-		if ok, err := p.appendLogLocked(record); ok || err != nil {
+		if ok, err := p.appendLogLocked(record, entries...); ok || err != nil {
 			return err
 		}
 	}
 }
 
 // addLogLocked appends a record as [primary.retryAppendLogLocked] does, and applies it to the history.
-func (p *primary) addLogLocked(record []byte, valid func() error) error {
-	if err := p.retryAppendLogLocked(record, valid); err != nil {
+func (p *primary) addLogLocked(record []byte, valid func() error, entries ...fsm.NewEvent) error {
+	if err := p.retryAppendLogLocked(record, valid, entries...); err != nil {
 		return err
 	}
 	p.mu.Lock()
@@ -207,17 +208,24 @@ func (p *primary) mayCommitLocked() error {
 	return nil
 }
 
-// commitLogLocked commits the results of a batch, and its change unless that is nil.  It reports
-// whether it wrote a checkpoint, after which the caller calls purgeLogLocked.
-func (p *primary) commitLogLocked(results []byte, c change) (compacted bool, err error) {
-	if c == nil {
-		c = p.history.state.unchanged()
-		return c.commitLogLocked(p, results)
+// commitLogLocked commits the results and the events of a batch, and its change unless that is nil.  It
+// reports whether it wrote a checkpoint, after which the caller calls purgeLogLocked.
+func (p *primary) commitLogLocked(results []byte, c change, events []publication) (compacted bool, err error) {
+	entries, err := p.stageLogLocked(events)
+	if err != nil {
+		return false, err
 	}
 	state, isPlain := c.(plainState)
-	isSame := isPlain && bytes.Equal(state, p.history.plain())
-	if compacted, err = c.commitLogLocked(p, results); err != nil || isSame {
+	isSame := c == nil || (isPlain && bytes.Equal(state, p.history.plain()))
+	if isSame {
+		c = p.history.state.unchanged()
+	}
+	if compacted, err = c.commitLogLocked(p, results, entries); err != nil {
 		return compacted, err
+	}
+	p.mayHaveStaged = false
+	if isSame {
+		return compacted, nil
 	}
 	p.mu.Lock()
 	p.version++
@@ -227,7 +235,7 @@ func (p *primary) commitLogLocked(results []byte, c change) (compacted bool, err
 	return compacted, nil
 }
 
-func (s plainState) commitLogLocked(p *primary, results []byte) (compacted bool, err error) {
+func (s plainState) commitLogLocked(p *primary, results []byte, entries []fsm.NewEvent) (compacted bool, err error) {
 	h := &p.history
 	before, written := h.plain(), s
 	if bytes.Equal(s, before) {
@@ -236,23 +244,30 @@ func (s plainState) commitLogLocked(p *primary, results []byte) (compacted bool,
 	fitsRecord := before != nil && len(results)+len(written) <= maxRecordBytes
 	isLogShort := h.tail <= max(compactBytes, compactFactor*(len(before)+h.results.size()))
 	if fitsRecord && isLogShort {
-		return false, p.addLogLocked(commitRecord(p.term, results, written), p.mayCommitLocked)
+		return false, p.addLogLocked(commitRecord(p.term, results, written), p.mayCommitLocked, entries...)
 	}
 	next := &savedState{state: s, results: h.results.clone()}
 	if err := next.results.apply(results); err != nil {
 		return false, err
 	}
-	return true, p.checkpointLogLocked(next, p.mayCommitLocked)
+	return true, p.checkpointLogLocked(next, p.mayCommitLocked, entries...)
 }
 
 // checkpointLogLocked writes a checkpoint that covers the whole log.  It takes effect when its last
-// part is committed.
-func (p *primary) checkpointLogLocked(s *savedState, valid func() error) error {
+// part is committed, so that part takes the entries for the outbox along.
+func (p *primary) checkpointLogLocked(s *savedState, valid func() error, entries ...fsm.NewEvent) error {
 	s.through = p.next - 1
+	var last []byte
 	for record := range s.records() {
-		if err := p.retryAppendLogLocked(record, valid); err != nil {
-			return err
+		if last != nil {
+			if err := p.retryAppendLogLocked(last, valid); err != nil {
+				return err
+			}
 		}
+		last = record
+	}
+	if err := p.retryAppendLogLocked(last, valid, entries...); err != nil {
+		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -49,7 +49,9 @@ type primaryMember struct {
 	leaving  bool
 	failed   bool // the last connection or resync has failed, so no election waits for the member
 	lastErr  error
-	since    time.Time // when inSync changed
+	since    time.Time         // when inSync changed
+	notes    []string          // as the member has last reported them
+	grants   map[string]string // the topics to which it may publish, each with its identity
 }
 
 // memberLink is one connection to a member.  A resync is valid only for its connection: the server
@@ -70,6 +72,7 @@ func (l *memberLink) hasEnded() bool {
 
 func newPrimaryMember(p *primary, e endpoint) *primaryMember {
 	m := &primaryMember{endpoint: e, engine: p, gone: make(chan struct{}), settle: settleTime, lastErr: errNotConnected, since: time.Now()}
+	m.grants = make(map[string]string)
 	m.ctx, m.cancel = context.WithCancel(p.ctx)
 	return m
 }
@@ -106,7 +109,10 @@ func (m *primaryMember) run() {
 func (p *primary) offers() map[string]any {
 	// Only primary mode can let the server take calls in its own encoding: it replays no calls, which
 	// an older member could not read.
-	return map[string]any{"packed": true}
+	offers := map[string]any{"packed": true}
+	// A batch of reads has no commit, so the server must know the reads that it has not declared itself.
+	offers["outbox"] = append([]string{}, p.definition.Read...)
+	return offers
 }
 
 // disconnected records why the member has no connection, and whether a request was orphaned.
@@ -185,7 +191,7 @@ func (m *primaryMember) resync(link *memberLink) error {
 	state, version, began := p.history.state, p.version, time.Now()
 	orphaned := p.orphans[m.uri.String()]
 	p.mu.Unlock()
-	sizes, err := state.giveTo(m.ctx, link.memberConn, p.definition.Set)
+	report, err := state.giveTo(m.ctx, link.memberConn, p.definition.Set)
 	if errors.Is(err, errChainPurged) && p.isReplaced(state) { // serve tries again with the new one
 		return nil
 	} else if err != nil {
@@ -193,8 +199,9 @@ func (m *primaryMember) resync(link *memberLink) error {
 	}
 	p.mu.Lock()
 	if p.current == nil {
-		p.sizes = sizes
+		p.sizes = report.sizes
 	}
+	m.notes = report.notes
 	if !m.inSync {
 		m.since = time.Now()
 	}

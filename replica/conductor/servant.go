@@ -36,7 +36,7 @@ const BeginTimeout = 8 * time.Second
 //     KeyError if the reader must start again.  write_part(name, part, upload) returns the upload for the next
 //     part, which is None at first, and load_parts(name, upload) is load.
 //   - join(name, uri, lease, token), member(name, uri) and leave(name, uri) are for servers that join
-//     by themselves.
+//     by themselves.  may_publish(name, token, topic) lets their calls publish to a topic.
 func (s *Service) Servant() *expose.Servant {
 	name, uri := expose.Param{Name: "name"}, expose.Param{Name: "uri"}
 	return &expose.Servant{Class: "Replicator", Methods: []expose.Method{
@@ -56,6 +56,7 @@ func (s *Service) Servant() *expose.Servant {
 		{Name: "load_parts", Params: []expose.Param{name, {Name: "upload"}}, Func: s.callLoadParts},
 		{Name: "join", Params: []expose.Param{name, uri, {Name: "lease"}, {Name: "token"}}, Contract: expose.Idempotent, Func: s.callJoin},
 		{Name: "member", Params: []expose.Param{name, uri}, Contract: expose.ReadOnly, Func: s.callMember},
+		{Name: "may_publish", Params: []expose.Param{name, {Name: "token"}, {Name: "topic"}}, Contract: expose.Idempotent, Func: s.callMayPublish},
 		{Name: "leave", Params: []expose.Param{name, uri}, Contract: expose.Idempotent, Func: s.callLeave},
 	}}
 }
@@ -65,6 +66,7 @@ const (
 	lookupAction   = "lookup"
 	registerAction = "register"
 	removeAction   = "remove"
+	publishAction  = "publish"
 )
 
 // checkRunning returns an error that sends the client to another node, while this one starts.

@@ -75,6 +75,9 @@ func (openGuard) Allowed(context.Context, string) (func(string) bool, error) {
 	return func(string) bool { return true }, nil
 }
 
+func (openGuard) Who(context.Context) string                       { return "" }
+func (openGuard) As(ctx context.Context, _ string) context.Context { return ctx }
+
 // Service accepts calls of replicated objects at one node, and drives their members while the node
 // is the leader.  Its methods are safe for concurrent use.
 type Service struct {
@@ -85,6 +88,7 @@ type Service struct {
 	started chan struct{} // closed when cluster is set
 	cluster Cluster
 	chunked chunkedReplies
+	relays  relays
 	late    sync.WaitGroup // goroutines that may outlive a term
 	counted counters
 	yielded time.Time // when yieldIfCutOff last transferred leadership; only it uses the field
@@ -136,8 +140,8 @@ func (s *Service) Run(ctx context.Context, c Cluster) error {
 	return context.Cause(ctx)
 }
 
-// lead runs a supervisor for each object until ctx ends.  After a change it visits only the
-// affected objects, so idle ones cost nothing.
+// lead runs a supervisor for each object, and a relay for each outbox, until ctx ends.  After a change it
+// visits only the affected objects, so idle ones cost nothing.
 func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Time, error)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -157,6 +161,7 @@ func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Ti
 	view := s.cluster.LocalView()
 	for earlier := new(fsm.View); ; {
 		for topic := range view.ChangedTopics(earlier) {
+			s.followOutbox(ctx, &wg, view, topic)
 			object, ok := strings.CutPrefix(topic, topicOf(""))
 			if !ok {
 				continue
@@ -166,6 +171,7 @@ func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Ti
 			if v != nil && (!defined || v.created != t.Created) {
 				v.stop()
 				<-v.ended // a successor would call the same members
+				s.followOutbox(ctx, &wg, view, outboxOf(object, v.created))
 				v = nil
 				delete(running, object)
 				s.register(object, nil)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // storedState is the state of an object as its log has it: a [plainState], or the [chain] of an object
@@ -28,16 +29,16 @@ type storedState interface {
 	// unchanged returns the change that commits results alone.
 	unchanged() change
 	// giveTo sets a member to this state.  set is the name of its setter.
-	giveTo(ctx context.Context, l *memberConn, set string) (stateSizes, error)
+	giveTo(ctx context.Context, l *memberConn, set string) (resyncReport, error)
 	// leaveWith sets a member to this state for good, since the object ends.
 	leaveWith(ctx context.Context, v *supervisor, m endpoint, term uint64) error
 }
 
 // change is what a batch has made of the state: a [plainState], or a [delta].
 type change interface {
-	// commitLogLocked commits the change with the results of its batch.  It reports whether it wrote a
-	// checkpoint.
-	commitLogLocked(p *primary, results []byte) (compacted bool, err error)
+	// commitLogLocked commits the change with the results of its batch.  The record that completes
+	// the commit takes the entries for the outbox along.  It reports whether it wrote a checkpoint.
+	commitLogLocked(p *primary, results []byte, entries []fsm.NewEvent) (compacted bool, err error)
 	// reportedSizes returns what the member has measured, which is zero without tables.
 	reportedSizes() stateSizes
 }
@@ -70,20 +71,20 @@ func (s plainState) setRequest(method string) (*pipeline.Request, error) {
 	return reply.PassTo(method)
 }
 
-func (s plainState) giveTo(_ context.Context, l *memberConn, set string) (stateSizes, error) {
+func (s plainState) giveTo(_ context.Context, l *memberConn, set string) (resyncReport, error) {
 	request, err := s.setRequest(set)
 	if err != nil {
-		return stateSizes{}, err
+		return resyncReport{}, err
 	}
 	reply, err := l.call(request)
 	if err != nil {
-		return stateSizes{}, err
+		return resyncReport{}, err
 	}
 	if err := reply.Err(); err != nil {
-		return stateSizes{}, fmt.Errorf("%s: %w", set, err)
+		return resyncReport{}, fmt.Errorf("%s: %w", set, err)
 	}
 	if set != joinedSet { // a user's setter may return anything
-		return stateSizes{}, nil
+		return resyncReport{}, nil
 	}
-	return parseSizes(valueOf(reply, nil)), nil
+	return parseResyncReport(valueOf(reply, nil)), nil
 }

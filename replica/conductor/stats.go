@@ -13,6 +13,8 @@ type Stats struct {
 	Different      uint64   // replies of members that differed from the first reply
 	Repaired       uint64   // diverged members that were resynced
 	Objects        []Status // sorted by name; empty unless this node is the leader
+	// Waiting is like [Status].Waiting for all objects, and includes those that have ended.
+	Waiting []WaitingEvents
 }
 
 type counters struct{ changes, reads, different, repaired atomic.Uint64 }
@@ -33,5 +35,7 @@ func (s *Service) Stats() Stats {
 		stats.Objects = append(stats.Objects, *c.status())
 	}
 	slices.SortFunc(stats.Objects, func(a, b Status) int { return cmp.Compare(a.Object, b.Object) })
+	stats.Waiting = s.relays.allWaiting()
+	slices.SortFunc(stats.Waiting, func(a, b WaitingEvents) int { return cmp.Compare(a.Object, b.Object) })
 	return stats
 }

@@ -1,6 +1,7 @@
 package conductor
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -43,6 +44,20 @@ type Status struct {
 	Suspended bool `json:"suspended,omitempty"`
 	// Starting reports that the object is not running yet.  Trouble has the error, if there is one.
 	Starting bool `json:"starting,omitempty"`
+	// Waiting is set while events that its calls have committed cannot reach their topic.
+	Waiting *WaitingEvents `json:"waiting,omitempty"`
+	// Notes are sentences about the object that need no urgent action, mostly from its primary.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// WaitingEvents are committed events that wait, in order, because the first cannot reach its topic.
+type WaitingEvents struct {
+	Object string    `json:"object"`
+	Count  int       `json:"count"`
+	Topic  string    `json:"topic"`          // of the first event
+	Since  time.Time `json:"since,omitzero"` // when that was committed
+	Reason string    `json:"reason"`
+	Remedy string    `json:"remedy"`
 }
 
 // BlockedAfter is how long a call may run before [Status] reports it.
@@ -71,6 +86,23 @@ func (d *Definition) isThatOf(s *Status) bool {
 		uri, err := python.ParseURI(text)
 		return err == nil && uri.String() == m.URI
 	})
+}
+
+// Bounds of the notes of a member.
+const (
+	maxNotes     = 10
+	maxNoteChars = 400
+)
+
+// parseNotes returns the sentences in a member's list, each on one line.
+func parseNotes(v any) (notes []string) {
+	items, _ := python.Sequence(v)
+	for _, item := range items[:min(len(items), maxNotes)] {
+		if text, ok := item.(string); ok {
+			notes = append(notes, fmt.Sprintf("%.*s", maxNoteChars, strings.Join(strings.Fields(text), " ")))
+		}
+	}
+	return notes
 }
 
 func textOf(err error) string {

@@ -335,6 +335,11 @@ func (v *supervisor) status() *Status {
 	}
 	s.Mode, s.Group, s.SeedSize, s.Suspended = d.mode(), d.Group, d.SeedSize, d.Suspended
 	s.StalledSince = v.stall.stalledSince()
+	outbox := outboxOf(v.object, v.created)
+	s.Waiting = v.relays.waitingIn(outbox)
+	if t, _ := v.cluster.LocalView().Topic(outbox); hasLostEvents(&t) {
+		s.Notes = append(s.Notes, lostEventsNote)
+	}
 	why := errNotConnected.Error()
 	if d.Suspended {
 		s.Trouble, why, members = suspendedText(v.object), "suspended", d.endpointsIn(v.cluster.LocalView(), v.object)

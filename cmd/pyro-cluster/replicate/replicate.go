@@ -189,6 +189,12 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 		if b := s.Blocked; b != nil {
 			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), s.Object)
 		}
+		if e := s.Waiting; e != nil {
+			fmt.Fprintf(w, "committed events wait (%d), because %s.  %s\n", e.Count, e.Reason, e.Remedy)
+		}
+		for _, note := range s.Notes {
+			fmt.Fprintln(w, "note:", note)
+		}
 		for _, note := range []struct {
 			say  bool
 			text string

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
@@ -45,6 +46,9 @@ type eventPlace struct{ topic, number uint64 } // topic is [fsm.Topic].Created
 // remaining ages are underestimated by up to the time span of their segment.
 func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) {
 	for t := range v.Topics("") {
+		if topic.IsCluster(t.Name) { // its cursor is no subscription
+			continue
+		}
 		for c := range t.Cursors() {
 			pending, oldest := t.Pending(&c)
 			all = append(all, Lag{Topic: t.Name, Subscription: c.Name, Created: c.Created, Pending: pending, topic: t, oldest: oldest})

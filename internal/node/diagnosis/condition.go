@@ -32,6 +32,8 @@ const (
 	ReplicatedDown      = "replicated_down"
 	ReplicatedStalled   = "replicated_stalled"
 	ReplicatedError     = "replicated_error"
+	EventsWaiting       = "events_waiting"
+	ReplicatedNote      = "replicated_note"
 	StateLarge          = "state_large"
 	TablesNearLimit     = "tables_near_limit"
 	SubscriptionStuck   = "subscription_stuck"
@@ -47,6 +49,7 @@ const LargeStateBytes = 1 << 20
 const GroupDownAdvice = `"pyro-cluster ns members NAME" says whether each is dead, unready or drained.  Fix or resume one, or start another`
 
 // Kind is a kind of condition, with the alert in deploy/prometheus/alerts.yaml that fires for it.
+// Only [ReplicatedNote] has none.
 type Kind struct{ Name, Alert string }
 
 // Kinds are all kinds, the worst first.  docs/status.md explains them.
@@ -67,6 +70,7 @@ var Kinds = []Kind{
 	{ReplicatedDown, "PyroObjectDown"},
 	{ReplicatedStalled, "PyroReplicatedObjectStuck"},
 	{ReplicatedError, "PyroReplicatedObjectStuck"},
+	{EventsWaiting, "PyroReplicatedObjectStuck"},
 	{TablesNearLimit, "PyroReplicatedStateLarge"},
 	{MemberUnready, "PyroMembersSuspect"},
 	{MemberFailing, "PyroMemberDegraded"},
@@ -78,6 +82,7 @@ var Kinds = []Kind{
 	{LoopbackMember, "PyroMembersSuspect"},
 	{MemberDrained, "PyroMembersSuspect"},
 	{StateLarge, "PyroReplicatedStateLarge"},
+	{ReplicatedNote, ""},
 	{WrongClock, "PyroClockWrong"},
 }
 

@@ -191,9 +191,17 @@ func TestConditions(t *testing.T) {
 		"a large state":        {sized(2<<20, 0), diagnosis.StateLarge, 0, "saves 2.0 MiB"},
 		"large tables":         {sized(100, 80<<20), "", 0, ""},
 		"nearly full tables":   {sized(100, 95<<20), diagnosis.TablesNearLimit, 0, "95.0 MiB in its tables"},
-		"a failing member":     {member(memberstats.Failing), diagnosis.MemberFailing, 0, "PYRO:a@h:1 of shop is failing"},
-		"a hung member":        {member(memberstats.Hung), diagnosis.MemberHung, 0, "is hung"},
-		"a slow member":        {member(memberstats.Slow), diagnosis.MemberSlow, 0, "is slow"},
+		"a note": {func(n *fakeNode) {
+			s := conductor.Status{Object: "bank", Members: []conductor.MemberStatus{inSync}, Notes: []string{"holds is stored as a dict."}}
+			n.opts.Replicated = func() conductor.Stats { return conductor.Stats{Objects: []conductor.Status{s}} }
+		}, diagnosis.ReplicatedNote, 0, "bank: holds is stored as a dict"},
+		"events wait": {func(n *fakeNode) {
+			waiting := []conductor.WaitingEvents{{Object: "bank", Count: 3, Reason: "its topic has gone", Remedy: "Create it"}}
+			n.opts.Replicated = func() conductor.Stats { return conductor.Stats{Waiting: waiting} }
+		}, diagnosis.EventsWaiting, resyncGrace, "wait (3), because its topic has gone"},
+		"a failing member": {member(memberstats.Failing), diagnosis.MemberFailing, 0, "PYRO:a@h:1 of shop is failing"},
+		"a hung member":    {member(memberstats.Hung), diagnosis.MemberHung, 0, "is hung"},
+		"a slow member":    {member(memberstats.Slow), diagnosis.MemberSlow, 0, "is slow"},
 		"an expired group": {func(n *fakeNode) {
 			lease, join := fsm.Lease{ID: "l", TTL: time.Second}, fsm.Command{Kind: fsm.KindJoin, Name: "shop", Member: fsm.Member{URI: "u"}}
 			n.do(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}, fsm.Command{Kind: fsm.KindGrantLease, Lease: lease},

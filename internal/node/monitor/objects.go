@@ -113,9 +113,22 @@ func (c *checker) checkReplicas(v *fsm.View) {
 
 func mebibytes(n int) float64 { return float64(n) / (1 << 20) }
 
+// checkWaitingEvents reports the events of replicated Python objects that cannot reach their topics.
+func (c *checker) checkWaitingEvents(all []conductor.WaitingEvents) {
+	for _, w := range all {
+		c.reportAfter(resyncGrace, 0, naming.Condition{
+			Kind: diagnosis.EventsWaiting, Object: w.Object, Topic: w.Topic,
+			What: fmt.Sprintf("The replicated object %s has committed events that wait (%d), because %.600s", w.Object, w.Count, w.Reason),
+			Do:   w.Remedy + ".  The events are kept, and then follow in order",
+		})
+	}
+}
+
 // checkReplicated checks the replicated Python objects.
 func (c *checker) checkReplicated() {
-	for _, o := range c.Replicated().Objects {
+	stats := c.Replicated()
+	c.checkWaitingEvents(stats.Waiting)
+	for _, o := range stats.Objects {
 		condition := func(kind, do, format string, args ...any) naming.Condition {
 			return naming.Condition{
 				Kind: kind, Object: o.Object, What: "The replicated object " + o.Object + " " + fmt.Sprintf(format, args...),
@@ -126,6 +139,13 @@ func (c *checker) checkReplicated() {
 			note := condition(diagnosis.StateLarge, "Keep its records in a pc.Table", "saves %.1f MiB at each change", mebibytes(o.PlainBytes))
 			note.Warning = true
 			c.report(note)
+		}
+		for _, text := range o.Notes {
+			c.report(naming.Condition{
+				Kind: diagnosis.ReplicatedNote, Object: o.Object, Warning: true,
+				What: fmt.Sprintf("The replicated object %s: %s", o.Object, strings.TrimSuffix(text, ".")),
+				Do:   fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, o.Object),
+			})
 		}
 		if o.MaxTableBytes > 0 && o.TableBytes >= o.MaxTableBytes/10*9 {
 			c.report(condition(diagnosis.TablesNearLimit, "Delete entries, or raise max_table_bytes and the servers' memory",

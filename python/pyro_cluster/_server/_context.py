@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from Pyro5.callcontext import current_context
 
+from ._outbox import CallEvents
 from ._stats import UNKNOWN
 
 
@@ -31,6 +32,7 @@ class CallInfo:
         "__weakref__",
         "_began",
         "_deadline",
+        "_events",
         "_id",
         "_identity",
         "_member",
@@ -48,6 +50,7 @@ class CallInfo:
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
         self._member: str | None = UNKNOWN  # under which it is counted
         self._permitted = self._reads = False
+        self._events: CallEvents | None = None  # set when a replicated object runs the call
 
     def __repr__(self) -> str:
         return f"CallInfo(id={self.id!r}, caller={self.caller!r}, time_left={self.time_left!r})"
@@ -61,6 +64,33 @@ class CallInfo:
     def time_left(self) -> float | None:
         """Seconds that the caller still waits, or None if it has not said."""
         return None if self._deadline == math.inf else max(self._deadline - time.monotonic(), 0.0)
+
+    def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
+        """Publish an event to a durable topic if, and only if, this call of a replicated object commits.
+
+        Example::
+
+            def order(self, item: str) -> int:
+                self.count += 1
+                pc.current_call().publish("orders", {"number": self.count, "item": item})
+                return self.count
+
+        The event commits with the state, and reaches the topic exactly once, in the order of the commits.
+        The arguments are those of :meth:`Cluster.publish`, but the topic must exist already.
+
+        Raises:
+            ValueError: The topic is missing or not durable, or the event is too large.
+            PermissionError: The ACL does not let this server publish to the topic.
+            TypeError: The call is read-only, or ``data`` does not match ``type``.
+            BufferError: Too many events of the object wait for their topics.
+            RuntimeError: The object is not replicated, the call has ended, or the nodes are too old or do not answer.
+        """
+        if self._events is None:
+            raise RuntimeError(
+                "current_call().publish commits an event with the state, so it works only in a method of an object "
+                "that is served with replicated=True: elsewhere use cluster.publish"
+            )
+        self._events.publish(topic, data, id, key, type)
 
 
 CURRENT = contextvars.ContextVar[CallInfo]("pyro_cluster.call")

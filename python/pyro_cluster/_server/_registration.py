@@ -120,6 +120,19 @@ class ReplicaMember:
             None if status["in_sync"] else f"not in sync: {status['trouble'] or 'waiting for the state'}",
         )
 
+    def may_publish(self, token: str, topic: str) -> int:
+        """Raise unless calls may publish to the topic. Return how many bytes of events the nodes still take."""
+        try:
+            room: int = run(self.client.read("may_publish", self.name, token, topic, obj=_REPLICATOR))
+        except AttributeError:
+            raise RuntimeError("publishing with a call needs release 0.5 on all nodes: upgrade them first") from None
+        except Pyro5.errors.PyroError as error:
+            # NotExecuted and OutcomeUnknown would seem to be about the call that the method serves.
+            raise RuntimeError(
+                f"the nodes cannot tell whether this server may publish to {topic!r}: {error}"
+            ) from error
+        return room
+
     def leave(self, timeout: float) -> None:
         # Leaving lasts as long as the call in progress, so its timeout is too long to detect an outage.
         run(self.client.read("ping", timeout=min(timeout, _CHECK_TIMEOUT)))

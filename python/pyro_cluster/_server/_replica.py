@@ -21,6 +21,7 @@ from .._state._table import Table
 from .._state._table_store import PIECE_BYTES
 from ._context import CURRENT
 from ._expose import Operation, Surround
+from ._outbox import CallEvents, Offer, Outbox
 from ._runner import Runner
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -40,10 +41,14 @@ class _Leader(NamedTuple):
 class _Credentials(NamedTuple):
     leader: _Leader
     serial: int  # of the connection
+    offer: Offer | None  # None if the leader takes no events
 
 
 class Replica:
     """Runs one call at a time, and saves and loads the object for the nodes."""
+
+    may_publish: Callable[[str, str], int]
+    """The question to the nodes before the first event for a topic. The server sets it before it joins."""
 
     def __init__(
         self,
@@ -56,9 +61,11 @@ class Replica:
     ) -> None:
         self._name = name
         self._runner = runner
-        self._call_lock = threading.Lock()  # guards the next two
+        self._call_lock = threading.Lock()  # guards the next four
         self._state = ReplicaState(name, initial, allow, max_table_bytes, has_atomic)
         self._last_resync = 0  # serial of its connection
+        self._outbox = Outbox(name, lambda token, topic: self.may_publish(token, topic))
+        self._reported_notes: list[str] = []
         self._leader_lock = threading.Lock()  # a lock of its own, so that a slow call delays no handshake
         self._serials = itertools.count()
         self._leader = _Leader(self.new_token(), 0)
@@ -86,7 +93,8 @@ class Replica:
             if token == self._leader.token and term < self._leader.term:
                 raise Pyro5.errors.SecurityError(f"the leader of term {term} was deposed in term {self._leader.term}")
             self._leader = _Leader(token, term)
-            return _Credentials(self._leader, next(self._serials))
+            offer = Offer(token, frozenset(handshake["outbox"])) if "outbox" in handshake else None
+            return _Credentials(self._leader, next(self._serials), offer)
 
     def run(self, operation: Operation) -> Any:
         return self._call(lambda obj: self._execute(operation, obj), atomic=False)
@@ -98,7 +106,21 @@ class Replica:
         call = CURRENT.get()
         with self._call_lock:
             self._check_caller()
-            return self._state.call(run, call._reads, atomic, call._member or "a method")
+            offer = current_context.client.credentials.offer
+            has_no_commit = call._reads or (offer is not None and call._member in offer.reads)
+            events = call._events = CallEvents(self._outbox, offer, has_no_commit)
+
+            def run_method(obj: object) -> Any:
+                try:
+                    return run(obj)
+                finally:
+                    events.close()  # saving the object runs the application's code too
+
+            try:
+                return self._state.call(run_method, call._reads, atomic, call._member or "a method")
+            finally:
+                if not self._state.rolled_back:
+                    events.keep()
 
     def _execute(self, operation: Operation, obj: object) -> Any:
         result = self._runner.run(operation, obj)
@@ -111,30 +133,45 @@ class Replica:
     def close(self) -> None:
         self._state.close()
 
-    def get_state(self, step: str | None = None, committed: bytes = b"") -> Any:
-        """Return the state, a delta, or a step of a snapshot. replica/conductor/chain_member.go has the protocol."""
+    def get_state(self, step: str | None = None, *args: Any) -> Any:
+        """Return the state or a delta, or run one of the steps in replica/conductor/chain_member.go."""
         connection = current_context.client
         with self._locked():
+            if step == "begin":
+                return self._outbox.begin(*args)
             if step == "next":
                 return _next_piece(connection.snapshot)
             if step == "snapshot":
-                mark, connection.snapshot = self._state.snapshot(committed)
+                mark, connection.snapshot = self._state.snapshot(*args)
                 return mark
             if asked := bytes(current_context.annotations.get(_DELTA, b"")):
-                return self._state.delta(asked[:_ID_BYTES], asked[_ID_BYTES:])
+                return self._end_batch(asked[:_ID_BYTES], asked[_ID_BYTES:])
             return self._state.dump()
+
+    def _end_batch(self, delta_id: bytes, committed: bytes) -> Any:
+        """Return the change of the state, with the events and the notes if the leader takes them."""
+        events = self._outbox.take()
+        change = self._state.delta(delta_id, committed)
+        notes = self._state.notes()
+        has_news = bool(events) or notes != self._reported_notes
+        if not has_news or current_context.client.credentials.offer is None:
+            return change
+        self._reported_notes = notes
+        return [change, events, notes]
 
     def set_state(self, state: Any, *args: Any) -> Any:
         """Replace the state. With more arguments, the first one names a step of following the deltas."""
         with self._locked():
             self._last_resync = current_context.client.credentials.serial
+            self._outbox.take()  # their batch is rolled back
             if not args:
                 self._state.load(bytes(serpent.tobytes(state)))
             elif state == "rewind":
                 return self._state.rewind(*args)
             else:
                 self._state.apply(*args)
-            return self._state.sizes()
+            self._reported_notes = self._state.notes()
+            return *self._state.sizes(), self._reported_notes
 
     @contextlib.contextmanager
     def _locked(self) -> Iterator[None]:

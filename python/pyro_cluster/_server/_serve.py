@@ -304,7 +304,9 @@ class Server:
 
     def _role(self, cluster: Cluster) -> Role:
         if self._replica is not None:
-            return ReplicaMember(cluster._client, self.name, self.uri, self._replica.new_token)
+            role = ReplicaMember(cluster._client, self.name, self.uri, self._replica.new_token)
+            self._replica.may_publish = role.may_publish
+            return role
         contract = {
             name: contract_of(method).name.lower().replace("_", "-") for name, method in self._interface.methods.items()
         }

@@ -32,6 +32,23 @@ def is_unknown_topic(error: ValueError) -> bool:
     return getattr(error, "code", None) == _UNKNOWN_TOPIC
 
 
+def encode_event(topic: str, data: object, id: str, key: str, hint: object) -> tuple[bytes, bytes]:
+    """Check the arguments of ``publish``. Return the id of the serializer, as one byte, and the encoded data."""
+    for what, text in (("topic", topic), ("id", id), ("key", key)):
+        if not isinstance(text, str):
+            raise TypeError(f"{what} must be a string, got {text!r}")
+        if len(text.encode()) > 255:
+            raise ValueError(f"{what} has {len(text.encode())} bytes, want at most 255")
+    serializer = serializers.serializers[Pyro5.config.SERIALIZER]
+    if hint is not None:
+        expected = Hint.of(hint, "data")
+        if expected.records.is_foreign(data):
+            raise TypeError(f"data is a {type(data).__qualname__}: want {hint!r}")
+        data = expected.dump(data, serializer.serializer_id)
+        expected.load(_serpent.restore_bytes(data))  # a subscriber could not tell the publisher
+    return bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
+
+
 async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[], Awaitable[object]]) -> None:
     with slots.ticket() as ticket:
         if not await slots.admit(ticket, "publish", deadline):
@@ -83,19 +100,7 @@ class Publisher:
         self._idle: list[tuple[bytes, int]] = []  # ids, with the last number of each
 
     async def publish(self, topic: str, data: object, id: str, key: str, hint: object = None) -> None:
-        for what, text in (("topic", topic), ("id", id), ("key", key)):
-            if not isinstance(text, str):
-                raise TypeError(f"{what} must be a string, got {text!r}")
-            if len(text.encode()) > 255:
-                raise ValueError(f"{what} has {len(text.encode())} bytes, want at most 255")
-        serializer = serializers.serializers[Pyro5.config.SERIALIZER]
-        if hint is not None:
-            expected = Hint.of(hint, "data")
-            if expected.records.is_foreign(data):
-                raise TypeError(f"data is a {type(data).__qualname__}: want {hint!r}")
-            data = expected.dump(data, serializer.serializer_id)
-            expected.load(_serpent.restore_bytes(data))  # a subscriber could not tell the publisher
-        codec, message = bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
+        codec, message = encode_event(topic, data, id, key, hint)
         deadline = time.monotonic() + self._client.timeout
         if id or key or len(message) > _MAX_LIVE_BYTES:
             event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)

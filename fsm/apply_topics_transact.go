@@ -1,0 +1,52 @@
+package fsm
+
+import "slices"
+
+// isTopicStep reports whether a KindTransactTopics can have commands of the kind.
+func (k Kind) isTopicStep() bool { return k == KindAppend || k == KindAck }
+
+// transactTopics runs a KindTransactTopics.  It checks all steps before it runs any, since the writes
+// to the files of topics cannot be undone.
+func (t topicTxn) transactTopics(c *Command) Result {
+	for i := range c.Steps {
+		if code := t.checkStep(&c.Steps[i]); code != OK {
+			return Result{Code: code, Count: i}
+		}
+	}
+	if t.full.len() > 0 {
+		return Result{Code: DiskFull, Text: t.FullNode()}
+	}
+	for _, step := range c.Steps {
+		step.Expect = 0 // it has held before the first step
+		t.do(&step)
+	}
+	return Result{Count: len(c.Steps)}
+}
+
+// checkStep returns the code with which a step refuses its transaction, or OK.
+func (t topicTxn) checkStep(step *Command) Code {
+	topic, ok := t.topics.get(step.Name)
+	if !ok {
+		return UnknownTopic
+	}
+	if step.Kind == KindAppend {
+		if step.Expect != 0 && step.Expect != topic.Last+1 {
+			return ConditionFailed
+		}
+		return OK
+	}
+	cursor, ok := topic.cursors.get(step.Cursor.Name)
+	if !ok {
+		return UnknownCursor
+	}
+	if slices.ContainsFunc(step.Cursor.Acked, cursor.hasAckedAny) {
+		return ConditionFailed
+	}
+	return OK
+}
+
+// hasAckedAny reports whether any event of the range was acknowledged.
+func (c *Cursor) hasAckedAny(r Range) bool {
+	overlaps := func(acked Range) bool { return acked.First <= r.Last && r.First <= acked.Last }
+	return r.First < c.Next || slices.ContainsFunc(c.Acked, overlaps)
+}

@@ -1,0 +1,109 @@
+"""Collects the events that the calls of a replicated object publish, until the leader commits them with the state.
+
+replica/conductor/primary_publish.go has the protocol.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable
+from typing import NamedTuple, TypeAlias
+
+from .._services._publish import encode_event
+
+_MAX_DATA_BYTES = (1 << 20) + (1 << 10) + 1  # as in a durable topic, with the id of the serializer
+_EVENT_OVERHEAD = 128  # about what the nodes store with each event
+
+Event: TypeAlias = tuple[str, str, str, bytes]
+"""Topic, id, key and data."""
+
+
+class Offer(NamedTuple):
+    """What a leader that takes events has said in its handshake."""
+
+    token: str  # by which the nodes know this server
+    reads: frozenset[str]  # methods that the leader runs without a commit, whatever they are marked as
+
+
+class Outbox:
+    """The events of one batch of calls. ``ask`` takes a token and a topic, and raises or returns the room in bytes."""
+
+    def __init__(self, name: str, ask: Callable[[str, str], int]) -> None:
+        self.name, self.ask = name, ask
+        self.lock = threading.Lock()  # guards what follows, and the calls: a method may publish from several threads
+        self.events: list[Event] = []
+        self.topics: set[str] = set()  # that the nodes have granted for this batch
+        self.room = 0  # for the whole batch
+        self.used = 0
+
+    def begin(self, room: int, topics: Iterable[str]) -> None:
+        """Start a batch with the grants of earlier ones that still hold."""
+        with self.lock:
+            self.room, self.topics = room, set(topics)
+
+    def take(self) -> list[Event]:
+        """End the batch, and return its events."""
+        with self.lock:
+            events, self.events, self.used = self.events, [], 0
+            self.topics = set()
+            return events
+
+
+class CallEvents:
+    """The events of one call, which join those of its batch unless the call is rolled back."""
+
+    __slots__ = ("_bytes", "_events", "_is_open", "_offer", "_outbox", "_reads")
+
+    def __init__(self, outbox: Outbox, offer: Offer | None, reads: bool) -> None:
+        self._outbox, self._offer, self._reads = outbox, offer, reads
+        self._events: list[Event] = []
+        self._bytes = 0
+        self._is_open = True
+
+    def publish(self, topic: str, data: object, id: str, key: str, hint: object) -> None:
+        outbox = self._outbox
+        self._check_open()
+        if self._reads:
+            raise TypeError(
+                "a read-only call commits nothing, so it cannot publish: do that in a method that may write"
+            )
+        if self._offer is None:
+            raise RuntimeError(
+                f"the leader cannot commit events with the calls of {outbox.name}: "
+                "that needs primary mode, and release 0.5 on all nodes"
+            )
+        codec, message = encode_event(topic, data, id, key, hint)
+        encoded = codec + message
+        if len(encoded) > _MAX_DATA_BYTES:
+            raise ValueError(f"the event has {len(message):,} bytes: want at most 1 MiB")
+        room = None if topic in outbox.topics else outbox.ask(self._offer.token, topic)
+
+        size = len(encoded) + len(topic) + len(id) + len(key) + _EVENT_OVERHEAD
+        with outbox.lock:
+            self._check_open()  # the call may have ended while another thread was asking the nodes
+            if room is not None:
+                outbox.room = room
+                outbox.topics.add(topic)
+            if outbox.used + self._bytes + size > outbox.room:
+                raise BufferError(
+                    f"too many events of {outbox.name} wait for their topics: "
+                    'publish fewer at once, or see "pyro-cluster cluster status" for what holds them up'
+                )
+            self._events.append((topic, id, key, encoded))
+            self._bytes += size
+
+    def close(self) -> None:
+        """Refuse further events, since the method has returned or raised."""
+        with self._outbox.lock:
+            self._is_open = False
+
+    def keep(self) -> None:
+        """Add the events to the batch."""
+        if self._events:
+            with self._outbox.lock:
+                self._outbox.events += self._events
+                self._outbox.used += self._bytes
+
+    def _check_open(self) -> None:
+        if not self._is_open:
+            raise RuntimeError("the call has ended, so nothing can commit with it any more: use cluster.publish")
