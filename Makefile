@@ -116,16 +116,17 @@ test-conformance: build venv ## what every call can rely on, for each kind of se
 test-pythons: test-python-oldest test-python-newest ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
 test-python-oldest test-python-newest: test-python-%: build
 	@scripts/python.sh $*
-	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) --ignore python/tests/releases --ignore python/tests/replicate --ignore python/tests/postgres
+	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) --ignore python/tests/releases/test_signatures.py --ignore python/tests/replicate --ignore python/tests/postgres
 
-.PHONY: test-faults faults-simulation faults-python
-test-faults: build cc venv ## nodes, servers and hosts of agents as real processes that are killed and paused
-	$(RACE) go test $(RACEFLAGS) $(FAULTS)
+.PHONY: test-faults faults-go faults-simulation faults-python
+test-faults: faults-go ## nodes, servers and hosts of agents as real processes that are killed and paused
 	@$(MAKE) --no-print-directory -j2 faults-simulation faults-python
+faults-go: build cc venv
+	$(RACE) go test $(RACEFLAGS) $(if $(SKIP_TEST),-skip '^$(SKIP_TEST)$$') $(FAULTS)
 # The first only computes, in simulated time, and the second mostly waits.
-faults-simulation:
-	$(RACE) nice -n 19 scripts/in-memory.sh go test $(RACEFLAGS) ./internal/e2e/simulation
-faults-python:
+faults-simulation: cc
+	$(RACE) nice -n 10 scripts/in-memory.sh go test $(RACEFLAGS) ./internal/e2e/simulation
+faults-python: build venv
 	$(PYTEST) -m faults
 
 .PHONY: test-tools
@@ -143,7 +144,7 @@ api-go:
 	go vet -tags api ./internal/e2e/api
 	go test -tags api -count=1 -v -timeout 20m ./internal/e2e/api
 api-python: build venv
-	scripts/in-memory.sh $(PYTEST) -m releases
+	scripts/in-memory.sh $(PYTEST) -n 3 -m releases
 
 .PHONY: test-applications
 test-applications: ## the applications of examples/README.md, while parts of them are killed, two minutes
@@ -208,8 +209,9 @@ test-alerts: ## the alert rules, with promtool, which it installs if it is missi
 	scripts/promtool.sh test rules deploy/prometheus/alerts_test.yaml
 
 .PHONY: test-power
-test-power: ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
-	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestRandomFaults|TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
+test-power: cc ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
+	$(RACE) $(NAMESPACE) --net go test $(RACEFLAGS) -run TestRandomFaults ./internal/e2e/chaos -chaos.machines
+	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
 
 .PHONY: test-suites
 test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node, a Go server and pc.Server
