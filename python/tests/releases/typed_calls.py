@@ -175,7 +175,7 @@ CASES = {
     "special_floats": (list[float], [-0.0, float("inf"), float("nan")]),
     "int_as_float": (float, 2),
     "str": (str, "größe\n😀"),
-    "literal": (Literal["a", 1], 1),
+    "literal": (Literal["a", "b"], "b"),
     "constrained": (Annotated[int, msgspec.Meta(gt=0)], 1),
     "new_type": (typing.NewType("Cents", int), 5),
     "bytes": (bytes, b"\x00\xff"),
