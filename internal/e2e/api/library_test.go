@@ -67,8 +67,9 @@ func TestExamples(t *testing.T) {
 				}
 			}
 			extract(t, dir, commit, "examples")
-			run(t, dir, "go", "build", "./examples/...")
-			t.Logf("%d packages compile", len(lines(run(t, dir, "go", "list", "./examples/..."))))
+			// This compiles the packages as "go build" does, but links no programs, which would take most of the time.
+			compiled := lines(run(t, dir, "go", "list", "-export", "./examples/..."))
+			t.Logf("%d packages compile", len(compiled))
 		})
 	}
 }
