@@ -208,8 +208,13 @@ test-helm: ## the Helm chart against the manifests, with Helm, which it installs
 test-alerts: ## the alert rules, with promtool, which it installs if it is missing
 	scripts/promtool.sh test rules deploy/prometheus/alerts_test.yaml
 
+# Go cannot download modules from within a network namespace, so this does it before.
+.PHONY: chaos-modules
+chaos-modules:
+	@go list -deps -test ./internal/e2e/chaos ./internal/testutil/powercut >/dev/null
+
 .PHONY: test-power
-test-power: cc ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
+test-power: cc chaos-modules ## machines whose network and power fail, or whose disk is full, Linux with iproute2 and FUSE
 	$(RACE) $(NAMESPACE) --net go test $(RACEFLAGS) -run TestRandomFaults ./internal/e2e/chaos -chaos.machines
 	$(NAMESPACE) --net go test -count=1 -timeout 20m -run 'TestPowerCut|TestFullDisk' ./internal/e2e/chaos -chaos.machines
 
@@ -232,7 +237,7 @@ simulate-bugs: ## put fixed bugs back, one at a time: the simulation must find e
 	@SEED=$(SEED) scripts/in-memory.sh scripts/simulate-bugs.sh $(BUGS)
 
 .PHONY: chaos
-chaos: ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
+chaos: chaos-modules ## random faults on real processes and their network until a promise breaks, what the nodes print is in bin/chaos (DURATION=30m; SEED=n repeats a run; PROFILE=wan on a busy machine), Linux with iproute2 and FUSE
 	@mkdir -p bin/chaos
 	$(NAMESPACE) --net go test -count 1 -v -timeout 0 -run TestRandomFaults -artifacts -outputdir $(CURDIR)/bin/chaos ./internal/e2e/chaos \
 	  -chaos.machines -chaos.duration $(DURATION) -chaos.seed $(SEED) -chaos.profile $(PROFILE)
