@@ -36,7 +36,7 @@ class Bank:
             [(balance,)] = db.execute(DEPOSIT, [name, amount])
             return int(balance)
 
-        return self.database.once(work)
+        return self.database.once(work, f"deposit {amount} to {name!r}")
 
     @pc.idempotent
     def transfer(self, source: str, target: str, amount: int) -> int:
@@ -55,7 +55,7 @@ class Bank:
             db.execute(ADD, [amount, target])
             return balances[source] - amount
 
-        return self.database.once(work)
+        return self.database.once(work, f"transfer {amount} from {source!r} to {target!r}")
 
     @pc.read_only
     def balance(self, name: str) -> int:

@@ -3,70 +3,24 @@
 import collections
 import contextlib
 import http.client
-import importlib
 import json
 import os
-import pwd
 import random
 import signal
 import subprocess
 import sys
 import tempfile
 import threading
-import time
-import types
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
+from postgres_servers import EXAMPLE, wait_for
 from pyro_cluster.testing import LocalCluster
 
 pytestmark = pytest.mark.postgres
-
-ROOT = Path(__file__).parents[3]
-EXAMPLE = ROOT / "examples" / "postgres"
-
-
-def wait_for(what, condition):
-    deadline = time.monotonic() + 30
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.01)
-    return result
-
-
-class Postgres:
-    """A server that listens only on a Unix socket in its private directory."""
-
-    def __init__(self, directory):
-        self.directory = directory
-        self.programs = Path(subprocess.check_output([ROOT / "scripts" / "postgres.sh"], text=True).strip())
-        self.url = psycopg.conninfo.make_conninfo(host=directory, port=5432, user="postgres", dbname="postgres")
-        self.options = {"cwd": directory}
-        if os.geteuid() == 0:  # PostgreSQL refuses to run as root
-            nobody = pwd.getpwnam("nobody")
-            os.chown(directory, nobody.pw_uid, nobody.pw_gid)
-            self.options |= {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
-        flags = ["--username=postgres", "--auth=trust", "--no-sync", "--no-locale", "--encoding=UTF8"]
-        subprocess.run([self.programs / "initdb", *flags, "data"], check=True, **self.options)
-
-    def start(self):
-        flags = ["-D", "data", "-h", "", "-k", self.directory, "-p", "5432", "-F"]  # no test cuts the power
-        self.process = subprocess.Popen([self.programs / "postgres", *flags], **self.options)
-        wait_for("PostgreSQL", lambda: psycopg.pq.PGconn.ping(self.url.encode()) == psycopg.pq.Ping.OK)
-
-    def crash(self):
-        """Stop without a checkpoint, so that the next start recovers from the log."""
-        self.process.send_signal(signal.SIGQUIT)
-        self.process.wait()
-
-    def sql(self, query, *args):
-        with psycopg.connect(self.url, options="-c statement_timeout=15s") as db:
-            cursor = db.execute(query, args or None)
-            return cursor.fetchall() if cursor.description is not None else None
 
 
 class Servers:
@@ -110,17 +64,6 @@ class Servers:
 
 
 @pytest.fixture(scope="module")
-def postgres():
-    with tempfile.TemporaryDirectory(prefix="postgres-") as directory:
-        server = Postgres(directory)
-        try:
-            server.start()
-            yield server
-        finally:
-            server.crash()
-
-
-@pytest.fixture(scope="module")
 def nodes():
     with LocalCluster(1, ["--gateway-expose", "bank"]) as cluster:
         yield cluster
@@ -151,20 +94,6 @@ def servers(group, postgres):
 def bank(servers, nodes):
     with pc.connect(nodes.address, timeout=20) as cluster:
         yield cluster.proxy("bank")
-
-
-@pytest.fixture
-def database(postgres, monkeypatch):
-    monkeypatch.syspath_prepend(EXAMPLE)
-    database = importlib.import_module("database").Database(postgres.url, 8)
-    with database.pool:
-        yield database
-
-
-@pytest.fixture
-def background():
-    with ThreadPoolExecutor(8) as pool:
-        yield pool.submit
 
 
 def balances(postgres):
@@ -318,20 +247,6 @@ def test_server_is_paused_in_a_transaction(servers, bank, postgres, background):
     assert balances(postgres) == {"joe": 5}
 
 
-def test_concurrent_attempts_run_the_work_once(servers, database, postgres, background, monkeypatch):
-    monkeypatch.setattr(pc, "current_call", lambda: types.SimpleNamespace(id="one call", time_left=20))
-    runs = []
-
-    def work(db):
-        runs.append(db)
-        waiting = "SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock'"
-        wait_for("the other attempt", lambda: len(runs) > 1 or postgres.sql(waiting))
-        return len(runs)
-
-    attempts = [background(database.once, work) for _ in range(2)]
-    assert [each.result() for each in attempts] == [1, 1]
-
-
 def test_deadline_ends_the_work(servers, bank, nodes, postgres):
     bank.deposit("joe", 5)
     with psycopg.connect(postgres.url) as db, pc.connect(nodes.address) as cluster:
@@ -354,13 +269,6 @@ def test_health_follows_the_database(servers, bank, nodes, postgres):
         postgres.start()
     assert bank.deposit("joe", 5) == 5
     wait_for("ready members", lambda: not unhealthy())
-
-
-def test_schema_is_created_concurrently(database, postgres, background):
-    schema = "CREATE TABLE IF NOT EXISTS contested (id int PRIMARY KEY); SELECT pg_sleep(0.1)"
-    for each in [background(database.create, schema) for _ in range(4)]:
-        each.result()
-    assert postgres.sql("SELECT count(*) FROM contested") == [(0,)]
 
 
 def test_old_call_ids_are_pruned(servers, postgres):
