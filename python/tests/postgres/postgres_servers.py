@@ -110,7 +110,7 @@ listen_port = 5432
 auth_type = trust
 auth_file = users
 pool_mode = transaction
-server_round_robin = 1
+default_pool_size = 1
 server_login_retry = 1
 {"max_prepared_statements = 0" if can_prepare else ""}
 """)

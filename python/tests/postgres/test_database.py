@@ -160,12 +160,13 @@ def test_deferred_constraint_is_a_stored_refusal(database, postgres):
         postgres.sql("DELETE FROM seats")  # the retry is refused although the seat is free
 
 
-def test_behind_a_pooler(open_bank, bank, postgres, background):
+def test_behind_a_pooler(open_bank, bank, postgres):
+    """Two servers take turns on one session of the database, often enough for psycopg to prepare statements."""
     with run_pgbouncer(postgres.directory) as url:
-        pooled = open_bank(url)
-        for each in [background(attempt, None, pooled.deposit, f"client {i % 8}", 1) for i in range(80)]:
-            each.result()
-    assert balances(postgres) == {f"client {i}": 10 for i in range(8)}
+        servers = [open_bank(url), open_bank(url)]
+        for server in servers * 20:
+            attempt(None, server.deposit, "joe", 1)
+    assert balances(postgres) == {"joe": 40}
 
 
 class Address:
