@@ -1,4 +1,7 @@
-"""A bank with a table under random faults: every transfer takes effect once. "make soak-tables" runs it for long."""
+"""A bank with a table under random faults. "make soak-tables" runs it for long.
+
+Every acknowledged transfer takes effect once and has one event. One that raises halfway has neither.
+"""
 
 import collections
 import contextlib
@@ -21,7 +24,10 @@ DURATION = parse_duration(os.environ.get("SOAK_DURATION", "15s"))
 ACCOUNTS = int(os.environ.get("SOAK_ACCOUNTS", "5000"))
 SEED = int(os.environ.get("SOAK_SEED", "1")) or random.randrange(1 << 30)
 
+TOPIC = "transfers"
 
+
+@pc.atomic
 class Bank:
     def __init__(self):
         self.accounts, self.transfers = pc.Table(), 0
@@ -30,10 +36,10 @@ class Bank:
         self.accounts.update({number: Account(0) for number in range(first, last)})
 
     def transfer(self, source, target, amount):
-        payer, payee = self.accounts[source], self.accounts[target]
-        payer.balance -= amount
-        payee.balance += amount
         self.transfers += 1
+        self.accounts[source].balance -= amount
+        pc.current_call().publish(TOPIC, [self.transfers, source, target, amount])
+        self.accounts[target].balance += amount
         return self.transfers
 
     def share(self, source):
@@ -126,15 +132,36 @@ class Faults:
             self._bank.share(self._rng.randrange(ACCOUNTS))
 
 
+def published(cluster, count):
+    """Return the events of the topic, once it has as many as it should."""
+    with cluster.subscribe(TOPIC, durable="audit") as events:
+
+        def take():
+            event = events.get(BOUND)
+            event.ack()
+            return event.data
+
+        found = [tuple(take()) for _ in range(count)]
+        cluster.publish(TOPIC, "end")
+        assert take() == "end"
+    return found
+
+
 @pytest.mark.faults
 def test_no_transfer_is_lost_or_doubled(local_cluster):
     rng, stop, acknowledged = random.Random(SEED), threading.Event(), []
+    refused = []
     kinds, injected = [name for name in vars(Faults) if name[0] != "_"], collections.Counter()
 
     def call(rng):
         while not stop.wait(0.002):
-            transfer = rng.randrange(ACCOUNTS), rng.randrange(ACCOUNTS), rng.randrange(1, 1000)
-            acknowledged.append((bank.transfer(*transfer), *transfer))
+            source, target, amount = rng.randrange(ACCOUNTS), rng.randrange(ACCOUNTS), rng.randrange(1, 1000)
+            if rng.random() < 0.1:
+                with pytest.raises(KeyError):
+                    bank.transfer(source, ACCOUNTS, amount)
+                refused.append(amount)
+            else:
+                acknowledged.append((bank.transfer(source, target, amount), source, target, amount))
 
     def await_progress():
         goal = len(acknowledged) + 50
@@ -146,6 +173,7 @@ def test_no_transfer_is_lost_or_doubled(local_cluster):
     print("seed", SEED)
     with pc.connect(timeout=BOUND) as cluster, ThreadPoolExecutor(8) as pool, contextlib.ExitStack() as stack:
         stack.callback(stop.set)
+        cluster.create_topic(TOPIC)
         bank = cluster.proxy("bank", Bank)
         faults = Faults(local_cluster, bank, rng)
         stack.callback(faults._close)
@@ -174,7 +202,9 @@ def test_no_transfer_is_lost_or_doubled(local_cluster):
         assert bank.balances() == want
         faults.kill_everything()
         assert bank.balances() == want
-    print(f"{len(acknowledged):,} transfers through {injected.total()} faults:", dict(injected))
+        assert published(cluster, len(acknowledged)) == sorted(acknowledged)
+    print(f"{len(acknowledged):,} transfers and {len(refused):,} that raised, through {injected.total()} faults:")
+    print(dict(injected))
 
 
 if __name__ == "__main__":
