@@ -18,12 +18,6 @@ import (
 // ErrOverloaded means that a call was shed before it started.
 var ErrOverloaded = errors.New("the call cannot finish before its deadline")
 
-// A part of each call's time is reserved for its reply or refusal to reach the caller.
-const (
-	marginDivisor = 10
-	maxMargin     = 500 * time.Millisecond
-)
-
 // Queue tracks the calls of one object.  The zero value is ready, and safe for concurrent use.
 type Queue struct {
 	// Window is how much estimated work [Ticket.Wait] lets start ahead of the object, to keep a
@@ -38,6 +32,7 @@ type Queue struct {
 	started  int           // calls that have passed Wait and are not done
 	work     time.Duration // sum of their costs
 	progress time.Time     // when a call last ended, or found the queue idle
+	lastShed time.Time     // when a call was last shed
 	waiting  list.List     // of *Ticket, in the order of their calls of Wait
 }
 
@@ -77,11 +72,13 @@ func (q *Queue) Admit(method string, deadline time.Time) (*Ticket, error) {
 	now := time.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	workers := max(q.workers, 1)
-	t := &Ticket{queue: q, method: method, arrived: now, deadline: deadline, foundIdle: q.tickets < workers, backlog: q.times.of(method, now).shortest}
+	t := &Ticket{queue: q, method: method, arrived: now, deadline: deadline}
+	t.foundIdle = q.tickets < max(q.workers, 1)
+	t.backlog = q.times.of(method, now).shortest
 	if t.foundIdle {
 		q.progress = now
-	} else if !deadline.IsZero() && q.progress.Add(q.backlog/time.Duration(workers)).After(t.latestStart(t.backlog)) {
+	} else if !deadline.IsZero() && q.earliestStart().After(t.latestStart(t.backlog)) {
+		q.lastShed = now
 		return nil, ErrOverloaded
 	}
 	q.tickets++
@@ -89,15 +86,25 @@ func (q *Queue) Admit(method string, deadline time.Time) (*Ticket, error) {
 	return t, nil
 }
 
+// earliestStart returns when a new call could start at best, if no worker is free.  Of several
+// running calls, all but the one that started last may be about to end.
+func (q *Queue) earliestStart() time.Time {
+	workers := max(q.workers, 1)
+	rounds := (q.tickets - workers + 1) / workers
+	perCall := q.backlog / time.Duration(q.tickets)
+	return q.progress.Add(time.Duration(rounds) * perCall)
+}
+
 // latestStart returns until when the call may start, if its reply takes that long from then on.
 func (t *Ticket) latestStart(needs time.Duration) time.Time {
-	budget := t.deadline.Sub(t.arrived)
-	margin := min(budget/marginDivisor, maxMargin)
 	if t.foundIdle {
 		needs = 0
 	}
-	return t.arrived.Add(max(margin, budget-margin-needs))
+	return t.arrived.Add(longestWait(t.budget(), needs))
 }
+
+// budget returns how much time the call had when it arrived.
+func (t *Ticket) budget() time.Duration { return t.deadline.Sub(t.arrived) }
 
 // unlimited is the slack of a call without a deadline.
 const unlimited = 100 * 365 * 24 * time.Hour
@@ -111,11 +118,19 @@ func (t *Ticket) Slack(delay time.Duration) time.Duration {
 	return t.slack(time.Now(), delay)
 }
 
+// slack takes a result that is not positive as the shedding of the call.
 func (t *Ticket) slack(now time.Time, delay time.Duration) time.Duration {
 	if t.deadline.IsZero() {
 		return unlimited
 	}
-	return t.latestStart(t.queue.times.of(t.method, now).mean + delay).Sub(now)
+	q, budget := t.queue, t.budget()
+	overloaded := now.Sub(q.lastShed) < budget
+	needs := q.times.of(t.method, now).needs(budget, overloaded)
+	slack := t.latestStart(needs + delay).Sub(now)
+	if slack <= 0 {
+		q.lastShed = now
+	}
+	return slack
 }
 
 // Cost returns a pessimistic estimate of the call's service time, for bounding a batch, or unknown

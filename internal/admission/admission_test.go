@@ -128,6 +128,39 @@ func TestBacklogShedsOnArrival(t *testing.T) {
 	})
 }
 
+func TestOverloadWithSlowVaryingCalls(t *testing.T) {
+	withObject(t, 0, func(t *testing.T, o *object) {
+		random, began := rand.New(rand.NewPCG(1, 2)), time.Now()
+		for range 2000 {
+			takes := time.Second + time.Duration(random.Int64N(int64(4*time.Second)))
+			o.burst(1, "m", takes, 10*time.Second)
+			time.Sleep(300 * ms)
+		}
+		o.calls.Wait()
+		if goodput := float64(o.useful.Load()) / float64(time.Since(began)); goodput < 0.8 {
+			t.Errorf("goodput %.2f: %d answered, %d late", goodput, o.done.Load(), o.late.Load())
+		}
+	})
+}
+
+func TestQueuedCallsThatFitAreNotShed(t *testing.T) {
+	const takes, timeout = 4 * time.Second, 9 * time.Second // two rounds fit, and a third does not
+	for _, workers := range []int{1, 2, 5} {
+		withObject(t, 0, func(t *testing.T, o *object) {
+			o.SetWorkers(workers)
+			o.turn = make(chan struct{}, workers)
+			for range minSamples {
+				o.call("m", takes, 0)
+			}
+			o.burst(3*workers, "m", takes, timeout)
+			o.calls.Wait()
+			if shed := int(o.shed.Load()); shed != workers || o.late.Load() > 0 {
+				t.Errorf("%d workers: %d calls were shed, and %d were late", workers, shed, o.late.Load())
+			}
+		})
+	}
+}
+
 func TestOutlierShedsNothing(t *testing.T) {
 	withObject(t, 0, func(t *testing.T, o *object) {
 		o.call("m", time.Minute, 0)
