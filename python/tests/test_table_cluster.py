@@ -22,8 +22,8 @@ class Bank:
     def __init__(self):
         self.accounts = pc.Table()
 
-    def open(self, count, padding=0):
-        self.accounts.update({f"a{i}": Account(i, ["x" * padding]) for i in range(count)})
+    def open(self, count, padding=0, prefix="a"):
+        self.accounts.update({f"{prefix}{i}": Account(i, ["x" * padding]) for i in range(count)})
 
     def deposit(self, name):
         self.accounts[name].balance += 1
@@ -166,3 +166,45 @@ def test_tables_equal_dicts_through_faults(seed, tmp_path):
                     shelves.step("put", "b", 99, 1)
                     nodes.run("replicate", "load", "shelves", file, "--backup", file + ".old")
             assert shelves.contents() == model.contents(), fault
+
+
+@pytest.mark.parametrize("kind", [dict, pc.Table])
+def test_forced_end_leaves_the_last_write_with_every_server(shared_cluster, tmp_path, kind):
+    name, initial = f"tables.forced.{kind.__name__}", Bank()
+    initial.accounts = kind()
+    with (
+        pc.connect(shared_cluster.address, timeout=BOUND) as cluster,
+        serve(cluster, name, initial, ttl=3) as primary,
+        serve(cluster, name, initial, ttl=3),
+    ):
+        bank = cluster.proxy(name)
+        bank.open(1)
+        for _ in range(20):
+            last = bank.deposit("a0")
+        shared_cluster.run("replicate", "end", name, "--force", "--file", str(tmp_path / "state"))
+        primary.close()  # so it is the standby that creates the object again
+        deadline = time.monotonic() + BOUND
+        while name not in shared_cluster.run("replicate", "list").split():
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+        assert cluster.proxy(name).total() == last
+
+
+@pytest.mark.faults
+def test_large_tables_resume_after_a_restore_without_events(tmp_path):
+    with (
+        LocalCluster(1, ["--max-message-size", "2MiB"]) as nodes,
+        pc.connect(nodes.address, timeout=BOUND) as cluster,
+        serve(cluster, "bank", Bank(), ttl=3),
+    ):
+        bank = cluster.proxy("bank")
+        for part in range(10):
+            bank.open(1, 1 << 20, prefix=f"part{part}-")
+        bank.deposit("part0-0")
+        nodes.run("backup", "save", str(tmp_path / "backup"), "--no-events")
+        restore(nodes, tmp_path / "backup")
+        nodes.run("replicate", "resume", "bank", "--timeout", "60s")
+        assert bank.deposit("part9-0") == 1
+        with serve(cluster, "bank", Bank()):  # the log has all of the state again
+            assert status(nodes, "bank")["table_bytes"] > 10 << 20
+            assert bank.total() == 2

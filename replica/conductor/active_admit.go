@@ -21,6 +21,9 @@ const logWindow = 100 * time.Millisecond
 // submit serves requestCall: it appends the call to the log when it is its turn, and returns the reply.
 // A one-way call returns once it is in the log.
 func (c *active) submit(ctx context.Context, q *leaderRequest) ([]byte, error) {
+	if len(q.request) > maxLoggedCallBytes+keyBytes { // its node has checked it while the mode was still primary
+		return nil, errTooLarge(len(q.request), maxLoggedCallBytes)
+	}
 	ticket, err := c.awaitTurn(ctx, q)
 	if err == nil {
 		err = c.await(ctx, func() bool {

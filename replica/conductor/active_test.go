@@ -52,7 +52,7 @@ func TestCalls(t *testing.T) {
 		if !errors.Is(err, python.TypeError) || !strings.Contains(err.Error(), "item streams") {
 			t.Errorf("a method that returns an iterator: got %v, want a TypeError that says so", err)
 		}
-		err = b.Call(w.Context(), "deposit", nil, strings.Repeat("x", maxRecordBytes), 1)
+		err = b.Call(w.Context(), "deposit", nil, strings.Repeat("x", maxLoggedCallBytes), 1)
 		if !errors.Is(err, python.MessageTooLargeError) {
 			t.Errorf("a large call: got %v, want a MessageTooLargeError", err)
 		}

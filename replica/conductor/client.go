@@ -189,8 +189,9 @@ func (c *client) isReserved(method string) bool {
 
 // change runs a call that may change the object, at most once, in the object's current mode.
 func (c *client) change(ctx context.Context, message []byte, oneway bool) ([]byte, error) {
-	if len(message) > maxRecordBytes {
-		return nil, errTooLarge(len(message))
+	limit := c.service.callLimit(c.definition.mode())
+	if len(message) > limit {
+		return nil, errTooLarge(len(message), limit)
 	}
 	extended := c.service.isExtended()
 	if extended {
@@ -254,10 +255,6 @@ func (c *client) callLeader(ctx context.Context, q leaderRequest) ([]byte, error
 		q.deadline, _ = ctx.Deadline()
 	}
 	return c.service.callLeader(ctx, &q)
-}
-
-func errTooLarge(size int) error {
-	return notRun(python.MessageTooLargeError.New("a call of %d bytes: a replicated object takes at most %d", size, maxRecordBytes))
 }
 
 func notRun(e *python.Exception) error {

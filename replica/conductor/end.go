@@ -41,17 +41,39 @@ func (v *supervisor) leaveStates(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return v.leaveWithMembers(ctx, last.state)
+}
+
+// catchUpStandbys leaves the committed state of an engine that has stopped with the members, as far as
+// they answer.  A forced end begins with a suspension, and servers that still run then create the object
+// again from the state of whichever joins first.  A standby would lack the last acknowledged writes.
+func (v *supervisor) catchUpStandbys(ctx context.Context, stopped *primary) {
+	stopped.mu.Lock()
+	state, isKnown := stopped.history.state, stopped.started
+	stopped.mu.Unlock()
+	if !isKnown {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2) // the suspension must be answered in time
+	defer cancel()
+	if err := v.leaveWithMembers(ctx, state); err != nil {
+		v.log.Warn("conductor: the object is suspended, and its members may lack its state", "object", v.object, "error", err)
+	}
+}
+
+// leaveWithMembers sets all members to a state while no engine runs.  It fails only if none keeps it.
+func (v *supervisor) leaveWithMembers(ctx context.Context, state storedState) error {
 	term, err := v.newTerm(ctx)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx)) // a member may hang
 	defer cancel()
-	errs := forEachMember(v.endpoints, func(m endpoint) error { return last.state.leaveWith(ctx, v, m, term) })
+	errs := forEachMember(v.endpoints, func(m endpoint) error { return state.leaveWith(ctx, v, m, term) })
 	if err := errors.Join(errs...); !slices.Contains(errs, nil) {
 		return err
 	} else if err != nil {
-		v.log.Warn("conductor: the object ends, and some members lack its state", "object", v.object, "error", err)
+		v.log.Warn("conductor: some members are left without the object's state", "object", v.object, "error", err)
 	}
 	return nil
 }
@@ -152,4 +174,13 @@ func (s *Service) remove(ctx context.Context, object string) (bool, error) {
 	s.dropTokensOf(ctx, object, true)
 	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{topicOf(object)}})
 	return r.Count > 0, err
+}
+
+// suspendBeforeEnd lets the standbys catch up before a forced end, which goes on whatever happens here.
+func (s *Service) suspendBeforeEnd(ctx context.Context, object string) {
+	ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2)
+	defer cancel()
+	if _, err := s.command(ctx, requestSuspend, object, nil); err != nil && !errors.Is(err, errEnded) {
+		s.log.Warn("conductor: the object ends, and its members may lack its state", "object", object, "error", err)
+	}
 }

@@ -55,15 +55,16 @@ func (q *leaderRequest) isCall() bool { return q.kind == requestCall || q.kind =
 type requestKind byte
 
 const (
-	requestReply    requestKind = 1 // wait for the reply to the call with that number
-	requestRead     requestKind = 2 // run a read-only request on a member
-	requestMetadata requestKind = 3 // return the object's core.Metadata as JSON
-	requestStatus   requestKind = 4 // return its Status as JSON
-	requestChunk    requestKind = 5 // return the next chunk of the reply whose id is the number
-	requestCall     requestKind = 6 // run and commit a request with an idempotency key
-	requestReach    requestKind = 7 // from the leader to a follower: connect to a member
-	requestUpload   requestKind = 8 // offset and bytes of a part of the state whose id is the number
-	requestGrant    requestKind = 9 // let a member publish to a topic; needs outboxFormat
+	requestReply    requestKind = 1  // wait for the reply to the call with that number
+	requestRead     requestKind = 2  // run a read-only request on a member
+	requestMetadata requestKind = 3  // return the object's core.Metadata as JSON
+	requestStatus   requestKind = 4  // return its Status as JSON
+	requestChunk    requestKind = 5  // return the next chunk of the reply whose id is the number
+	requestCall     requestKind = 6  // run and commit a request with an idempotency key
+	requestReach    requestKind = 7  // from the leader to a follower: connect to a member
+	requestUpload   requestKind = 8  // offset and bytes of a part of the state or request whose id is the number
+	requestGrant    requestKind = 9  // let a member publish to a topic; needs outboxFormat
+	requestUploaded requestKind = 10 // serve the uploaded request whose id is the number; needs largeCallFormat
 )
 
 // messagePrefix marks the messages of a [Service] among all messages between nodes.  It is as long
@@ -227,6 +228,12 @@ func (s *Service) Message(others messageFunc) messageFunc {
 
 func (s *Service) message(ctx context.Context, body []byte) ([]byte, error) {
 	q, err := parseLeaderRequest(body)
+	if err == nil && q.kind == requestUploaded {
+		q, err = s.uploadedRequest(q)
+	}
+	if err == errNotLeading {
+		return []byte{statusNotLeader}, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -286,7 +293,7 @@ func (s *Service) callNode(ctx context.Context, node string, q *leaderRequest) (
 func (s *Service) send(ctx context.Context, node string, q *leaderRequest) ([]byte, error) {
 	body := q.append(nil)
 	if len(body) > maxRequestBytes {
-		return nil, errTooLarge(len(q.request))
+		return s.sendInParts(ctx, node, q, body)
 	}
 	b, err := s.cluster.Send(ctx, node, body)
 	switch {

@@ -117,7 +117,7 @@ func (v *supervisor) load(ctx context.Context, upload uint64) error {
 // replaceState appends a checkpoint while no engine runs.
 func (v *supervisor) replaceState(next *savedState) error {
 	for record := range next.records() {
-		if err := v.appendAsLeader(record); err != nil {
+		if _, err := v.appendAsLeader(record); err != nil {
 			return err
 		}
 	}

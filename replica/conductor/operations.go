@@ -289,14 +289,23 @@ func (v *supervisor) suspend(ctx context.Context, suspended bool) error {
 	if next.Suspended == suspended {
 		return nil
 	}
-	if next.Suspended = suspended; suspended {
-		ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2)
-		defer cancel()
-		if _, err := v.seal(ctx); err != nil { // the log keeps what the checkpoint lacks
-			v.log.Warn("conductor: suspended without a fresh checkpoint", "object", v.object, "error", err)
-		}
+	next.Suspended = suspended
+	if !suspended {
+		return v.store(next)
 	}
-	return v.store(next)
+	sealed := v.engineNow()
+	sealing, cancel := context.WithTimeout(ctx, budget(ctx)/2)
+	defer cancel()
+	if _, err := v.seal(sealing); err != nil { // the log keeps what the checkpoint lacks
+		v.log.Warn("conductor: suspended without a fresh checkpoint", "object", v.object, "error", err)
+	}
+	if err := v.store(next); err != nil {
+		return err
+	}
+	if p, ok := sealed.(*primary); ok {
+		v.catchUpStandbys(ctx, p)
+	}
+	return nil
 }
 
 // seal saves the state, and stops the engine even if that fails.

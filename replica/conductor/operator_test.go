@@ -194,7 +194,11 @@ func TestOnewayCallBehindSeal(t *testing.T) {
 
 func TestLargeReadThroughFollower(t *testing.T) {
 	inWorld(t, func(w *world) {
-		err := w.proxy("b", "bank").Call(w.Context(), "balance", nil, strings.Repeat("x", 600<<10))
+		bank := w.proxy("b", "bank")
+		if err := bank.Call(w.Context(), "balance", nil, strings.Repeat("x", 600<<10)); err != nil {
+			t.Errorf("a read in several messages between nodes: %v", err)
+		}
+		err := bank.Call(w.Context(), "balance", nil, strings.Repeat("x", maxCallBytes+1000))
 		if !errors.Is(err, python.MessageTooLargeError) {
 			t.Errorf("got %v, want a MessageTooLargeError", err)
 		}

@@ -142,7 +142,7 @@ func TestEventsWaitForTheirTopic(t *testing.T) {
 		w.must("suspend", nil, "desk")
 		w.must("resume", nil, "desk")
 		w.load("7 8 9")
-		time.Sleep(48 * time.Hour)
+		time.Sleep(time.Minute)
 
 		waiting := w.status().Waiting
 		if waiting == nil || waiting.Count != 3 || waiting.Topic != "orders" || !strings.Contains(waiting.Remedy, "events create orders") {

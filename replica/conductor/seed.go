@@ -29,10 +29,10 @@ type inspection struct {
 }
 
 // inspect connects to a member and reads its state.  The caller closes the result.
-func (f *fence) inspect(ctx context.Context, m endpoint, term uint64, get string) *inspection {
+func (f *fence) inspect(ctx context.Context, m endpoint, term uint64, get string, args ...any) *inspection {
 	x := &inspection{endpoint: m}
 	if x.conn, x.err = f.dial(ctx, m, term); x.err == nil {
-		x.state, x.err = x.invoke(get)
+		x.state, x.err = x.invoke(get, args...)
 	}
 	return x
 }
@@ -91,9 +91,11 @@ func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint
 		if d.From != "" && !isURI(d.From, m.uri) {
 			continue
 		}
-		x := v.fence.inspect(ctx, m, term, d.Get)
+		x, inParts := v.inspectFirst(ctx, d, m, term)
 		inspections = append(inspections, x)
 		switch {
+		case inParts:
+			return v.seedFromParts(ctx, x)
 		case errors.Is(x.err, syscall.ECONNREFUSED): // a server that does not run has no state
 			absent = append(absent, fmt.Errorf("member %s: %w", m.uri, x.err))
 		case x.err != nil:

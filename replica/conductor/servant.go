@@ -153,6 +153,9 @@ func (s *Service) callEnd(ctx context.Context, args []any) (any, error) {
 	case err != nil:
 		return nil, err
 	case python.Truth(args[1]):
+		if s.isExtended() && d.mode() == ModePrimary {
+			s.suspendBeforeEnd(ctx, name)
+		}
 	case s.isExtended():
 		if _, err = s.command(ctx, requestEnd, name, nil); errors.Is(err, errEnded) {
 			err = nil

@@ -45,7 +45,7 @@ type supervisor struct {
 	endpoints  []endpoint
 	current    *engineRun
 	operations map[uint64]*operation // recent operations, by id
-	uploads    map[uint64][]byte     // states for requestLoad, by id
+	uploads    map[uint64][]byte     // for requestLoad and requestUploaded, by id
 }
 
 // engineRun is the lifetime of one engine, including the attempts to start it.

@@ -36,18 +36,18 @@ func (v *supervisor) switchMode(ctx context.Context) error {
 		}
 		return fmt.Errorf("%s stays in %s mode, since its state could not be saved: %s", v.object, s.mode(), plainText(err))
 	}
-	if err := v.appendAsLeader(numbersRecord(recordSwitched, s.Switch)); err != nil {
+	if _, err := v.appendAsLeader(numbersRecord(recordSwitched, s.Switch)); err != nil {
 		return err
 	}
 	return v.store(s.switched())
 }
 
-// appendAsLeader appends a record, unless a later leader has written to the log.
-func (v *supervisor) appendAsLeader(record []byte) error {
+// appendAsLeader appends a record and returns its number, unless a later leader has written to the log.
+func (v *supervisor) appendAsLeader(record []byte) (uint64, error) {
 	for {
 		t, _ := v.cluster.LocalView().Topic(topicOf(v.object))
 		if err := v.fence.pass(v.ctx); err != nil {
-			return err
+			return 0, err
 		}
 		r, err := v.cluster.Apply(v.ctx, fsm.Command{
 			Kind: fsm.KindAppend, Name: topicOf(v.object), Expect: t.Last + 1,
@@ -55,11 +55,11 @@ func (v *supervisor) appendAsLeader(record []byte) error {
 		})
 		switch {
 		case err != nil:
-			return err
+			return 0, err
 		case r.Code == fsm.OK:
-			return nil
+			return r.Number, nil
 		case r.Code != fsm.ConditionFailed: // ConditionFailed means that a node has appended a call meanwhile
-			return fmt.Errorf("conductor: append to %s: code %d", v.object, r.Code)
+			return 0, fmt.Errorf("conductor: append to %s: code %d", v.object, r.Code)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func (p Program) newEnd() *cobra.Command {
 		Long: `end leaves the latest state with the members, and forgets the object.  It refuses if no member keeps the state, as when none runs or the class
 has the instance mode "session".  The name then stands for what is registered under it, if anything is.
 
---force suspends the object, saves its state to a file, and then ends it.
+--force suspends the object, saves its state to a file, and then ends it.  In primary mode the members that answer get that state too.
 ` + fileHelp,
 		Example: "  pyro-cluster replicate end bank\n  pyro-cluster replicate end bank --force --file bank.state",
 		Args:    p.Exactly("NAME"),

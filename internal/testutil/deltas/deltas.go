@@ -41,6 +41,14 @@ func (m *Member) GetState(ctx context.Context, args ...any) (any, error) {
 		m.frozen = m.frozen[len(piece):]
 		return append([]byte{}, piece...), nil
 	}
+	if len(args) > 0 && args[0] == "dump" {
+		state, err := m.Save()
+		m.frozen = splice(nil, state)
+		if err != nil || len(m.frozen) <= m.PieceBytes {
+			return m.frozen, err
+		}
+		return nil, nil
+	}
 	if len(args) > 0 {
 		m.confirm(args[1].([]byte))
 		m.frozen = splice(nil, m.committed)

@@ -28,7 +28,7 @@ _CALL, _RESULT = b"\x94", b"\x91"  # msgpack's arrays of four and of one
 _WANTS_PACKED, _IN_ANNOTATION = b"\n#pack?", b"\n#pack!"
 _PLACEHOLDER = "the arguments are in the annotation PCPK"
 _UNREADABLE = "the call ran, but its result cannot be read"
-# Serpent takes up to six times as much. So whether a call fits the nodes' 400 KiB does not depend on its encoding.
+# Serpent takes up to six times as much. So a packed call also fits in serpent, even the 400 KiB of nodes before 0.5.
 _MAX_RELAYED = 64 << 10
 _NONE: Mapping[str, bytes] = {}
 

@@ -18,7 +18,8 @@ from Pyro5.callcontext import current_context
 from .._state._allowlist import Allowed
 from .._state._replica_state import MAX_TABLE_BYTES, ReplicaState
 from .._state._table import Table
-from .._state._table_store import PIECE_BYTES
+from .._state._table_store import HEADER, PIECE_BYTES
+from ._connection import Connection
 from ._context import CURRENT
 from ._expose import Operation, Surround
 from ._outbox import CallEvents, Offer, Outbox
@@ -28,6 +29,7 @@ log = logging.getLogger("pyro_cluster.serve")
 
 _DELTA = "PCTB"  # the annotation by which the leader asks for a delta: its id, and the mark of the latest commit
 _ID_BYTES = 8
+_MAX_WHOLE_TABLES = 1 << 20  # the nodes take a state of this size at any --max-message-size
 
 # A table in a result arrives as a dict.
 Pyro5.serializers.SerializerBase.register_class_to_dict(Table, lambda table: dict(table._scan(table, keep=False)))
@@ -141,12 +143,22 @@ class Replica:
                 return self._outbox.begin(*args)
             if step == "next":
                 return _next_piece(connection.snapshot)
+            if step == "dump":
+                return self._dump(connection)
             if step == "snapshot":
                 mark, connection.snapshot = self._state.snapshot(*args)
                 return mark
             if asked := bytes(current_context.annotations.get(_DELTA, b"")):
                 return self._end_batch(asked[:_ID_BYTES], asked[_ID_BYTES:])
             return self._state.dump()
+
+    def _dump(self, connection: Connection) -> bytes | None:
+        """Return all of the state, or None if it has large tables, which then follow in pieces."""
+        state = self._state.dump()
+        if len(state) <= _MAX_WHOLE_TABLES or not state.startswith(HEADER):
+            return state
+        connection.snapshot = (state[start : start + PIECE_BYTES] for start in range(0, len(state), PIECE_BYTES))
+        return None
 
     def _end_batch(self, delta_id: bytes, committed: bytes) -> Any:
         """Return the change of the state, with the events and the notes if the leader takes them."""

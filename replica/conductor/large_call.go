@@ -1,0 +1,75 @@
+package conductor
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+)
+
+// The limits of a call are those of its message, as the client has encoded it.  For each byte of an
+// argument, serpent writes up to four, and base64 four thirds.
+const (
+	// maxCallBytes holds 400 KiB of bytes in any encoding.
+	maxCallBytes = 2 << 20
+	// maxLoggedCallBytes is the limit in active mode, where a call is one event of the log.
+	maxLoggedCallBytes = 1 << 20
+	// largeCallFormat is the log format from which all nodes take calls above maxRecordBytes.
+	largeCallFormat = 7
+)
+
+// callLimit returns the size of the largest call that may change an object in that mode.
+func (s *Service) callLimit(mode Mode) int {
+	switch {
+	case s.cluster.LocalView().Format() < largeCallFormat:
+		return maxRecordBytes
+	case mode == ModeActive:
+		return maxLoggedCallBytes
+	}
+	return maxCallBytes
+}
+
+func errTooLarge(size, limit int) error {
+	return notRun(python.MessageTooLargeError.New("a call of %d bytes, as its client has encoded it: a replicated object takes at most %d", size, limit))
+}
+
+// sendInParts is [Service.send] for a request that does not fit into a message between nodes.  body is
+// the encoded request.
+func (s *Service) sendInParts(ctx context.Context, node string, q *leaderRequest, body []byte) ([]byte, error) {
+	limit := s.callLimit(ModePrimary)
+	if len(q.request) > limit+keyBytes {
+		return nil, errTooLarge(len(q.request), limit)
+	}
+	id, offset := rand.Uint64(), 0
+	for part := range slices.Chunk(body, maxRecordBytes) {
+		request := append(varint.AppendUint(nil, uint64(offset)), part...)
+		if _, err := s.send(ctx, node, &leaderRequest{kind: requestUpload, object: q.object, number: id, request: request}); err != nil {
+			// The leader has changed, or ctx has ended.  The call has not run, so it can be sent again.
+			return nil, cmp.Or(context.Cause(ctx), errNotLeading)
+		}
+		offset += len(part)
+	}
+	return s.send(ctx, node, &leaderRequest{kind: requestUploaded, object: q.object, number: id})
+}
+
+// keyBytes is more than what a node's idempotency key adds to a call whose size it has checked.
+const keyBytes = 64
+
+// uploadedRequest returns the request that a requestUploaded stands for.
+func (s *Service) uploadedRequest(q *leaderRequest) (*leaderRequest, error) {
+	s.mu.Lock()
+	v := s.supervisors[q.object]
+	s.mu.Unlock()
+	if v == nil {
+		return nil, errNotLeading
+	}
+	body, ok := bytes.CutPrefix(v.takeUpload(q.number), []byte(messagePrefix))
+	if !ok { // the parts went to an earlier term of this node
+		return nil, errNotLeading
+	}
+	return parseLeaderRequest(body)
+}
