@@ -135,16 +135,20 @@ func (m *Monitor) Local() []naming.Condition {
 // bounded keeps the first conditions of each kind, and summarizes the others.
 func bounded(all []naming.Condition) (kept []naming.Condition) {
 	counts := map[string]int{}
+	hidesProblem := map[string]bool{} // by kind; a summary of notes alone is a note
 	for _, c := range all {
-		if counts[c.Kind]++; counts[c.Kind] <= maxPerKind {
+		counts[c.Kind]++
+		if counts[c.Kind] <= maxPerKind {
 			kept = append(kept, c)
+		} else if !c.Warning {
+			hidesProblem[c.Kind] = true
 		}
 	}
 	for _, k := range diagnosis.Kinds {
 		if more := counts[k.Name] - maxPerKind; more > 0 {
 			kept = append(kept, naming.Condition{
 				Kind: k.Name, More: more, What: fmt.Sprintf("%d more have the condition %s", more, k.Name),
-				Do: "They are listed when the first ones are fixed",
+				Do: "They are listed when the first ones are fixed", Warning: !hidesProblem[k.Name],
 			})
 		}
 	}

@@ -306,3 +306,13 @@ func member(problem string) func(*fakeNode) {
 		}
 	}
 }
+
+func TestSummaryOfNotesIsANote(t *testing.T) {
+	t.Parallel()
+	for _, isNote := range []bool{true, false} {
+		kept := bounded(slices.Repeat([]naming.Condition{{Kind: diagnosis.ReplicatedNote, Warning: isNote}}, maxPerKind+1))
+		if summary := kept[len(kept)-1]; summary.More != 1 || summary.Warning != isNote {
+			t.Errorf("got %+v, want a summary of one with Warning %v", summary, isNote)
+		}
+	}
+}
