@@ -15,6 +15,7 @@ type callMeta struct {
 	err           error  // why an annotation cannot be sent; calls fail with it
 	correlationID [16]byte
 	hasID         bool
+	mayHandBack   bool               // see withHandBack
 	stableID      callid.ID          // see [StableCallID]; sent only to servers that announce support
 	reply         *map[string][]byte // destination of the reply's annotations; may be nil
 }
@@ -133,7 +134,8 @@ const annotationForwarded = "PCFW"
 func isUserAnnotation(id string) bool {
 	switch id {
 	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, wire.AnnotationAbilities,
-		wire.AnnotationDrain, wire.AnnotationDeadline, callid.Annotation, annotationForwarded, annotationTraceParent, annotationTraceState:
+		wire.AnnotationDrain, wire.AnnotationDeadline, wire.AnnotationHandBack,
+		callid.Annotation, annotationForwarded, annotationTraceParent, annotationTraceState:
 		return false
 	}
 	return len(id) == 4 && wire.IsASCII(id)

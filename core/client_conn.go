@@ -167,6 +167,7 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	var contracts []byte
 	if contracts, c.native = m.Annotation(wire.AnnotationContracts); c.native {
 		c.members.declare(expose.ParseContracts(contracts))
+		c.members.handsBack = m.HasAnnotation(wire.AnnotationHandBack)
 		c.readCacheSession(m)
 	}
 	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
@@ -269,6 +270,9 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 			o.stableID = relay.StableID(nil, key)
 		}
 		o.annotations = relay.EndToEnd(o.annotations)
+	}
+	if o.mayHandBack {
+		o = c.askForHandBack(o, flags)
 	}
 	if c.cacheSlot.Call != 0 {
 		o = o.with(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.cacheSlot.Call))
@@ -537,7 +541,7 @@ func (c *clientConn) exception(m wire.Message, s python.Serializer) error {
 	if e.Is(python.CommunicationError) || e.Is(python.SecurityError) {
 		c.broken = true // the server is about to close it
 	}
-	return e
+	return markHandedBack(e, m)
 }
 
 // exceptionIn returns the exception in a reply; an error if there is none.

@@ -4,6 +4,8 @@ import "github.com/pyro-cluster/pyro-cluster/internal/corehook"
 
 func init() {
 	corehook.WithStableID = withStableID
+	corehook.WithHandBack = withHandBack
+	corehook.OffersHandBack = func(p any) bool { return p.(*Proxy).offersHandBack() }
 	corehook.HasStreams = func(p any) bool { return p.(*Proxy).hasStreams() }
 	corehook.IsPlain = func(p any) bool { return p.(*Proxy).plain.Load() }
 	corehook.OwnsStream = func(p, r any) bool { return p.(*Proxy).ownsStream(r.(*Forwarded)) }

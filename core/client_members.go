@@ -17,6 +17,7 @@ type members struct {
 	Metadata
 	methods     methodTable
 	hasTimeouts bool // some method's contract has a deadline
+	handsBack   bool // the server hands calls back on request
 
 	agrees atomic.Pointer[members] // metadata that is known to have the same contracts, see Pinned.check
 }

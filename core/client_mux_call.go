@@ -297,5 +297,5 @@ func (m *muxConn) exception(reply wire.Message) error {
 	if e.NotExecuted && e.Is(python.ConnectionClosedError) {
 		m.retire() // the server shuts down
 	}
-	return e
+	return markHandedBack(e, reply)
 }

@@ -42,6 +42,9 @@ func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (er
 		return err
 	}
 	r.v, r.conn, r.meta = v, c, callMetaFrom(ctx)
+	if r.meta.mayHandBack {
+		r.meta = c.askForHandBack(r.meta, r.flags)
+	}
 	if deadline, ok := ctx.Deadline(); ok && !r.isOneway() {
 		r.timeoutMillis = max(time.Until(deadline).Milliseconds(), 1)
 	}

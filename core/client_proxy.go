@@ -232,6 +232,9 @@ func (p *Proxy) observed(ctx context.Context, v *Invocation) error {
 	start := time.Now()
 	v.sent, v.received = 0, 0
 	err := p.send(ctx, v)
+	if isHandedBack(err) { // the call goes on at another server
+		return err
+	}
 	p.observer(v.method).ObserveCall(Observation{Took: time.Since(start), Outcome: OutcomeOf(err), Sent: v.sent, Received: v.received})
 	return err
 }

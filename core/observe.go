@@ -136,12 +136,13 @@ type callKinds struct{ read, write, batch, unknown CallObserver }
 // observation collects the measurements of a served call.  A nil observation ignores all calls of
 // its methods.
 type observation struct {
-	by       CallObserver
-	start    time.Time
-	received int
-	outcome  CallOutcome
-	metered  memberstats.Call
-	err      error // of the call
+	by        CallObserver
+	start     time.Time
+	received  int
+	outcome   CallOutcome
+	metered   memberstats.Call
+	err       error // of the call
+	discarded bool  // the call is not reported
 }
 
 // detach returns a copy of o for a call that continues asynchronously.
@@ -170,10 +171,18 @@ func (o *observation) ends(outcome CallOutcome) {
 
 // report tells the observer that the call has ended.
 func (o *observation) report(sent int) {
-	if o != nil {
+	if o != nil && !o.discarded {
 		took := time.Since(o.start)
 		o.metered.End(took, o.outcome == CallNotExecuted, o.err)
 		o.by.ObserveCall(Observation{Took: took, Outcome: o.outcome, Sent: sent, Received: o.received})
+	}
+}
+
+// discard leaves the call out of the metrics and of the member's statistics.
+func (o *observation) discard() {
+	if o != nil {
+		o.discarded = true
+		o.metered.Discard()
 	}
 }
 

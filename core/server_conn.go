@@ -33,6 +33,7 @@ type serverConn struct {
 	quota          *quota.Conn                               // the client's limits; nil if the connection was not admitted
 	accepted       bool                                      // the handshake is done
 	native         bool                                      // the client claims to be a program of this project
+	handsBack      bool                                      // the client was offered to have calls handed back
 	backlogOnly    bool                                      // see backlogWait
 	called         bool                                      // the client has made a call; unused if multiplexed
 	streams        streamOwner                               // owner of the streams that the client reads

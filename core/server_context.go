@@ -35,6 +35,7 @@ type servedCall struct {
 	number      uint64             // id in the reply cache, or 0
 	handshake   bool               // the context is that of ValidateHandshake
 	async       bool               // the call runs while the connection reads on
+	mayHandBack bool               // the client would rather have the call back than have it wait
 	cancel      context.CancelFunc // cancels Context if that belongs to an item stream
 	deadline    time.Time          // the caller's deadline, or zero
 

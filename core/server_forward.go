@@ -359,8 +359,8 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 		dp.replyError(call, m, s, python.ConnectionClosedError.New(errcode.ReasonDraining), notExecuted)
 		return false
 	}
-	if m.HasAnnotation(callid.Annotation) {
-		m.Annotations = relay.Without(m.Annotations, callid.Annotation)
+	if m.HasAnnotation(callid.Annotation) || m.HasAnnotation(wire.AnnotationHandBack) {
+		m.Annotations = relay.Without(m.Annotations, callid.Annotation, wire.AnnotationHandBack)
 	}
 	request, err := relay.Read(m, s, call.deadline)
 	if err != nil {

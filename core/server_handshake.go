@@ -173,6 +173,11 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	if c.forwarder == nil || c.forwards.shared == nil || c.forwards.shared.stableIDs { // a pipe removes nothing
 		a[callid.Annotation] = []byte{}
 	}
+	// A router copies multiplexed calls as they are, so the request of its client must be ignored here.
+	c.handsBack = o.handsBack() && !m.HasAnnotation(annotationForwarded)
+	if c.handsBack {
+		a[wire.AnnotationHandBack] = []byte{}
+	}
 	c.outcome = o.outcome
 	if kept := c.openReplyCache(m, o); kept != nil {
 		a[wire.AnnotationReplyCache] = kept

@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
 // newCall makes the context of a method.
@@ -28,6 +29,7 @@ func (dp *dispatcher) newCall(ctx context.Context, m wire.Message, s python.Seri
 		call.info.CorrelationID = wire.NewCorrelationID()
 	}
 	call.setAnnotations(m.AnnotationMap())
+	call.takeHandBack(m.Flags)
 	call.setDeadline(&m)
 	return call
 }
@@ -96,6 +98,9 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 	defer func() { done() }()
 	attribute := o.attributeLock(r.Method, m.Flags)
 	if err := o.enter(call, attribute); err != nil {
+		if busy, ok := err.(*corehook.HandedBack); ok {
+			return dp.replyHandedBack(call, m, s, busy.Wait)
+		}
 		return dp.replyError(call, m, s, err, notExecuted)
 	}
 	defer o.leave(attribute) // after encoding the result, which may be part of the object

@@ -7,6 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
@@ -67,12 +68,13 @@ type serialLock struct {
 }
 
 func (s *serialLock) enter(call *servedCall) error {
-	ticket, err := s.turns.Admit(call.info.Method, call.deadline)
-	if err == nil {
-		err = ticket.Wait(call.Context)
-	}
+	ticket, err := s.admit(call)
 	if err != nil {
-		if ticket.Done(admission.NotRun); err == admission.ErrOverloaded {
+		return err
+	}
+	if err := ticket.Wait(call.Context); err != nil {
+		ticket.Done(admission.NotRun)
+		if err == admission.ErrOverloaded {
 			return errcode.ErrOverloaded
 		}
 		return python.ConnectionClosedError.New(errcode.ReasonDraining)
@@ -80,6 +82,22 @@ func (s *serialLock) enter(call *servedCall) error {
 	s.Lock()
 	s.ticket, s.began = ticket, time.Now()
 	return nil
+}
+
+// admit gives the call a place in the queue, sheds it, or hands it back.
+func (s *serialLock) admit(call *servedCall) (*admission.Ticket, error) {
+	if call.mayHandBack {
+		ticket, wait := s.turns.AdmitIfIdle(call.info.Method, call.deadline)
+		if ticket == nil {
+			return nil, &corehook.HandedBack{Err: errBusy, Wait: wait}
+		}
+		return ticket, nil
+	}
+	ticket, err := s.turns.Admit(call.info.Method, call.deadline)
+	if err != nil {
+		return nil, errcode.ErrOverloaded
+	}
+	return ticket, nil
 }
 
 func (s *serialLock) leave() {

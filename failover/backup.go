@@ -29,11 +29,14 @@ func (h *race) mayOverlap() bool {
 	return h.req.out == nil || out.Kind() == reflect.Pointer && !out.IsNil()
 }
 
-// launch starts b if the retry budget has a token.
+// launch starts b, unless it is throttled or the retry budget has no token.
 func (h *race) launch(b *backup) {
 	p, r, now := h.p, b.by, h.p.now()
-	if !h.mayOverlap() || !p.budget.withdraw(now) {
+	if !h.mayOverlap() || h.isThrottled(b, now) || !p.budget.withdraw(now) {
 		return
+	}
+	if b.isHedge && h.addsLoad() {
+		p.hedges.charge(now)
 	}
 	b.start, b.req = now, h.req
 	if h.req.kind == invoke {
@@ -78,6 +81,8 @@ func (h *race) send(b *backup) (err error) {
 		return &core.LocalError{Err: core.ErrContractChanged}
 	}
 	b.sent = true
+	// A hedge that has to queue would only take the turn of another call.
+	b.req.mayHandBack = b.isHedge && b.by.offersHandBack() && h.p.isMovable(&b.req)
 	ctx := h.ctx
 	if core.WantsReplyAnnotations(ctx) {
 		ctx = core.WithReplyAnnotations(ctx, &b.reply)

@@ -130,6 +130,8 @@ type Proxy struct {
 	id       keyHash       // random identity of this client, see view.chooseSubset
 	observer GroupObserver // nil if nobody observes
 
+	hedges, failovers throttle // limit the two kinds of backup attempts
+
 	routes    bool     // the proxy belongs to a Router
 	inherited *history // of the Router's previous proxy for the group, or nil
 

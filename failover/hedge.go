@@ -14,7 +14,7 @@ import (
 // slow because it collects garbage, its disk is busy, or it has just been stopped.  If the method
 // may run twice concurrently, the proxy calls a second member once the first has exceeded the
 // method's p95 latency.  The first reply wins, and the other attempt is canceled.  That adds about
-// 5 % to the load, and the retry budget bounds it.
+// 5 % to the load, and the throttle bounds it.
 
 const (
 	// minHedgeDelay is the minimum delay before a hedged attempt.  A shorter wait may be mere CPU

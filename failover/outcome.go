@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -22,15 +23,22 @@ type CallError struct {
 	Attempts int              // 0 if no replica was known
 	Tries    []Try            // what happened to each, see [Receipt]
 	Err      error
+
+	timeout time.Duration // the call's timeout if that has ended it, or else 0
 }
 
-// Error returns the method, the group, the outcome and the last error.
+// Error returns the method, the group, the outcome, the last error, and the timeout if that has
+// ended the call.
 func (e *CallError) Error() string {
 	attempts := "attempts"
 	if e.Attempts == 1 {
 		attempts = "attempt"
 	}
-	return fmt.Sprintf("failover: call %s of %s: %v after %d %s: %v", e.Method, e.Group, e.Outcome, e.Attempts, attempts, e.Err)
+	text := fmt.Sprintf("failover: call %s of %s: %v after %d %s: %v", e.Method, e.Group, e.Outcome, e.Attempts, attempts, e.Err)
+	if e.timeout > 0 {
+		text += fmt.Sprintf(" (the timeout is %v)", e.timeout)
+	}
+	return text
 }
 
 // Unwrap returns the last error.
@@ -60,6 +68,9 @@ type class struct {
 // TransportError may wrap an exception of a name server, and a LocalError may wrap what looks like
 // an exception, but the method raised neither.
 func classify(err error) class {
+	if _, ok := handedBack(err); ok { // whichever exception the member has chosen
+		return class{outcome: core.CallNotExecuted, retryable: true}
+	}
 	switch e := outermost(err).(type) {
 	case *CallError:
 		// A nested group proxy has already made all retries.

@@ -5,10 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -121,5 +125,30 @@ func TestText(t *testing.T) {
 	}
 	if !errors.Is(err, io.EOF) {
 		t.Errorf("errors.Is(%v, io.EOF): got false", err)
+	}
+}
+
+func TestErrorNamesTimeout(t *testing.T) {
+	t.Parallel()
+	for want, tt := range map[string]struct {
+		contract expose.Contract
+		own      time.Duration // of the caller's context
+	}{
+		"(the timeout is 10s)":   {expose.Plain, 0},
+		"(the timeout is 2.5s)":  {expose.Plain, 2500 * time.Millisecond},
+		"(the timeout is 200ms)": {expose.ReadOnly.Within(200 * time.Millisecond), 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx := t.Context()
+			if tt.own > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, tt.own)
+				defer cancel()
+			}
+			err := groupOf(1, tt.contract, takes(time.Minute)).proxy(t, Options{}).Call(ctx, "work", nil)
+			if !errors.Is(err, context.DeadlineExceeded) || !strings.HasSuffix(err.Error(), want) {
+				t.Errorf("got %v, want it to end with %s", err, want)
+			}
+		})
 	}
 }

@@ -42,7 +42,7 @@ type race struct {
 	hedgePolicy
 
 	// The rest belongs to supervise while that runs.
-	tried   []*replica // members that have failed the call
+	tried   []*replica // members that have failed the call, or handed it back
 	open    []*replica // members with an attempt in flight
 	results chan *backup
 	ended   []*backup
@@ -52,6 +52,8 @@ type race struct {
 // race stores it in c.other and returns its result.
 func (c *call) race(ctx context.Context, r *replica, pin pinned, contract expose.Contract, limit time.Time) error {
 	p, p95 := c.p, c.p.methodLatencies.of(c.req.name)
+	p.hedges.earn(1)
+	p.failovers.earn(1)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if !limit.IsZero() {
@@ -64,7 +66,7 @@ func (c *call) race(ctx context.Context, r *replica, pin pinned, contract expose
 		h = &race{p: p, firstEnded: make(chan struct{}, 1), supervised: make(chan struct{}, 1)}
 	}
 	h.ctx, h.cancel, h.req, h.contract, h.first, h.start = ctx, cancel, c.req, contract, r, c.sent
-	h.tried, h.interval, h.hedgePolicy = slices.Clip(c.tried), c.roundTimeout(backupAfter), c.hedgePolicy(contract, p95)
+	h.tried, h.interval, h.hedgePolicy = c.asked(), c.roundTimeout(backupAfter), c.hedgePolicy(contract, p95)
 	if c.req.kind == invoke {
 		h.args = c.req.encoded.Args
 	}
@@ -205,7 +207,11 @@ func (c *call) decide(h *race, err error) error {
 	<-h.supervised
 	var winner *backup
 	for _, b := range h.ended {
+		wait, isBusy := handedBack(b.err)
 		switch {
+		case isBusy:
+			c.p.budget.refund(1)
+			c.noteBusy(busyMember{b.by, wait, b.by.queued.Load()})
 		case !isAnswered(b.err):
 			if !answered {
 				c.attempts++
@@ -218,6 +224,7 @@ func (c *call) decide(h *race, err error) error {
 			winner = b
 		}
 	}
+	h.settleThrottles(winner)
 	if winner == nil {
 		return err
 	}

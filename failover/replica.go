@@ -103,6 +103,7 @@ type replica struct {
 
 	pin      atomic.Pointer[pinned] // nil if the proxy has not connected since the last failure
 	inflight atomic.Int64           // calls
+	queued   atomic.Int64           // calls so far that went to its queue because all members were busy
 	retired  atomic.Bool            // left the group
 	probing  atomic.Bool            // one probe at a time
 	ejected  atomic.Int64           // end of the ejection; 0 if not ejected; untilPinged if only suspected

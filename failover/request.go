@@ -7,6 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
 // request is what one call sends, to as many replicas as it takes.
@@ -23,6 +24,7 @@ type request struct {
 	attempt  Attempt          // for doAttempt
 
 	intercepted bool // the call is already inside Options.Intercept
+	mayHandBack bool // a busy member should hand the current attempt back
 
 	receipt   *Receipt        // nil if nobody wants one
 	session   *session        // for forward
@@ -44,6 +46,9 @@ const (
 
 // send makes one attempt.  pin is nil for doAttempt.
 func (r *request) send(ctx context.Context, to *replica, pin pinned) (err error) {
+	if r.mayHandBack {
+		ctx = corehook.WithHandBack(ctx)
+	}
 	switch e := to.endpoint; r.kind {
 	case readAttr:
 		return e.Attr(ctx, r.name, r.out)

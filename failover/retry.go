@@ -57,6 +57,7 @@ type call struct {
 	extensions   int        // see maxExtensions
 	missing      error      // the error of a member that lacks the method, or nil
 	skipped      int        // attempts that found the method missing; they send nothing
+	search       search     // for an idle member
 	pause        time.Duration
 	id           callid.ID // the same for all attempts; zero while none could be repeated
 	number       Number    // the same for all attempts
@@ -143,8 +144,9 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 		case r == nil:
 			c.rounds++
 			c.tried, c.unauthorized = c.tried[:0], 0
+			c.search.busy = nil // their estimates are out of date
 			c.sleep(ctx)
-		case c.attempts > c.skipped && !p.budget.withdraw(now):
+		case c.isRetry() && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
 			if c.shed != nil && !c.mayHaveRun {
 				return c.fail(c.shed)
@@ -165,10 +167,18 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 	}
 }
 
+// isRetry reports whether the next attempt needs a token of the retry budget.
+func (c *call) isRetry() bool { return c.attempts > c.skipped && !c.search.continues }
+
 // pick chooses the replica for an attempt; nil if all were tried.
 func (c *call) pick(v *view, now int64) *replica {
 	if s := c.req.session; s != nil {
 		if r := s.stays(c.tried); r != nil {
+			return r
+		}
+	}
+	if len(c.search.busy) > 0 {
+		if r := c.pickAfterHandBack(v, now); r != nil {
 			return r
 		}
 	}
@@ -211,11 +221,8 @@ func (c *call) begin(ctx context.Context, now int64) error {
 // attempt sends the request to r.  If that ends the call, done is true and err is its result.
 func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool, err error) {
 	p := c.p
-	p.observe(EventAttempt)
-	if c.attempts > 0 {
-		p.observe(EventRetry)
-	}
-	c.attempts++
+	c.countAttempt()
+	queuedBefore := r.queued.Load()
 	c.sent = start
 	if c.isScored() {
 		r.beginTrial(start)
@@ -225,6 +232,11 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		r, start, c.other = c.other, c.sent, nil
 	}
 	c.note(r, start, err)
+	if wait, ok := handedBack(err); ok {
+		c.noteBusy(busyMember{r, wait, queuedBefore})
+		c.search.continues, c.last = true, err
+		return false, nil
+	}
 	if err != nil && contract.Repeat() == expose.Once {
 		if id := core.CallIDOf(err); id != "" {
 			c.last = err
@@ -291,6 +303,19 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	return false, nil
 }
 
+// countAttempt counts the attempt that begins, unless it continues one that was handed back.
+func (c *call) countAttempt() {
+	if c.search.continues {
+		c.search.continues = false
+		return
+	}
+	c.p.observe(EventAttempt)
+	if c.attempts > 0 {
+		c.p.observe(EventRetry)
+	}
+	c.attempts++
+}
+
 // note records an attempt that began at start, if it failed or the caller wants a receipt.
 func (c *call) note(r *replica, start int64, err error) {
 	if err == nil && c.req.receipt == nil {
@@ -344,6 +369,7 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 	}
 	contract := c.p.contract(&c.req, pin)
 	c.oneway = c.isOneway(pin)
+	c.req.mayHandBack = c.asksForHandBack(r)
 	c.within(contract.Deadline())
 	if c.oneway && contract.Repeat() == expose.Numbered {
 		contract = expose.Plain // its key would expire with the next call, perhaps before it has run
@@ -513,7 +539,23 @@ func (c *call) fail(err error) error {
 	if c.mayHaveRun {
 		outcome = core.CallUnknown
 	}
-	return &CallError{Group: c.p.group, Method: c.req.name, Outcome: outcome, Attempts: c.attempts, Tries: c.tries, Err: err}
+	return &CallError{Group: c.p.group, Method: c.req.name, Outcome: outcome, Attempts: c.attempts, Tries: c.tries, Err: err, timeout: c.expiredTimeout(err)}
+}
+
+// expiredTimeout returns the call's timeout if err says that it is over, and otherwise 0.
+func (c *call) expiredTimeout(err error) time.Duration {
+	if c.deadline.IsZero() || !errors.Is(err, context.DeadlineExceeded) {
+		return 0
+	}
+	// A server gets the deadline in milliseconds, and so may report it a little early.
+	if time.Until(c.deadline) > time.Millisecond {
+		return 0
+	}
+	if !c.bounded {
+		return c.p.opts.CallTimeout
+	}
+	began := c.p.epoch.Add(time.Duration(c.begun))
+	return short(c.deadline.Sub(began))
 }
 
 // roundTimeout returns d, doubled for each round in which no member replied, since they may all be

@@ -29,6 +29,8 @@ type Queue struct {
 	workers  int           // zero means one
 	tickets  int           // calls that were admitted and are not done
 	backlog  time.Duration // sum of their shortest service times
+	forecast forecast      // what is expected of them
+	running  *Ticket       // the call that started last, until it is done
 	started  int           // calls that have passed Wait and are not done
 	work     time.Duration // sum of their costs
 	progress time.Time     // when a call last ended, or found the queue idle
@@ -43,6 +45,7 @@ type Ticket struct {
 	arrived, deadline time.Time
 	foundIdle         bool
 	backlog, work     time.Duration // its shares of the queue's sums
+	mean              time.Duration // its method's mean service time when it arrived, or 0
 	started, done     bool
 	place             *list.Element // in waiting, or nil
 	decided           chan struct{} // closed when the queue takes it out of waiting
@@ -72,18 +75,31 @@ func (q *Queue) Admit(method string, deadline time.Time) (*Ticket, error) {
 	now := time.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	t := &Ticket{queue: q, method: method, arrived: now, deadline: deadline}
-	t.foundIdle = q.tickets < max(q.workers, 1)
-	t.backlog = q.times.of(method, now).shortest
-	if t.foundIdle {
-		q.progress = now
-	} else if !deadline.IsZero() && q.earliestStart().After(t.latestStart(t.backlog)) {
+	t := q.newTicket(method, deadline, now)
+	mayBeShed := !t.foundIdle && !deadline.IsZero()
+	if mayBeShed && q.earliestStart().After(t.latestStart(t.backlog)) {
 		q.lastShed = now
 		return nil, ErrOverloaded
 	}
+	q.add(t)
+	return t, nil
+}
+
+func (q *Queue) hasFreeWorker() bool { return q.tickets < max(q.workers, 1) }
+
+func (q *Queue) newTicket(method string, deadline, now time.Time) *Ticket {
+	e := q.times.of(method, now)
+	return &Ticket{queue: q, method: method, arrived: now, deadline: deadline, foundIdle: q.hasFreeWorker(), backlog: e.shortest, mean: e.mean}
+}
+
+// add counts a call as admitted.
+func (q *Queue) add(t *Ticket) {
+	if t.foundIdle {
+		q.progress = t.arrived
+	}
 	q.tickets++
 	q.backlog += t.backlog
-	return t, nil
+	q.forecast.add(t.mean, 1)
 }
 
 // earliestStart returns when a new call could start at best, if no worker is free.  Of several
@@ -186,6 +202,7 @@ func (t *Ticket) start() {
 		t.work = q.times.cost(t.method, q.Window)
 	}
 	t.started = true
+	q.running = t
 	q.started++
 	q.work += t.work
 }
@@ -225,6 +242,10 @@ func (t *Ticket) Done(took time.Duration) {
 	t.done = true
 	q.tickets--
 	q.backlog -= t.backlog
+	q.forecast.add(t.mean, -1)
+	if q.running == t {
+		q.running = nil
+	}
 	if t.started {
 		q.started--
 		q.work -= t.work

@@ -27,7 +27,7 @@ func withObject(t *testing.T, window time.Duration, f func(t *testing.T, o *obje
 	synctest.Test(t, func(t *testing.T) {
 		o := &object{Queue: Queue{Window: window}, turn: make(chan struct{}, 1)}
 		f(t, o)
-		if o.calls.Wait(); o.tickets != 0 || o.started != 0 || o.backlog != 0 || o.work != 0 || o.waiting.Len() != 0 {
+		if o.calls.Wait(); o.tickets != 0 || o.started != 0 || o.backlog != 0 || o.work != 0 || o.waiting.Len() != 0 || o.forecast != (forecast{}) {
 			t.Errorf("the idle queue is %+v", &o.Queue)
 		}
 	})
@@ -159,6 +159,39 @@ func TestQueuedCallsThatFitAreNotShed(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestProbableWait(t *testing.T) {
+	withObject(t, 0, func(t *testing.T, o *object) {
+		expect := func(situation string, want time.Duration) {
+			t.Helper()
+			synctest.Wait()
+			if ticket, wait := o.AdmitIfIdle("m", time.Time{}); ticket != nil || wait != want {
+				t.Errorf("%s: the ticket is %v and the wait %v, want none and %v", situation, ticket, wait, want)
+			}
+		}
+		o.burst(1, "m", 4*time.Second, 0)
+		time.Sleep(time.Second)
+		expect("without an estimate", time.Second)
+		o.calls.Wait()
+
+		o.burst(1, "m", 10*time.Second, 0)
+		time.Sleep(time.Second)
+		expect("with an estimate", 3*time.Second)
+		o.burst(2, "m", ms, 0)
+		expect("with a queue", 11*time.Second)
+		o.burst(1, "new", ms, 0)
+		expect("with an unknown method in the queue", 15*time.Second)
+		time.Sleep(5 * time.Second)
+		expect("beyond the estimate", (6+8+12)*time.Second)
+		o.calls.Wait()
+
+		ticket, _ := o.AdmitIfIdle("m", time.Time{})
+		if ticket == nil || !o.lastShed.IsZero() {
+			t.Errorf("the idle queue gave the ticket %v, and has shed a call at %v", ticket, o.lastShed)
+		}
+		ticket.Done(NotRun)
+	})
 }
 
 func TestOutlierShedsNothing(t *testing.T) {

@@ -4,6 +4,7 @@ package corehook
 
 import (
 	"context"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 )
@@ -16,6 +17,23 @@ var IsPlain func(proxy any) bool
 
 // OwnsStream reports whether a *core.Forwarded is about an item stream that began at a *core.Proxy.
 var OwnsStream func(proxy, request any) bool
+
+// OffersHandBack reports whether the server of a *core.Proxy is known to hand calls back on request.
+var OffersHandBack func(proxy any) bool
+
+// WithHandBack returns a context whose call fails with a [HandedBack] if its server has no free
+// worker and offers that.
+var WithHandBack func(ctx context.Context) context.Context
+
+// HandedBack is the error of a call that a busy server has handed back without running it.
+type HandedBack struct {
+	Err  error         // the server's exception
+	Wait time.Duration // how long the call would probably have waited
+}
+
+func (e *HandedBack) Error() string { return e.Err.Error() }
+
+func (e *HandedBack) Unwrap() error { return e.Err }
 
 // WithStableID returns a context for the attempts of one call, which carry that id.
 var WithStableID func(ctx context.Context, id callid.ID) context.Context

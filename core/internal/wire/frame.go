@@ -72,6 +72,8 @@ const (
 //   - PCID, in INVOKE: the call's number in the session that PCKA of the CONNECTOK names, 8 bytes.
 //   - PCMX, in CONNECTOK: how many bytes a message to the server may have behind its header,
 //     inflated, as a number of 4 bytes.
+//   - PCHB, in CONNECTOK: the server hands calls back on request.  In INVOKE: that request.  In a
+//     RESULT with PCNX: for how many milliseconds the call would have waited, as a number of 4 bytes.
 const (
 	AnnotationStream      = "STRM"
 	AnnotationDeadline    = "PCDL"
@@ -83,6 +85,7 @@ const (
 	AnnotationReplyCache  = "PCKA"
 	AnnotationCallID      = "PCID"
 	AnnotationNoSession   = "PCNS"
+	AnnotationHandBack    = "PCHB"
 )
 
 // MaxSendBytes bounds what is sent: Pyro5 refuses more than 1 GiB when nobody changed its

@@ -1,0 +1,143 @@
+package failover
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+)
+
+// A proxy knows only its own calls, so it may pick a member that is busy with those of other
+// clients while another is idle.  A member that limits its concurrent calls therefore offers to hand
+// a call back at once if it has no free worker.  The proxy asks each member at most once.  If all
+// are busy, the call queues at the one that has named the shortest wait.
+//
+// Handing back is no failure.  It counts neither against the member nor against the retry budget,
+// and asking the next member continues the same attempt.
+
+// waitFloor is added to the members' waits before they are compared.  A member that has just begun
+// an unknown method names a few milliseconds, which say nothing.
+const waitFloor = 10 * time.Millisecond
+
+// search is the state of a call's search for an idle member.
+type search struct {
+	busy      []busyMember // the members that have handed the call back
+	continues bool         // the call was just handed back, so what follows is no retry
+	over      bool         // all were asked, and the call queues from now on
+}
+
+// busyMember is a member that has handed a call back.
+type busyMember struct {
+	*replica
+	wait         time.Duration // as the member has estimated it
+	queuedBefore int64         // replica.queued when it was asked
+}
+
+// handedBack returns the wait that a member has named, if err says that it handed the call back.
+func handedBack(err error) (wait time.Duration, ok bool) {
+	if back, ok := errors.AsType[*corehook.HandedBack](err); ok {
+		return back.Wait, true
+	}
+	return 0, false
+}
+
+// offersHandBack reports whether the member offered to hand calls back when it was last connected.
+func (r *replica) offersHandBack() bool {
+	e, ok := r.endpoint.(coreEndpoint)
+	return ok && corehook.OffersHandBack(e.Proxy)
+}
+
+// isMovable reports whether the request may go to whichever member is idle.  A key or a Picker
+// chooses the member for reasons of its own, and the client of a router has a session.
+func (p *Proxy) isMovable(req *request) bool {
+	switch req.kind {
+	case callMethod, invoke, readAttr, writeAttr:
+		return req.key == anyMember && p.opts.Pick == nil
+	}
+	return false
+}
+
+// asksForHandBack reports whether r should hand the call back if it is busy.
+func (c *call) asksForHandBack(r *replica) bool {
+	if !r.offersHandBack() || c.search.over || !c.p.isMovable(&c.req) {
+		return false
+	}
+	if len(c.search.busy) > 0 { // even the last member is asked, since its wait may be the longest
+		return true
+	}
+	v := c.p.view.Load()
+	return v != nil && slices.ContainsFunc(v.candidates, func(other candidate) bool {
+		return other.replica != r && !slices.Contains(c.tried, other.replica) && v.isAlternative(other.replica, r)
+	})
+}
+
+// isAlternative reports whether r may get a call merely because another member is busy.  It must be
+// healthy, in the proxy's subset, and in no worse a zone.
+func (v *view) isAlternative(r, busy *replica) bool {
+	own, other := v.indexOf(r), v.indexOf(busy)
+	if own < 0 || !r.isHealthy() {
+		return false
+	}
+	if other < 0 { // the busy member has left the group
+		return true
+	}
+	leavesSubset := own >= v.subset && other < v.subset
+	return !leavesSubset && v.candidates[own].tier <= v.candidates[other].tier
+}
+
+func (v *view) indexOf(r *replica) int {
+	return slices.IndexFunc(v.candidates, func(c candidate) bool { return c.replica == r })
+}
+
+// noteBusy records that a member has handed the call back.
+func (c *call) noteBusy(member busyMember) {
+	now := c.p.now()
+	member.readmit(now) // its answer is as good as that to a PING
+	c.reached = now
+	c.search.busy = append(c.search.busy, member)
+}
+
+// asked returns the members that have failed the call in this round, or have handed it back.
+func (c *call) asked() []*replica {
+	asked := slices.Clip(c.tried)
+	for _, member := range c.search.busy {
+		asked = append(asked, member.replica)
+	}
+	return asked
+}
+
+// pickAfterHandBack chooses the next member to ask, or else the one at which the call queues.  It
+// returns nil if the call has failed at all members that handed it back.
+func (c *call) pickAfterHandBack(v *view, now int64) *replica {
+	if !c.search.over {
+		next := c.p.pick(v, c.asked(), now, anyMember)
+		if next != nil && v.isAlternative(next, c.search.busy[0].replica) {
+			return next
+		}
+		c.search.over = true
+	}
+	var best *busyMember
+	for i := range c.search.busy {
+		member := &c.search.busy[i]
+		if member.retired.Load() || !member.isHealthy() || slices.Contains(c.tried, member.replica) {
+			continue
+		}
+		if best == nil || member.probableWait() < best.probableWait() {
+			best = member
+		}
+	}
+	if best == nil {
+		return nil
+	}
+	best.queued.Add(1)
+	return best.replica
+}
+
+// probableWait returns the member's estimate, raised for each call that this proxy has queued there
+// since it asked.  The calls of a burst all get the same answers, and would otherwise all queue at
+// one member.
+func (m *busyMember) probableWait() float64 {
+	ahead := m.queued.Load() - m.queuedBefore
+	return (m.wait + waitFloor).Seconds() * float64(1+ahead)
+}

@@ -1,0 +1,292 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// solver is the object of a member that runs one call at a time.
+type solver struct {
+	uri     python.URI
+	runs    atomic.Int32
+	refused atomic.Int32 // as the daemon's observer counts them
+}
+
+func (s *solver) Solve(millis int) {
+	s.runs.Add(1)
+	time.Sleep(time.Duration(millis) * time.Millisecond)
+}
+
+func (s *solver) Method(string, string) core.CallObserver { return s }
+func (s *solver) ObserveConn(core.ConnEvent)              {}
+func (s *solver) ObserveCall(o core.Observation) {
+	if o.Outcome == core.CallNotExecuted {
+		s.refused.Add(1)
+	}
+}
+
+func (g *simGroup) joinSolvers(n int, contract expose.Contract) (all []*solver) {
+	for i := range n {
+		s := new(solver)
+		d := g.serve(fmt.Sprint("10.0.0.", i+1), core.DaemonOptions{Observer: s})
+		var err error
+		s.uri, err = d.Register("worker", s, expose.Options{
+			Serial:    true,
+			Names:     map[string]string{"Method": "-", "ObserveConn": "-", "ObserveCall": "-"},
+			Contracts: map[string]expose.Contract{"solve": contract},
+		})
+		g.must(err)
+		g.uris, all = append(g.uris, s.uri), append(all, s)
+	}
+	g.t.Cleanup(func() { time.Sleep(time.Hour) }) // methods must end within the test
+	return all
+}
+
+// clients returns proxies that know nothing of each other's calls.
+func (g *simGroup) clients(n int, opts Options) (all []*Proxy) {
+	opts.Proxy.Dial = g.Start(fmt.Sprint("10.1.", rand.IntN(250), ".", 1+rand.IntN(250))).Dial
+	for range n {
+		p := New("workers", g, opts)
+		g.t.Cleanup(func() { p.Close() })
+		all = append(all, p)
+	}
+	return all
+}
+
+// occupy keeps a member busy with the call of another client.
+func (g *simGroup) occupy(s *solver, d time.Duration) {
+	p := core.NewProxy(s.uri, core.ProxyOptions{Dial: g.Start(fmt.Sprint("10.2.", rand.IntN(250), ".", 1+rand.IntN(250))).Dial})
+	go func() {
+		defer p.Close()
+		p.Call(g.t.Context(), "solve", nil, d.Milliseconds())
+	}()
+	time.Sleep(100 * time.Millisecond)
+}
+
+func TestCallFindsIdleMember(t *testing.T) {
+	t.Parallel()
+	for name, contract := range map[string]expose.Contract{"plain": expose.Plain, "read-only": expose.ReadOnly, "once": expose.Once} {
+		for _, plain := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", plain), func(t *testing.T) {
+				simulate(t, func(t *testing.T, g *simGroup) {
+					members := g.joinSolvers(4, contract)
+					for _, s := range members[:3] {
+						g.occupy(s, 5*time.Minute)
+					}
+					const calls = 20
+					events := newRecorder()
+					for _, p := range g.clients(calls, Options{CallTimeout: 7 * time.Second, Observer: events, Proxy: core.ProxyOptions{Plain: plain}}) {
+						p.budget.calls.Store(-1000) // handing back needs no token
+						began := time.Now()
+						g.must(p.Call(t.Context(), "solve", nil, 4000))
+						if took := time.Since(began); took > 4100*time.Millisecond {
+							t.Errorf("a call of 4 s took %v", took)
+						}
+					}
+					delete(events.events, EventHedge)
+					events.expect(t, "in the end", map[Event]int{EventAttempt: calls}, map[core.CallOutcome]int{core.CallOK: calls})
+					for _, s := range members {
+						if n := s.refused.Load(); n > 0 {
+							t.Errorf("%v has counted %d refusals", s.uri, n)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestCallQueuesAtShortestWait(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		members := g.joinSolvers(3, expose.Plain)
+		g.occupy(members[0], time.Hour/2)
+		g.occupy(members[2], time.Hour/2)
+		time.Sleep(time.Minute)
+		for _, p := range g.clients(10, Options{KeepReceipt: true}) {
+			g.occupy(members[1], 2*time.Second)
+			g.must(p.Call(t.Context(), "solve", nil, 1000))
+			if tries := p.LastCall().Tries; len(tries) != 4 || tries[3].Member != members[1].uri {
+				t.Fatalf("want one try at each member, and then one at the second: %v", p.LastCall())
+			}
+		}
+	})
+}
+
+func TestBurstQueuesEvenly(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		members := g.joinSolvers(3, expose.Plain)
+		p := g.clients(1, Options{CallTimeout: time.Minute})[0]
+		var calls sync.WaitGroup
+		for range 30 {
+			calls.Go(func() {
+				if err := p.Call(t.Context(), "solve", nil, 1000); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		calls.Wait()
+		for _, s := range members {
+			if n := s.runs.Load(); n > 14 {
+				t.Errorf("%v ran %d of 30 calls", s.uri, n)
+			}
+		}
+	})
+}
+
+func TestCallsThatAreNotHandedBack(t *testing.T) {
+	t.Parallel()
+	solve := func(ctx context.Context, p *Proxy) error { return p.Call(ctx, "solve", nil, 0) }
+	for name, tt := range map[string]struct {
+		members int
+		opts    Options
+		call    func(context.Context, *Proxy) error
+	}{
+		"group of one": {1, Options{}, solve},
+		"picker":       {2, Options{Pick: PickInOrder}, solve},
+		"key":          {2, Options{}, func(ctx context.Context, p *Proxy) error { return p.ByKey("k").Call(ctx, "solve", nil, 0) }},
+		"one-way":      {2, Options{}, func(ctx context.Context, p *Proxy) error { return p.CallOneway(ctx, "solve", 0) }},
+		"batch": {2, Options{}, func(ctx context.Context, p *Proxy) error {
+			for _, err := range p.Batch().Call("solve", 0).Do(ctx) {
+				return err
+			}
+			return nil
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, g *simGroup) {
+				members := g.joinSolvers(tt.members, expose.Plain)
+				for _, s := range members {
+					g.occupy(s, 2*time.Second)
+				}
+				var receipt Receipt
+				g.must(tt.call(WithReceipt(t.Context(), &receipt), g.clients(1, tt.opts)[0]))
+				time.Sleep(time.Minute)
+				runs := 0
+				for _, s := range members {
+					runs += int(s.runs.Load())
+				}
+				if len(receipt.Tries) != 1 || runs != len(members)+1 {
+					t.Errorf("after %d runs: %v", runs, &receipt)
+				}
+			})
+		})
+	}
+}
+
+func TestBusyZoneKeepsItsCalls(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		members := g.joinSolvers(3, expose.Plain)
+		zones := static{{URI: members[0].uri, Zone: "a", Alive: true}, {URI: members[1].uri, Zone: "a", Alive: true}, {URI: members[2].uri, Zone: "b", Alive: true}}
+		p := New("workers", zones, Options{Zone: "a", Proxy: core.ProxyOptions{Dial: g.Start("10.0.1.1").Dial}})
+		defer p.Close()
+		g.occupy(members[0], 2*time.Second)
+		g.occupy(members[1], 2*time.Second)
+		g.must(p.Call(t.Context(), "solve", nil, 0))
+		if members[2].runs.Load() > 0 {
+			t.Error("the call went to another zone")
+		}
+	})
+}
+
+func TestRouterDoesNotForwardHandBack(t *testing.T) {
+	t.Parallel()
+	for _, plain := range []bool{false, true} {
+		t.Run(fmt.Sprint(plain), func(t *testing.T) {
+			simulate(t, func(t *testing.T, g *simGroup) {
+				s := g.joinSolvers(1, expose.Plain)[0]
+				dial := g.Start("10.0.1.1").Dial
+				router := g.serve("10.0.1.2", core.DaemonOptions{Forward: NewRouter(g, Options{Proxy: core.ProxyOptions{Dial: dial}}).Forward})
+				p := core.NewProxy(router.URI("workers"), core.ProxyOptions{Dial: dial, Plain: plain})
+				defer p.Close()
+				g.occupy(s, 2*time.Second)
+				g.must(p.Call(core.WithAnnotation(t.Context(), "PCHB", nil), "solve", nil, 0))
+			})
+		})
+	}
+}
+
+// offered is a call of a workload that has ended.
+type offered struct {
+	at, took time.Duration
+	err      error
+}
+
+// offer makes a call at each of these times after now, by the proxies in turn.
+func offer(t *testing.T, proxies []*Proxy, times []time.Duration, method string, args ...any) []offered {
+	outcomes := make([]offered, len(times))
+	var calls sync.WaitGroup
+	for i, at := range times {
+		calls.Go(func() {
+			time.Sleep(at)
+			began := time.Now()
+			err := proxies[i%len(proxies)].Call(t.Context(), method, nil, args...)
+			outcomes[i] = offered{at, time.Since(began), err}
+		})
+	}
+	calls.Wait()
+	return outcomes
+}
+
+// evenly returns n times, beginning at from.
+func evenly(n int, from, interval time.Duration) (times []time.Duration) {
+	for i := range n {
+		times = append(times, from+time.Duration(i)*interval)
+	}
+	return times
+}
+
+// expectRecovery checks that the calls from some time on succeed, with a median latency within limit.
+func expectRecovery(t *testing.T, outcomes []offered, from, limit time.Duration) {
+	t.Helper()
+	var latencies []time.Duration
+	failed := 0
+	for _, o := range outcomes {
+		if o.at >= from {
+			latencies = append(latencies, o.took)
+			if o.err != nil {
+				failed++
+			}
+		}
+	}
+	slices.Sort(latencies)
+	if median := latencies[len(latencies)/2]; failed > 0 || median > limit {
+		t.Errorf("after %v, %d of %d calls failed, and the median latency is %v", from, failed, len(latencies), median)
+	}
+}
+
+func TestOverloadedGroupKeepsGoodput(t *testing.T) {
+	t.Parallel()
+	const members, takes, lasts = 3, 600 * time.Millisecond, time.Minute
+	const capacity = int(members * lasts / takes)
+	for name, contract := range map[string]expose.Contract{"plain": expose.Plain, "read-only": expose.ReadOnly} {
+		for _, load := range []float64{1.5, 10} {
+			t.Run(fmt.Sprint(name, "/", load), func(t *testing.T) {
+				simulate(t, func(t *testing.T, g *simGroup) {
+					g.joinSolvers(members, contract)
+					proxies := g.clients(4, Options{CallTimeout: 3 * time.Second})
+					calls := int(load * float64(capacity))
+					answered := 0
+					for _, o := range offer(t, proxies, evenly(calls, 0, lasts/time.Duration(calls)), "solve", takes.Milliseconds()) {
+						if o.err == nil {
+							answered++
+						}
+					}
+					if answered < capacity*8/10 {
+						t.Errorf("%d calls were answered, at a capacity of %d", answered, capacity)
+					}
+					expectRecovery(t, offer(t, proxies, evenly(20, 0, takes/2), "solve", takes.Milliseconds()), 0, takes*11/10)
+				})
+			})
+		}
+	}
+}

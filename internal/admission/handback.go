@@ -1,0 +1,50 @@
+package admission
+
+import "time"
+
+// AdmitIfIdle is [Queue.Admit] for a call that would rather go to another server than wait.  If no
+// worker is free, the ticket is nil, and wait is how long the call would probably have waited.  Such
+// a call does not count as shed.
+func (q *Queue) AdmitIfIdle(method string, deadline time.Time) (t *Ticket, wait time.Duration) {
+	now := time.Now()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.hasFreeWorker() {
+		return nil, q.probableWait(now)
+	}
+	t = q.newTicket(method, deadline, now)
+	q.add(t)
+	return t, 0
+}
+
+// forecast sums up the service times that are expected of some calls.
+type forecast struct {
+	work        time.Duration // sum of the mean service times
+	unestimated int           // calls whose methods have no estimate
+}
+
+// add counts a call whose method has that mean, or with a sign of -1 takes it out again.
+func (f *forecast) add(mean time.Duration, sign int) {
+	f.work += time.Duration(sign) * mean
+	if mean == 0 {
+		f.unestimated += sign
+	}
+}
+
+// probableWait returns the remaining time of the running call, plus that of the calls behind it.
+// It is meant for a queue with one worker.
+func (q *Queue) probableWait(now time.Time) time.Duration {
+	running := q.running
+	if running == nil { // the next call is about to start
+		return q.forecast.work
+	}
+	ran := now.Sub(q.progress)
+	remaining := running.mean - ran
+	if remaining <= 0 { // there is no estimate, or it has proved too low
+		remaining = ran
+	}
+	behind := q.forecast
+	behind.add(running.mean, -1)
+	// For want of anything better, a waiting call without an estimate takes as long as the running one.
+	return remaining + behind.work + time.Duration(behind.unestimated)*(ran+remaining)
+}
