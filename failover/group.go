@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
 )
 
 const (
@@ -181,7 +182,9 @@ func (p *Proxy) startFetch() *fetch {
 	p.due.Store(now + int64(p.opts.Refresh))
 	started := p.backgroundLocked(fetchTimeout, func(ctx context.Context) {
 		g, err := p.members(ctx, outdated)
-		if f.err = err; err != nil && p.life.Err() == nil {
+		f.err = err
+		isAwaited := p.view.Load() == nil && lostname.Is(err) // calls ask again and again, and report the error
+		if err != nil && !isAwaited && p.life.Err() == nil {
 			p.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "members not renewed", slog.String("group", p.group), slog.Any("error", err))
 		}
 		p.finishFetch(f, g)

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
 )
 
 // Bounds of the backoff after all members failed.  They are short, so that a call notices the end
@@ -208,7 +209,7 @@ func (c *call) begin(ctx context.Context, now int64) error {
 		ctx, cancel = context.WithTimeoutCause(ctx, p.opts.ReachTimeout, ErrUnreachable)
 		defer cancel()
 	}
-	err := p.firstMembers(ctx)
+	err := lostname.Await(ctx, func() error { return p.firstMembers(ctx) })
 	switch {
 	case err == nil:
 		return nil

@@ -3,9 +3,13 @@ package naming
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -15,6 +19,31 @@ import (
 //
 // The group's contract is stored as one of its tags.  That needs no new log format, is included in
 // backups and exports, and ends with the group.
+
+// newContractVariable sets [JoinOptions].NewContract for [Serve].  The version that a rollback
+// starts was built before the contract changed, so its code cannot ask for that.
+const newContractVariable = "PCLUSTER_NEW_CONTRACT"
+
+// newContractFromEnv returns the value of newContractVariable, which is false if it is empty.
+func newContractFromEnv() (bool, error) {
+	value := strings.TrimRight(os.Getenv(newContractVariable), "\r\n") // from a file with CRLF
+	if value == "" {
+		return false, nil
+	}
+	isSet, err := parse.Bool(value)
+	if err != nil {
+		return false, fmt.Errorf("%s is %q: %w", newContractVariable, value, err)
+	}
+	return isSet, nil
+}
+
+// withContractAdvice adds to the refusal of another contract how to admit it.
+func withContractAdvice(err error) error {
+	if !errors.Is(err, ErrDisagreement) {
+		return err
+	}
+	return fmt.Errorf("%w: to deploy or roll back a change, set %s=1 or JoinOptions.NewContract", err, newContractVariable)
+}
 
 // IsContractTag reports whether a tag holds the contract of a group.
 func IsContractTag(tag string) bool { return protocol.IsContractTag(tag) }

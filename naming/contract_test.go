@@ -3,6 +3,7 @@ package naming
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -100,6 +101,30 @@ func TestServeComparesContracts(t *testing.T) {
 	stop()
 	if err := <-served; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestVariableAdmitsRollback(t *testing.T) {
+	n := startNode(t, newFakeStore().Latest(t))
+	newer := JoinOptions{Contract: map[string]expose.Contract{"greet": expose.ReadOnly}}
+	if _, err := newClient(t, ClientOptions{}, n.address).Join(t.Context(), "greeters", uri("PYRO:greeters@127.0.0.1:1"), newer); err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct{ value, want string }{
+		{"", "set PCLUSTER_NEW_CONTRACT=1 or JoinOptions.NewContract"},
+		{"no", "the contract differs"},
+		{"perhaps", `PCLUSTER_NEW_CONTRACT is "perhaps": want true or false`},
+		{"1", "<nil>"},
+	} {
+		t.Setenv("PCLUSTER_NEW_CONTRACT", tt.value)
+		ctx, stop := context.WithCancel(t.Context())
+		err := Serve(ctx, map[string]any{"greeters": &greeting{}}, ServeOptions{
+			Address: "127.0.0.1:0", Nodes: []string{n.address}, Group: &JoinOptions{}, Ready: func(map[string]python.URI) { stop() },
+		})
+		stop()
+		if !strings.Contains(fmt.Sprint(err), tt.want) {
+			t.Errorf("with %q: got %v, want %s", tt.value, err, tt.want)
+		}
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -97,7 +98,7 @@ func (c *Client) single(ctx context.Context, name string) (failover.Group, error
 
 // Resolve implements core.Resolver.  It looks up a PYRONAME, picks a random object that has all the
 // tags of a PYROMETA, and returns a PYRO URI unchanged.  A group's name resolves to one live
-// member.
+// member.  If its only member has just lost its lease, Resolve waits for it until the deadline of ctx.
 //
 // A URI with the address of a name server is resolved there.  If that is one of this client's
 // nodes, any of them may answer.
@@ -110,12 +111,27 @@ func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error
 	}
 	switch uri.Protocol {
 	case "PYRONAME":
-		e, err := c.Lookup(ctx, uri.Object)
-		return e.URI, err
+		return c.resolveName(ctx, uri.Object)
 	case "PYROMETA":
 		return c.resolveTags(ctx, strings.Split(uri.Object, ","))
 	}
 	return python.URI{}, python.PyroError.New("invalid uri protocol")
+}
+
+// resolveName looks a name up, and waits for one that may return if ctx has a deadline.
+func (c *Client) resolveName(ctx context.Context, name string) (python.URI, error) {
+	var e Entry
+	lookUp := func() (err error) {
+		e, err = c.Lookup(ctx, name)
+		return err
+	}
+	var err error
+	if _, bounded := ctx.Deadline(); bounded {
+		err = lostname.Await(ctx, lookUp)
+	} else {
+		err = lookUp()
+	}
+	return e.URI, err
 }
 
 // resolveAt asks the name server in uri, through a temporary client.

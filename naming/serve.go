@@ -26,8 +26,8 @@ type ServeOptions struct {
 	// objects that have the method.
 	Object expose.Options
 	// Group, if not nil, makes each object a member of the group with its name until Serve returns.
-	// Its contract must match the group's ([ErrDisagreement]).  Nil registers each object under its
-	// name.
+	// Its contract must match the group's ([ErrDisagreement]), unless NewContract or the environment
+	// variable PCLUSTER_NEW_CONTRACT is true.  Nil registers each object under its name.
 	Group *JoinOptions
 	// TTL is that of the members' lease, see [Coordinator.Keep]: they leave this long after the
 	// program dies.  Zero means [DefaultTTL].  Negative means no lease, so that they stay until the
@@ -56,6 +56,14 @@ type ServeOptions struct {
 func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err error) {
 	if opts.Health != nil && opts.Group == nil {
 		return errors.New("naming: serve: Health requires Group")
+	}
+	newContract, err := newContractFromEnv()
+	if err != nil {
+		return fmt.Errorf("naming: serve: %w", err)
+	}
+	if newContract && opts.Group != nil {
+		opts.Group = new(*opts.Group) // the caller's stays as it is
+		opts.Group.NewContract = true
 	}
 	options, err := optionsByObject(objects, opts.Object)
 	if err != nil {
@@ -237,7 +245,7 @@ func joinAll(ctx context.Context, ns *Client, members map[string]newMember, l *L
 	for name, m := range members {
 		m.Lease = l
 		if _, err := ns.Join(ctx, name, m.uri, m.JoinOptions); err != nil {
-			return fmt.Errorf("naming: serve %q: %w", name, err)
+			return fmt.Errorf("naming: serve %q: %w", name, withContractAdvice(err))
 		}
 	}
 	return nil

@@ -20,6 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
@@ -144,7 +145,11 @@ func (f *callFlags) target(ctx context.Context, g *globals, ref python.Reference
 	}
 	defer client.Close()
 	if ref.Protocol == "PYRONAME" {
-		group, err := client.Group(ctx, ref.Object)
+		var group failover.Group
+		err := lostname.Await(ctx, func() (err error) {
+			group, err = client.Group(ctx, ref.Object)
+			return err
+		})
 		return group, namingError(err, nodes)
 	}
 	uri, err := client.Resolve(ctx, python.URI{Protocol: ref.Protocol, Object: ref.Object})

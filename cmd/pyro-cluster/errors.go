@@ -135,7 +135,7 @@ var codes = []struct {
 	{naming.ErrAlreadyRegistered, exitFailed, "replace it with --force"},
 	{naming.ErrLocked, exitRefused, `see "pyro-cluster ns locks"`},
 	{naming.ErrOldNodes, exitFailed, ""},
-	{naming.ErrDisagreement, exitFailed, "if that is on purpose, join with --new-contract"},
+	{naming.ErrDisagreement, exitFailed, "if that is on purpose, join with --new-contract, or set " + newContractVariable + "=1"},
 	{events.ErrUnknownTopic, exitNotFound, `make it with "pyro-cluster events create"`},
 	{events.ErrUnknownSubscription, exitNotFound, `see "pyro-cluster events info"`},
 	{replicate.ErrUnknownObject, exitNotFound, `see "pyro-cluster replicate list"`},

@@ -57,6 +57,10 @@ func systemEnvironment() environment {
 
 const variablePrefix = "PCLUSTER_" // stock Pyro5 refuses to start when it sees an unknown PYRO_ variable
 
+// newContractVariable sets --new-contract of every command that has it, as it does for pc.serve and
+// naming.Serve.  A command's own variable comes first.
+const newContractVariable = variablePrefix + "NEW_CONTRACT"
+
 // variable returns the environment variable for a flag of cmd.  Global flags and those of server use
 // their own name.  The others are prefixed with their command, so that no variable has two meanings.
 func variable(cmd *cobra.Command, flag string) string {
@@ -174,6 +178,9 @@ func (st settingsLoader) load(cmd *cobra.Command) error {
 	var err error
 	flags.VisitAll(func(f *pflag.Flag) {
 		name := variable(cmd, f.Name)
+		if f.Name == "new-contract" && st.g.env.variables[name] == "" {
+			name = newContractVariable
+		}
 		value := strings.TrimRight(st.g.env.variables[name], "\r\n") // from a file with CRLF
 		// A context that was typed stands for the whole connection: variables that are meant for
 		// another cluster must not get into it.
@@ -434,6 +441,7 @@ func variables(cmd *cobra.Command) []string {
 	if cmd.HasParent() {
 		cmd.LocalNonPersistentFlags().VisitAll(add)
 	} else {
+		names = append(names, newContractVariable)
 		cmd.PersistentFlags().VisitAll(add)
 	}
 	for _, c := range cmd.Commands() {

@@ -47,6 +47,9 @@ func TestSettings(t *testing.T) {
 		{"Pyro's port", variables{"PYRO_NS_PORT": "5"}, "cluster leader", "ns localhost:5 PYRO_NS_PORT"},
 		{"ours beats Pyro's", variables{"PYRO_NS_HOST": "h", "PCLUSTER_NS": "v:1,w:2"}, "cluster leader", "ns v:1,w:2 PCLUSTER_NS"},
 		{"a command's own flags", variables{"PCLUSTER_CALL_SERIALIZER": "json", "PCLUSTER_SERIALIZER": "marshal"}, "call --ns x:1", "ns x:1 command line; serializer json PCLUSTER_CALL_SERIALIZER"},
+		{"one variable admits a contract", variables{"PCLUSTER_NEW_CONTRACT": "yes"}, "ns join --ns x:1", "new-contract true PCLUSTER_NEW_CONTRACT; ns x:1 command line"},
+		{"the command's own comes first", variables{"PCLUSTER_NEW_CONTRACT": "1", "PCLUSTER_SIDECAR_NEW_CONTRACT": "0"}, "sidecar --ns x:1",
+			"new-contract false PCLUSTER_SIDECAR_NEW_CONTRACT; ns x:1 command line"},
 		{"a node takes no context", variables{"PCLUSTER_DATA_DIR": "/d", "PCLUSTER_NS": "x", "PYRO_NS_PORT": "17"}, "server",
 			"data-dir /d PCLUSTER_DATA_DIR; http-port 20 --port; port 17 PYRO_NS_PORT; raft-port 19 --port; udp-port 0 --host"},
 		{"a file for a node", variables{"PCLUSTER_PORT": "8000"}, "server --config FILE --log-level warn",
@@ -104,6 +107,7 @@ func TestBadSettings(t *testing.T) {
 		{"", map[string]string{"PCLUSTER_TIMEOUT": "soon"}, home, "ns list", 2, `ns list: PCLUSTER_TIMEOUT is "soon": want a duration such as 500ms, 1.5s, 5m, 12h, 1d12h or 2w: correct it`},
 		{"", map[string]string{"PYRO_NS_PORT": "tcp://10.0.0.1:9090"}, home, "ns list", 2, `ns list: PYRO_NS_PORT is "tcp://10.0.0.1:9090": give a port from 1 to 65535, or unset it`},
 		{"", map[string]string{"PCLUSTER_NS_LIST_PREFIX": "a"}, home, "ns list --regex b", 2, `ns list: PCLUSTER_NS_LIST_PREFIX and --regex exclude each other: give one of them`},
+		{"", map[string]string{"PCLUSTER_NEW_CONTRACT": "perhaps"}, home, "ns join", 2, `ns join: PCLUSTER_NEW_CONTRACT is "perhaps": want true or false (or yes, no, on, off): correct it`},
 		{"", nil, home, "ns list --context prd", 4, `ns list: there is no context prd: did you mean "prod"?`},
 		{"", nil, home, "ns list --context prod --ns x:1", 2, `ns list: --context and --ns exclude each other: give one of them`},
 		{"", nil, home, "server --context prod", 2, `server: --context means nothing here: see "pyro-cluster server --help"`},
@@ -121,7 +125,7 @@ func TestBadSettings(t *testing.T) {
 			t.Errorf("%s, file %q, %v: exit %d, want %d\n got %s\nwant %s", c.args, c.file, c.vars, r.code, c.code, got, c.want)
 		}
 	}
-	r := cliIn(t, environment{variables: map[string]string{"PCLUSTER_N": "x", "PCLUSTER_DATADIR": "x", "PCLUSTER_XYZZY": ""}}, "", "config", "show", "version")
+	r := cliIn(t, environment{variables: map[string]string{"PCLUSTER_N": "x", "PCLUSTER_DATADIR": "x", "PCLUSTER_XYZZY": "", "PCLUSTER_NEW_CONTRACT": "1"}}, "", "config", "show", "version")
 	if want := "PCLUSTER_DATADIR sets nothing: did you mean \"DATA_DIR\"?\nPCLUSTER_N sets nothing: did you mean \"NS\"?\n" +
 		"PCLUSTER_XYZZY sets nothing: there is no such flag\n"; r.stderr != want {
 		t.Errorf("unknown variables: got %q, want %q", r.stderr, want)

@@ -77,7 +77,8 @@ func (f *sidecarFlags) check(cmd *cobra.Command, name string, uri python.URI) er
 		return usageError(fmt.Errorf("--state is %q", strings.Join(f.state, ",")), "name the method that returns the state and the one that sets it: --state get_state,set_state")
 	case len(f.state) == 0 && (f.overwrite || cmd.Flags().Changed("drain-timeout")):
 		return usageError(errors.New("--overwrite and --drain-timeout are for a replicated object"), "add --state, or leave them out")
-	case len(f.state) > 0 && f.newContract:
+	case len(f.state) > 0 && f.newContract && origin(cmd.Flags().Lookup("new-contract")) != newContractVariable:
+		// That variable may be set for a whole deployment, and no contract refuses a replica.
 		return usageError(errors.New("--new-contract is for groups that are not replicated"), "leave it out")
 	case f.drainTimeout <= 0:
 		return usageError(fmt.Errorf("--drain-timeout is %v", f.drainTimeout), "give a time above zero, such as 20s")

@@ -34,7 +34,7 @@ func (s *Server) entry(ctx context.Context, args *expose.Decoder, result *expose
 	}
 	f, revision, ok := s.find(v, name)
 	if !ok {
-		return unknownName(name)
+		return notFound(v, name)
 	}
 	result.Tuple(2 + len(f.tags))
 	result.String(f.uri)

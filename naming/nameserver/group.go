@@ -173,7 +173,7 @@ func (s *Server) group(v *fsm.View, name string) (fsm.Group, error) {
 	}
 	f, _, ok := s.find(v, name)
 	if !ok {
-		return fsm.Group{}, unknownName(name)
+		return fsm.Group{}, notFound(v, name)
 	}
 	e, registered := v.Entry(name)
 	if !registered && s.isEvents(name) {

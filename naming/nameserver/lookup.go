@@ -43,7 +43,13 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 	}
 	f, revision, ok := s.find(v, name)
 	if !ok {
-		return nil, unknownName(name)
+		if v, err = s.awaitLostName(ctx, v, name); err != nil {
+			return nil, err
+		}
+		f, revision, ok = s.find(v, name)
+	}
+	if !ok {
+		return nil, notFound(v, name)
 	}
 	uri, err := python.ParseURI(f.uri)
 	if err != nil {
