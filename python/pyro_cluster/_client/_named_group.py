@@ -12,6 +12,7 @@ from typing import Any
 from Pyro5 import errors
 from Pyro5.core import URI
 
+from .._codec._codes import may_return
 from .._errors import Closed
 from .._io._endpoint import Endpoint
 from .._io._runtime import log, reset_after_fork
@@ -28,6 +29,7 @@ _REFRESH_TIMEOUT = 0.3  # how long a call waits for a new list if it has an old 
 _MAX_POLLS = 8  # each takes a connection to a node, and a thread or task
 _MAX_AGE = 1.0  # of a list that no poll follows
 _OUTAGE_PAUSE = 3.0  # between such waits while no node answers
+_LOST_NAME_PAUSE = 0.25  # between lookups of a name that may return
 _STALE_LIMIT = 30.0  # a lower version that lasts this long is that of a restored backup, not of a lagging node
 
 
@@ -112,7 +114,7 @@ class NamedGroup(Group):
         if self._members:
             timeout = min(timeout / 2, _REFRESH_TIMEOUT * call.timeout_factor)
         try:
-            self._accept(await self._resolve(self.name, None, timeout))
+            self._accept(await self._await_name(timeout))
         except Closed:
             raise
         except errors.PyroError as error:
@@ -122,6 +124,26 @@ class NamedGroup(Group):
                 raise call.failure(self.name, f"the name could not be resolved ({error})") from error
             if isinstance(error, errors.CommunicationError):
                 self._directory.down_until = time.monotonic() + _OUTAGE_PAUSE
+
+    async def _await_name(self, timeout: float) -> dict[str, Any]:
+        """Fetch the list. Without an earlier one, wait for a name whose only server may just be busy."""
+        deadline = time.monotonic() + timeout
+        lost: errors.NamingError | None = None
+        while True:
+            try:
+                return await self._resolve(self.name, None, deadline - time.monotonic())
+            except errors.NamingError as error:
+                has_time = deadline - time.monotonic() > _LOST_NAME_PAUSE
+                if self._members or not may_return(error) or not has_time:
+                    raise
+                lost = error
+            except Closed:
+                raise
+            except errors.CommunicationError as error:
+                if lost is None:
+                    raise
+                raise lost from error  # the deadline has cut the last lookup short
+            await self.runtime.sleep(_LOST_NAME_PAUSE)
 
     async def _follow(self) -> None:
         try:

@@ -7,12 +7,14 @@ import enum
 from Pyro5.errors import PyroError
 
 ATTRIBUTE = "_pyroErrorCode"
+_MAY_RETURN = "_pyroMayReturn"
 
 
 class Code(str, enum.Enum):
     UNKNOWN_NAME = "unknown_name"
     LEASE_EXPIRED = "lease_expired"
     CONDITION_FAILED = "condition_failed"
+    CONTRACT_MISMATCH = "contract_mismatch"
     KEY_EXPIRED = "idempotency_key_expired"
     OVERLOADED = "overloaded"
     ACCESS_DENIED = "access_denied"
@@ -24,11 +26,17 @@ _PREFIXES = {
     "unknown name: ": Code.UNKNOWN_NAME,
     "the lease has ended: ": Code.LEASE_EXPIRED,
     "a condition does not hold: ": Code.CONDITION_FAILED,
+    "cannot join group: the contract differs from that of ": Code.CONTRACT_MISMATCH,
     "the idempotency key of the call has expired: ": Code.KEY_EXPIRED,
     "this call was answered before, and the answer is forgotten": Code.KEY_EXPIRED,
     "access denied": Code.ACCESS_DENIED,
     "this server requires TLS": Code.TLS_REQUIRED,
 }
+
+
+def may_return(error: BaseException) -> bool:
+    """Report whether a name is unknown only because its last server has just lost its lease."""
+    return vars(error).get(_MAY_RETURN) is True
 
 
 def code_of(error: BaseException) -> str | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import logging
+import os
 import threading
 import time
 from collections.abc import Callable
@@ -23,9 +24,21 @@ log = logging.getLogger("pyro_cluster.serve")
 
 _JOINING = "joining"
 _REPLICATOR = "Pyro.Replicator"
+_NEW_CONTRACT = "PCLUSTER_NEW_CONTRACT"
 _CHECK_TIMEOUT = 3.0
 _SHUTDOWN_WAIT = 1.0  # for steps that the expiry of the lease makes up for
 _FIRST_PAUSE = 0.05  # between checks while the server is not ready; doubles
+
+
+def new_contract_by_variable() -> bool:
+    """Report whether the environment admits another contract, which the code of an earlier version cannot ask for."""
+    value = os.environ.get(_NEW_CONTRACT, "")
+    word = value.strip().lower()
+    if word in ("true", "t", "yes", "y", "on", "1"):
+        return True
+    if word in ("false", "f", "no", "n", "off", "0", ""):
+        return False
+    raise ValueError(f"{_NEW_CONTRACT} is {value!r}: want true or false (or yes, no, on, off)")
 
 
 class Standing(NamedTuple):
@@ -59,6 +72,9 @@ class GroupMember:
                 )
                 return
             except Pyro5.errors.NamingError as error:
+                if code_of(error) == Code.CONTRACT_MISMATCH:
+                    advice = f"set {_NEW_CONTRACT}=1 or pass new_contract=True"
+                    error.args = (f"{error}: to deploy or roll back a change, {advice}",)
                 if code_of(error) != Code.CONDITION_FAILED:  # another member has joined at the same time
                     raise
 

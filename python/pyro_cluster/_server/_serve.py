@@ -12,6 +12,8 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Any
 
+import Pyro5
+
 from .._client import _aio_cluster
 from .._client._cluster import Cluster
 from .._client._core import DEFAULT_TIMEOUT
@@ -30,7 +32,7 @@ from ._daemon import MAX_CONNECTIONS, Daemon
 from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation
 from ._guard import Guard
-from ._registration import GroupMember, Membership, ReplicaMember, Role
+from ._registration import GroupMember, Membership, ReplicaMember, Role, new_contract_by_variable
 from ._replica import Replica
 from ._reporter import Reporter
 from ._runner import Runner
@@ -110,7 +112,8 @@ class Server:
     nodes. ``advertise`` is the ``host`` or ``host:port`` to publish instead. ``http_port`` serves ``/livez``,
     ``/readyz`` and ``/metrics``. A server that dies is removed after ``ttl`` seconds. Calls get ``drain_timeout`` seconds
     to end at shutdown. ``allow`` adds classes, functions and packages that a replicated state may contain.
-    ``new_contract`` joins a group whose members have other ``read_only`` and ``idempotent`` marks.
+    ``new_contract`` joins a group whose members have other ``read_only`` and ``idempotent`` marks,
+    and so does the variable ``PCLUSTER_NEW_CONTRACT=1``.
     ``tls`` is a server-side context to listen with, in place of the ``PCLUSTER_TLS`` files.
     ``acl`` enforces the cluster's ``call:`` rules.
     ``max_concurrency`` calls run at a time; others wait, or are refused if they would miss their deadline.
@@ -213,7 +216,10 @@ class Server:
             advertise,
             http_port,
         )
-        self._ttl, self._drain_timeout, self._new_contract = ttl, drain_timeout, new_contract
+        self._ttl, self._drain_timeout = ttl, drain_timeout
+        self._new_contract = new_contract_by_variable() or new_contract
+        if max_concurrency != 1 and not replicated:
+            _warn_of_multiplex(name)
         self._running: contextlib.ExitStack | None = None
         self._pid = 0  # of the process that started the server
 
@@ -323,6 +329,16 @@ class Server:
                 self.name,
                 self._drain_timeout,
             )
+
+
+def _warn_of_multiplex(name: str) -> None:
+    """Warn if stock Pyro5 would run one call at a time here, since the class may rely on that."""
+    if "multiplex" in (os.environ.get("PYRO_SERVERTYPE"), Pyro5.config.SERVERTYPE):
+        log.warning(
+            "%s: PYRO_SERVERTYPE=multiplex has no effect on this server, which runs calls concurrently: "
+            "pass max_concurrency=1 to run one at a time",
+            name,
+        )
 
 
 def _check_limit(option: str, limit: object, least: int = 1) -> None:
