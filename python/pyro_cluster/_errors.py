@@ -1,5 +1,9 @@
 """How a call can fail. Exceptions of the remote method are raised as they are."""
 
+from __future__ import annotations
+
+import types
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # Pyro5 has no type annotations
@@ -30,12 +34,37 @@ else:
     )
 
 
-class NotExecuted(CommunicationError):
-    """The call failed, and no server ran it. It is safe to make it again."""
+class _CallFailed(CommunicationError):
+    object: str | None = None
+    method: str | None = None
+    code: str | None = None
+    errors: Mapping[str, BaseException] = types.MappingProxyType({})
 
 
-class OutcomeUnknown(CommunicationError):
-    """The call was sent and no reply came. It may have run, or may still run."""
+class NotExecuted(_CallFailed):
+    """The call failed, and no server ran it. It is safe to make it again.
+
+    Example::
+
+        try:
+            shop.order("tea")
+        except pc.NotExecuted as error:
+            status = 429 if error.code == "overloaded" else 503
+
+    Attributes:
+        object: The name of the object, or None if the error is not about one call of a proxy.
+        method: The name of the method or the property, or None likewise.
+        code: ``"timeout"`` if the call's time ran out, ``"overloaded"`` if a queue refused it, or else the error code of
+            the last member, such as ``"access_denied"``. None if there is none, as after a broken connection.
+        errors: The last error of each member that was tried, by ``host:port``.
+    """
+
+
+class OutcomeUnknown(_CallFailed):
+    """The call was sent and no reply came. It may have run, or may still run.
+
+    It has the attributes of :class:`NotExecuted`.
+    """
 
 
 class Closed(NotExecuted):

@@ -121,7 +121,7 @@ def test_waiters_are_served_in_order(connect, shared_cluster, daemon):
         assert thing.entered.wait(BOUND)
         for i in range(5):
             pool.submit(proxy.echo, i)
-            until(lambda i=i: len(proxy._group._slots._waiting) > i)
+            until(lambda i=i: len(proxy._group.slots._waiting) > i)
         thing.proceed.set()
     assert order == [0, 1, 2, 3, 4, "held"]
 
@@ -130,7 +130,7 @@ def test_waiters_are_served_in_order(connect, shared_cluster, daemon):
 def test_an_interrupt_leaks_no_permit(shared_cluster, daemon, monkeypatch, step):
     with pc.connect(shared_cluster.address, timeout=BOUND, max_connections=1) as cluster:
         proxy = cluster.proxy(daemon.register(Thing()), Thing)
-        slots = proxy._group._slots
+        slots = proxy._group.slots
 
         def release(*_):
             monkeypatch.undo()
@@ -157,7 +157,7 @@ def test_oneway_calls_wait_for_a_busy_server(cluster, daemon, monkeypatch):
     thing.proceed.set()
     port = proxy.peer()
     monkeypatch.setattr("pyro_cluster._client._connection._TRUST_ONEWAY", 0)
-    monkeypatch.setattr("pyro_cluster._client._group.CONNECT_TIMEOUT", 0.05)
+    monkeypatch.setattr("pyro_cluster._client._connect.CONNECT_TIMEOUT", 0.05)
     handle = daemon.handleRequest
     daemon.handleRequest = lambda connection: (time.sleep(0.1), handle(connection))
     proxy.notify()

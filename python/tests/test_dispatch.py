@@ -282,14 +282,14 @@ def acquire(capacity, method, deadline):
 
 def test_a_stalled_queue_leaves_time_for_another_member():
     capacity = Capacity(1)
-    acquire(capacity, "hang", math.inf)
     with (
-        mock.patch("pyro_cluster._server._capacity._Waiter") as waiter,
+        mock.patch("pyro_cluster._server._capacity.threading") as threads,
         mock.patch("pyro_cluster._server._capacity.time") as clock,
     ):
-        decided = waiter().decided
-        decided.is_set.return_value = False
+        decided = threads.Event()
+        decided.is_set = lambda: decided.set.called
         clock.monotonic = lambda: sum(call.args[0] for call in decided.wait.call_args_list)
+        acquire(capacity, "hang", math.inf)
         with pytest.raises(Stalled):
             acquire(capacity, "other", 100)
         assert clock.monotonic() == 50

@@ -88,7 +88,7 @@ def test_each_address_of_a_name_is_a_server(connect, nodes, monkeypatch):
         return [entry for each in hosts for entry in real(each, *args, **kwargs)]
 
     monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
-    monkeypatch.setattr("pyro_cluster._client._group.CONNECT_TIMEOUT", 0.1)
+    monkeypatch.setattr("pyro_cluster._client._connect.CONNECT_TIMEOUT", 0.1)
     with socket.create_server(("127.0.0.2", port)), connect(f"nodes.test:{port}", timeout=BOUND) as cluster:
         assert cluster.proxy(f"PYRO:Pyro.Cluster@nodes.test:{port}").revision() == 0
 

@@ -9,8 +9,13 @@ from concurrent.futures import ThreadPoolExecutor
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._client import _group
+from pyro_cluster._client import _connect, _retries
 from things import BOUND, Repeatable, Thing, daemon_of, freeze, group_of, until
+
+
+def set_max_silence(monkeypatch, seconds):
+    for module in _connect, _retries:
+        monkeypatch.setattr(module, "MAX_SILENCE", seconds)
 
 
 @pytest.fixture
@@ -53,14 +58,14 @@ def test_a_block_outlasts_the_membership_of_its_server(cluster):
         with cluster.proxy("outlasted") as proxy:
             port = proxy.peer()
             cluster.register("outlasted", new)
-            until(lambda: str(proxy._group._members[0].uri) == new)
+            until(lambda: str(proxy._group.members[0].uri) == new)
             assert proxy.peer() == port
 
 
 @pytest.mark.parametrize("trust", [0, BOUND], ids=["ping", "call"])
 def test_a_block_waits_for_a_busy_server(block, monkeypatch, trust):
     proxy, own, other = block
-    monkeypatch.setattr(_group, "MAX_SILENCE", BOUND, raising=False)
+    set_max_silence(monkeypatch, BOUND)
     monkeypatch.setattr("pyro_cluster._client._connection._TRUST_IDLE", trust)
     freeze(own, proxy)
     threading.Timer(1.3, own.proceed.set).start()
@@ -69,7 +74,7 @@ def test_a_block_waits_for_a_busy_server(block, monkeypatch, trust):
 
 def test_a_block_leaves_a_silent_server(block, monkeypatch, caplog):
     proxy, own, other = block
-    monkeypatch.setattr(_group, "MAX_SILENCE", 0, raising=False)
+    set_max_silence(monkeypatch, 0)
     freeze(own, proxy)
     assert proxy.change() == len(other.runs) == 1
     assert "has lost its connection" in caplog.text

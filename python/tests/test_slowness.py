@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._client import _balancer, _core, _group, _named_group
+from pyro_cluster._client import _balancer, _connect, _core, _named_group
 from pyro_cluster._services import _subscribe
 from things import BOUND, Repeatable, Thing, daemon_of, freeze, group_of, until
 
@@ -26,11 +26,11 @@ def test_a_waiter_that_cannot_finish_is_refused(connect, shared_cluster, monkeyp
         pool.submit(proxy.hold)
         assert thing.entered.wait(BOUND)
         late = pool.submit(proxy.change)
-        until(lambda: proxy._group._slots._waiting)
+        until(lambda: proxy._group.slots._waiting)
         thing_takes = BOUND / 2
-        proxy._group._slots.observe("change", thing_takes, answered=True)
+        proxy._group.slots.admission.observe("change", thing_takes, time.monotonic())
         later = SimpleNamespace(monotonic=lambda: time.monotonic() + thing_takes)
-        monkeypatch.setattr("pyro_cluster._client._admission.time", later)
+        monkeypatch.setattr("pyro_cluster._client._slots.time", later)
         thing.proceed.set()
         assert isinstance(late.exception(), pc.NotExecuted)
         assert proxy.change() == 1
@@ -47,7 +47,7 @@ def test_an_event_that_cannot_finish_is_refused(connect, shared_cluster, monkeyp
         proceed.set()
 
     later = SimpleNamespace(monotonic=lambda: time.monotonic() + clock[0])
-    monkeypatch.setattr("pyro_cluster._client._admission.time", later)
+    monkeypatch.setattr("pyro_cluster._client._slots.time", later)
     monkeypatch.setattr("pyro_cluster._services._publish.time", later)
     monkeypatch.setattr("pyro_cluster._services._publish._MAX_IN_FLIGHT", 1)
     monkeypatch.setattr("pyro_cluster._services._publish.Publisher._submit", slow)
@@ -62,7 +62,7 @@ def test_slow_members_collect_no_calls(cluster, shared_cluster):
     with daemon_of(Thing()) as uri:
         proxy = cluster.proxy(group_of(shared_cluster, uri, uri.replace("@", "2@"), uri.replace("@", "3@")))
         proxy.echo(1)
-    members, rng = proxy._group._members, random.Random(1)
+    members, rng = proxy._group.members, random.Random(1)
     for load, member in enumerate(members):
         member.calls, member.ejected, member.fallback = set(range(load)), False, False
     assert {_balancer.pick(members, None, False, rng) for _ in range(100)} == {members[0]}
@@ -76,7 +76,7 @@ def test_a_cancellation_is_a_failure(shared_cluster):
             assert await asyncio.to_thread(thing.entered.wait, BOUND)
             call.cancel()
             await asyncio.wait([call])
-            assert proxy._group._members[0].failures._rate > 0
+            assert proxy._group.members[0].failures._rate > 0
 
     with daemon_of(thing := Thing()) as uri:
         asyncio.run(main())
@@ -87,7 +87,7 @@ def test_impatient_callers_leave_a_frozen_server(shared_cluster):
         async with await pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
             proxy = cluster.proxy(uri)
             deadline = time.monotonic() + BOUND / 2
-            while not proxy._group._members[0].ejected:
+            while not proxy._group.members[0].ejected:
                 assert time.monotonic() < deadline
                 with pytest.raises(asyncio.TimeoutError):
                     await asyncio.wait_for(proxy.echo(1), 0.1)
@@ -105,7 +105,7 @@ def test_a_large_request_fails_over(cluster, shared_cluster):
     with daemon_of(thing := Thing()) as frozen, daemon_of(Thing()) as other:
         proxy = cluster.proxy(group_of(shared_cluster, frozen, other), Echo, serializer="marshal", timeout=BOUND / 2)
         freeze(thing, proxy)
-        proxy._group._preferred = Pyro5.api.URI(frozen).location
+        proxy._group.policy.preferred = Pyro5.api.URI(frozen).location
         data = random.Random(1).randbytes(16 << 20)
         assert hash(proxy.echo(data)) == hash(data)
 
@@ -134,7 +134,7 @@ def test_a_lock_with_the_timeout_of_its_client(cluster, monkeypatch):
 
 
 def test_a_method_of_only_some_members(cluster, shared_cluster, monkeypatch):
-    monkeypatch.setattr(_group, "CONNECT_TIMEOUT", BOUND)
+    monkeypatch.setattr(_connect, "CONNECT_TIMEOUT", BOUND)
 
     @Pyro5.api.expose
     class Newer(Thing):
@@ -155,7 +155,7 @@ def test_each_address_of_a_registered_host_is_a_member(cluster, shared_cluster, 
     )
     with daemon_of(Thing()) as uri:
         proxy = cluster.proxy(group_of(shared_cluster, uri.replace("127.0.0.1", "localhost")))
-        until(lambda: proxy.echo(1) and len(proxy._group._members) == 2)
+        until(lambda: proxy.echo(1) and len(proxy._group.members) == 2)
 
 
 def test_asyncio_needs_no_default_executor(shared_cluster):
@@ -230,7 +230,7 @@ def test_a_call_leaves_the_old_address_of_a_host(cluster, shared_cluster, monkey
         del thing._pyroDaemon.validateHandshake  # probes pass
         # Another spelling stands in for another address.
         monkeypatch.setattr("pyro_cluster._io._dns._addresses_of", lambda _: ["127.1"])
-        proxy._group._preferred = Pyro5.api.URI(moved).location
+        proxy._group.policy.preferred = Pyro5.api.URI(moved).location
         assert proxy.change() == len(other.runs) == 1
 
 
@@ -244,9 +244,9 @@ def test_a_probe_allows_for_a_slow_handshake(cluster, monkeypatch):
         thing._pyroDaemon.validateHandshake = lambda *_: time.sleep(0.3)
         proxy = cluster.proxy(uri)
         proxy.echo(1)
-        (member,) = proxy._group._members
+        (member,) = proxy._group.members
         member._probe, member._next_probe, started = probe, 0, time.monotonic()
-        monkeypatch.setattr(member, "readmit", member.probe)  # so that it runs on the client's event loop
+        monkeypatch.setattr(proxy._group.policy, "note_result", lambda _: member.probe())  # on the client's event loop
         proxy.echo(1)
         until(lambda: deadlines)
         assert deadlines[0] >= started + 0.6

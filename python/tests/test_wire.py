@@ -9,7 +9,7 @@ import pytest
 from Pyro5 import protocol
 from Pyro5.api import current_context
 from Pyro5.errors import ProtocolError
-from pyro_cluster._codec._wire import HEADER_SIZE, Message, encode
+from pyro_cluster._codec._wire import HEADER_SIZE, Message, encode, encode_annotations
 
 
 @pytest.mark.parametrize("compression", [False, True])
@@ -23,7 +23,7 @@ def test_messages_are_those_of_pyro5(monkeypatch, compression):
         payload, seq = rng.randbytes(rng.randrange(200)), rng.randrange(1 << 16)
         fields = protocol.MSG_INVOKE, rng.choice([0, 1, 4, 8]), seq, rng.randrange(5), payload, annotations
 
-        data = encode(*fields, correlation)
+        data = encode(*fields[:-1], encode_annotations(annotations), correlation)
         assert data == protocol.SendingMessage(*fields).data
         message = Message(data)
         message.complete(data + b"the next message")

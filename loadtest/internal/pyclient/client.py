@@ -46,14 +46,19 @@ def trace_attempts(name: str) -> None:
         entry |= {"outcome": "ok" if oneway else "open", "seconds": time.monotonic() - entry["began"]}
         return oneway
 
-    def traced_conclude(self: Any, call: Any, attempt: Any) -> Any:
+    def traced_conclude(self: Any, call: Any, attempt: Any, *args: Any) -> Any:
         so_far = tries(self, call)
         entry = next((t for t in so_far if (t["location"], t["outcome"]) == (attempt.member.location, "open")), None)
         if entry is None:
-            return conclude(self, call, attempt)
+            return conclude(self, call, attempt, *args)
         entry |= {"outcome": "failed", "seconds": time.monotonic() - entry["began"]}
         so_far.sort(key=lambda t: t is entry)  # the attempt that decides the call comes last
-        result = conclude(self, call, attempt)
+        try:
+            result = conclude(self, call, attempt, *args)
+        except Exception as error:
+            if type(error).__name__ == "HandedBack":  # the search for an idle member is no retry
+                so_far.pop()
+            raise
         entry["outcome"] = "ok"
         return result
 

@@ -41,6 +41,7 @@ def connect(
     ``address`` lists nodes, as in ``"n1:9090,n2:9090"``. It, ``tls``, ``secret`` and ``timeout`` default to the
     variables and the context that the command line uses. ``timeout`` is the default for each call in
     seconds, retries included. ``max_connections`` bounds the calls in flight to each object; others wait.
+    If it is left out, the bound is 64 for each member, or 16 in all if one is a stock Pyro5 server.
     Each of the ``interceptors`` takes an :class:`Invocation`, and returns a context manager that surrounds a
     proxy's call with all its attempts.
     """
@@ -97,8 +98,8 @@ class Cluster:
     ) -> Any:
         """Return a proxy for a name or a PYRO URI. It connects when it is first used.
 
-        ``cls`` gives type checkers the methods, and its ``read_only`` and ``idempotent`` marks count even
-        if the server announces none. ``timeout`` bounds each call, retries included; ``math.inf`` means
+        ``cls`` gives type checkers the methods, and its ``read_only`` and ``idempotent`` marks count
+        at stock Pyro5 servers. ``timeout`` bounds each call, retries included; ``math.inf`` means
         no bound. ``serializer`` defaults to Pyro5's setting. ``handshake`` goes to the server's validator.
         """
         return Proxy(self._client, name, cls, timeout, serializer, handshake)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 import uuid
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from Pyro5 import errors, protocol, serializers
 
@@ -13,13 +13,19 @@ from .. import _contract
 from .._codec import _codes, _remote_exceptions, _values
 from .._codec._encoding import PACKED, ClientCodec
 from .._codec._values import Serializer
-from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode
-from .._io._runtime import RemoteStopIteration, Stream, is_deadline
+from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations
+from .._io._runtime import RemoteStopIteration, Stream
 from .._settings import _token
+
+if TYPE_CHECKING:
+    from ._call import Method
+    from ._route import Route
 
 # A firewall may forget a connection and tell nobody. After these seconds without a reply, ping before the next call.
 _TRUST_IDLE = 30.0
 _TRUST_ONEWAY = 1.0
+
+_NOT_A_RESULT = protocol.FLAGS_EXCEPTION | protocol.FLAGS_ITEMSTREAMRESULT
 
 
 class Refused(errors.CommunicationError):  # type: ignore[misc]
@@ -40,6 +46,12 @@ class Metadata:
         """The size of the largest request that the server takes. Only servers in Go have one."""
         self.heeds_deadlines = bool(self.max_request) or "PCDL" in annotations
         self.takes_call_ids = "PCCI" in annotations
+        self.hands_back = "PCHB" in annotations
+        self.is_own_server = self.sessionless
+        """Whether it is a server of this project, or a replicated object. A router may lead to a stock server."""
+        self.is_package = self.sessionless and not self.max_request
+        self.may_be_release_03 = "PCCT" in annotations and not self.sessionless and not self.max_request
+        self.routes: dict[Method, Route] = {}
 
 
 class Connection:
@@ -51,12 +63,14 @@ class Connection:
     def __init__(self, stream: Stream, serializer: Serializer, owner: Callable[[], object]) -> None:
         self.stream = stream
         self.serializer = serializer
+        self._serializer_id: int = serializer.serializer_id
         self.owner = owner
         """A weak reference to the member that made it."""
         self.ips: list[str] = []
         """The addresses that the server's host had when it was made."""
         self.pinned = False
         """Whether it belongs to a session, and not to the pool."""
+        self.is_closed = False
         self.trusted_until = 0.0
         self.idle_since = 0.0
         self.backlog_until = 0.0
@@ -72,7 +86,9 @@ class Connection:
         if token:
             annotations[_token.ANNOTATION] = token
         try:
-            await self.stream.send(self._encode(protocol.MSG_CONNECT, 0, payload, annotations, None), deadline)
+            await self.stream.send(
+                self._encode(protocol.MSG_CONNECT, payload, encode_annotations(annotations)), deadline
+            )
             reply = await self._read(deadline)
         except ConnectionError as error:
             if len(payload) <= MAX_HANDSHAKE_BYTES:
@@ -82,6 +98,7 @@ class Connection:
         try:
             answer = serializers.serializers_by_id[reply.serializer_id].loads(reply.data)
             if reply.type == protocol.MSG_CONNECTOK:
+                self.trusted_until = time.monotonic() + _TRUST_IDLE
                 self.metadata = Metadata(answer["meta"], reply.annotations)
                 replicated = "pc_set_state" in self.metadata.methods and self.metadata.max_request > 0
                 self.codec = ClientCodec(self.serializer, PACKED in reply.annotations, replicated)
@@ -92,54 +109,60 @@ class Connection:
         setattr(refused, _codes.ATTRIBUTE, bytes(reply.annotations.get("PCER", b"")).decode(errors="replace"))
         raise refused
 
+    async def identify_server(self, deadline: float) -> None:
+        """Tell a ``pc.serve`` of release 0.3, which has no session instances, from a stock server with contracts.
+
+        Their handshakes look alike. But only the stock server repeats its annotations in other replies.
+        """
+        try:
+            await self.send_ping(deadline)
+            pong = await self.receive(deadline, protocol.MSG_PING)
+        except BaseException:
+            self.close()
+            raise
+        self.metadata.sessionless = "PCCT" not in pong.annotations
+
     async def send_ping(self, deadline: float) -> None:
-        await self.stream.send(self._encode(protocol.MSG_PING, 0, b"ping", None, None), deadline)
+        await self.stream.send(self._encode(protocol.MSG_PING, b"ping"), deadline)
+
+    def _encode(self, kind: int, payload: bytes, annotations: bytes = b"") -> bytes:
+        self._sequence = self._sequence % 0xFFFE + 1  # 0xFFFF is reserved for the server
+        return encode(kind, 0, self._sequence, self._serializer_id, payload, annotations)
 
     def request(
-        self,
-        payload: bytes,
-        oneway: bool = False,
-        annotations: Mapping[str, bytes] | None = None,
-        correlation_id: uuid.UUID | None = None,
+        self, payload: bytes, oneway: bool = False, annotations: bytes = b"", correlation_id: uuid.UUID | None = None
     ) -> bytes:
         """Return the message for the next call. An exception leaves the connection usable."""
-        if limit := self.metadata.max_request:
-            size = len(payload) + sum(8 + len(value) for value in (annotations or {}).values())
-            if size > limit:
-                raise errors.MessageTooLargeError(f"the request has {size} bytes, and the server takes {limit}")
+        limit = self.metadata.max_request
+        if limit and (size := len(payload) + len(annotations)) > limit:
+            raise errors.MessageTooLargeError(f"the request has {size} bytes, and the server takes {limit}")
+        flags = 0
         if oneway:
-            now = time.monotonic()
+            now, flags = time.monotonic(), protocol.FLAGS_ONEWAY
             self.trusted_until, self.backlog_until = min(self.trusted_until, now + _TRUST_ONEWAY), now + _TRUST_IDLE
-        flags = protocol.FLAGS_ONEWAY if oneway else 0
-        return self._encode(protocol.MSG_INVOKE, flags, payload, annotations, correlation_id)
-
-    def _encode(
-        self,
-        kind: int,
-        flags: int,
-        payload: bytes,
-        annotations: Mapping[str, bytes] | None,
-        correlation_id: uuid.UUID | None,
-    ) -> bytes:
-        self._sequence = self._sequence % 0xFFFE + 1  # 0xFFFF is reserved for the server
+        sequence = self._sequence = self._sequence % 0xFFFE + 1
         correlation = correlation_id.bytes if correlation_id else b""
-        return encode(kind, flags, self._sequence, self.serializer.serializer_id, payload, annotations, correlation)
+        return encode(protocol.MSG_INVOKE, flags, sequence, self._serializer_id, payload, annotations, correlation)
 
-    async def begin(self, request: bytes) -> None:
+    def begin(self, request: bytes) -> None:
         """Send as much of a request as needs no waiting. receive() sends the rest."""
-        try:
-            await self.stream.send(request, 0.0)
-        except TimeoutError as error:
-            if not is_deadline(error):
-                raise
-            self._sending = True
+        self._sending = not self.stream.begin(request)
 
     async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
         """Return the reply to the last request."""
         if self._sending:
             await self.stream.send(b"", deadline)
             self._sending = False
-        reply = await self._read(deadline)
+
+        received = b"" if self._chunks else await self.stream.receive(deadline)
+        if len(received) >= HEADER_SIZE and (reply := Message(received)).size == len(received):
+            reply.complete(received)
+        else:
+            if received:
+                self._chunks.append(received)
+            reply = await self._read(deadline)
+        self.trusted_until = time.monotonic() + _TRUST_IDLE
+
         if reply.type != kind or reply.seq != self._sequence:
             raise errors.ProtocolError(
                 f"the reply has type {reply.type} and sequence number {reply.seq}, want {kind} and {self._sequence}"
@@ -147,6 +170,7 @@ class Connection:
         return reply
 
     async def _read(self, deadline: float) -> Message:
+        """Read a message that may come in pieces. After a timeout, the next call goes on with it."""
         chunks = self._chunks
         if not chunks:
             chunks.append(await self.stream.receive(deadline))
@@ -163,15 +187,16 @@ class Connection:
             received = b"".join(chunks)
         chunks.clear()
         message.complete(received)
-        self.trusted_until = time.monotonic() + _TRUST_IDLE
         return message
 
     def decode(self, reply: Message, typed: bool = False) -> Any:
         """Return the value or the exception in a reply."""
-        if reply.serializer_id != self.serializer.serializer_id:
+        if reply.serializer_id != self._serializer_id:
             raise errors.SerializeError(f"invalid serializer in response: {reply.serializer_id}")
-        if not reply.flags & protocol.FLAGS_EXCEPTION:
+        if not reply.flags & _NOT_A_RESULT:
             return self.codec.load_result(reply, typed)
+        if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT:
+            return None  # its exception is only a notice for clients that know no iterators
         exception = _remote_exceptions.load(self.serializer, bytes(reply.data))
         self.codec.check_unpacked(exception)
         if isinstance(exception, (errors.CommunicationError, errors.SecurityError)):
@@ -181,4 +206,5 @@ class Connection:
         return _values.explain(exception, "the server cannot read a value")
 
     def close(self) -> None:
+        self.is_closed = True
         self.stream.close()

@@ -16,7 +16,7 @@ from .._contract import Contract
 from .._interceptor import Interceptor, check_interceptors
 from .._io._runtime import Runtime
 from .._settings._config import Config
-from ._call import Call
+from ._call import Call, Method
 from ._direct_group import URIGroup
 from ._group import Group
 from ._member import Dialer
@@ -29,8 +29,13 @@ class _Default(float):
     """An argument that the caller has left out, so that a variable or a context may set it."""
 
 
+class _DefaultLimit(int):
+    """A limit that the caller has left out, so that it may rise for servers that take more."""
+
+
 DEFAULT_TIMEOUT: float = _Default(10.0)
-DEFAULT_MAX_CONNECTIONS = 16  # a stock Pyro5 server has 80 threads for all its clients, one for each connection
+# A stock Pyro5 server has 80 threads for all its clients, one for each connection.
+DEFAULT_MAX_CONNECTIONS: int = _DefaultLimit(16)
 
 _ATTEMPT_TIMEOUT = 1.0  # for one node
 _POLL_WAIT = 2.0
@@ -124,7 +129,7 @@ class Client:
         attempt: float | None,
         serializer: str | None,
     ) -> Any:
-        call = Call(method, args, {}, (self.timeout if timeout is None else timeout) + wait, contract)
+        call = Call(Method.of(method, args, contract), args, {}, (self.timeout if timeout is None else timeout) + wait)
         call.wait, call.attempt_timeout = wait, attempt or _ATTEMPT_TIMEOUT
         call.queued = not wait and attempt is None
         return await self.nodes.service(obj, serializer or "serpent").call(call)
@@ -171,8 +176,10 @@ class Client:
             codec,
             self.config.client_tls,
             handshake,
-            self._max_connections,
+            int(self._max_connections),
+            self._max_connections is DEFAULT_MAX_CONNECTIONS,
             self.config.secret,
+            lambda location: location in self.nodes,
         )
 
     async def _members(self, name: str, version: int | None, timeout: float | None) -> dict[str, Any]:

@@ -12,21 +12,20 @@ from .._io._endpoint import Endpoint
 from ._call import Call
 from ._group import Group
 from ._member import CONNECT_TIMEOUT, Dialer, Member
+from ._policy import ForNodes, Sticky
 
 
 class DirectGroup(Group):
     """One object at several endpoints. It stays with one for as long as that answers."""
 
-    _sticky = True
-
     def install(self, preferred: Sequence[Endpoint], fallback: Sequence[Endpoint] = ()) -> None:
-        known = {member.endpoint: member for member in self._members}
+        known = {member.endpoint: member for member in self.members}
         members = []
         for endpoint in (*preferred, *fallback):
             member = known.pop(endpoint, None) or Member.at(self.name, endpoint, self._dialer)
             member.fallback = endpoint in fallback
             members.append(member)
-        self._members = members
+        self.members = members
         for member in known.values():
             member.retire()
 
@@ -35,10 +34,10 @@ class NodeGroup(DirectGroup):
     """A service of the nodes."""
 
     def __init__(self, name: str, dialer: Dialer, on_failure: Callable[[], None]) -> None:
-        super().__init__(name, dialer)
+        super().__init__(name, dialer, ForNodes())
         self._on_failure = on_failure
 
-    def _suspect_list(self) -> None:
+    def suspect_list(self) -> None:
         self._on_failure()
 
 
@@ -46,12 +45,12 @@ class URIGroup(DirectGroup):
     """The servers behind the host name of a PYRO URI."""
 
     def __init__(self, uri: URI, dialer: Dialer) -> None:
-        super().__init__(uri.object, dialer)
-        self._members = [Member(uri, dialer)]
-        self._endpoint = self._members[0].endpoint
+        super().__init__(uri.object, dialer, Sticky())
+        self.members = [Member(uri, dialer)]
+        self._endpoint = self.members[0].endpoint
         self._stale = True
 
-    def _suspect_list(self) -> None:
+    def suspect_list(self) -> None:
         self._stale = True
 
     async def _refresh(self, call: Call) -> None:
@@ -60,6 +59,6 @@ class URIGroup(DirectGroup):
                 deadline = min(time.monotonic() + CONNECT_TIMEOUT * call.timeout_factor, call.deadline)
                 with contextlib.suppress(OSError):  # the attempt to connect reports it
                     self.install(await self._endpoint.expand(self.runtime, deadline))
-                    self._preferred = self._preferred or self._members[0].location
+                    self.policy.preferred = self.policy.preferred or self.members[0].location
         finally:
             self._stale = False  # only now, so that concurrent calls wait for the same answer

@@ -1,469 +1,379 @@
-"""Failover: the one retry loop, for the servers of an object and for the nodes alike."""
+"""The path of a call, for the servers of an object and for the nodes alike.
+
+A call takes a slot, and then makes attempts. Each attempt has three steps: get a connection (_connect.py), send the
+request (_route.py), and classify the reply (_outcome.py). If it brings no answer, _retries.py decides what follows.
+"""
 
 from __future__ import annotations
 
-import contextlib
-import os
-import random
 import time
-from collections.abc import Collection, Coroutine
-from typing import Any
+from collections.abc import Coroutine
+from typing import Any, NoReturn
 
-from Pyro5 import errors, protocol
+from Pyro5 import errors
 from Pyro5.callcontext import current_context
 
-from .._codec._codes import Code, code_of
+from .._codec._codes import Code
 from .._codec._encoding import NotUnpacked
 from .._codec._remote_exceptions import with_remote_traceback
-from .._contract import Contract
-from .._errors import Closed, is_unavailable
 from .._interceptor import Interceptor, Invocation, arguments, intercept
-from .._io._runtime import is_deadline, log, reset_after_fork
-from ._admission import Slots
-from ._attempt import Attempt, first_ended, needs_another
-from ._balancer import pick
-from ._call import DESCRIBE, Call, end_to_end
-from ._connection import Connection, Metadata, Refused
+from .._io._ids import fresh_id
+from .._io._runtime import log, reset_after_fork
+from . import _budget
+from ._attempt import Attempt, first_ended
+from ._call import DESCRIBE, TIMEOUT, Call, end_to_end
+from ._connect import from_pool, from_session, join_session
+from ._connection import Connection, Metadata
 from ._iterator import AsyncRemoteIterator
 from ._keys import Keys
-from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Dialer, Member, is_denial
-from ._session import MAX_SILENCE, Session
+from ._member import TRANSPORT_ERRORS, Dialer, Member
+from ._outcome import RAISED, RETURNED, Failed, HandedBack, Outcome, classify
+from ._policy import Policy
+from ._retries import Retries
+from ._route import Route, contract_for, is_offered
+from ._slots import Slots
 
-_MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
-_ROUND = 1.0  # seconds after which members are tried again while an attempt is open
-_MAX_PING_WAIT = 30.0
-_FREE_RESETS = 3  # a request that has ended more connections may be what crashes the servers
-
-
-class _Failed(Exception):
-    """An attempt failed, and another member may do better."""
-
-    def __init__(self, error: BaseException, *, sent: bool = False, repeatable: bool = True) -> None:
-        self.error, self.sent, self.repeatable = error, sent, repeatable
+CALLS_PER_OWN_SERVER = 64  # by default; a server of this project has no pool of threads that a few clients could fill
 
 
 class Group:
-    """Interchangeable servers of one object.
-
-    A call that surely did not run goes to the next member. One that may have run does so only if its
-    contract allows it. When all members have failed, the next round begins after a pause, until the
-    deadline. An attempt at a silent member stays open beside the next one, and the first reply wins.
-    A call of a session that has a connection uses only that, whether or not its server is still a member.
-    """
+    """Interchangeable servers of one object."""
 
     interceptors: tuple[Interceptor, ...] = ()
-    _sticky = False
 
-    def __init__(self, name: str, dialer: Dialer) -> None:
+    def __init__(self, name: str, dialer: Dialer, policy: Policy) -> None:
         self.name = name
+        self.policy = policy
+        self.members: list[Member] = []  # replaced, never changed
         self.metadata: Metadata | None = None  # of the member that was called last
-        self._dialer = dialer
         self.serializer_id: int = dialer.serializer.serializer_id
         self.runtime = dialer.runtime
-        self._members: list[Member] = []  # replaced, never changed
-        self._preferred: str | None = None  # a location
-        self._stale = False
         self.used = 0.0
+        self.calls = 0  # so far; threads may lose a count
+        self.retry_budget, self.hedge_budget = _budget.for_retries(), _budget.for_hedges()
+        self._dialer = dialer
+        self._stale = False
+        self._overruled: set[str] = set()  # the methods whose marks have had their warning
         self.after_fork()
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._slots = Slots(self.runtime, self._dialer.max_connections)
+        may_grow = self._dialer.has_default_limit and not self.policy.calls_nodes
+        self.slots = Slots(self.runtime, self._dialer.max_connections, self._most_calls if may_grow else None)
         self._keys = Keys()
-        self._random = random.Random()  # not the module's, which the application may have seeded
-        for member in self._members:
+        self.policy.random.seed()
+        for member in self.members:
             member.after_fork()
+
+    def _most_calls(self) -> int:
+        """Return the limit of calls in flight. It stays low until a handshake has shown what the servers are."""
+        known = [member.is_own_server for member in self.members if member.is_own_server is not None]
+        return CALLS_PER_OWN_SERVER * len(self.members) if known and all(known) else 0
 
     async def _refresh(self, call: Call) -> None:
         """Renew a list of members that is stale."""
 
-    def _suspect_list(self) -> None:
+    async def refresh_if_stale(self, call: Call) -> None:
+        if self._stale:
+            await self._refresh(call)
+
+    def suspect_list(self) -> None:
         """Note that a member has failed, perhaps because the list is out of date."""
 
     def call(self, call: Call) -> Coroutine[Any, Any, Any]:
         """Return the result of the call, or raise the method's exception, NotExecuted or OutcomeUnknown."""
-        return self._intercept(call) if self.interceptors and call.method != DESCRIBE else self._call(call)
+        return self._intercept(call) if self.interceptors and call.method.request != DESCRIBE else self._call(call)
 
     async def _intercept(self, call: Call) -> Any:
-        invocation = Invocation(self.name, call.name, arguments(call.method, call.args), call.kwargs, call.annotations)
-        with intercept(self.interceptors, invocation):
+        args = arguments(call.method.request, call.args)
+        with intercept(self.interceptors, Invocation(self.name, call.name, args, call.kwargs, call.annotations)):
             return await self._call(call)
 
     async def _call(self, call: Call) -> Any:
-        self.used = started = time.monotonic()
-        call.deadline = started + call.timeout
+        self.used = call.started = time.monotonic()
+        self.calls += 1
+        call.deadline = call.started + call.timeout
         try:
             if call.session:
-                call.session.join(call)
-                if call.session.member:
-                    await self._take_turn(call, call.session)
-            await self._admit(call, started)
-            result = await self._retry(call, started)
+                await join_session(self, call, call.session)
+            if call.queued and not self.slots.enqueue(call):
+                await self._wait_for_slot(call)
+            result = await self._make_attempts(call)
             self._finish(call)  # not in a finally clause, where Ctrl-C could skip it
         except BaseException:
             self._finish(call)
             for attempt in call.attempts:
-                self._count_failure(attempt)
-                self._abandon(call, attempt.member)
+                self.policy.note_failure(attempt, self.members)
+                self.note_cancellation(call, attempt.member)
             raise
         return result
 
-    def _abandon(self, call: Call, member: Member) -> None:
-        """Check a member at which a call was cancelled. The caller's own timeout may be shorter than all of ours."""
-        member.probe()
-        if call.attempt_timeout is not None and not call.wait and self._preferred == member.location:
-            self._preferred = None  # a node that is cut off from the others passes its probes
-
-    async def _take_turn(self, call: Call, session: Session) -> None:
-        if not await session.take_turn(call, call.deadline):
-            raise call.failure(self.name, "other calls of its with block had the connection until the timeout")
-
-    async def _requeue(self, call: Call, session: Session, started: float) -> None:
-        """Wait behind a call that has connected the session meanwhile, and that may need the slot."""
-        self._slots.release(call)
-        with contextlib.suppress(Closed):  # the retry loop reports it
-            await self._take_turn(call, session)
-            await self._admit(call, started)
-
-    async def _admit(self, call: Call, started: float) -> None:
-        deadline = call.deadline
-        if self.metadata and call.name in self.metadata.time_limits:
-            deadline = min(deadline, started + self.metadata.time_limits[call.name])
-        if call.queued and not await self._slots.admit(call, call.name, deadline):
-            busy = f"all {self._dialer.max_connections} connections (max_connections) were busy"
-            raise call.failure(self.name, f"{busy} for {time.monotonic() - started:.3g} s")
-
     def _finish(self, call: Call) -> None:
-        for attempt in call.attempts:
-            attempt.connection.close()  # its reply must not reach the next call
-            attempt.member.calls.discard(call)
-        self._slots.release(call)
+        if call.attempts:
+            call.close_attempts()
+        self.slots.release(call)
         if call.session:
             call.session.leave(call)
         if call.key is not None:
             call.key.finish()
 
-    async def _retry(self, call: Call, started: float) -> Any:
+    def note_cancellation(self, call: Call, member: Member) -> None:
+        """Check a member at which a call was cancelled. The caller's own timeout may be shorter than all of ours."""
+        member.probe()
+        if call.attempt_timeout is not None and not call.wait and self.policy.preferred == member.location:
+            self.policy.preferred = None  # a node that is cut off from the others passes its probes
+
+    async def take_slot(self, call: Call) -> None:
+        """Take a slot again, after the call has given up its first one."""
+        if call.queued and not self.slots.enqueue(call):
+            await self._wait_for_slot(call)
+
+    async def _wait_for_slot(self, call: Call) -> None:
+        deadline = call.deadline
+        if self.metadata and call.name in self.metadata.time_limits:
+            deadline = min(deadline, call.started + self.metadata.time_limits[call.name])
+        if await self.slots.wait_in_queue(call, call.name, deadline):
+            return
+        now = time.monotonic()
+        reason = (
+            f"all {self.slots.permits} connections (max_connections) were busy for {now - call.started:.3g} s, "
+            f"which leaves too little of its timeout of {deadline - call.started:.3g} s"
+        )
+        raise call.failure(self.name, reason, TIMEOUT if now >= deadline else Code.OVERLOADED)
+
+    async def _make_attempts(self, call: Call) -> Any:
+        retries, member = None, None
         if self._stale:
-            await self._refresh(call)
-        tried: list[Member] = []
-        attempts, resets = call.attempts, 0
-        while not self.runtime.closed:
+            await self._refresh(call)  # it may use up the time, which the retries check
+        elif call.session is None and not self.runtime.closed:
+            member = self.members[0] if len(self.members) == 1 else self.policy.pick(self.members)
+
+        while True:
             ended = None
-            if attempts:
-                ended = await first_ended(attempts)
-                member = ended.member if ended else self._pick_another(call, tried)
-            elif time.monotonic() >= call.deadline:
-                raise call.failure(self.name, f"no reply within {call.deadline - started:.3g} s")
-            elif (member := self._pick(call, tried)) is None:
-                await self._next_round(call, tried, started)
-            if member is None:
-                continue
             try:
-                if ended:
-                    return self._conclude(call, ended)
-                if metadata := await self._send(call, member, started):
-                    return metadata if call.method == DESCRIBE else None
-                continue
+                if member is not None and (metadata := await self._send(call, member)):
+                    return metadata if call.method.request == DESCRIBE else None
+                if call.attempts and (ended := await first_ended(call.attempts)):
+                    member = ended.member
+                    return self._conclude(call, ended, retries)
+            except Failed as failed:
+                assert member is not None
+                retries = retries or Retries(self, call)
+                await retries.note_failure(member, ended, failed)
+            except HandedBack as handed_back:
+                assert member is not None
+                call.waits = {**call.waits, member: handed_back.wait}
             except NotUnpacked as refusal:
                 if not call.may_pack:
                     raise refusal.error from None
                 call.start_over()
-                continue
-            except _Failed as failed:
-                error, sent, repeatable = failed.error, failed.sent, failed.repeatable
-            tried.append(member)
-            call.failed_at = time.monotonic()
-            if not _is_overload(error) and not isinstance(error, AttributeError):
-                member.eject(error)
-                self._suspect_list()
-                if ended and sent:
-                    self._count_failure(ended)
-                elif ended and ended.connection.pinned:
-                    ended.connection.close()  # the server no longer serves the object
-            if sent or call.failed_at < call.deadline or member.location not in call.errors:
-                call.errors[member.location] = error  # unless the deadline cut the attempt short
-            call.maybe_ran |= sent
-            if not repeatable:
-                raise call.failure(self.name, "it got no result, and is not declared read-only or idempotent")
-            if sent and isinstance(error, ConnectionError) and (resets := resets + 1) >= _FREE_RESETS:
-                await self._pause(call, _MAX_PAUSE * 2 ** min(resets - _FREE_RESETS + 1, 7))
-        call.maybe_ran |= bool(attempts)
-        if call.maybe_ran and call.declared is not Contract.READ_ONLY:
-            raise call.failure(self.name, str(Closed()))
-        raise Closed
+            retries = retries or Retries(self, call)
+            member = await retries.next_member()
 
-    async def _next_round(self, call: Call, tried: list[Member], started: float) -> None:
-        if tried and all(is_denial(call.errors[each.location]) for each in tried):
-            raise call.failure(self.name, "no server admits this client")
-        if not call.maybe_ran and any(_is_overload(call.errors[each.location]) for each in tried):
-            raise call.failure(self.name, "the object is overloaded")
-        # A server that is out of threads gets one back when a session ends, whose calls need slots for that.
-        refused = any(isinstance(call.errors[each.location], Refused) for each in tried)
-        tried.clear()
-        call.rounds += 1
-        if refused:
-            self._slots.release(call)
-        await self._pause(call, min(_MIN_PAUSE * 2 ** min(call.rounds, 10), _MAX_PAUSE))
-        if refused:
-            with contextlib.suppress(Closed):  # the retry loop reports it
-                await self._admit(call, started)
-        if self._stale:
-            with contextlib.suppress(Closed):  # the retry loop reports it
-                await self._refresh(call)
-
-    async def _pause(self, call: Call, seconds: float) -> None:
-        try:
-            await self.runtime.sleep(min(seconds * self._random.uniform(0.5, 1), call.deadline - time.monotonic()))
-        except Closed:
-            return  # the retry loop reports it, with the outcome so far
-
-    def _pick(self, call: Call, tried: Collection[Member]) -> Member | None:
-        if session := call.session:
-            if session.has_turn(call):
-                session.drop_if_broken()
-            if member := session.member:
-                return None if member in tried else member
-        members = self._members
-        if len(members) == 1:
-            return None if members[0] in tried else members[0]
-        untried = [member for member in members if member not in tried] if tried else members
-        return pick(untried, self._preferred, self._sticky, self._random)
-
-    def _pick_another(self, call: Call, tried: list[Member]) -> Member | None:
-        """Return a member that should get the call too, because those that have it are silent."""
-        if call.attempt_timeout is not None or not needs_another(call.attempts, self._members):
-            return None
-        if tried and time.monotonic() - call.failed_at >= _ROUND:
-            tried.clear()
-            call.rounds += 1
-        silent = [member for member in self._members if member.ejected]
-        for member in silent:
-            member.probe()
-        if pinned := next((attempt for attempt in call.attempts if attempt.connection.pinned), None):
-            silence = time.monotonic() - max(pinned.sent, pinned.member.silent_since)
-            if silence >= MAX_SILENCE and len(silent) < len(self._members):
-                pinned.deadline = 0.0  # it times out, and the call fails over
-            return None
-        call.maybe_ran = True
-        return self._pick(call, [*tried, *silent, *(attempt.member for attempt in call.attempts)])
-
-    async def _connect(self, call: Call, member: Member, idle: Connection | None) -> Connection:
-        """Return the idle connection after a check, or a new one."""
+    async def _send(self, call: Call, member: Member) -> Metadata | None:
+        """Add an attempt to the call. If it needs no reply, return the member's metadata instead."""
         now = time.monotonic()
-        factor = call.timeout_factor
-        if call.rounds and not self._sticky and all(map(is_deadline, call.errors.values())):
-            factor *= 2 * len(self._members) - 1  # all are slow, and short rounds over many would use up the time
-        limit = min(now + max(CONNECT_TIMEOUT * factor, member.connect_allowance), call.deadline)
-        if idle is None:
-            return await member.connect(limit)
-        if member.ejected or now > idle.trusted_until:
-            if_alive = limit
-            if now < idle.backlog_until or idle.pinned:
-                # A new connection would escape the backpressure on one-way calls, or lose the session.
-                if_alive = now + min((call.deadline - now) / 2, _MAX_PING_WAIT)
-            if_silent = min(now + MAX_SILENCE, call.deadline) if idle.pinned else limit
-            await member.ping(idle, max(if_silent, if_alive) if len(self._members) == 1 else if_silent, if_alive)
-        if call.is_offered(idle.metadata) or (call.method == DESCRIBE and call.name.startswith("__")):
-            return idle
-        try:  # the object may have gained the method since the handshake
-            fresh = await member.connect(min(time.monotonic() + limit - now, call.deadline))
-        except BaseException as error:
-            if idle.pinned and isinstance(error, TRANSPORT_ERRORS):
-                return idle
-            member.release(idle)
-            raise
-        if call.session is None and call.is_offered(fresh.metadata):
-            idle.close()
-            member.close_idle()
-            return fresh
-        fresh.close()
-        idle.metadata = fresh.metadata
-        return idle
-
-    async def _send(self, call: Call, member: Member, started: float) -> Metadata | None:
-        """Add an attempt to the call, or wait for its turn. If it needs no reply, return the member's metadata."""
-        session = call.session
-        if session is None or session.member is None:
-            connection = member.take(sessionless=session is not None)
-        elif session.has_turn(call):
-            connection = session.connection
-        else:
-            await self._requeue(call, session, started)
-            return None
-        attempt, reusable = None, True
+        connection, is_sent, has_attempt = None, False, False
         try:
             member.calls.add(call)
-            now = time.monotonic()
-            if (
-                connection is None
-                or member.ejected
-                or now > connection.trusted_until
-                or not call.is_offered(connection.metadata)
-            ):
+            route = None
+            if call.session is None and (connection := member.take(now)):
+                needs_check = member.ejected or now > connection.trusted_until
+                route = None if needs_check else connection.metadata.routes.get(call.method)
+            if route is None:
                 idle, connection = connection, None
-                try:
-                    connection = await self._connect(call, member, idle)
-                except TRANSPORT_ERRORS as error:
-                    raise _Failed(error) from None
-                except BaseException:
-                    self._abandon(call, member)
-                    raise
-                now, self.metadata = time.monotonic(), connection.metadata
-                reusable = session is None or connection.pinned or connection.metadata.sessionless
-                if not call.is_offered(connection.metadata):
-                    missing = f"remote object '{self.name}' has no exposed attribute or method '{call.name}'"
-                    if not connection.pinned and self._may_offer(call, member):
-                        raise _Failed(AttributeError(missing))
-                    raise self._rejection(call, member, AttributeError(missing))
-            metadata = self.metadata = connection.metadata
-            contract = call.contract(metadata)
-            if call.maybe_ran and not contract:
-                raise _Failed(errors.ProtocolError("this server does not allow the call to be repeated"))
-            if session and metadata.sessionless:
-                session.end_turn(call)
-            elif session and not connection.pinned:
-                if not await session.take_turn(call, now) or session.member:
-                    connection.close()
-                    await self._requeue(call, session, started)
+                connection = await self._connect(call, member, idle)
+                if connection is None:
                     return None
-                session.member, session.connection = member, connection
-                connection.pinned = reusable = True
-            if call.method == DESCRIBE:
-                return metadata
+                route, now = self._route(call, member, connection), time.monotonic()
+            assert connection is not None
+            self.metadata = connection.metadata
+            if call.method.request == DESCRIBE:
+                return self.metadata
 
-            oneway = call.method in metadata.oneway
-            if contract is Contract.NUMBERED and not oneway and call.key is None:
-                call.key = self._keys.next()
-                call.annotations["PCSQ"] = call.key.annotation
-            elif contract and call.key is None and not call.id:
-                call.id = os.urandom(16)
-            if call.name in metadata.time_limits:
-                call.deadline = min(call.deadline, started + metadata.time_limits[call.name])
-            limit = call.deadline
-            if call.attempt_timeout is not None:
-                limit = min(limit, now + call.wait + call.attempt_timeout * call.timeout_factor)
+            request, limit = self._request(call, member, connection, route, now)
+            is_sent = True
             try:
-                request = call.request(connection, member.object_id, oneway, limit)
-            except errors.ProtocolError as error:
-                raise self._rejection(call, member, error) from None
-
-            repeatable = bool(contract) and not (oneway and contract is Contract.NUMBERED)
-            reusable = False
-            try:
-                await (connection.stream.send(request, limit) if oneway else connection.begin(request))
+                if route.oneway:
+                    await connection.stream.send(request, limit)
+                else:
+                    connection.begin(request)
             except TRANSPORT_ERRORS as error:
-                raise _Failed(error, sent=True, repeatable=repeatable) from None
-            if oneway:
-                reusable = True
-                return metadata
-            attempt = Attempt(member, connection, repeatable, now, limit)
-            call.attempts.append(attempt)
+                raise Failed(error, may_have_run=True, repeatable=route.repeatable) from None
+            if route.oneway:
+                is_sent = False  # nothing is left of it on the connection
+                return connection.metadata
+            call.attempts.append(Attempt(member, connection, route.repeatable, now, limit))
+            has_attempt = True
             return None
         finally:
-            if attempt is None:
-                member.calls.discard(call)
-                if connection is not None and reusable:
-                    member.release(connection)
-                elif connection is not None:
-                    connection.close()
+            if not has_attempt:
+                self._give_up(call, member, connection, is_reusable=not is_sent)
 
-    def _may_offer(self, call: Call, lacking: Member) -> bool:
+    def _give_up(self, call: Call, member: Member, connection: Connection | None, is_reusable: bool) -> None:
+        member.calls.discard(call)
+        if connection is not None and is_reusable:
+            member.release(connection)
+        elif connection is not None:
+            connection.close()
+
+    async def _connect(self, call: Call, member: Member, idle: Connection | None) -> Connection | None:
+        if call.session is None:
+            return await from_pool(self, call, member, idle)
+        return await from_session(self, call, member, call.session)
+
+    def _route(self, call: Call, member: Member, connection: Connection) -> Route:
+        """Work out how the calls of a method go over a connection."""
+        method, metadata = call.method, connection.metadata
+        if route := metadata.routes.get(method):
+            return route
+        self.metadata = metadata
+        member.is_own_server = metadata.is_own_server
+        self.slots.resize()
+
+        if not is_offered(method, metadata):
+            missing = AttributeError(f"remote object '{self.name}' has no exposed attribute or method '{call.name}'")
+            if not connection.pinned and self._others_may_offer(call, member):
+                raise Failed(missing)
+            self._reject(call, member, missing)
+
+        contract = contract_for(method, metadata, self._server_decides(member, metadata))
+        if method.declared and not contract and method.name not in self._overruled:
+            self._overruled.add(method.name)
+            log.warning(
+                "%s.%s is marked %s in this client's class, but not at %s. The server decides, so it is not repeated",
+                *(self.name, method.name, method.declared.name.lower(), member.uri),
+            )
+        route = metadata.routes[method] = Route(method, metadata, member.object_id, contract)
+        return route
+
+    def _server_decides(self, member: Member, metadata: Metadata) -> bool:
+        """Report whether a server announces all its contracts. A node may only forward the calls to a stock server."""
+        if self.policy.calls_nodes:
+            return False
+        is_go_server = metadata.max_request > 0 and not self._dialer.is_node(member.uri.location)
+        return metadata.sessionless or is_go_server
+
+    def _others_may_offer(self, call: Call, lacking: Member) -> bool:
         """Report whether another member may have the method, as during a rolling upgrade."""
-        if self._sticky or call.name.startswith("__"):
+        if not self.policy.spreads_calls or call.name.startswith("__"):
             return False
         return any(
             not (member is lacking or member.ejected or member.fallback or member.location in call.errors)
-            for member in self._members
+            for member in self.members
         )
 
-    def _conclude(self, call: Call, attempt: Attempt) -> Any:
+    def _request(
+        self, call: Call, member: Member, connection: Connection, route: Route, now: float
+    ) -> tuple[bytes, float]:
+        """Return the message for an attempt, and when the attempt times out."""
+        if route.contract:
+            self._identify(call, route)
+        elif call.maybe_ran:
+            raise Failed(errors.ProtocolError("this server does not allow the call to be repeated"))
+
+        if route.time_limit is not None:
+            call.deadline = min(call.deadline, call.started + route.time_limit)
+        limit = call.deadline
+        if call.attempt_timeout is not None:
+            limit = min(limit, now + call.wait + call.attempt_timeout * call.timeout_factor)
+
+        hand_back = route.hands_back and not connection.pinned and self._may_go_elsewhere(call, member)
+        try:
+            return route.request(call, connection, limit, hand_back), limit
+        except errors.ProtocolError as error:
+            self._reject(call, member, error)
+
+    def _identify(self, call: Call, route: Route) -> None:
+        """Give a call that may be sent again what lets the servers recognize it."""
+        if call.key is not None:
+            return
+        if route.is_numbered:
+            call.key = self._keys.next()
+            call.annotations["PCSQ"] = call.key.annotation
+        elif not call.id:
+            call.id = fresh_id()
+
+    def _may_go_elsewhere(self, call: Call, member: Member) -> bool:
+        """Report whether a member should hand the call back if it is busy. Each is asked once, the last one too."""
+        if member in call.waits or not self.policy.spreads_calls:
+            return False
+        return any(each is not member and each.is_healthy for each in self.members)
+
+    def _conclude(self, call: Call, attempt: Attempt, retries: Retries | None) -> Any:
         """Return the result of an attempt that has ended, and give up its connection."""
         member, connection = attempt.member, attempt.connection
         member.calls.discard(call)
         call.attempts.remove(attempt)
-        self._slots.observe(call.name, time.monotonic() - attempt.sent, attempt.error is None)
         if attempt.error is not None:
             connection.close()
-            raise _Failed(attempt.error, sent=True, repeatable=attempt.repeatable)
-        reply = attempt.reply
-        if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT and (stream := reply.annotations.get("STRM")):
-            self._answered(call, attempt, raised=False)
-            return AsyncRemoteIterator(member, connection, call.session, bytes(stream).decode(), call.timeout)
-        try:
-            return self._result(call, attempt)
-        finally:
-            member.release(connection)
+            self.slots.observe_failure(call.name, time.monotonic() - attempt.sent)
+            raise Failed(attempt.error, may_have_run=True, repeatable=attempt.repeatable)
 
-    def _result(self, call: Call, attempt: Attempt) -> Any:
-        member, reply = attempt.member, attempt.reply
-        annotations = reply.annotations
-        if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT:
-            raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
-        value = attempt.connection.decode(reply, call.typed)
-        raised = reply.flags & protocol.FLAGS_EXCEPTION
-        if raised:
-            if code_of(value) == Code.KEY_EXPIRED:
-                call.maybe_ran = True
-                raise self._rejection(call, member, value)
-            lost = is_unavailable(value)
-            if "PCNX" in annotations or _is_unknown_object(value):
-                if lost or isinstance(value, (errors.DaemonError, TimeoutError)):
-                    raise _Failed(value)
-                raise self._rejection(call, member, value)
-            if lost or "PCDL" in annotations:
-                raise _Failed(value, sent=True, repeatable=attempt.repeatable)
-        self._answered(call, attempt, raised)
-        if "PCLD" in annotations:
-            leader = bytes(annotations["PCLD"]).decode(errors="replace")
-            if not self._sticky:  # its host name may have several addresses
-                named = (each.location for each in self._members if each.uri.location == leader and not each.ejected)
-                self._preferred = next(named, leader)
-            elif any(each.location == leader and not each.fallback for each in self._members):
-                self._preferred = leader
-        current_context.response_annotations = end_to_end(annotations) if annotations else {}
-        if raised:
+        reply, keeps_connection = attempt.reply, False
+        try:
+            value = connection.decode(reply, call.typed)
+            outcome = classify(reply.flags, reply.annotations, value)
+            if outcome is RETURNED:
+                self.policy.note_result(attempt)
+            elif outcome is RAISED:
+                self.policy.note_exception(attempt, self.members)
+            elif outcome is Outcome.ITERATOR:
+                value, keeps_connection = self._iterator(call, attempt), True
+            else:
+                self._fail(call, attempt, outcome, value)
+            self._note_answer(call, attempt, retries)
+        finally:
+            if not keeps_connection:
+                member.release(connection)
+        if outcome is RAISED:
             raise with_remote_traceback(value, member.location)
         return value
 
-    def _answered(self, call: Call, attempt: Attempt, raised: bool) -> None:
-        attempt.member.readmit()
-        if self._sticky:
-            self._preferred = attempt.member.location
-        elif raised:
-            self._count_failure(attempt)
-        else:
-            attempt.member.failures.succeed(attempt.sent)
-        for other in call.attempts:
-            if other.sent < attempt.sent:
-                self._count_failure(other)
+    def _iterator(self, call: Call, attempt: Attempt) -> AsyncRemoteIterator:
+        stream = attempt.reply.annotations.pop("STRM", None)
+        if not stream:
+            raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
+        self.policy.note_result(attempt)
+        return AsyncRemoteIterator(
+            attempt.member, attempt.connection, call.session, bytes(stream).decode(), call.timeout
+        )
 
-    def _count_failure(self, attempt: Attempt) -> None:
-        if self._sticky:
-            return
-        failures = attempt.member.failures
-        was_outlier = failures.outlier
-        failures.fail(attempt.sent, (member.failures for member in self._members))
-        if failures.outlier and not was_outlier:
-            log.warning("%s fails far more often than the other members, and gets few calls", attempt.member.uri)
+    def _note_answer(self, call: Call, attempt: Attempt, retries: Retries | None) -> None:
+        now = time.monotonic()
+        self.slots.admission.observe(call.method.name, now - attempt.sent, now)
+        if attempt.member.ejected:
+            attempt.member.readmit()
+        if retries is not None:
+            retries.note_answer()
+            for other in call.attempts:
+                if other.sent < attempt.sent:
+                    self.policy.note_failure(other, self.members)
 
-    def _rejection(self, call: Call, member: Member, error: Exception) -> Exception:
-        """Return the exception for a request that no member would take. An earlier attempt may have run, though."""
+        annotations = attempt.reply.annotations
+        if "PCLD" in annotations:
+            self.policy.note_leader(bytes(annotations["PCLD"]).decode(errors="replace"), self.members)
+        current_context.response_annotations = end_to_end(annotations) if annotations else {}
+
+    def _fail(self, call: Call, attempt: Attempt, outcome: Outcome, error: Exception) -> NoReturn:
+        """End an attempt whose reply is no answer of the method."""
+        match outcome:
+            case Outcome.HANDED_BACK:
+                attempt.member.readmit()
+                raise HandedBack(int.from_bytes(attempt.reply.annotations["PCHB"], "big") / 1000)
+            case Outcome.BUSY | Outcome.UNAVAILABLE:
+                raise Failed(error)
+            case Outcome.UNKNOWN:
+                raise Failed(error, may_have_run=True, repeatable=attempt.repeatable)
+            case Outcome.KEY_EXPIRED:
+                call.maybe_ran = True
+        self._reject(call, attempt.member, error)
+
+    def _reject(self, call: Call, member: Member, error: Exception) -> NoReturn:
+        """End a call that no member would take. An earlier attempt may have run, though, or may still be answered."""
         if call.attempts:
-            return _Failed(error)
+            raise Failed(error) from None
         if not call.maybe_ran:
-            return error
-        call.errors[member.location] = error
-        return call.failure(self.name, "its repetition was rejected")
-
-
-def _is_overload(error: BaseException) -> bool:
-    return code_of(error) == Code.OVERLOADED
-
-
-def _is_unknown_object(error: BaseException) -> bool:
-    """Report whether a stock daemon says that it lacks the object, and not that a call made by the method did."""
-    if not isinstance(error, errors.DaemonError) or error.args != ("unknown object",):
-        return False
-    traceback = "".join(getattr(error, "_pyroTraceback", None) or ())
-    return traceback.count('File "') == 1
+            raise error from None
+        call.note_error(member, error)
+        raise call.failure(self.name, "its repetition was rejected")

@@ -10,6 +10,7 @@ from Pyro5 import protocol
 from Pyro5.core import DAEMON_NAME
 
 from .._codec._remote_exceptions import with_remote_traceback
+from .._codec._wire import encode_annotations
 from .._errors import NotExecuted, OutcomeUnknown
 from .._io._runtime import RemoteStopIteration, run
 from ._connection import Connection
@@ -61,7 +62,9 @@ class AsyncRemoteIterator:
             raise NotExecuted("the iterator has lost its connection, or is already fetching an item") from None
         try:
             payload, annotations = connection.codec.dump_call(DAEMON_NAME, "get_next_stream_item", (self._id,), {})
-            await connection.stream.send(connection.request(payload, annotations=annotations), deadline)
+            await connection.stream.send(
+                connection.request(payload, annotations=encode_annotations(annotations)), deadline
+            )
             reply = await connection.receive(deadline)
         except BaseException as error:
             connection.close()

@@ -22,7 +22,7 @@ class _Session:
 class Key:
     """The key of one call."""
 
-    def __init__(self, session: _Session, lock: threading.Lock) -> None:
+    def __init__(self, session: _Session, lock: threading.RLock) -> None:
         self._session, self._lock = session, lock
         self._number = session.last = session.last + 1
         session.unfinished[self._number] = None
@@ -39,11 +39,19 @@ class Keys:
     """The source of keys for one process. Threads can share it."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._session = _Session()
+        self._is_busy = False
 
     def next(self) -> Key:
         with self._lock:
-            if self._session.last + 1 - self._session.floor() >= _WINDOW:
-                self._session = _Session()  # one slow call must not hold up the others
-            return Key(self._session, self._lock)
+            if self._is_busy:
+                # A finalizer or a signal handler has interrupted this thread, while the session was half updated.
+                return Key(_Session(), self._lock)
+            try:
+                self._is_busy = True
+                if self._session.last + 1 - self._session.floor() >= _WINDOW:
+                    self._session = _Session()  # one slow call must not hold up the others
+                return Key(self._session, self._lock)
+            finally:
+                self._is_busy = False

@@ -6,15 +6,15 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from Pyro5 import protocol
-
 from .._codec._wire import Message
 from .._contract import Contract
-from .._errors import NotExecuted, OutcomeUnknown, is_unavailable
+from .._errors import NotExecuted, OutcomeUnknown
 from .._io._runtime import is_deadline
-from ._call import Call
+from ._call import Call, Method
 from ._connection import Connection
 from ._member import PROBE_AFTER, TRANSPORT_ERRORS, Member
+from ._outcome import Outcome, classify
+from ._route import Route
 
 GiveUp = Callable[[], Awaitable[bool]]
 """Is asked repeatedly while there is no reply, and reports whether to stop waiting."""
@@ -33,23 +33,25 @@ class Link:
         if not connection.stream.is_quiet():
             self.close()
             raise NotExecuted(f"{method} did not run: the connection to {uri} is closed")
-        call = Call(method, args, {}, timeout, Contract.PLAIN)
-        call.deadline = time.monotonic() + timeout
-        request = call.request(connection, self._member.object_id, oneway=False)
+        call = Call(Method.of(method, args, Contract.PLAIN), args, {}, timeout)
+        deadline = time.monotonic() + timeout
+        route = Route(call.method, connection.metadata, self._member.object_id, Contract.PLAIN)
+        request = route.request(call, connection, deadline)
         try:
-            await connection.stream.send(request, call.deadline)
-            reply = await self._receive(call.deadline, give_up)
+            await connection.stream.send(request, deadline)
+            reply = await self._receive(deadline, give_up)
         except BaseException as error:
             self.close()
             if isinstance(error, TRANSPORT_ERRORS):
                 raise OutcomeUnknown(f"{method} of {uri} may have run: {error}") from error
             raise
         value = connection.decode(reply)
-        if not reply.flags & protocol.FLAGS_EXCEPTION:
+        outcome = classify(reply.flags, reply.annotations, value)
+        if outcome is Outcome.RETURNED:
             return value
-        if is_unavailable(value) or "PCDL" in reply.annotations:
+        if outcome in (Outcome.UNAVAILABLE, Outcome.UNKNOWN):
             self.close()
-            failure = NotExecuted if "PCNX" in reply.annotations else OutcomeUnknown
+            failure = NotExecuted if outcome is Outcome.UNAVAILABLE else OutcomeUnknown
             raise failure(f"{method} of {uri} failed: {value}") from value
         raise value
 

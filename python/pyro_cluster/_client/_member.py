@@ -9,6 +9,7 @@ import time
 import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from Pyro5 import protocol
 from Pyro5.core import URI
@@ -22,6 +23,9 @@ from .._settings._token import server_token
 from ._connection import Connection, Refused
 from ._outlier import FailureRate
 from ._pool import Pool
+
+if TYPE_CHECKING:
+    from ._call import Call
 
 TRANSPORT_ERRORS = (OSError, CommunicationError)
 
@@ -45,7 +49,9 @@ class Dialer:
     tls: Callable[[], ssl.SSLContext | None]
     handshake: Callable[[URI], object]
     max_connections: int
-    secret: Callable[[], str | None] = lambda: None
+    has_default_limit: bool
+    secret: Callable[[], str | None]
+    is_node: Callable[[str], bool]
 
 
 def is_denial(error: BaseException) -> bool:
@@ -68,14 +74,14 @@ class Member:
         self.ejected = False  # it does not answer this client
         self.silent_since = math.inf  # it has not even refused a probe since then
         self.failures = FailureRate()
-        self.calls: set[object] = set()  # in flight
+        self.calls: set[Call] = set()  # in flight
+        self.is_own_server: bool | None = None  # None before the first handshake
         self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
         self._ips: list[str] = []  # of the last connection
         self._dialer = dialer
         self._pool = dialer.pool
         self._ref = weakref.ref(self)
         self._retired = False
-        self._failed_probes = 0
         self._next_probe = 0.0
 
     @classmethod
@@ -88,11 +94,15 @@ class Member:
         self.calls.clear()
         self._next_probe = 0.0
 
-    def take(self, sessionless: bool) -> Connection | None:
+    @property
+    def is_healthy(self) -> bool:
+        return not (self.ejected or self.fallback or self.failures.outlier)
+
+    def take(self, now: float, sessionless: bool = False) -> Connection | None:
         """Return an idle connection; if ``sessionless``, only one that cannot have a session instance."""
         idle = self._pool.servers.get(self.location)
-        connection = idle.take(self._ref, sessionless) if idle else None
-        if connection and self.has_moved(connection):
+        connection = idle.take(self._ref, now, sessionless) if idle else None
+        if connection and connection.ips != self._ips and self.has_moved(connection):
             connection.trusted_until = connection.backlog_until = 0.0
         return connection
 
@@ -162,7 +172,7 @@ class Member:
             log.info("%s is ejected: %s", self.uri, error)
 
     def readmit(self) -> None:
-        self._failed_probes, self.silent_since = 0, math.inf
+        self.silent_since = math.inf
         if self.ejected:
             self.ejected = False
             log.info("%s is back", self.uri)
@@ -171,16 +181,20 @@ class Member:
         """Check in the background that the server accepts a connection, unless that was just done."""
         now = time.monotonic()
         if now >= self._next_probe and not self._dialer.runtime.closed:
-            deadline = now + max(CONNECT_TIMEOUT * 2 ** min(self._failed_probes, 3), self.connect_allowance)
+            deadline = now + max(CONNECT_TIMEOUT, self.connect_allowance)
             self._next_probe = deadline + _PROBE_INTERVAL
             with contextlib.suppress(RuntimeError):  # no thread can start, as in an atexit handler
                 self._dialer.runtime.spawn(self._probe(deadline), f"probe of {self.uri}")
 
     async def _probe(self, deadline: float) -> None:
+        allowed = deadline - time.monotonic()
         try:
             (await self.connect(deadline)).close()  # not pooled, so that a caller stays in its session
         except TRANSPORT_ERRORS as error:
-            self._failed_probes += 1
+            if is_deadline(error):
+                # The server may only be busy. Its replies to calls do not undo this, or each probe would be as short
+                # as the first, and fail again. Only a quicker handshake does.
+                self.connect_allowance = min(2 * allowed, _MAX_CONNECT_ALLOWANCE)
             refused = isinstance(error, (Refused, ConnectionError))
             self.silent_since = math.inf if refused else min(self.silent_since, time.monotonic())
             self.eject(error)

@@ -20,6 +20,7 @@ from .._io._semaphore import Semaphore
 from ._call import Call
 from ._group import Group
 from ._member import Dialer, Member
+from ._policy import Balanced
 
 Resolver = Callable[[str, int | None, float | None], Awaitable[dict[str, Any]]]
 """Takes a name, the version after which to wait for a change, and a timeout. Returns the result of ``members``."""
@@ -43,7 +44,7 @@ class Directory:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self.lock = threading.Lock()  # guards the set; never held across an await
+        self.lock = threading.RLock()  # guards the set; never held across an await; a finalizer may enter it
         self.polling: set[NamedGroup] = set()
 
 
@@ -54,7 +55,7 @@ class NamedGroup(Group):
     """
 
     def __init__(self, name: str, dialer: Dialer, directory: Directory) -> None:
-        super().__init__(name, dialer)
+        super().__init__(name, dialer, Balanced())
         self._directory = directory
         self._resolve = directory.resolve
         self._checked = -math.inf
@@ -67,14 +68,14 @@ class NamedGroup(Group):
         super().after_fork()
         self._stale = True
         self._renewal = Semaphore(self.runtime, 1)
-        self._lock = threading.Lock()  # guards changes of the list; never held across an await
+        self._lock = threading.RLock()  # guards changes of the list; never held across an await
 
-    def _suspect_list(self) -> None:
+    def suspect_list(self) -> None:
         if any(len(ips) > 1 for ips in self._ips.values()):  # no poll reports a change in DNS
             self._stale = True
 
     def _is_due(self) -> bool:
-        return not self._members or time.monotonic() >= max(self._checked + _MAX_AGE, self._directory.down_until)
+        return not self.members or time.monotonic() >= max(self._checked + _MAX_AGE, self._directory.down_until)
 
     async def _renew(self, call: Call) -> None:
         """Fetch the list, or wait for the call that does."""
@@ -111,14 +112,14 @@ class NamedGroup(Group):
 
     async def _look_up(self, call: Call) -> None:
         timeout = call.deadline - time.monotonic()
-        if self._members:
+        if self.members:
             timeout = min(timeout / 2, _REFRESH_TIMEOUT * call.timeout_factor)
         try:
             self._accept(await self._await_name(timeout))
         except Closed:
             raise
         except errors.PyroError as error:
-            if not self._members:
+            if not self.members:
                 if not isinstance(error, errors.CommunicationError):
                     raise
                 raise call.failure(self.name, f"the name could not be resolved ({error})") from error
@@ -147,7 +148,7 @@ class NamedGroup(Group):
 
     async def _follow(self) -> None:
         try:
-            while time.monotonic() - self.used < _FOLLOW_FOR or any(member.calls for member in self._members):
+            while time.monotonic() - self.used < _FOLLOW_FOR or any(member.calls for member in self.members):
                 try:
                     self._accept(await self._resolve(self.name, self._version, None))
                 except errors.PyroError as error:
@@ -168,7 +169,7 @@ class NamedGroup(Group):
             if group["version"] < self._version and now - self._installed < _STALE_LIMIT:
                 return
             self._listed, self._version, self._installed = list(listed.values()), group["version"], now
-        if self._members:  # a change does not wait for DNS
+        if self.members:  # a change does not wait for DNS
             self._install()
 
     async def _expand(self, timeout: float) -> None:
@@ -183,14 +184,14 @@ class NamedGroup(Group):
 
     def _install(self) -> None:
         with self._lock:
-            known = {(str(each.uri), each.endpoint.ip if each.endpoint else None): each for each in self._members}
+            known = {(str(each.uri), each.endpoint.ip if each.endpoint else None): each for each in self.members}
             members = []
             for uri, entry in self._listed:
                 for ip in self._ips.get(uri.host, [None]):
                     member = known.pop((str(uri), ip), None) or Member(uri, self._dialer, ip)
                     member.weight, member.fallback = max(entry["weight"], 1), not entry["alive"]
                     members.append(member)
-            self._members = members
+            self.members = members
         for member in known.values():
             member.retire()
 

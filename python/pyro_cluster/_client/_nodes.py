@@ -17,7 +17,7 @@ from .._io._endpoint import Endpoint
 from .._io._periodic import Periodic
 from .._io._runtime import Runtime, log, reset_after_fork
 from .._settings._config import parse_address
-from ._call import Call
+from ._call import Call, Method
 from ._direct_group import NodeGroup
 from ._link import Link
 from ._member import TRANSPORT_ERRORS, Dialer, Member, is_denial
@@ -99,7 +99,7 @@ class Nodes:
 
     async def fetch(self, timeout: float) -> list[dict[str, Any]]:
         """Ask the cluster for its nodes."""
-        call = Call("nodes", (), {}, timeout, Contract.READ_ONLY)
+        call = Call(Method.of("nodes", (), Contract.READ_ONLY), (), {}, timeout)
         call.attempt_timeout = min(timeout, _TIMEOUT) / 2
         nodes: list[dict[str, Any]] = await self.service(_CLUSTER, "serpent").call(call)
         self._advertised = {node["pyro"]: node["id"] for node in nodes if node["pyro"]}

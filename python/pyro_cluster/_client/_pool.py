@@ -10,23 +10,41 @@ from ._connection import Connection
 
 _IDLE_TIMEOUT = 15.0
 _SWEEP_INTERVAL = 3.0
-_GO_FACTOR = 4  # a Go server needs no thread for a connection, and a node serves many objects
+_OWN_FACTOR = 4  # a server of this project has no pool of threads to fill, and a node serves many objects
+
+# A server of the package closes no connection that has just carried a reply. If it dies within these seconds, a check
+# of the socket could as well have come too early, so the system call is saved.
+_JUST_USED = 0.0001
 
 
 class Idle(list[Connection]):
     """Idle connections, oldest first. Threads need no lock: a connection belongs to the one that removes it."""
 
-    def take(self, owner: object, sessionless: bool = False) -> Connection | None:
-        """Return the owner's newest connection, unless the server has closed them all."""
-        for connection in self[::-1]:  # so that a surplus expires
+    def take(self, owner: object, now: float, sessionless: bool = False) -> Connection | None:
+        """Return the owner's newest connection, so that a surplus expires. Skip those that the server has closed."""
+        while connection := self._remove_newest(owner, sessionless):
+            was_just_used = connection.metadata.is_package and now - connection.idle_since < _JUST_USED
+            if was_just_used or connection.stream.is_quiet():
+                return connection
+            connection.close()
+        return None
+
+    def _remove_newest(self, owner: object, sessionless: bool) -> Connection | None:
+        try:
+            newest = self.pop()
+        except IndexError:
+            return None
+        if newest.owner is owner and (not sessionless or newest.metadata.sessionless):
+            return newest
+        self.append(newest)
+
+        for connection in self[::-1]:
             if connection.owner is owner and (not sessionless or connection.metadata.sessionless):
                 try:
                     self.remove(connection)
                 except ValueError:
                     continue
-                if connection.stream.is_quiet():
-                    return connection
-                connection.close()
+                return connection
         return None
 
     def close(self, connections: list[Connection]) -> None:
@@ -52,6 +70,8 @@ class Pool:
         self.servers.clear()
 
     def put(self, location: str, connection: Connection) -> None:
+        if connection.is_closed:
+            return
         idle = self.servers.get(location)
         if idle is None:
             idle = self.servers.setdefault(location, Idle())
@@ -60,7 +80,10 @@ class Pool:
         if self.servers.get(location) is not idle:  # a sweep came between
             idle.close(idle[:])
         elif len(idle) > self._limit:
-            idle.close(idle[: -self._limit * (_GO_FACTOR if connection.metadata.max_request else 1)])
+            is_own = connection.metadata.max_request or connection.metadata.is_own_server
+            limit = self._limit * _OWN_FACTOR if is_own else self._limit
+            if len(idle) > limit:
+                idle.close(idle[:-limit])
 
     async def _sweep(self) -> bool:
         expired = time.monotonic() - _IDLE_TIMEOUT

@@ -20,7 +20,7 @@ from .._contract import Contract, declared
 from .._io._runtime import run
 from .._server._expose import Interface, is_typed
 from ._blocks import Blocks
-from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call
+from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
 from ._core import Client, check_timeout
 from ._group import Group
 from ._iterator import AsyncRemoteIterator, RemoteIterator
@@ -35,6 +35,8 @@ else:
 
 P = ParamSpec("P")
 R = TypeVar("R")
+
+_Starter = Callable[[tuple[Any, ...], dict[str, Any]], Coroutine[Any, Any, Any]]
 
 _declared: Callable[[type], dict[str, Contract]] = functools.lru_cache(maxsize=128)(declared)
 
@@ -51,7 +53,7 @@ async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
     if isinstance(result, AsyncRemoteIterator):
         result.convert = signature.load_item
         return result
-    if result is None and group.metadata and call.method in group.metadata.oneway:
+    if result is None and group.metadata and call.method.request in group.metadata.oneway:
         return None
     return signature.load_result(result)
 
@@ -113,11 +115,26 @@ class _Base:
         raise TypeError(f"{self!r} cannot be pickled or sent: pass the name of the object instead")
 
     def _call(self, method: str, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
-        contract = self._methods.get(method, Contract.PLAIN)
-        call = Call(method, args, kwargs, self._timeout, contract, self._blocks.session())
+        declared = self._methods.get(method, Contract.PLAIN)
+        call = Call(Method.of(method, args, declared), args, kwargs, self._timeout, self._blocks.session())
         if self._signatures and (signature := self._signatures.get((method, call.name))):
             return _call_typed(self._group, call, signature)
         return self._group.call(call)
+
+    def _starter(self, name: str) -> _Starter:
+        """Return a function that begins the calls of a method, with all that they share looked up once.
+
+        It does not refer to the proxy, which keeps it, and which would then be part of a reference cycle.
+        """
+        group, timeout, session = self._group, self._timeout, self._blocks.session
+        method = Method(name, name, self._methods.get(name, Contract.PLAIN))
+        signature = self._signatures.get((name, name))
+
+        def begin(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Coroutine[Any, Any, Any]:
+            call = Call(method, args, kwargs, timeout, session())
+            return _call_typed(group, call, signature) if signature else group.call(call)
+
+        return begin
 
 
 def _check_public(name: str) -> None:
@@ -145,13 +162,11 @@ class Proxy(_Base):
         return self._method(name)
 
     def _method(self, name: str) -> Callable[..., Any]:
-        # The function does not refer to the proxy, which would then be part of a reference cycle.
-        group, timeout, contract = self._group, self._timeout, self._methods.get(name, Contract.PLAIN)
-        session, signature = self._blocks.session, self._signatures.get((name, name))
+        begin = self._starter(name)
 
         def method(*args: Any, **kwargs: Any) -> Any:
-            call = Call(name, args, kwargs, timeout, contract, session())
-            return _run(_call_typed(group, call, signature) if signature else group.call(call))
+            result = run(begin(args, kwargs))
+            return RemoteIterator(result) if type(result) is AsyncRemoteIterator else result
 
         method.__name__ = method.__qualname__ = name
         vars(self)[name] = method  # the next access does not reach __getattr__
@@ -217,6 +232,10 @@ class AsyncProxy(_Base, Generic[T]):
     async def __aexit__(self, *exc_info: object) -> None:
         self._blocks.exit(sys._getframe(1))
 
+    @functools.cached_property
+    def _starters(self) -> dict[str, _Starter]:
+        return {}
+
     @overload
     def __getitem__(
         self, method: Callable[Concatenate[T, P], Coroutine[Any, Any, R]]
@@ -271,18 +290,33 @@ async def _items(method: _AsyncMember, /, *args: Any, **kwargs: Any) -> AsyncIte
             yield item
 
 
+async def _any_coroutine_function(*args: Any, **kwargs: Any) -> Any:
+    """Lends its code to the members of an asyncio proxy."""
+
+
 class _AsyncMember:
-    """A method or an attribute of a remote object. Only the server knows which."""
+    """A method or an attribute of a remote object. Only the server knows which.
+
+    Frameworks ask ``inspect.iscoroutinefunction`` whether to await a callback, and it goes by these attributes. A real
+    coroutine function would capture the caller's context and ``with`` block only when its task starts, which is too late.
+    """
+
+    __code__ = _any_coroutine_function.__code__
+    __defaults__ = __kwdefaults__ = None
 
     def __init__(self, proxy: AsyncProxy, name: str) -> None:
-        self._proxy, self._name = proxy, name
+        self._proxy, self.__name__ = proxy, name
+        self.__annotations__ = {}
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
-        return self._proxy._call(self._name, *args, **kwargs)
+        starters, name = self._proxy._starters, self.__name__
+        if name not in starters:
+            starters[name] = self._proxy._starter(name)
+        return starters[name](args, kwargs)
 
     def __await__(self) -> Generator[Any, None, Any]:
-        return self._proxy._call(GET_ATTRIBUTE, self._name).__await__()
+        return self._proxy._call(GET_ATTRIBUTE, self.__name__).__await__()
 
     async def set(self, value: Any) -> None:
         """Assign to the remote attribute."""
-        await self._proxy._call(SET_ATTRIBUTE, self._name, value)
+        await self._proxy._call(SET_ATTRIBUTE, self.__name__, value)

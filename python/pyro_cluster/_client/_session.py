@@ -68,7 +68,13 @@ class Session:
             self._turn.enqueue(ticket)
             self.end_turn(ticket)
 
-    def drop_if_broken(self) -> None:
+    def member_for(self, user: object) -> Member | None:
+        """Return the member that has the session, unless there is none yet, or its connection has broken."""
+        if self.has_turn(user):
+            self._drop_if_broken()
+        return self.member
+
+    def _drop_if_broken(self) -> None:
         if self.member and self.connection and not self.connection.stream.is_quiet():
             log.warning("a with block has lost its connection to %s, and any session instance there", self.member.uri)
             self.connection.close()

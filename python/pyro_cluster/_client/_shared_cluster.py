@@ -19,7 +19,7 @@ class _Connections:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
         self._users: dict[object, list[Cluster]] = {}  # the same connection, once for each user
 
     @contextlib.contextmanager

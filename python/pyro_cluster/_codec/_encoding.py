@@ -47,10 +47,8 @@ class ClientCodec:
         self._serializer, self._id = serializer, serializer.serializer_id
         self._direct, self._relayed = direct, relayed
         self._member_packs = False
-
-    def kind(self, may_repeat: bool) -> tuple[bool, bool, bool]:
-        """Connections of one kind encode a call alike."""
-        return self._direct, self._relayed, self._member_packs and may_repeat
+        self.kind = direct, relayed
+        """The server of any connection of one kind can be sent the same payload."""
 
     def dump_call(
         self,
@@ -65,7 +63,7 @@ class ClientCodec:
         if self._id == SERPENT:
             if self._direct or (self._member_packs and may_repeat):
                 values = (*args, kwargs) if kwargs else args
-                packed = _packed.pack([target, method, list(args), kwargs], () if typed else values)
+                packed = _packed.pack([target, method, list(args), kwargs], values, typed)
                 if packed and (self._direct or len(packed) <= _MAX_RELAYED):
                     return (packed, _NONE) if self._direct else (_envelope(target, method), {PACKED: packed})
             payload = _serpent.dump((target, method, args, kwargs), bytes_repr=True)
@@ -148,7 +146,7 @@ class ServerCodec:
     def dumps(self, result: object) -> bytes:
         if self._reply_packed:
             message = [result]
-            if packed := _packed.pack(message, () if self._typed else message):
+            if packed := _packed.pack(message, message, self._typed):
                 return packed
         if self._offsets is not None and self._serializer.serializer_id == MSGPACK:
             return _msgpack.dump(result, current_context.response_annotations)

@@ -17,7 +17,7 @@ from . import _third_party
 from ._typed_records import Records, parts
 from ._values import JSON, SERPENT
 
-_SCALARS = frozenset({int, float, str, bool, type(None)})
+SCALARS = frozenset({int, float, str, bool, type(None)})
 _KEYS = (
     shapes.AnyType,
     shapes.IntType,
@@ -40,6 +40,8 @@ class Hint:
 
     def __init__(self, hint: Any, name: str) -> None:
         self._hint, self._name = hint, name
+        self.scalar: type | None = hint if isinstance(hint, type) and hint in SCALARS else None
+        """The type of the values that need no conversion, if there is one."""
         try:
             _check_constraints(hint)
             self._shape = shapes.type_info(hint)
@@ -56,7 +58,7 @@ class Hint:
         return _cached(hint, name)
 
     def dump(self, value: object, serializer_id: int) -> Any:
-        if type(value) in _SCALARS:
+        if type(value) in SCALARS:
             return value
         if isinstance(value, collections.OrderedDict):
             value = dict(value.items())  # msgspec would read it in the order of insertion
@@ -73,7 +75,7 @@ class Hint:
         return data
 
     def load(self, data: object) -> Any:
-        if type(data) is self._hint and type(data) in _SCALARS:
+        if type(data) is self.scalar:
             return data
         try:
             try:

@@ -1,6 +1,7 @@
 """Packed messages: msgpack that decodes to exactly the values that serpent would deliver.
 
-msgpack's own library writes them, because it can tell tuples from lists. msgspec reads them, because it is faster.
+msgspec reads them, because it is faster. It also writes those that have only scalars, lists and dicts. msgpack's own
+library writes the others, because it can tell tuples from lists.
 """
 
 from __future__ import annotations
@@ -32,26 +33,44 @@ _KEYS = frozenset({str, int, bool})
 _SCALARS = _KEYS | {float, bytes, bytearray, type(None)}
 _CONTAINERS = frozenset({dict, list, tuple, set, frozenset})
 _BUILTIN = _SCALARS | _CONTAINERS
+_SIMPLE = _SCALARS | {dict, list}
+
+_pack_simple: Callable[[object], bytes] = msgspec.msgpack.Encoder().encode
 
 
-def pack(message: list[Any], values: Collection[Any]) -> bytes | None:
-    """Return the message, or None if only serpent can carry it. ``values`` are its parts that may not be plain data."""
-    if not is_plain(values):
-        return None
+def pack(message: list[Any], values: Collection[Any], typed: bool = False) -> bytes | None:
+    """Return the message, or None if only serpent can carry it.
+
+    ``values`` are the parts of the message that come from the application. If ``typed``, they are known to be plain data.
+    """
     try:
-        return _pack(message)
+        if _SCALARS.issuperset(map(type, values)):
+            return _pack_simple(message)
+        if typed:
+            return _pack(message)
+        kinds = _kinds_in(values)
+        if kinds is None:
+            return None
+        return _pack_simple(message) if kinds <= _SIMPLE else _pack(message)
     except (KeyError, ValueError, OverflowError):  # an integer above 64 bits, a lone surrogate
         return None
 
 
-def is_plain(level: Collection[Any]) -> bool:
-    """Check the types and keys one level of nesting at a time, so that the loops over uniform data run in C."""
-    if _SCALARS.issuperset(map(type, level)):
-        return True
+def is_plain(values: Collection[Any]) -> bool:
+    return _kinds_in(values) is not None
+
+
+def _kinds_in(level: Collection[Any]) -> set[type] | None:
+    """Return the types in plain data, or None for other data.
+
+    It checks the types and keys one level of nesting at a time, so that the loops over uniform data run in C.
+    """
+    found: set[type] = set()
     for _ in range(_MAX_DEPTH):
         kinds = set(map(type, level))
+        found |= kinds
         if not (kinds <= _BUILTIN or all(map(_is_converted, kinds - _BUILTIN))):
-            return False
+            return None
         below: list[Any] = []
         for kind in kinds & _CONTAINERS:
             same: Any = level if len(kinds) == 1 else [item for item in level if type(item) is kind]
@@ -59,16 +78,16 @@ def is_plain(level: Collection[Any]) -> bool:
                 same = dict(zip(map(id, same), same, strict=True)).values()
             if kind is dict:
                 if not _have_plain_keys(same):
-                    return False
+                    return None
                 below += chain.from_iterable(map(dict.values, same))
             elif kind is list or kind is tuple:
                 below += chain.from_iterable(same)
             elif not _KEYS.issuperset(map(type, chain.from_iterable(same))):
-                return False
+                return None
         if not below:
-            return True
+            return found
         level = below
-    return False
+    return None
 
 
 def _is_converted(kind: type) -> bool:

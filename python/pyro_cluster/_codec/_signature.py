@@ -17,7 +17,7 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._errors import PyroError
-from ._hints import Hint
+from ._hints import SCALARS, Hint
 from ._typed_records import mark_unset, unset_fields
 
 _UNSET = "PCUS"
@@ -47,6 +47,7 @@ class Signature:
                 self._named[parameter.name] = hint
         arguments = [*self._positional, *self._named.values(), self._more_positional, self._more_named]
         self._takes_models = any(hint.records.has_models for hint in arguments)
+        self._scalars = [hint.scalar for hint in self._positional]
         result = hints.get("return", Any)
         if typing.get_origin(result) in (abc.Awaitable, abc.Coroutine):
             result = typing.get_args(result)[-1]
@@ -60,6 +61,8 @@ class Signature:
     def dump_arguments(
         self, args: Sequence[Any], kwargs: Mapping[str, Any], serializer_id: int, annotations: dict[str, bytes]
     ) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
+        if not kwargs and SCALARS.issuperset(map(type, args)):
+            return tuple(args), kwargs
         named, other = self._named, self._more_named
         dumped = (
             tuple([hint.dump(value, serializer_id) for value, hint in self._paired(args)]),
@@ -70,13 +73,21 @@ class Signature:
         return dumped
 
     def load_result(self, data: object) -> Any:
-        return self._result.read(data, _UNREADABLE)
+        return data if type(data) is self._result.scalar else self._result.read(data, _UNREADABLE)
 
     def load_item(self, data: object) -> Any:
         return self._item.read(data, _UNREADABLE)
 
     def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
         """Run the member with converted arguments. The result is, awaits or yields plain data."""
+        has_hinted_scalars = not kwargs and list(map(type, args)) == self._scalars
+        if not has_hinted_scalars:
+            args, kwargs = self._load_arguments(args, kwargs)
+        serializer_id = current_context.serializer_id
+        result = self._accessor(obj, *args) if self._accessor else getattr(obj, self._name)(*args, **kwargs)
+        return result if type(result) in SCALARS else self._outcome(result, serializer_id)
+
+    def _load_arguments(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], Mapping[str, Any]]:
         try:
             args = [hint.load(value) for value, hint in self._paired(args)]
             if kwargs:
@@ -85,9 +96,7 @@ class Signature:
             raise TypeError(f"{self._name}() argument {error}") from None
         if unset := current_context.annotations.pop(_UNSET, None):
             mark_unset([args, kwargs], json.loads(bytes(unset)))
-        serializer_id = current_context.serializer_id
-        result = self._accessor(obj, *args) if self._accessor else getattr(obj, self._name)(*args, **kwargs)
-        return self._outcome(result, serializer_id)
+        return args, kwargs
 
     def _outcome(self, result: Any, serializer_id: int) -> Any:
         kind = type(result)

@@ -22,34 +22,42 @@ HEADER_SIZE = _HEADER.size
 MAX_HANDSHAKE_BYTES = 64 << 10  # by default, at a Python server
 
 
+def encode_annotations(annotations: Mapping[str, bytes]) -> bytes:
+    """Return annotations as a message has them, or raise ProtocolError."""
+    chunks = b""
+    for key, value in annotations.items():
+        if len(key) != 4 or not key.isascii():
+            raise ProtocolError(f"the annotation {key!r} needs a name of 4 ASCII characters")
+        if not isinstance(value, (bytes, bytearray, memoryview)):
+            raise ProtocolError(f"the annotation {key} is {type(value).__name__}: want bytes")
+        chunks += _ANNOTATION.pack(key.encode(), len(value)) + value
+    return chunks
+
+
 def encode(
     kind: int,
     flags: int,
     seq: int,
     serializer_id: int,
     payload: bytes,
-    annotations: Mapping[str, bytes] | None = None,
+    chunks: bytes = b"",
     correlation_id: bytes = b"",
 ) -> bytes:
-    """Return a message, or raise ProtocolError."""
-    chunks = b""
-    if annotations:
-        for key, value in annotations.items():
-            if len(key) != 4 or not key.isascii():
-                raise ProtocolError(f"the annotation {key!r} needs a name of 4 ASCII characters")
-            if not isinstance(value, (bytes, bytearray, memoryview)):
-                raise ProtocolError(f"the annotation {key} is {type(value).__name__}: want bytes")
-            chunks += _ANNOTATION.pack(key.encode(), len(value)) + value
+    """Return a message, or raise ProtocolError. ``chunks`` are its encoded annotations."""
     if config.COMPRESSION and len(payload) >= _MIN_COMPRESSED:
         payload, flags = zlib.compress(payload, 4), flags | FLAGS_COMPRESSED
-    if len(payload) + len(chunks) > config.MAX_MESSAGE_SIZE:
-        raise _too_large(len(payload) + len(chunks))
-    if len(payload) > _LARGE:
+    size, annotated = len(payload), len(chunks)
+    if size + annotated > config.MAX_MESSAGE_SIZE:
+        raise _too_large(size + annotated)
+    if size > _LARGE:
         _keep_heap()
     if correlation_id:
         flags |= FLAGS_CORR_ID
-    header = _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, len(payload), len(chunks), correlation_id, _MAGIC)
-    return header + chunks + payload
+    return (
+        _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, size, annotated, correlation_id, _MAGIC)
+        + chunks
+        + payload
+    )
 
 
 class Message(ReceivingMessage):  # type: ignore[misc]

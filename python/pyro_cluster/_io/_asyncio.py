@@ -222,13 +222,21 @@ class _Stream(asyncio.BufferedProtocol):
         finally:
             del waiters[waiter]
 
-    async def send(self, data: bytes, deadline: float) -> None:
+    def begin(self, data: bytes) -> bool:
         self._runtime.loop()  # refuse another loop before anything is sent
-        self.send_nowait(data)
+        transport = self._open_transport()
+        transport.write(data)
+        if transport.is_closing() and not self._received:
+            raise ConnectionResetError("the connection was closed")  # write() drops the data silently
+        return self._writable
+
+    async def send(self, data: bytes, deadline: float) -> None:
+        if self.begin(data):
+            return
         while not self._writable:
             await self._progress(deadline)
         if self.transport is not None and self.transport.is_closing() and not self._received:
-            raise ConnectionResetError("the connection was closed")  # write() drops the data silently
+            raise ConnectionResetError("the connection was closed")
 
     def send_nowait(self, data: bytes) -> None:
         self._open_transport().write(data)

@@ -111,15 +111,19 @@ class _Stream:
         self._registry = registry
         registry.add(self)
 
+    def begin(self, data: bytes) -> bool:
+        try:
+            sent = self.socket.send(data)
+        except BlockingIOError:
+            sent = 0
+        if sent == len(data):
+            return True
+        self._unsent = memoryview(data)[sent:]
+        return False
+
     async def send(self, data: bytes, deadline: float) -> None:
-        if data:
-            try:
-                sent = self.socket.send(data)
-            except BlockingIOError:
-                sent = 0
-            if sent == len(data):
-                return
-            self._unsent = memoryview(data)[sent:]
+        if data and self.begin(data):
+            return
         self._waiting = True
         try:
             while self._unsent:
@@ -139,7 +143,8 @@ class _Stream:
         try:
             while not self._closed:
                 left = deadline - time.monotonic()
-                if not self._poll(1000 * min(left, _MAX_POLL) if left > 0 else 0):
+                seconds = left if 0 < left <= _MAX_POLL else min(max(left, 0), _MAX_POLL)
+                if not self._poll(1000 * seconds):
                     if left <= _MAX_POLL:
                         raise TimeoutError("timed out")
                     continue

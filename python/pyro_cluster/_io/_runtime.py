@@ -34,6 +34,9 @@ class Stream(Protocol):
     async def send(self, data: bytes, deadline: float) -> None:
         """Hand all of the data to the operating system. After a timeout, a call without data resumes that."""
 
+    def begin(self, data: bytes) -> bool:
+        """Send as much as needs no waiting, and report whether that was all. ``send`` without data sends the rest."""
+
     def send_nowait(self, data: bytes) -> None:
         """Send a few bytes without waiting."""
 

@@ -50,6 +50,8 @@ class Semaphore:
                 if time.monotonic() >= deadline:
                     return False
                 await turn.wait(time_left(deadline))
+                if turn.is_set() and not self.holds(ticket):  # the permits have become fewer
+                    turn = self._waiting[ticket] = self._runtime.event()
             return True
         finally:
             self._waiting.pop(ticket, None)
@@ -59,7 +61,10 @@ class Semaphore:
         if ticket in self._queue:
             self._queue.remove(ticket)
         if self._waiting:
-            for holder in filter(self._waiting.__contains__, self._queue[: self._permits]):
-                if turn := self._waiting.get(holder):
-                    turn.set()
-                    self._waiting.pop(holder, None)
+            self._wake_holders()
+
+    def _wake_holders(self) -> None:
+        for holder in filter(self._waiting.__contains__, self._queue[: self._permits]):
+            if turn := self._waiting.get(holder):
+                turn.set()
+                self._waiting.pop(holder, None)

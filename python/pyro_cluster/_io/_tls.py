@@ -34,14 +34,24 @@ class TLSStream:
                     await self._stream.send(self._outgoing.read(), deadline)
             self._incoming.write(await self._stream.receive(deadline))
 
+    def begin(self, data: bytes) -> bool:
+        self._unsent = memoryview(data)
+        while self._unsent:
+            if not self._stream.begin(self._encrypt_next()):
+                return False
+        return True
+
+    def _encrypt_next(self) -> bytes:
+        self._unsent = self._unsent[self._tls.write(self._unsent[:_WRITE_SIZE]) :] or b""
+        return self._outgoing.read()
+
     async def send(self, data: bytes, deadline: float) -> None:
         if data:
             self._unsent = memoryview(data)
         else:
             await self._stream.send(b"", deadline)
         while self._unsent:
-            self._unsent = self._unsent[self._tls.write(self._unsent[:_WRITE_SIZE]) :] or b""
-            await self._stream.send(self._outgoing.read(), deadline)
+            await self._stream.send(self._encrypt_next(), deadline)
 
     def send_nowait(self, data: bytes) -> None:
         self._tls.write(data)

@@ -7,17 +7,22 @@ import math
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
 
+from .._admission import Admission, Estimate, longest_wait, margin_of
 from ._context import CallInfo
 
 MAX_ABANDONED = 100  # running calls of one method whose deadlines have passed
-_GAIN = 0.125
-_JITTER = 0.01  # seconds
-_FREE_WAIT = 0.1  # the share of its time that any call may wait
-_STALLED_WAIT = 0.5  # the share that it waits if no call ends; the rest is for another member
+_STALLED_WAIT = 0.5  # the share of its time that a call waits if no call ends; the rest is for another member
 _MIN_STALLED_WAIT = 0.25  # seconds
+_SHORT_WAIT = 0.1  # seconds
 _LOSS_CHECK = 1.0  # seconds between checks that the client of a waiting call is still there
+
+_TOO_LATE = "the call would not finish before its deadline"
+
+_Running = list[tuple[float, Estimate]]
+"""For each running call, the seconds that it has run, and the estimate for its method."""
+_Backlog = list[tuple[int, Estimate]]
+"""For each method in the queue, the number of its calls, and its estimate."""
 
 
 class Overloaded(Exception):
@@ -35,45 +40,56 @@ class ShuttingDown(Overloaded):
         super().__init__("the server is shutting down, and did not run the call")
 
 
-@dataclass(eq=False)
+class HandedBack(Overloaded):
+    """No worker is free, and the client has asked to try other members first."""
+
+    def __init__(self, wait: float) -> None:
+        super().__init__("the server is at max_concurrency")
+        self.wait = wait
+        """Seconds that the call would probably have waited."""
+
+
 class _Waiter:
-    retryable: bool
-    admitted: bool = False
-    decided: threading.Event = field(default_factory=threading.Event)
+    def __init__(self, call: CallInfo, retryable: bool, finished: int) -> None:
+        self.call, self.retryable = call, retryable
+        self.arrived, self.finished_before = time.monotonic(), finished
+        self.refusal: Overloaded | None = None
+        self.decided = threading.Event()
 
 
 class Capacity:
     """Runs up to ``limit`` calls at a time. Others wait in order, for as long as they could still finish in time."""
 
     def __init__(self, limit: int | None, max_abandoned: int = MAX_ABANDONED) -> None:
-        self._limited, self._max_abandoned = limit is not None, max_abandoned
+        self.limit, self._max_abandoned = limit, max_abandoned
         self._lock = threading.Lock()
         self._free = limit or 0
         self._queue = collections.deque[_Waiter]()
         self._closed = False
         self._finished = 0  # calls
-        self._running: dict[CallInfo, float] = {}  # with the times at which they got their slots
-        self._durations: dict[str | None, float] = {}  # moving averages
+        self._running: dict[CallInfo, float] = {}  # with a limit, each with the time at which it got its worker
+        self._admission = Admission()
 
     def acquire(self, call: CallInfo, is_lost: Callable[[], bool], mid_batch: bool = False) -> None:
-        """Take a slot, or raise Overloaded. A call without a deadline waits until ``is_lost()`` or ``close``."""
+        """Take a worker, or raise Overloaded. A call without a deadline waits until ``is_lost()`` or ``close``."""
         if self._closed:
             raise ShuttingDown
         if len(self._running) >= self._max_abandoned and call._deadline != math.inf:
             self._check_abandoned(call._member)
-        if self._limited:
+        if self.limit is None:
+            self._running[call] = 0.0
+        else:
             self._take_turn(call, is_lost, retryable=call._deadline != math.inf and not mid_batch)
-        self._running[call] = time.monotonic()
 
     def release(self, call: CallInfo) -> None:
-        began = self._running.pop(call)
-        if self._limited:
-            seconds = time.monotonic() - began
-            with self._lock:
-                usual = self._durations.get(call._member, seconds)
-                self._durations[call._member] = usual + _GAIN * (seconds - usual)
-                self._finished += 1
-                self._pass_turn()
+        if self.limit is None:
+            del self._running[call]
+            return
+        with self._lock:
+            now = time.monotonic()
+            self._admission.observe(call._member, now - self._running.pop(call), now)
+            self._finished += 1
+            self._pass_turn(now)
 
     def running(self) -> list[CallInfo]:
         return list(self._running.copy())
@@ -82,15 +98,14 @@ class Capacity:
         """Refuse the waiting calls that can go to another member. Clients that send a deadline also fail over."""
         with self._lock:
             for waiter in [waiter for waiter in self._queue if waiter.retryable]:
-                self._queue.remove(waiter)
-                waiter.decided.set()
+                self._refuse(waiter, ShuttingDown())
 
     def close(self) -> bool:
         """Refuse all waiting and future calls, and report whether any were waiting."""
         with self._lock:
             self._closed, waiting = True, bool(self._queue)
             while self._queue:
-                self._queue.popleft().decided.set()
+                self._refuse(self._queue[0], ShuttingDown())
             return waiting
 
     def _check_abandoned(self, method: str | None) -> None:
@@ -98,50 +113,121 @@ class Capacity:
         if sum(each._deadline < now and each._member == method for each in self._running.copy()) >= self._max_abandoned:
             raise Overloaded(f"{self._max_abandoned} calls of {method} still run after their deadlines (max_abandoned)")
 
-    def _pass_turn(self) -> None:
-        if self._queue:
-            waiter = self._queue.popleft()
-            waiter.admitted = True
-            waiter.decided.set()
-        else:
-            self._free += 1
-
     def _take_turn(self, call: CallInfo, is_lost: Callable[[], bool], retryable: bool) -> None:
         with self._lock:
             if self._closed:
                 raise ShuttingDown
             if self._free:
                 self._free -= 1
+                self._running[call] = time.monotonic()
                 return
-            self._queue.append(waiter := _Waiter(retryable))
-        reason = self._wait(call, waiter, is_lost)
-        lost = is_lost()
-        with self._lock:
-            if not waiter.decided.is_set():
-                self._queue.remove(waiter)
-                raise reason
-            if not waiter.admitted:
-                raise ShuttingDown
-            if lost:
-                self._pass_turn()
-                raise reason
+            self._check_arrival(call, time.monotonic())
+            waiter = _Waiter(call, retryable, self._finished)
+            self._queue.append(waiter)
 
-    def _wait(self, call: CallInfo, waiter: _Waiter, is_lost: Callable[[], bool]) -> Overloaded:
-        """Wait for the decision, and return the reason to give if there is none."""
-        began, finished = time.monotonic(), self._finished
-        budget = call._deadline - began
-        while not waiter.decided.is_set() and not is_lost():
-            left, waited = math.inf, time.monotonic() - began
-            if budget != math.inf and (left := self._max_wait(call._member, budget) - waited) <= 0:
-                return Overloaded("the call would not finish before its deadline")
-            stalled = waiter.retryable and self._finished == finished and budget * _STALLED_WAIT >= _MIN_STALLED_WAIT
-            if stalled and (left := min(left, budget * _STALLED_WAIT - waited)) <= 0:
-                return Stalled(f"the server is at max_concurrency, and no call has ended for {waited:.3g} s")
-            waiter.decided.wait(min(left, _LOSS_CHECK))
-        return Overloaded("the client has hung up")
+        self._await_decision(waiter, is_lost)
+        if waiter.refusal is not None:
+            raise waiter.refusal
+        if is_lost():
+            with self._lock:
+                del self._running[call]
+                self._pass_turn(time.monotonic())
+            raise Overloaded("the client has hung up")
 
-    def _max_wait(self, method: str | None, budget: float) -> float:
-        usual = self._durations.get(method, 0.0)
-        needed = min(2 * usual + _JITTER, (usual + budget) / 2)
-        margin = budget * _FREE_WAIT  # also the time for a refusal to reach the caller
-        return max(budget - max(needed, margin), margin)
+    def _await_decision(self, waiter: _Waiter, is_lost: Callable[[], bool]) -> None:
+        while not waiter.decided.is_set():
+            has_hung_up = is_lost()
+            with self._lock:
+                if waiter.decided.is_set():
+                    return
+                if has_hung_up:
+                    self._refuse(waiter, Overloaded("the client has hung up"))
+                    return
+                now = time.monotonic()
+                next_check = self._review(waiter, now)
+            waiter.decided.wait(min(next_check - now, _LOSS_CHECK))
+
+    # The lock is held in the methods below.
+
+    def _check_arrival(self, call: CallInfo, now: float) -> None:
+        """Raise unless a call that has found no free worker should join the queue."""
+        assert self.limit is not None
+        budget = call._deadline - now
+        queued = collections.Counter(waiter.call._member for waiter in self._queue)
+        backlog = [(count, self._admission.estimate(method, now)) for method, count in queued.items()]
+        running = [(now - began, self._admission.estimate(each._member, now)) for each, began in self._running.items()]
+
+        if call._may_hand_back:
+            wait = _probable_wait(running, backlog, self.limit)
+            # The calls in the queue have searched the group in vain. If all of them are known to be quick, further
+            # searches would take more of the members' time than the calls do.
+            is_saturated = len(self._queue) >= self.limit and all(estimate.mean for _, estimate in backlog + running)
+            if not (is_saturated and wait < min(_SHORT_WAIT, margin_of(budget))):
+                raise HandedBack(wait)
+
+        # A refusal at once leaves the client time for another member. It must be sure, so it assumes the best.
+        own = Estimate(mean=self._admission.estimate(call._member, now).shortest)
+        if _shortest_wait(running, backlog, self.limit) > longest_wait(budget, own, overloaded=False):
+            self._admission.note_refusal(now)
+            raise Overloaded(_TOO_LATE)
+
+    def _review(self, waiter: _Waiter, now: float) -> float:
+        """Refuse a call that should wait no longer. Return when to look at it again."""
+        latest_start = self._latest_start(waiter, now)
+        if now >= latest_start:
+            self._shed(waiter, now)
+            return now
+
+        patience = (waiter.call._deadline - waiter.arrived) * _STALLED_WAIT
+        may_be_stalled = waiter.retryable and self._finished == waiter.finished_before and patience >= _MIN_STALLED_WAIT
+        if not may_be_stalled:
+            return latest_start
+        stalled_at = max(waiter.arrived + patience, self._latest_expected_end(now))
+        if now >= stalled_at:
+            waited = now - waiter.arrived
+            self._refuse(waiter, Stalled(f"the server is at max_concurrency, and no call has ended for {waited:.3g} s"))
+            return now
+        return min(latest_start, stalled_at)
+
+    def _latest_start(self, waiter: _Waiter, now: float) -> float:
+        return self._admission.latest_start(waiter.call._member, waiter.arrived, waiter.call._deadline, now)
+
+    def _latest_expected_end(self, now: float) -> float:
+        """Until then, the running calls take no longer than their methods have done before, and are not stuck."""
+        ends = (began + self._admission.estimate(call._member, now).longest for call, began in self._running.items())
+        return max(ends, default=now) + _MIN_STALLED_WAIT
+
+    def _pass_turn(self, now: float) -> None:
+        while self._queue:
+            waiter = self._queue[0]
+            if now > self._latest_start(waiter, now):
+                self._shed(waiter, now)
+                continue
+            self._queue.popleft()
+            self._running[waiter.call] = now
+            waiter.decided.set()
+            return
+        self._free += 1
+
+    def _shed(self, waiter: _Waiter, now: float) -> None:
+        self._admission.note_refusal(now)
+        self._refuse(waiter, Overloaded(_TOO_LATE))
+
+    def _refuse(self, waiter: _Waiter, reason: Overloaded) -> None:
+        self._queue.remove(waiter)
+        waiter.refusal = reason
+        waiter.decided.set()
+
+
+def _probable_wait(running: _Running, backlog: _Backlog, workers: int) -> float:
+    """A running call that is overdue, or has no estimate, is expected to take as long again."""
+    first_free = min((abs(estimate.mean - elapsed) for elapsed, estimate in running), default=0.0)
+    return first_free + sum(count * estimate.mean for count, estimate in backlog) / workers
+
+
+def _shortest_wait(running: _Running, backlog: _Backlog, workers: int) -> float:
+    """Return a lower bound. The workers take the queue in rounds, and the last calls in it may start together."""
+    first_free = min((max(estimate.shortest - elapsed, 0.0) for elapsed, estimate in running), default=0.0)
+    durations = sorted(estimate.shortest for count, estimate in backlog for _ in range(count))
+    full_rounds = len(durations) // workers
+    return first_free + sum(durations[: full_rounds * workers]) / workers

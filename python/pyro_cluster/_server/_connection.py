@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import socket
 import time
 from collections.abc import Iterator, Mapping
@@ -12,7 +11,7 @@ from typing import Any
 from Pyro5 import errors, protocol, socketutil
 from Pyro5.callcontext import current_context
 
-from .._codec._wire import HEADER_SIZE, PREFIX, Message, encode
+from .._codec._wire import HEADER_SIZE, PREFIX, Message, encode, encode_annotations
 from .._io._runtime import poller
 from ._context import Identity
 
@@ -27,7 +26,6 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         super().__init__(sock)
         self.peer = peer
         self.is_ours = False  # a stock proxy may send on annotations that it does not know
-        self.fresh_ids = _random_ids()
         self._received = b""
         self.credentials: object = None  # what the validator made of the handshake
         self.snapshot: Iterator[bytes] = iter(())  # the frames that a leader has yet to fetch from a replica
@@ -88,13 +86,6 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
             socket.socket.shutdown(self.sock, socket.SHUT_RDWR)  # SSLSocket's own would switch off encryption
 
 
-def _random_ids() -> Iterator[bytes]:
-    while True:
-        batch = os.urandom(1024)  # it releases the GIL, which is costly among busy threads
-        for at in range(0, len(batch), 16):
-            yield batch[at : at + 16]
-
-
 def reply_to(
     request: Message,
     payload: bytes,
@@ -105,4 +96,5 @@ def reply_to(
 ) -> bytes:
     correlation_id = current_context.correlation_id
     echo = correlation_id.bytes if correlation_id else b""
-    return encode(kind, flags, request.seq, request.serializer_id, payload, annotations, echo)
+    chunks = encode_annotations(annotations) if annotations else b""
+    return encode(kind, flags, request.seq, request.serializer_id, payload, chunks, echo)

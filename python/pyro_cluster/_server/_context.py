@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import math
+import os
 import time
 from collections.abc import Callable, Coroutine, Generator
 from typing import Any, NamedTuple
@@ -33,8 +34,10 @@ class CallInfo:
         "_began",
         "_deadline",
         "_events",
+        "_has_ended",
         "_id",
         "_identity",
+        "_may_hand_back",
         "_member",
         "_permitted",
         "_reads",
@@ -49,7 +52,7 @@ class CallInfo:
         self.caller, self._identity = identity.name, identity
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
         self._member: str | None = UNKNOWN  # under which it is counted
-        self._permitted = self._reads = False
+        self._permitted = self._reads = self._may_hand_back = self._has_ended = False
         self._events: CallEvents | None = None  # set when a replicated object runs the call
 
     def __repr__(self) -> str:
@@ -95,13 +98,39 @@ class CallInfo:
 
 CURRENT = contextvars.ContextVar[CallInfo]("pyro_cluster.call")
 _PYRO_VALUES = contextvars.ContextVar[dict[str, Any]]("pyro_cluster.pyro_context")
+_forked_from: set[CallInfo] = set()  # calls that run in an ancestor of this process
 
 
 def current_call() -> CallInfo:
-    """Return the call that this thread or task serves. Raises RuntimeError outside a served method."""
-    if (call := CURRENT.get(None)) is None:
+    """Return the call that this thread or task serves. Raises RuntimeError outside a served method.
+
+    A task that a call has started, and an iterator that it has returned, keep their call. A thread does not, since it
+    may belong to a pool that works for later calls.
+    """
+    call = CURRENT.get(None)
+    if call is None or call in _forked_from:
         raise RuntimeError("current_call() works only in a method that is called through a server")
+    if call._has_ended and not _is_in_task():
+        raise RuntimeError("the call that has started this thread has ended: pass it what it needs of current_call()")
     return call
+
+
+def _is_in_task() -> bool:
+    try:
+        return asyncio.get_running_loop() is not None
+    except RuntimeError:
+        return False
+
+
+def _forget_call() -> None:
+    """Keep a process that a method has forked, such as the worker of a pool, from acting as that method's caller."""
+    if (call := CURRENT.get(None)) is not None:
+        _forked_from.add(call)
+        type(current_context).__init__(current_context)
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_forget_call)
 
 
 async def with_pyro_context(coroutine: Coroutine[Any, Any, Any], values: dict[str, Any]) -> Any:

@@ -232,6 +232,8 @@ class Daemon:
             annotations["PCCI"] = b""
             if self._deadlines:
                 annotations["PCDL"] = b""
+            if self._dispatcher.capacity.limit is not None:
+                annotations["PCHB"] = b""
         connection.send(reply_to(request, payload, annotations, kind=protocol.MSG_CONNECTOK))
         return True
 

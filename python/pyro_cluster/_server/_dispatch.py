@@ -21,7 +21,8 @@ from .._codec import _codes, _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
-from ._capacity import Capacity, Overloaded, ShuttingDown, Stalled
+from .._io._ids import fresh_id
+from ._capacity import Capacity, HandedBack, Overloaded, ShuttingDown, Stalled
 from ._connection import Connection, reply_to
 from ._context import CURRENT, CallInfo, Identity
 from ._expose import Interface, Operation, Surround
@@ -162,6 +163,9 @@ class Dispatcher:
             except Exception as error:
                 self._log(call._member or method, error)
                 raise
+        except HandedBack as handed_back:
+            call._member = None  # it is no refusal, and is counted where it ends
+            return NOT_EXECUTED, _hand_back(request, handed_back)
         except Overloaded as error:
             return NOT_EXECUTED, refusal(request, _not_admitted(error))
         except Exception as error:  # noqa: BLE001 - the caller gets it
@@ -231,6 +235,7 @@ class Dispatcher:
             self._count(call, outcome, size, 0)
 
     def _count(self, call: CallInfo, outcome: str, received: int, sent: int) -> None:
+        call._has_ended = True
         if call._member is not None:
             seconds = time.monotonic() - call._began
             if call._permitted:  # denials and unknown methods say nothing about this member
@@ -309,6 +314,11 @@ def refusal(request: Any, error: Exception) -> bytes:
     return _failure(request, error, {"PCNX": b""})
 
 
+def _hand_back(request: Any, reason: HandedBack) -> bytes:
+    milliseconds = min(round(1000 * reason.wait), 0xFFFFFFFF)
+    return _failure(request, _not_admitted(reason), {"PCNX": b"", "PCHB": milliseconds.to_bytes(4, "big")})
+
+
 def _never() -> bool:
     return False
 
@@ -323,19 +333,23 @@ def _enter(connection: Connection, request: Any) -> CallInfo:
     if connection.credentials is not None:  # the leader, which names its client; an earlier release does not
         who = bytes(annotations.pop("PCWH", b""))
         identity = Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)
+    may_hand_back = False
     if annotations:
+        may_hand_back = annotations.pop("PCHB", None) is not None and connection.is_ours
         annotations.pop("PCSQ", None)
         annotations.pop("PCID", None)
     if len(milliseconds) == 4 and not flags & protocol.FLAGS_ONEWAY:
         deadline = now + int.from_bytes(milliseconds, "big") / 1000
-    fresh = next(connection.fresh_ids)
+    fresh = fresh_id()
     values = vars(current_context)  # this thread's; each access of an attribute would look it up again
     correlated = flags & protocol.FLAGS_CORR_ID
     values["correlation_id"] = uuid.UUID(bytes=request.corr_id) if correlated else uuid.UUID(bytes=fresh, version=4)
     values["client"], values["client_sock_addr"] = connection, connection.peer
     values["seq"], values["msg_flags"], values["serializer_id"] = request.seq, flags, request.serializer_id
     values["annotations"], values["response_annotations"] = annotations, {}
-    return CallInfo(identity, now, deadline, bytes(call_id) if len(call_id) == 16 and connection.is_ours else fresh)
+    call = CallInfo(identity, now, deadline, bytes(call_id) if len(call_id) == 16 and connection.is_ours else fresh)
+    call._may_hand_back = may_hand_back
+    return call
 
 
 def _not_admitted(reason: Overloaded) -> Exception:

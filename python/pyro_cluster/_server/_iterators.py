@@ -15,7 +15,7 @@ from Pyro5 import config, errors
 from Pyro5.callcontext import current_context
 
 from ._connection import Connection
-from ._context import CURRENT
+from ._context import CURRENT, CallInfo
 from ._guard import Guard
 from ._reactor import REACTOR
 from ._runner import ReaderGone, contain
@@ -30,6 +30,16 @@ class _Open:
     reader: Connection | None
     expires: float
     lingers_until: float = math.inf
+
+
+@contextlib.contextmanager
+def _resumed(call: CallInfo) -> Iterator[None]:
+    """Let the code of an iterator find its call, although that has had its reply."""
+    had_ended, call._has_ended = call._has_ended, False
+    try:
+        yield
+    finally:
+        call._has_ended = had_ended
 
 
 class Iterators:
@@ -57,7 +67,8 @@ class Iterators:
         try:
             if self._guard:
                 self._guard.check(step._identity, str(call._member))
-            return entry.context.run(contain, next, entry.items)
+            with _resumed(call):
+                return entry.context.run(contain, next, entry.items)
         except Exception as error:
             if not isinstance(error, StopIteration | ReaderGone):
                 step._member, step._permitted = call._member, True  # counts as an exception of the method
@@ -68,7 +79,7 @@ class Iterators:
     def close(self, streamId: str) -> None:
         """Drop the iterator. That runs the cleanup code of a generator, which may block."""
         if entry := self._open.pop(streamId, None):
-            with contextlib.suppress(RuntimeError):  # a step is in progress
+            with _resumed(entry.context[CURRENT]), contextlib.suppress(RuntimeError):  # a step is in progress
                 entry.context.run(setattr, entry, "items", iter(()))
 
     def close_all(self) -> None:

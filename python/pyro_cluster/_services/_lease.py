@@ -49,7 +49,7 @@ class Renewer:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._mutex = threading.Lock()  # guards the next two; never held across an await
+        self._mutex = threading.RLock()  # guards the next two; never held across an await
         self._grants: dict[str, Grant] = {}
         self._running: set[str] = set()
         self._revoking: set[Event] = set()

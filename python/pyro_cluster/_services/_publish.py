@@ -11,8 +11,8 @@ from functools import partial
 import Pyro5
 from Pyro5 import serializers
 
-from .._client._admission import Slots
 from .._client._core import Client
+from .._client._slots import Slots
 from .._codec import _serpent, _values
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, sized
 from .._codec._hints import Hint
@@ -53,12 +53,14 @@ async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[],
     with slots.ticket() as ticket:
         if not await slots.admit(ticket, "publish", deadline):
             raise NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
-        started, answered = time.monotonic(), False
+        started = time.monotonic()
         try:
             await send()
-            answered = True
-        finally:
-            slots.observe("publish", time.monotonic() - started, answered)
+        except BaseException:
+            slots.observe_failure("publish", time.monotonic() - started)
+            raise
+        now = time.monotonic()
+        slots.admission.observe("publish", now - started, now)
 
 
 async def create_on_first_use(client: Client, topic: str, timeout: float | None = None) -> None:

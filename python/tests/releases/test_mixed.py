@@ -9,6 +9,7 @@ import itertools
 import json
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pyro_cluster as pc
@@ -67,6 +68,30 @@ def test_typed_calls_between_versions(release, released_end):
         for target in "group", "replicated":
             seen = run(cluster, client, "call", target, application=TYPED_APPLICATION)
             assert {case: seen[case] for case in want} == want, target
+
+
+MEETING = """
+import sys, threading, pyro_cluster as pc
+class Meeting:
+    everybody = threading.Barrier(8)
+    def meet(self):
+        return self.everybody.wait(20)
+with pc.Server("meeting", Meeting()):
+    print("serving", flush=True)
+    sys.stdin.read()
+"""
+
+
+@pytest.mark.parametrize("release", PACKAGES)
+def test_calls_of_a_block_run_in_parallel_at_a_released_server(release):
+    with (
+        cluster_of(TODAY) as nodes,
+        serving(nodes, release, [sys.executable, "-c", MEETING]),
+        pc.connect(nodes.address, timeout=60) as cluster,
+        cluster.proxy("meeting") as meeting,
+        ThreadPoolExecutor(8) as pool,
+    ):
+        assert sorted(pool.map(lambda _: meeting.meet(), range(8))) == list(range(8))
 
 
 @pytest.mark.parametrize("release", PACKAGES)

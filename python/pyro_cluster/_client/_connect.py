@@ -1,0 +1,149 @@
+"""The first step of an attempt: gets a connection that works, from the pool or from the call's session.
+
+Most calls find an idle connection that needs no check, and do not come here.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from typing import TYPE_CHECKING
+
+from .._errors import Closed
+from .._io._runtime import is_deadline
+from ._call import DESCRIBE, TIMEOUT, Call
+from ._connection import Connection
+from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Member
+from ._outcome import Failed
+from ._route import is_offered
+from ._session import MAX_SILENCE, Session
+
+if TYPE_CHECKING:
+    from ._group import Group
+
+_MAX_PING_WAIT = 30.0
+
+
+async def from_pool(group: Group, call: Call, member: Member, idle: Connection | None) -> Connection:
+    """Return the idle connection after a check, or a new one. Raises Failed."""
+    try:
+        return await _checked(group, call, member, idle)
+    except TRANSPORT_ERRORS as error:
+        raise Failed(error) from None
+    except BaseException:
+        group.note_cancellation(call, member)
+        raise
+
+
+async def _checked(group: Group, call: Call, member: Member, idle: Connection | None) -> Connection:
+    if idle is None:
+        return await _open(group, call, member)
+    if member.ejected or time.monotonic() > idle.trusted_until:
+        await _ping(group, call, member, idle)
+    is_probe_of_python = call.method.request == DESCRIBE and call.name.startswith("__")  # as by list() for __len__
+    if is_offered(call.method, idle.metadata) or is_probe_of_python:
+        return idle
+    return await _with_new_methods(group, call, member, idle)
+
+
+def _connect_deadline(group: Group, call: Call, member: Member) -> float:
+    factor = call.timeout_factor
+    all_are_slow = call.rounds > 0 and all(map(is_deadline, call.errors.values()))
+    if all_are_slow and group.policy.spreads_calls:
+        factor *= 2 * len(group.members) - 1  # short rounds over many members would use up the time
+    return min(time.monotonic() + max(CONNECT_TIMEOUT * factor, member.connect_allowance), call.deadline)
+
+
+async def _open(group: Group, call: Call, member: Member) -> Connection:
+    connection = await member.connect(_connect_deadline(group, call, member))
+    kind_of_server_matters = call.session is not None or bool(call.method.declared)
+    if connection.metadata.may_be_release_03 and kind_of_server_matters and not group.policy.calls_nodes:
+        await connection.identify_server(_connect_deadline(group, call, member))
+    return connection
+
+
+async def _ping(group: Group, call: Call, member: Member, idle: Connection) -> None:
+    now = time.monotonic()
+    if_silent = if_alive = _connect_deadline(group, call, member)
+    if now < idle.backlog_until or idle.pinned:
+        # A new connection would escape the backpressure on one-way calls, or lose the session.
+        if_alive = now + min((call.deadline - now) / 2, _MAX_PING_WAIT)
+    if idle.pinned:
+        if_silent = min(now + MAX_SILENCE, call.deadline)
+    if len(group.members) == 1:
+        if_silent = max(if_silent, if_alive)
+    await member.ping(idle, if_silent, if_alive)
+
+
+async def _with_new_methods(group: Group, call: Call, member: Member, idle: Connection) -> Connection:
+    """Make a new handshake, since the object may have gained the method after the last one."""
+    try:
+        fresh = await _open(group, call, member)
+    except BaseException as error:
+        if idle.pinned and isinstance(error, TRANSPORT_ERRORS):
+            return idle
+        member.release(idle)
+        raise
+    if call.session is None and is_offered(call.method, fresh.metadata):
+        idle.close()
+        member.close_idle()
+        return fresh
+    fresh.close()
+    idle.metadata = fresh.metadata
+    return idle
+
+
+async def join_session(group: Group, call: Call, session: Session) -> None:
+    """Wait for the turn of the call, before it takes a slot that the holder of the turn may need."""
+    session.join(call)
+    if session.member:
+        await _take_turn(group, call, session)
+
+
+async def from_session(group: Group, call: Call, member: Member, session: Session) -> Connection | None:
+    """Return the session's connection, or one that becomes it. Raises Failed.
+
+    Returns None if another call has connected the session meanwhile. This call then has its turn, and starts anew.
+    """
+    if session.member is None:
+        idle = member.take(time.monotonic(), sessionless=True)
+    elif session.has_turn(call):
+        idle = session.connection
+    else:
+        await _wait_behind(group, call, session)
+        return None
+
+    connection = await from_pool(group, call, member, idle)
+    if connection.metadata.sessionless:
+        session.end_turn(call)
+        return connection
+    may_go_elsewhere = not is_offered(call.method, connection.metadata)
+    if connection.pinned or may_go_elsewhere or await _pin(call, member, connection, session):
+        return connection
+    await _wait_behind(group, call, session)
+    return None
+
+
+async def _pin(call: Call, member: Member, connection: Connection, session: Session) -> bool:
+    """Make a new connection that of the session, or else close it: its instance must not get into the pool."""
+    try:
+        if await session.take_turn(call, time.monotonic()) and session.member is None:
+            session.member, session.connection = member, connection
+            connection.pinned = True
+    finally:
+        if not connection.pinned:
+            connection.close()
+    return connection.pinned
+
+
+async def _wait_behind(group: Group, call: Call, session: Session) -> None:
+    group.slots.release(call)
+    with contextlib.suppress(Closed):  # the next attempt reports it
+        await _take_turn(group, call, session)
+        await group.take_slot(call)
+
+
+async def _take_turn(group: Group, call: Call, session: Session) -> None:
+    if not await session.take_turn(call, call.deadline):
+        reason = f"other calls of its with block had the connection for its timeout of {call.timeout:.3g} s"
+        raise call.failure(group.name, reason, TIMEOUT)

@@ -1,0 +1,75 @@
+"""What a reply says about its call."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Container
+
+from Pyro5 import errors
+from Pyro5.protocol import FLAGS_EXCEPTION, FLAGS_ITEMSTREAMRESULT
+
+from .._codec._codes import Code, code_of
+from .._errors import is_unavailable
+
+
+class Outcome(enum.Enum):
+    RETURNED = "the method has returned the value"
+    RAISED = "the method has raised the value"
+    ITERATOR = "the method has returned an iterator"
+
+    HANDED_BACK = "it did not run, since no worker is free; it may queue here if no other member has one"
+    BUSY = "it did not run, since the server cannot take it now"
+    UNAVAILABLE = "it did not run, since the server cannot serve now"
+    REJECTED = "it did not run, and no other member would take it either"
+
+    UNKNOWN = "it may have run"
+    KEY_EXPIRED = "it may have run, and the servers have forgotten its result"
+
+
+# For the path of every call, since a member of an enum is slow to look up.
+RETURNED, RAISED = Outcome.RETURNED, Outcome.RAISED
+
+
+def classify(flags: int, annotations: Container[str], value: object) -> Outcome:
+    """Classify a reply, given the result or the exception in it."""
+    if flags & FLAGS_ITEMSTREAMRESULT:
+        return Outcome.ITERATOR
+    if not flags & FLAGS_EXCEPTION:
+        return RETURNED
+    assert isinstance(value, BaseException)
+
+    if code_of(value) == Code.KEY_EXPIRED:
+        return Outcome.KEY_EXPIRED
+    # By Pyro's convention, a CommunicationError is about the server. PCDL says that the deadline has stopped the call.
+    is_cut_off = is_unavailable(value) or "PCDL" in annotations
+    did_not_run = "PCNX" in annotations or _is_unknown_object(value)
+    if not did_not_run:
+        return Outcome.UNKNOWN if is_cut_off else Outcome.RAISED
+    if "PCHB" in annotations:
+        return Outcome.HANDED_BACK
+    if is_cut_off:
+        return Outcome.UNAVAILABLE
+    return Outcome.BUSY if isinstance(value, errors.DaemonError | TimeoutError) else Outcome.REJECTED
+
+
+def _is_unknown_object(error: BaseException) -> bool:
+    """Report whether a stock daemon says that it lacks the object, and not that a call made by the method did."""
+    if not isinstance(error, errors.DaemonError) or error.args != ("unknown object",):
+        return False
+    traceback = "".join(getattr(error, "_pyroTraceback", None) or ())
+    return traceback.count('File "') == 1
+
+
+class Failed(Exception):
+    """An attempt has failed, and another member may do better."""
+
+    def __init__(self, error: BaseException, *, may_have_run: bool = False, repeatable: bool = True) -> None:
+        self.error, self.may_have_run, self.repeatable = error, may_have_run, repeatable
+
+
+class HandedBack(Exception):
+    """The member has no free worker. That is no failure."""
+
+    def __init__(self, wait: float) -> None:
+        self.wait = wait
+        """Seconds that the call would probably queue there."""

@@ -1,0 +1,85 @@
+"""How a group chooses its members, and what it learns from their replies."""
+
+from __future__ import annotations
+
+import random
+
+from .._io._runtime import log
+from ._attempt import Attempt
+from ._balancer import pick
+from ._member import Member
+
+
+class Policy:
+    """What all policies share. Threads use one without a lock."""
+
+    spreads_calls: bool
+    """Whether the members are servers of their own, which may be busy, or run different versions."""
+    calls_nodes = False
+    """Whether the calls are the package's own. It knows their contracts, and paces them itself."""
+
+    def __init__(self) -> None:
+        self.preferred: str | None = None
+        """The location that gets the calls while it answers."""
+        self.random = random.Random()  # not the module's, which the application may have seeded
+
+    def pick(self, members: list[Member]) -> Member | None:
+        return pick(members, self.preferred, not self.spreads_calls, self.random)
+
+    def note_leader(self, location: str, members: list[Member]) -> None:
+        """A node has said that it had to forward the call."""
+
+    def note_result(self, attempt: Attempt) -> None:
+        """The method has returned."""
+
+    def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
+        """The method has raised."""
+
+    def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
+        """The attempt has got no answer, or none in time."""
+
+
+class Balanced(Policy):
+    """For the members of a name: spreads the calls, and avoids a member that fails far more often than its peers."""
+
+    spreads_calls = True
+
+    def note_leader(self, location: str, members: list[Member]) -> None:
+        # The leader's host name may have several addresses.
+        named = (each.location for each in members if each.uri.location == location and not each.ejected)
+        self.preferred = next(named, location)
+
+    def note_result(self, attempt: Attempt) -> None:
+        attempt.member.failures.succeed(attempt.sent)
+
+    def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
+        self.note_failure(attempt, members)
+
+    def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
+        failures = attempt.member.failures
+        was_outlier = failures.outlier
+        failures.fail(attempt.sent, (member.failures for member in members))
+        if failures.outlier and not was_outlier:
+            log.warning("%s fails far more often than the other members, and gets few calls", attempt.member.uri)
+
+
+class Sticky(Policy):
+    """For the addresses of one URI: stays with one for as long as that answers."""
+
+    spreads_calls = False
+
+    def note_leader(self, location: str, members: list[Member]) -> None:
+        if any(each.location == location and not each.fallback for each in members):
+            self.preferred = location
+
+    def note_result(self, attempt: Attempt) -> None:
+        self.preferred = attempt.member.location
+
+    def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
+        self.note_result(attempt)
+
+
+class ForNodes(Sticky):
+    """For a service of the nodes."""
+
+    calls_nodes = True

@@ -1,0 +1,233 @@
+"""What becomes of a call whose first attempt has failed, was handed back, or takes long."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from typing import TYPE_CHECKING
+
+from .._admission import margin_of
+from .._codec._codes import Code, code_of
+from .._contract import Contract
+from .._errors import Closed
+from .._io._runtime import is_deadline
+from ._attempt import Attempt
+from ._call import Call
+from ._connection import Refused
+from ._member import CONNECT_TIMEOUT, PROBE_AFTER, Member, is_denial
+from ._outcome import Failed
+from ._session import MAX_SILENCE
+
+if TYPE_CHECKING:
+    from ._group import Group
+
+_MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
+_ROUND = 1.0  # seconds after which members are tried again while an attempt is open
+_FREE_RESETS = 3  # a request that has ended more connections may be what crashes the servers
+_LEAST_WAIT = 0.01  # seconds; a member that has no estimate yet reports next to nothing
+_JITTER = 1.25
+_OVERDUE_FACTOR = 3
+_MAX_PATIENCE = 0.3  # of the timeout
+_PRESUMED_DEAD = 3.0  # seconds without any sign of life, after which a member is no longer taken to be only busy
+
+
+class Retries:
+    """Chooses the members for the further attempts of one call.
+
+    A call that surely did not run goes to the next member. One that may have run does so only if its contract and the
+    group's budget allow it. When all members have failed, the next round begins after a pause, until the deadline.
+    An attempt at a silent member stays open beside the next one, which is a *hedge*, and the first reply wins.
+    """
+
+    def __init__(self, group: Group, call: Call) -> None:
+        self._group, self._call = group, call
+        self._tried: list[Member] = []  # in this round
+        self._failed_at = 0.0
+        self._resets = 0
+        self._has_waited_in_vain = False  # in a queue, which has left no time for another one
+        self._lost = 0  # attempts that have failed, and may have run
+        self._paid = 0  # repeats that a budget has allowed
+        self._is_retry_paid = False
+
+    async def note_failure(self, member: Member, attempt: Attempt | None, failed: Failed) -> None:
+        """Raise if the call must end. ``attempt`` is None if no request has waited for its reply."""
+        group, call, error = self._group, self._call, failed.error
+        self._tried.append(member)
+        self._failed_at = time.monotonic()
+        if not _is_overload(error) and not isinstance(error, AttributeError):
+            self._blame(member, attempt, failed)
+        elif attempt and self._failed_at - attempt.sent >= margin_of(call.timeout) / 2:
+            self._has_waited_in_vain = True
+
+        was_cut_short = self._failed_at >= call.deadline and not failed.may_have_run
+        if not was_cut_short or member.location not in call.errors:
+            call.note_error(member, error)
+        if not failed.may_have_run:
+            return
+
+        call.maybe_ran = True
+        self._lost += 1
+        if not failed.repeatable:
+            if self._failed_at >= call.deadline or is_deadline(error):
+                raise call.timed_out(group.name)
+            raise call.failure(group.name, "its reply was lost, and it is not known to be safe to repeat")
+        if isinstance(error, ConnectionError):
+            self._resets += 1
+            if self._resets >= _FREE_RESETS:
+                await self._pause(_MAX_PAUSE * 2 ** min(self._resets - _FREE_RESETS + 1, 7))
+
+    def _blame(self, member: Member, attempt: Attempt | None, failed: Failed) -> None:
+        group = self._group
+        member.eject(failed.error)
+        group.suspect_list()
+        if attempt and failed.may_have_run:
+            group.policy.note_failure(attempt, group.members)
+        elif attempt and attempt.connection.pinned:
+            attempt.connection.close()  # the server no longer serves the object
+
+    def note_answer(self) -> None:
+        """A retry that gets an answer was not in vain, and costs nothing."""
+        if self._is_retry_paid:
+            self._group.retry_budget.give_back()
+
+    async def next_member(self) -> Member | None:
+        """Return the member for the next attempt, or None to go on waiting for the open ones. Raise to end the call."""
+        group, call = self._group, self._call
+        while not group.runtime.closed:
+            if call.attempts:
+                return self._member_for_hedge()
+            if time.monotonic() >= call.deadline:
+                raise call.timed_out(group.name)
+            member = self._pick(self._tried)
+            if member is None:
+                await self._next_round()
+            elif self._pay(is_hedge=False):
+                return member
+            else:
+                await self._pause(_MAX_PAUSE)
+
+        call.maybe_ran |= bool(call.attempts)
+        if call.maybe_ran and call.method.declared is not Contract.READ_ONLY:
+            raise call.failure(group.name, str(Closed()))
+        raise Closed
+
+    def _pick(self, excluded: list[Member]) -> Member | None:
+        group, call = self._group, self._call
+        if call.session and (own := call.session.member_for(call)):
+            return None if own in excluded else own
+        untried = [member for member in group.members if member not in excluded]
+        unasked = [member for member in untried if member not in call.waits]
+        busy = [member for member in untried if member in call.waits]
+        if not busy:
+            return group.policy.pick(unasked)
+        if healthy := [member for member in unasked if member.is_healthy]:
+            return group.policy.pick(healthy)
+        return None if self._has_waited_in_vain else self._shortest_queue(busy)
+
+    def _shortest_queue(self, busy: list[Member]) -> Member:
+        """The calls of a burst all hear of the same waits, and must not all choose the same member.
+
+        So a client spreads its own calls evenly, and chance separates those of different clients.
+        """
+
+        def cost(member: Member) -> tuple[float, float]:
+            own_calls = sum(call.queues_at is member for call in member.calls.copy())
+            jitter = self._group.policy.random.uniform(1, _JITTER)
+            return own_calls / member.weight, (self._call.waits[member] + _LEAST_WAIT) * jitter
+
+        chosen = self._call.queues_at = min(busy, key=cost)
+        return chosen
+
+    def _pay(self, is_hedge: bool) -> bool:
+        """Report whether the call may run once more than it may have so far."""
+        group, call = self._group, self._call
+        runs_once = call.key is not None
+        if runs_once or group.policy.calls_nodes or self._paid >= self._lost + len(call.attempts):
+            return True
+        if is_hedge:
+            is_allowed = group.hedge_budget.take(group.calls)
+        else:
+            # When a member dies, all calls that were in flight there need a token at once.
+            is_allowed = group.retry_budget.take(group.calls, at_least=group.slots.permits)
+            self._is_retry_paid |= is_allowed
+        self._paid += is_allowed
+        return is_allowed
+
+    async def _next_round(self) -> None:
+        group, call = self._group, self._call
+        errors = [call.errors[member.location] for member in self._tried]
+        if errors and all(map(is_denial, errors)):
+            raise call.failure(group.name, "no server admits this client")
+        if any(map(_is_overload, errors)) and not call.maybe_ran:
+            raise call.failure(group.name, "the object is overloaded", Code.OVERLOADED)
+        self._tried.clear()
+        self._has_waited_in_vain = False
+        call.rounds += 1
+
+        # A server that is out of threads gets one back when a session ends, whose calls need slots for that.
+        frees_slot = any(isinstance(error, Refused) for error in errors)
+        if frees_slot:
+            group.slots.release(call)
+        await self._pause(min(_MIN_PAUSE * 2 ** min(call.rounds, 10), _MAX_PAUSE))
+        with contextlib.suppress(Closed):  # next_member reports it, with the outcome so far
+            if frees_slot:
+                await group.take_slot(call)
+            await group.refresh_if_stale(call)
+
+    async def _pause(self, seconds: float) -> None:
+        jittered = seconds * self._group.policy.random.uniform(0.5, 1)
+        with contextlib.suppress(Closed):  # next_member reports it, with the outcome so far
+            await self._group.runtime.sleep(min(jittered, self._call.deadline - time.monotonic()))
+
+    def _member_for_hedge(self) -> Member | None:
+        """Return a member that should get the call too, because those that have it are silent."""
+        call, members, now = self._call, self._group.members, time.monotonic()
+        if call.attempt_timeout is not None or not self._all_are_silent(now):
+            return None
+        if self._tried and now - self._failed_at >= _ROUND:
+            self._tried.clear()
+            call.rounds += 1
+        silent = [member for member in members if member.ejected]
+        for member in silent:
+            member.probe()
+
+        if pinned := next((attempt for attempt in call.attempts if attempt.connection.pinned), None):
+            silence = now - max(pinned.sent, pinned.member.silent_since)
+            if silence >= MAX_SILENCE and len(silent) < len(members):
+                pinned.deadline = 0.0  # it times out, and the call fails over
+            return None
+
+        may_be_busy = any(_may_be_only_busy(attempt, now) for attempt in call.attempts)
+        if may_be_busy and not self._is_overdue(now):
+            return None
+        another = self._pick([*self._tried, *silent, *(attempt.member for attempt in call.attempts)])
+        if another is None or not self._pay(is_hedge=may_be_busy):
+            return None
+        call.maybe_ran = True
+        return another
+
+    def _is_overdue(self, now: float) -> bool:
+        """Report whether the call takes much longer than others of its method, or cannot afford to wait for that."""
+        call = self._call
+        longest = self._group.slots.admission.estimate(call.name, now).longest
+        return now - call.attempts[-1].sent >= min(_OVERDUE_FACTOR * longest, _MAX_PATIENCE * call.timeout)
+
+    def _all_are_silent(self, now: float) -> bool:
+        """Probe the servers of overdue attempts, and report whether all are silent and the call may be repeated."""
+        attempts = self._call.attempts
+        if all(member is attempts[0].member for member in self._group.members):
+            return False
+        for attempt in attempts:
+            if now - attempt.sent >= PROBE_AFTER:
+                attempt.member.probe()  # also for a plain call, so that new calls avoid a server that hangs
+        overdue = now - CONNECT_TIMEOUT
+        return all(attempt.repeatable and attempt.is_suspect() and attempt.sent <= overdue for attempt in attempts)
+
+
+def _may_be_only_busy(attempt: Attempt, now: float) -> bool:
+    member = attempt.member
+    return not member.has_moved(attempt.connection) and now - member.silent_since < _PRESUMED_DEAD
+
+
+def _is_overload(error: BaseException) -> bool:
+    return code_of(error) == Code.OVERLOADED

@@ -1,0 +1,90 @@
+"""How the calls of one method go over one connection. That is worked out at the first of them."""
+
+from __future__ import annotations
+
+import math
+import struct
+import time
+
+from .._codec._wire import encode_annotations
+from .._contract import Contract
+from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
+from ._connection import Connection, Metadata
+
+# The annotations that the path of a call adds, each with its name and its length.
+_DEADLINE = struct.Struct("!4sII")
+_CALL_ID = b"PCCI" + (16).to_bytes(4, "big")
+_HAND_BACK = b"PCHB" + bytes(4)
+_MAX_MILLISECONDS = 0xFFFFFFFF
+
+
+def is_offered(method: Method, metadata: Metadata) -> bool:
+    if method.request in (GET_ATTRIBUTE, SET_ATTRIBUTE):
+        return method.name in metadata.attributes
+    return method.name in metadata.methods or (method.request == DESCRIBE and method.name in metadata.attributes)
+
+
+def contract_for(method: Method, metadata: Metadata, server_decides: bool) -> Contract:
+    """Return the contract of a call. A stock server need not announce any, so there the caller's counts too."""
+    if method.request == GET_ATTRIBUTE:
+        return Contract.READ_ONLY
+    announced = metadata.contracts.get(method.name, Contract.PLAIN)
+    if method.request == SET_ATTRIBUTE and announced is Contract.READ_ONLY:
+        return Contract.PLAIN  # that is about reading it
+    return announced if server_decides else max(announced, method.declared)
+
+
+class Route:
+    """A method at one server."""
+
+    __slots__ = (
+        "_heeds_deadlines",
+        "_object_id",
+        "_takes_ids",
+        "contract",
+        "hands_back",
+        "is_numbered",
+        "oneway",
+        "repeatable",
+        "time_limit",
+    )
+
+    def __init__(self, method: Method, metadata: Metadata, object_id: str, contract: Contract) -> None:
+        self.contract = contract
+        self.oneway = method.request in metadata.oneway
+        self.is_numbered = contract is Contract.NUMBERED and not self.oneway
+        """Whether a call gets an idempotency key."""
+        self.repeatable = self.is_numbered or contract in (Contract.IDEMPOTENT, Contract.READ_ONLY)
+        self.hands_back = metadata.hands_back and not self.oneway and not self.is_numbered
+        self.time_limit = metadata.time_limits.get(method.name)
+        self._object_id = object_id
+        self._heeds_deadlines = metadata.heeds_deadlines and not self.oneway
+        self._takes_ids = metadata.takes_call_ids
+
+    def request(self, call: Call, connection: Connection, limit: float, hand_back: bool = False) -> bytes:
+        """Return the message for one attempt, which ends at ``limit``. An exception leaves the connection usable."""
+        codec, encoded = connection.codec, call.encoded
+        if encoded is None or encoded[:2] != (codec.kind, self._object_id):
+            payload, added = codec.dump_call(
+                self._object_id,
+                call.method.request,
+                call.args,
+                call.kwargs,
+                call.may_pack and not self.oneway,
+                call.typed,
+            )
+            call.encoded = codec.kind, self._object_id, payload, added
+        else:
+            _, _, payload, added = encoded
+
+        annotations = encode_annotations({**call.annotations, **added}) if call.annotations or added else b""
+        if self._heeds_deadlines and limit != math.inf:
+            milliseconds = int(1000 * (limit - time.monotonic())) + 1
+            if not 0 < milliseconds <= _MAX_MILLISECONDS:
+                milliseconds = min(max(milliseconds, 1), _MAX_MILLISECONDS)
+            annotations += _DEADLINE.pack(b"PCDL", 4, milliseconds)
+        if call.id and self._takes_ids:
+            annotations += _CALL_ID + call.id
+        if hand_back:
+            annotations += _HAND_BACK
+        return connection.request(payload, self.oneway, annotations, call.correlation_id)

@@ -1,0 +1,90 @@
+"""Limits the calls that a client has in flight to one object. Each of them takes a connection."""
+
+from __future__ import annotations
+
+import sys
+import time
+import weakref
+from collections.abc import Callable
+
+from .._admission import Admission
+from .._io._runtime import Runtime
+from .._io._semaphore import Semaphore
+
+if sys.platform != "win32":
+    import resource
+
+_FILES_ON_WINDOWS = 1024
+_SHARE_OF_FILES = 0.5  # that all objects together may use for slots beyond their first ones
+_KEEP_EXTRA = 20.0  # seconds; by then the pool has closed the connections that a burst has left
+
+_grown = weakref.WeakSet["Slots"]()
+
+
+class Slots(Semaphore):
+    """A queue that refuses the calls that would start too late. Under overload a plain one would waste them all.
+
+    It has ``permits`` slots. While calls wait, it grows up to ``limit()``, as far as the process has files to spare.
+    """
+
+    def __init__(self, runtime: Runtime, permits: int, limit: Callable[[], int] | None = None) -> None:
+        super().__init__(runtime, permits)
+        self.admission = Admission()
+        self._least, self._limit = permits, limit
+        self._needed_at = 0.0
+
+    @property
+    def permits(self) -> int:
+        return self._permits
+
+    async def admit(self, ticket: object, method: str, deadline: float) -> bool:
+        """Report whether the call got a slot with enough time left to finish. Release it however this ends."""
+        return self.enqueue(ticket) or await self.wait_in_queue(ticket, method, deadline)
+
+    async def wait_in_queue(self, ticket: object, method: str, deadline: float) -> bool:
+        """The second step of ``admit``."""
+        arrived = time.monotonic()
+        self.resize()
+        has_slot = await self._wait(ticket, deadline)
+        now = time.monotonic()
+        if has_slot and now <= self.admission.latest_start(method, arrived, deadline, now):
+            return True
+        self.admission.note_refusal(now)
+        return False
+
+    def observe_failure(self, method: str, seconds: float) -> None:
+        """Record an attempt that got no reply. The method takes at least that long."""
+        now = time.monotonic()
+        if seconds >= self.admission.estimate(method, now).mean:
+            self.admission.observe(method, seconds, now)
+
+    def resize(self) -> None:
+        """Follow the limit, and the number of calls."""
+        if self._limit is None:
+            return
+        wanted = min(max(len(self._queue), self._permits), self._limit())
+        if wanted > self._permits:
+            wanted = min(wanted, self._permits + _spare_files())
+            self._needed_at = time.monotonic()
+            _grown.add(self)
+        self._permits = max(wanted, self._least)
+        self._wake_holders()
+
+    def _extra(self, now: float) -> int:
+        """Return the slots beyond the first ones, after giving up those that are no longer needed."""
+        if len(self._queue) > self._least:
+            self._needed_at = now
+        elif now - self._needed_at > _KEEP_EXTRA:
+            self._permits = self._least
+        return self._permits - self._least
+
+
+def _spare_files() -> int:
+    if sys.platform == "win32":
+        limit = _FILES_ON_WINDOWS
+    else:
+        soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+        limit = sys.maxsize if soft == resource.RLIM_INFINITY else soft
+    now = time.monotonic()
+    taken = sum(slots._extra(now) for slots in _grown.copy())
+    return max(int(limit * _SHARE_OF_FILES) - taken, 0)
