@@ -135,7 +135,7 @@ class NamedGroup(Group):
                 return await self._resolve(self.name, None, deadline - time.monotonic())
             except errors.NamingError as error:
                 has_time = deadline - time.monotonic() > _LOST_NAME_PAUSE
-                if self._members or not may_return(error) or not has_time:
+                if self.members or not may_return(error) or not has_time:
                     raise
                 lost = error
             except Closed:
