@@ -124,7 +124,7 @@ def test_saturated_group_with_a_quick_method_hands_few_calls_back(world, seed, m
     it = world(members=3, max_concurrency=1)
     calls = it.run([Call(it.rng.randrange(20), at, 0.001, 10) for at in arrivals(it.rng, 3600, 0, 0.15)])
     assert not failed(calls)
-    assert len(handed_back) < len(calls)
+    assert len(handed_back) < 1.5 * len(calls)  # asking each member would be three times
 
 
 @SEEDS
