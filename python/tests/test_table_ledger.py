@@ -5,6 +5,7 @@ Every acknowledged transfer takes effect once and has one event. One that raises
 
 import collections
 import contextlib
+import json
 import os
 import random
 import signal
@@ -132,19 +133,13 @@ class Faults:
             self._bank.share(self._rng.randrange(ACCOUNTS))
 
 
-def published(cluster, count):
+def published(nodes, count):
     """Return the events of the topic, once it has as many as it should."""
-    with cluster.subscribe(TOPIC, durable="audit") as events:
-
-        def take():
-            event = events.get(BOUND)
-            event.ack()
-            return event.data
-
-        found = [tuple(take()) for _ in range(count)]
-        cluster.publish(TOPIC, "end")
-        assert take() == "end"
-    return found
+    deadline = time.monotonic() + BOUND
+    while len(lines := nodes.run("events", "replay", TOPIC, "--output", "json").splitlines()) < count:
+        assert time.monotonic() < deadline, f"the topic has {len(lines)} of {count} events"
+        time.sleep(0.1)
+    return [tuple(json.loads(line)["message"]) for line in lines]
 
 
 @pytest.mark.faults
@@ -202,7 +197,7 @@ def test_no_transfer_is_lost_or_doubled(local_cluster):
         assert bank.balances() == want
         faults.kill_everything()
         assert bank.balances() == want
-        assert published(cluster, len(acknowledged)) == sorted(acknowledged)
+        assert published(local_cluster, len(acknowledged)) == sorted(acknowledged)
     print(f"{len(acknowledged):,} transfers and {len(refused):,} that raised, through {injected.total()} faults:")
     print(dict(injected))
 

@@ -35,8 +35,10 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
     def read_header(self, *types: int) -> Message:
+        if not self._received:
+            self._received = self._receive(_FIRST_READ)
         while len(self._received) < HEADER_SIZE:
-            if self._received and not PREFIX.startswith(self._received[: len(PREFIX)]):
+            if not PREFIX.startswith(self._received[: len(PREFIX)]):
                 raise errors.ProtocolError("invalid message or protocol version")
             self._received += self._receive(_FIRST_READ)
         message = Message(self._received)
@@ -90,11 +92,10 @@ def reply_to(
     request: Message,
     payload: bytes,
     annotations: Mapping[str, bytes] | None = None,
-    *,
     flags: int = 0,
     kind: int = protocol.MSG_RESULT,
 ) -> bytes:
     correlation_id = current_context.correlation_id
-    echo = correlation_id.bytes if correlation_id else b""
+    echo = correlation_id.int.to_bytes(16, "big") if correlation_id else b""
     chunks = encode_annotations(annotations) if annotations else b""
     return encode(kind, flags, request.seq, request.serializer_id, payload, chunks, echo)

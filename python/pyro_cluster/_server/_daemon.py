@@ -21,7 +21,8 @@ from .._io._runtime import reset_after_fork
 from .._settings import _token
 from ._capacity import ShuttingDown
 from ._connection import Connection, reply_to
-from ._dispatch import Dispatcher, refusal, serializer_of
+from ._dispatch import Dispatcher
+from ._failures import refusal, serializer_of
 from ._guard import GREETING
 from ._reactor import REACTOR
 from ._stats import NOT_EXECUTED, STATS, UNKNOWN

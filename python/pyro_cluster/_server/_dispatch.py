@@ -10,24 +10,24 @@ import marshal
 import math
 import threading
 import time
-import uuid
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from Pyro5 import client, config, core, errors, protocol, serializers
 from Pyro5.callcontext import current_context
 
-from .._codec import _codes, _remote_exceptions
+from .._codec import _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
-from .._io._ids import fresh_id
-from ._capacity import Capacity, HandedBack, Overloaded, ShuttingDown, Stalled
+from ._capacity import Capacity, HandedBack, Overloaded
 from ._connection import Connection, reply_to
-from ._context import CURRENT, CallInfo, Identity
+from ._context import CURRENT, CallInfo
 from ._expose import Interface, Operation, Surround
+from ._failures import failure, hand_back, not_admitted, refusal, serializer_of, with_traceback
 from ._guard import Guard
 from ._iterators import Iterators
+from ._request import enter
 from ._runner import contain
 from ._stats import EXCEPTION, NOT_EXECUTED, OK, STATS, Totals
 
@@ -84,7 +84,8 @@ class Dispatcher:
         self.guard = guard
         self.iterators = Iterators(self._log, guard)
         self.name, self._interface, self._run = name, interface, run
-        self._run_atomic = run_atomic
+        self._run_atomic = run_atomic if interface.atomic else None
+        self._is_typed = bool(interface.signatures)
         self._reads = {"__getattr__"} | {
             name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
         }
@@ -118,7 +119,7 @@ class Dispatcher:
     def dispatch(self, connection: Connection, request: Any) -> bytes:
         """Run a request in a fresh context, and return the reply. That of a one-way request is not to be sent."""
         context = contextvars.Context()
-        call = _enter(connection, request)
+        call = enter(connection, request)
         outcome, reply = context.run(self._dispatch, connection, request, call, context)
         self._count(call, outcome, request.size, len(reply))
         return reply
@@ -126,11 +127,11 @@ class Dispatcher:
     def _dispatch(
         self, connection: Connection, request: Any, call: CallInfo, context: contextvars.Context
     ) -> tuple[str, bytes]:
-        typed = bool(self._interface.signatures)
+        typed, flags = self._is_typed, request.flags
         serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, typed)
         CURRENT.set(call)
         try:
-            if request.flags & protocol.FLAGS_KEEPSERIALIZED:
+            if flags & protocol.FLAGS_KEEPSERIALIZED:
                 info, target, method = marshal.loads(request.annotations["BLBI"])
                 args, kwargs = (client.SerializedBlob(info, request, is_blob=True),), dict[str, Any]()
             else:
@@ -138,7 +139,7 @@ class Dispatcher:
                 request.data = None  # it may be large, and the call long
             if target not in self._builtins:
                 raise errors.DaemonError("unknown object")  # clients know it by its traceback of one frame
-            oneway, batch = request.flags & protocol.FLAGS_ONEWAY, request.flags & protocol.FLAGS_BATCH
+            oneway, batch = flags & protocol.FLAGS_ONEWAY, flags & protocol.FLAGS_BATCH
             is_lost = _never if oneway else connection.is_lost
             if batch:
                 call._member = None  # its calls are counted one by one
@@ -155,21 +156,19 @@ class Dispatcher:
                 if config.ITER_STREAMING:
                     stream["STRM"] = self.iterators.add(result, connection, context).encode()
                 notice = errors.ProtocolError("result of call is an iterator")
-                return OK, _failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
+                return OK, failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
             try:
-                return OK, reply_to(
-                    request, serializer.dumps(result), current_context.response_annotations, flags=batch
-                )
+                return OK, reply_to(request, serializer.dumps(result), current_context.response_annotations, batch)
             except Exception as error:
                 self._log(call._member or method, error)
                 raise
         except HandedBack as handed_back:
             call._member = None  # it is no refusal, and is counted where it ends
-            return NOT_EXECUTED, _hand_back(request, handed_back)
+            return NOT_EXECUTED, hand_back(request, handed_back)
         except Overloaded as error:
-            return NOT_EXECUTED, refusal(request, _not_admitted(error))
+            return NOT_EXECUTED, refusal(request, not_admitted(error))
         except Exception as error:  # noqa: BLE001 - the caller gets it
-            return EXCEPTION, _failure(request, _with_traceback(error), server=connection.hidden_address(), typed=typed)
+            return EXCEPTION, failure(request, with_traceback(error), server=connection.hidden_address(), typed=typed)
 
     def _call(
         self,
@@ -261,11 +260,11 @@ class Dispatcher:
             if isinstance(error, Overloaded) and not results:
                 raise
             # Earlier calls have run, so a refusal must not have the code that says "not executed".
-            failure = TimeoutError(str(error)) if isinstance(error, Overloaded) else error
-            encoded = serializers.SerializerBase.class_to_dict(_with_traceback(failure))
+            reported = TimeoutError(str(error)) if isinstance(error, Overloaded) else error
+            encoded = serializers.SerializerBase.class_to_dict(with_traceback(reported))
             if attributes := encoded.get("attributes"):
                 encoded["attributes"] = _remote_exceptions.sendable(serializer_of(request), attributes)
-            del failure  # a cycle through the traceback would keep the method's locals alive
+            del reported  # a cycle through the traceback would keep the method's locals alive
             results.append({"__class__": "Pyro5.core._ExceptionWrapper", "exception": encoded})
         return results
 
@@ -303,85 +302,5 @@ class Dispatcher:
         log.warning("%s.%s raised %s", self.name, *key, exc_info=error)
 
 
-def serializer_of(request: Any) -> Any:
-    if request.serializer_id not in serializers.serializers_by_id:
-        raise errors.SerializeError(f"the server lacks serializer {request.serializer_id}")
-    return serializers.serializers_by_id[request.serializer_id]
-
-
-def refusal(request: Any, error: Exception) -> bytes:
-    """Return the reply that says that the call did not run."""
-    return _failure(request, error, {"PCNX": b""})
-
-
-def _hand_back(request: Any, reason: HandedBack) -> bytes:
-    milliseconds = min(round(1000 * reason.wait), 0xFFFFFFFF)
-    return _failure(request, _not_admitted(reason), {"PCNX": b"", "PCHB": milliseconds.to_bytes(4, "big")})
-
-
 def _never() -> bool:
     return False
-
-
-def _enter(connection: Connection, request: Any) -> CallInfo:
-    """Describe the request in Pyro's ``current_context``, and for ``current_call()``."""
-    now, deadline = time.monotonic(), math.inf
-    annotations, flags = request.annotations, request.flags
-    # These are removed, since stock proxies would send them on with each call that the method makes.
-    milliseconds, call_id = annotations.pop("PCDL", b""), annotations.pop("PCCI", b"")
-    identity = connection.identity
-    if connection.credentials is not None:  # the leader, which names its client; an earlier release does not
-        who = bytes(annotations.pop("PCWH", b""))
-        identity = Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)
-    may_hand_back = False
-    if annotations:
-        may_hand_back = annotations.pop("PCHB", None) is not None and connection.is_ours
-        annotations.pop("PCSQ", None)
-        annotations.pop("PCID", None)
-    if len(milliseconds) == 4 and not flags & protocol.FLAGS_ONEWAY:
-        deadline = now + int.from_bytes(milliseconds, "big") / 1000
-    fresh = fresh_id()
-    values = vars(current_context)  # this thread's; each access of an attribute would look it up again
-    correlated = flags & protocol.FLAGS_CORR_ID
-    values["correlation_id"] = uuid.UUID(bytes=request.corr_id) if correlated else uuid.UUID(bytes=fresh, version=4)
-    values["client"], values["client_sock_addr"] = connection, connection.peer
-    values["seq"], values["msg_flags"], values["serializer_id"] = request.seq, flags, request.serializer_id
-    values["annotations"], values["response_annotations"] = annotations, {}
-    call = CallInfo(identity, now, deadline, bytes(call_id) if len(call_id) == 16 and connection.is_ours else fresh)
-    call._may_hand_back = may_hand_back
-    return call
-
-
-def _not_admitted(reason: Overloaded) -> Exception:
-    error: Exception
-    if isinstance(reason, ShuttingDown):
-        error = errors.ConnectionClosedError(str(reason))
-    elif isinstance(reason, Stalled):
-        error = TimeoutError(str(reason))  # without the code, at which clients give up
-    else:
-        error = TimeoutError(f"the object is overloaded: {reason}")
-        setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
-    return error
-
-
-def _with_traceback(error: Exception) -> Exception:
-    vars(error)["_pyroTraceback"] = errors.format_traceback(detailed=config.DETAILED_TRACEBACK)
-    return error
-
-
-def _failure(
-    request: Any,
-    error: Exception,
-    annotations: Mapping[str, bytes] | None = None,
-    flags: int = 0,
-    server: str | None = None,
-    typed: bool = False,
-) -> bytes:
-    serializer = serializer_of(request)
-    try:
-        payload = _remote_exceptions.dump(serializer, error, server, typed)
-    except Exception as reason:  # noqa: BLE001 - serializers raise all kinds
-        plain = errors.PyroError(f"Error serializing exception: {reason}. Original exception: {type(error)}: {error}")
-        vars(plain)["_pyroTraceback"] = vars(error).get("_pyroTraceback")
-        payload = serializer.dumps(plain)
-    return reply_to(request, payload, annotations, flags=flags | protocol.FLAGS_EXCEPTION)

@@ -16,6 +16,8 @@ UNKNOWN = "unknown"
 
 
 class MethodStats:
+    __slots__ = ("buckets", "outcomes", "received", "seconds", "sent")
+
     def __init__(self) -> None:
         self.outcomes = dict.fromkeys((OK, EXCEPTION, NOT_EXECUTED), 0)
         self.buckets = [0] * (len(BUCKETS) + 1)  # not cumulative
@@ -32,8 +34,10 @@ class Totals:
 
     def count(self, outcome: str, seconds: float, late: bool) -> None:
         self._outcomes[outcome] += 1
-        self._late += late and outcome != NOT_EXECUTED
-        self._slow += seconds > _SLOW
+        if late and outcome != NOT_EXECUTED:
+            self._late += 1
+        if seconds > _SLOW:
+            self._slow += 1
         self._seconds += seconds
 
     def report(self) -> dict[str, object]:

@@ -119,8 +119,8 @@ def test_burst_is_spread_over_the_queues_of_all_members(world, seed, clients):
 
 @SEEDS
 def test_saturated_group_with_a_quick_method_hands_few_calls_back(world, seed, monkeypatch):
-    handed_back, original = [], _dispatch._hand_back
-    monkeypatch.setattr(_dispatch, "_hand_back", lambda *args: handed_back.append(1) or original(*args))
+    handed_back, original = [], _dispatch.hand_back
+    monkeypatch.setattr(_dispatch, "hand_back", lambda *args: handed_back.append(1) or original(*args))
     it = world(members=3, max_concurrency=1)
     calls = it.run([Call(it.rng.randrange(20), at, 0.001, 10) for at in arrivals(it.rng, 3600, 0, 0.15)])
     assert not failed(calls)

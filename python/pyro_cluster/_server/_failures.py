@@ -1,0 +1,63 @@
+"""The replies to requests that bring no result."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from Pyro5 import config, errors, protocol, serializers
+
+from .._codec import _codes, _remote_exceptions
+from ._capacity import HandedBack, Overloaded, ShuttingDown, Stalled
+from ._connection import reply_to
+
+
+def serializer_of(request: Any) -> Any:
+    if request.serializer_id not in serializers.serializers_by_id:
+        raise errors.SerializeError(f"the server lacks serializer {request.serializer_id}")
+    return serializers.serializers_by_id[request.serializer_id]
+
+
+def refusal(request: Any, error: Exception) -> bytes:
+    """Return the reply that says that the call did not run."""
+    return failure(request, error, {"PCNX": b""})
+
+
+def hand_back(request: Any, reason: HandedBack) -> bytes:
+    milliseconds = min(round(1000 * reason.wait), 0xFFFFFFFF)
+    return failure(request, not_admitted(reason), {"PCNX": b"", "PCHB": milliseconds.to_bytes(4, "big")})
+
+
+def not_admitted(reason: Overloaded) -> Exception:
+    error: Exception
+    if isinstance(reason, ShuttingDown):
+        error = errors.ConnectionClosedError(str(reason))
+    elif isinstance(reason, Stalled):
+        error = TimeoutError(str(reason))  # without the code, at which clients give up
+    else:
+        error = TimeoutError(f"the object is overloaded: {reason}")
+        setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
+    return error
+
+
+def with_traceback(error: Exception) -> Exception:
+    vars(error)["_pyroTraceback"] = errors.format_traceback(detailed=config.DETAILED_TRACEBACK)
+    return error
+
+
+def failure(
+    request: Any,
+    error: Exception,
+    annotations: Mapping[str, bytes] | None = None,
+    flags: int = 0,
+    server: str | None = None,
+    typed: bool = False,
+) -> bytes:
+    serializer = serializer_of(request)
+    try:
+        payload = _remote_exceptions.dump(serializer, error, server, typed)
+    except Exception as reason:  # noqa: BLE001 - serializers raise all kinds
+        plain = errors.PyroError(f"Error serializing exception: {reason}. Original exception: {type(error)}: {error}")
+        vars(plain)["_pyroTraceback"] = vars(error).get("_pyroTraceback")
+        payload = serializer.dumps(plain)
+    return reply_to(request, payload, annotations, flags=flags | protocol.FLAGS_EXCEPTION)
