@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// A replica verifies each Restore by taking a snapshot afterwards.  If the bytes differ, it would
-// serve another state than the others, so it stops.  That conclusion holds only if the same build
+// A replica verifies each Restore by taking a snapshot afterwards.  If the bytes differ and
+// [state.findFault] shows Restore to be wrong, it stops.  That conclusion holds only if the same build
 // wrote the snapshot, since a new field changes the bytes too, and only if Snapshot is stable.
 
 var errNotReproduced = errors.New("replica: Restore does not reproduce the snapshot that it was given")
@@ -114,6 +114,10 @@ func (s *state) verify(saved *image) error {
 
 	isSameBuild := s.build != 0 && s.build == saved.build
 	switch {
+	case isSameJSON(again, saved.object):
+		s.logger.Warn("Restore has normalized the snapshot, as JSON does with invalid UTF-8, "+
+			"or with a struct or a large integer in an any", slog.String("difference", difference))
+		return nil
 	case isPermutation(again, saved.object), isGob(saved.object), isSameBuild && s.varies(again):
 		s.logger.Warn("Snapshot is not deterministic, so Restore cannot be verified")
 		return nil
@@ -122,7 +126,18 @@ func (s *state) verify(saved *image) error {
 			"That is expected if the state has a new layout; otherwise "+restoreAdvice, slog.String("difference", difference))
 		return nil
 	}
-	return fmt.Errorf("%w, although this build wrote it (%s): %s", errNotReproduced, difference, restoreAdvice)
+
+	fault := difference
+	if err == nil {
+		fault = s.findFault(saved.object, again)
+	}
+	if fault == "" {
+		s.logger.Warn("Restore does not reproduce the snapshot. That is expected if the encoding normalizes a value; "+
+			"otherwise state is lost: "+restoreAdvice, slog.String("difference", difference))
+		return nil
+	}
+	return fmt.Errorf("%w, although this build wrote it (%s): %s. The saved state is intact, and a corrected build starts from it",
+		errNotReproduced, fault, restoreAdvice)
 }
 
 // varies reports whether the object gives another snapshot than this one, although no method runs.

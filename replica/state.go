@@ -30,8 +30,8 @@ type Object interface {
 	// must not retain the slice, nor anything of the earlier state: [encoding/json.Unmarshal] keeps
 	// the entries of a map, so reset the object first.
 	//
-	// The replica then calls Snapshot.  If that is deterministic and gives other bytes, [Serve]
-	// fails.  If another build wrote the state, it only logs a warning.
+	// The replica then calls Snapshot.  If that shows that Restore has kept old state or dropped
+	// some, [Serve] fails.  If the bytes may differ for another reason, it only logs a warning.
 	Restore(state []byte) error
 }
 
