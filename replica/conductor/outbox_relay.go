@@ -1,9 +1,11 @@
 package conductor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -91,6 +93,11 @@ func (r *relay) step(ctx context.Context, view *fsm.View, t *fsm.Topic) (progres
 		r.staged, r.settled = nil, r.read
 	}
 
+	if len(r.committed) > 0 {
+		if blocked := r.earlierOutbox(view); blocked != nil {
+			return false, blocked
+		}
+	}
 	ready, blocked := r.readyEvents(ctx, view)
 	last := r.settled
 	if len(ready) < len(r.committed) {
@@ -103,6 +110,23 @@ func (r *relay) step(ctx context.Context, view *fsm.View, t *fsm.Topic) (progres
 		r.purge(ctx, t, last)
 	}
 	return progressed, blocked
+}
+
+// earlierOutbox returns an obstacle while an ended object of the same name still has an outbox, whose
+// events must go first.  Its relay removes that outbox when it is empty.
+func (r *relay) earlierOutbox(view *fsm.View) *obstacle {
+	var blocked *obstacle
+	for t := range view.Topics(outboxPrefix + r.object + " ") {
+		object, created, ok := parseOutboxName(t.Name)
+		if !ok || object != r.object || created >= r.created {
+			continue
+		}
+		blocked = &obstacle{reason: "events of an ended object of this name go first", remedy: "Wait until they are published"}
+		if w := r.relays.waitingIn(t.Name); w != nil {
+			return &obstacle{reason: w.Reason, remedy: w.Remedy}
+		}
+	}
+	return blocked
 }
 
 // catchUp forgets the entries before next, and reads the outbox to its end.
@@ -273,12 +297,20 @@ func (rs *relays) waitingIn(outbox string) *WaitingEvents {
 	return nil
 }
 
-// allWaiting is waitingIn for all outboxes, in no order.
+// allWaiting is waitingIn for all objects, in no order.  If a name has several outboxes, it has the
+// obstacle of the oldest, and the count of all.
 func (rs *relays) allWaiting() (all []WaitingEvents) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for _, r := range rs.byOutbox {
-		if w := r.waiting.Load(); w != nil {
+	byAge := func(a, b *relay) int { return cmp.Compare(a.created, b.created) }
+	for _, r := range slices.SortedFunc(maps.Values(rs.byOutbox), byAge) {
+		w := r.waiting.Load()
+		if w == nil {
+			continue
+		}
+		if i := slices.IndexFunc(all, func(older WaitingEvents) bool { return older.Object == w.Object }); i >= 0 {
+			all[i].Count += w.Count
+		} else {
 			all = append(all, *w)
 		}
 	}

@@ -229,6 +229,35 @@ func TestWaitingEventsOutliveTheirObject(t *testing.T) {
 	}
 }
 
+func TestRecreatedObjectPublishesAfterTheEndedOne(t *testing.T) {
+	withOffice(t, deskKind{}, func(w *office) {
+		w.orderThatWaits(1, 0)
+		w.order("other", 2, 0)
+		want := w.orders()[1:]
+		w.must("end", nil, "desk")
+		w.restart("p")
+		time.Sleep(time.Second)
+		before := len(w.orders())
+		w.order("other", 2, 0)
+		want = append(want, w.orders()[before:]...)
+
+		w.elect("b")
+		if got := w.published("other"); len(got) > 0 {
+			w.Fatalf("%v has passed the events of the ended object", got)
+		}
+		if waiting := w.status().Waiting; waiting == nil || !strings.Contains(waiting.Remedy, "events create orders") {
+			w.Errorf("got %+v, want the remedy for the earlier events", waiting)
+		}
+		if all := w.nodes["b"].service.Stats().Waiting; len(all) != 1 || all[0].Count != 5 || all[0].Topic != "orders" {
+			w.Errorf("got %+v, want 5 events that wait for orders", all)
+		}
+		w.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "orders"})
+		if got := w.published("other"); !slices.Equal(got, want) || len(w.outboxes()) != 1 {
+			w.Errorf("got %v and %d outboxes, want %v and one", got, len(w.outboxes()), want)
+		}
+	})
+}
+
 func TestEmptyOutboxEndsWithItsObject(t *testing.T) {
 	withOffice(t, deskKind{}, func(w *office) {
 		w.order("orders", 1, 0)
