@@ -61,8 +61,9 @@ def claim_and_run(
             db.execute("SET CONSTRAINTS ALL IMMEDIATE")  # a deferred one would fail the commit, and undo the claim
     except (ValueError, psycopg.DataError, psycopg.IntegrityError, psycopg.errors.ProgramLimitExceeded) as error:
         outcome = {"label": label, "error": str(error)}
-    db.execute("UPDATE calls SET outcome = %s WHERE id = %s", [Json(outcome), key])
-    return outcome
+    # JSON changes tuples and keys, so this attempt too returns what is stored.
+    [(stored,)] = db.execute("UPDATE calls SET outcome = %s WHERE id = %s RETURNING outcome", [Json(outcome), key])
+    return dict(stored)
 
 
 class Writes:

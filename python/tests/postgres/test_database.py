@@ -79,6 +79,11 @@ def test_concurrent_attempts_run_the_work_once(database, postgres, background):
     assert [each.result() for each in attempts] == [1, 1]
 
 
+def test_first_attempt_returns_what_a_retry_does(database):
+    results = [attempt("one call", database.once, lambda db: {7: (1, 2)}) for _ in range(2)]
+    assert results == [{"7": [1, 2]}, {"7": [1, 2]}]
+
+
 def test_schema_is_created_concurrently(database, postgres, background):
     schema = "CREATE TABLE IF NOT EXISTS contested (id int PRIMARY KEY); SELECT pg_sleep(0.1)"
     for each in [background(database.create, schema) for _ in range(4)]:
