@@ -162,6 +162,45 @@ def test_new_attribute_of_a_plain_class_needs_a_default(mapping):
     assert field(upgraded(state, mapping, longer + "    limit = 7\n"), "limit") == 7
 
 
+@pytest.mark.parametrize(
+    "addition",
+    [
+        "    def __post_init__(self):\n        self.total = 0\n",
+        "    def __post_init__(self):\n        self._reset()\n    def _reset(self):\n        self.total = 0\n",
+    ],
+)
+def test_attribute_that_a_later_step_of_the_constructor_assigns_is_missed(mapping, addition):
+    source = DATACLASS.format("qty")
+    with pytest.raises(ValueError, match="stored records lack Account.total"):
+        upgraded(stored(source, mapping, [{}]), mapping, source + addition)
+
+
+def test_default_of_a_model_is_validated_if_it_asks_for_that(mapping):
+    source = MODEL.format("qty")
+    longer = source + "    rate: float = pydantic.Field('1.5', validate_default=True)\n"
+    assert field(upgraded(stored(source, mapping, [{}]), mapping, longer), "rate") == 1.5
+
+
+def test_struct_with_keywords(mapping):
+    source = "class Account(msgspec.Struct, kw_only=True):\n    qty: int\n"
+    state = stored(source, mapping, [{"qty": 3}])
+    assert field(upgraded(state, mapping, source.replace("    qty", "    limit: int = 0\n    qty")), "qty") == 3
+    with pytest.raises(ValueError, match="would drop Account.qty"):
+        upgraded(state, mapping, source.replace("qty: int", "quantity: int = 0"))
+
+
+def test_migration_can_be_dropped_once_all_records_have_had_it(mapping):
+    first = DATACLASS.format("qty")
+    converts = first + "    def __setstate__(self, state):\n        vars(self).update(state, qty=int(state['qty']))\n"
+    server = upgraded(stored(first, mapping, [{"qty": "3"}, {"qty": "4"}]), mapping, converts)
+    if mapping == "table":
+        assert field(upgraded(server.dump(), mapping, first), "qty") == "3"  # a rollback, before any entry was written
+        assert field(server, "qty") == 3
+        with pytest.raises(ValueError, match=r"reads older entries with Account otherwise .*\(3 becomes '3'\)"):
+            upgraded(server.dump(), mapping, first)
+    assert field(upgraded(touch_all(server), mapping, first), "qty", key=1) == 4
+
+
 def test_model_may_begin_to_allow_extra_fields_and_then_declare_one(mapping):
     first = MODEL.format("qty")
     second = first + "    model_config = {'extra': 'allow'}\n"

@@ -242,3 +242,39 @@ def test_read_that_changes_the_object_gets_a_note(mapping):
     assert primary.notes() == []
     primary.call(lambda bank: setattr(bank, "reads", 1), True, method="count")
     assert "Bank.count only reads, but has changed the object" in primary.notes()[0]
+
+
+class LazyBank(Bank):
+    @functools.cached_property
+    def fees(self):
+        return self.accounts[1]
+
+
+def test_record_that_a_read_has_put_into_an_attribute_takes_no_atomic_write():
+    _, primary = start(LazyBank(), has_atomic=True)
+    read(primary, lambda bank: bank.fees.balance)
+    with pytest.raises(pc.PyroError, match="shares a mutable Account with the rest of the object"):
+        atomically(primary, lambda bank: deposit(bank.fees))
+
+
+def test_cached_record_of_a_plain_state_takes_no_write_after_a_rollback():
+    cache = {}
+    _, primary = start(Bank(dict), has_atomic=True)
+    atomically(primary, lambda bank: deposit(cache.setdefault("fees", bank.accounts[1])))
+    for _ in range(2):
+        with pytest.raises(KeyError):
+            atomically(primary, lambda bank: [deposit(bank.accounts[number]) for number in (2, 9)])
+    atomically(primary, lambda bank: deposit(bank.accounts[2]))
+    with pytest.raises(pc.PyroError, match="only a copy now"):
+        atomically(primary, lambda bank: deposit(cache["fees"]))
+
+
+class Holder:
+    holds = []  # noqa: RUF012
+
+
+def test_container_in_the_class_of_a_record_gets_a_note():
+    _, primary = start(Bank())
+    primary.call(lambda bank: bank.accounts.update(ann=Holder()), False)
+    primary.call(lambda bank: bank.accounts["ann"].holds.append(30), False)
+    assert "Holder.holds belongs to the class" in primary.notes()[0]

@@ -45,6 +45,7 @@ _STANDARD = {
     "types": "SimpleNamespace",
     "uuid": "UUID SafeUUID",
     "zoneinfo": "ZoneInfo",
+    "msgspec._utils": "rebuild",  # for a Struct with keyword-only fields
     "numpy": "dtype ndarray",
     "numpy.core.multiarray": "_reconstruct scalar",
     "numpy._core.multiarray": "_reconstruct scalar",

@@ -2,28 +2,32 @@
 
 from __future__ import annotations
 
+import copy
 import dataclasses
 import dis
 import enum
 import functools
 import inspect
+import itertools
 import sys
 import types
 import zlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
 from decimal import Decimal
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 import msgspec
 
 from ._graph import attributes, slots
+from ._pickling import dumps
 
 Default = Callable[[Any], object]
 """Makes the value of a field for a record."""
 
 _LIBRARIES = sys.stdlib_module_names | {"attr", "msgspec", "pydantic"}
 _MIGRATING_HOOKS = ("__setstate__", "__reduce__", "__reduce_ex__")
+_MAX_HELPERS = 50
 _HEAP_TYPE = 1 << 9  # the flag of a class that a class statement has made
 
 
@@ -42,6 +46,10 @@ class Definition(NamedTuple):
     """The parameters of the constructor, if a pickle calls it with the application's own arguments."""
     computed: list[str] | None = None
     """The properties, which hide a stored attribute of the same name."""
+    assigned: list[str] | None = None
+    """The attributes beyond the layout that the constructor assigns, as in ``__post_init__`` or in a helper."""
+    unstable: bool | None = None
+    """Whether records were stored although they change when they are loaded."""
 
     @classmethod
     def from_json(cls, layout: list[str] | None, rest: Mapping[str, Any] | None) -> Definition:
@@ -80,6 +88,9 @@ class RecordClass:
         """Whether loading a record runs code of the application."""
         self.may_drop_attributes = self.has_dict and not self.chooses_state and _pickles_only_fields(cls, self.kind)
         self.computed = _computed(cls)
+        self.assigned = sorted(_assigned_by_constructor(cls) - set(self.layout)) if self.has_dict else []
+        self.defaults = _defaults_of(self)
+        """The defaults of the fields, or for a plain class the values in its body."""
         self.definition = Definition(
             self.layout,
             self.kind,
@@ -87,12 +98,20 @@ class RecordClass:
             _checksum(cls, load_code),
             _arguments(cls) if self.is_constructed and not self.is_positional else [],
             self.computed,
+            self.assigned,
+            False,
         )
 
     def new_defaults(self, old: list[str]) -> dict[str, Callable[[], object]]:
         """Return how to make the defaults of the fields that the class has gained. Those that need a record raise."""
-        gained = {name: default for name, default in self.fields.items() if name not in old}
-        return {name: functools.partial(default, _NoRecord()) for name, default in gained.items() if default}
+        gained = {name: default for name, default in self.defaults.items() if name not in old}
+        return {name: functools.partial(default, _NoRecord()) for name, default in gained.items()}
+
+    def may_always_have_changed(self, written: Definition) -> bool:
+        """Report whether records that change at a load may have done so where they were written."""
+        if written.code is None:
+            return written.layout in (None, self.layout)
+        return bool(written.unstable) and written.code == self.definition.code
 
     def requires(self, name: str) -> bool:
         """Report whether the constructor has always demanded a field, so that no record can be without it."""
@@ -157,7 +176,7 @@ def _fields(cls: Any, kind: str) -> dict[str, Default | None]:
         case "attrs":
             return {field.name: _attrs_default(field) for field in cls.__attrs_attrs__}
         case "pydantic":
-            return {name: _pydantic_default(field) for name, field in cls.model_fields.items()}
+            return {name: _model_default(cls, field) for name, field in cls.model_fields.items()}
         case "named tuple":
             defaults = getattr(cls, "_field_defaults", {})
             return {name: _constant(defaults[name]) if name in defaults else None for name in cls._fields}
@@ -165,6 +184,27 @@ def _fields(cls: Any, kind: str) -> dict[str, Default | None]:
             return _struct_fields(cls)
     pickles_slots = cls.__reduce__ is object.__reduce__ and not hasattr(cls, "__setstate__")
     return dict.fromkeys(slots(cls)) if pickles_slots and kind != "tuple" else {}
+
+
+def _defaults_of(examined: RecordClass) -> dict[str, Default]:
+    """A record gets a copy of a value in the class body. Otherwise all records would share one list."""
+    if examined.fields or examined.kind == "enum":
+        return {name: default for name, default in examined.fields.items() if default}
+    in_body = {name: inspect.getattr_static(examined.cls, name, _NoRecord) for name in examined.layout}
+    return {name: _copy_of(value) for name, value in in_body.items() if _is_data(value)}
+
+
+def _is_data(value: object) -> bool:
+    if value is _NoRecord or hasattr(type(value), "__get__"):
+        return False
+    try:
+        return bool(dumps(value))
+    except Exception:  # noqa: BLE001 - such as a lock, which records can only share
+        return False
+
+
+def _copy_of(value: object) -> Default:
+    return lambda _: copy.deepcopy(value)
 
 
 def _constant(value: object) -> Default:
@@ -193,6 +233,15 @@ def _pydantic_default(field: Any) -> Default | None:
     return None if field.is_required() else lambda _: field.get_default(call_default_factory=True)
 
 
+def _model_default(cls: Any, field: Any) -> Default | None:
+    default = _pydantic_default(field)
+    validates = cls.model_config.get("validate_default") if field.validate_default is None else field.validate_default
+    if default is None or not validates:
+        return default
+    adapter = functools.cache(lambda: sys.modules["pydantic"].TypeAdapter(field.rebuild_annotation()))
+    return lambda record: adapter().validate_python(default(record))
+
+
 def _struct_fields(cls: Any) -> dict[str, Default | None]:
     """``msgspec.structs.fields`` would evaluate the hints, which need not exist at run time."""
     fields: dict[str, Default | None] = dict.fromkeys(cls.__struct_fields__)
@@ -215,6 +264,26 @@ def _layout(cls: Any, kind: str, fields: Mapping[str, object]) -> list[str]:
     codes = (getattr(vars(base).get("__init__"), "__code__", None) for base in cls.__mro__)
     steps = (step for code in codes if code for step in dis.get_instructions(code))
     return sorted({step.argval for step in steps if step.opname == "STORE_ATTR"})
+
+
+def _assigned_by_constructor(cls: type) -> set[str]:
+    """Return the attributes of ``self`` that the steps of the constructor, and the methods that they name, assign."""
+    steps = (_own_hook(cls, name) for name in ("__init__", "__post_init__", "__attrs_post_init__"))
+    methods = [step for step in steps if step]
+    assigned = set()
+    for method in methods:  # the list grows meanwhile
+        code = method.__code__
+        for before, step in itertools.pairwise(dis.get_instructions(code)):
+            owner = before.argval[-1] if isinstance(before.argval, tuple) and before.argval else before.argval
+            if not before.opname.startswith("LOAD_") or (owner,) != code.co_varnames[:1]:
+                continue
+            if step.opname == "STORE_ATTR":
+                assigned.add(step.argval)
+            elif step.opname in ("LOAD_ATTR", "LOAD_METHOD"):
+                helper = _own_hook(cls, step.argval)
+                if helper and helper not in methods:
+                    methods.append(helper)
+    return assigned
 
 
 def _stable_repr(value: object) -> str:
@@ -245,8 +314,7 @@ def _own_hook(cls: type, name: str) -> types.FunctionType | None:
     function = getattr(member, "__func__", member)
     if not isinstance(function, types.FunctionType) or "_fields" in vars(owner):  # namedtuple generates __new__
         return None
-    package = (function.__module__ or "").partition(".")[0]
-    return None if package in _LIBRARIES else function
+    return None if _is_library(function.__module__) else function
 
 
 def _is_constructed(cls: Any) -> bool:
@@ -267,7 +335,7 @@ def _load_code(cls: Any, is_constructed: bool) -> list[types.FunctionType]:
 
 
 def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
-    """Cover the hooks, and the methods and functions of their module that they name.
+    """Cover the hooks, and the application's methods and functions that they name.
 
     The names and constants in code outlast a new version of Python better than its bytecode does.
     """
@@ -277,12 +345,29 @@ def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
         code = function.__code__
         words += code.co_name, *code.co_names
         words += (repr(constant) for constant in code.co_consts if isinstance(constant, int | float | str))
-        for name in code.co_names:
-            callee = _own_hook(cls, name) or function.__globals__.get(name)
-            is_helper = isinstance(callee, types.FunctionType) and callee.__module__ == function.__module__
-            if is_helper and callee not in functions:
-                functions.append(cast("types.FunctionType", callee))
+        if len(functions) < _MAX_HELPERS:
+            functions += (callee for callee in _callees(cls, function) if callee not in functions)
     return zlib.crc32(" ".join(words).encode(errors="replace"))
+
+
+def _callees(cls: type, function: types.FunctionType) -> Iterator[types.FunctionType]:
+    """Look for the names in a function among its class and its globals, and in the modules and classes among those."""
+    names = function.__code__.co_names
+    scopes: list[Mapping[str, Any]] = [function.__globals__, *map(vars, cls.__mro__)]
+    searched = set()
+    for scope in scopes:  # the list grows meanwhile
+        for found in (scope[name] for name in names if name in scope):
+            found = getattr(found, "__func__", found) if isinstance(found, staticmethod | classmethod) else found
+            if isinstance(found, types.FunctionType) and not _is_library(found.__module__):
+                yield found
+            elif isinstance(found, types.ModuleType | type) and id(found) not in searched:
+                searched.add(id(found))
+                if not _is_library(found.__module__ if isinstance(found, type) else found.__name__):
+                    scopes.append(vars(found))
+
+
+def _is_library(module: str | None) -> bool:
+    return (module or "").partition(".")[0] in _LIBRARIES
 
 
 def _pickles_only_fields(cls: Any, kind: str) -> bool:
@@ -308,4 +393,4 @@ def _computed(cls: type) -> list[str]:
 def _is_own_property(member: object) -> bool:
     if not isinstance(member, property):
         return False
-    return (getattr(member.fget, "__module__", None) or "").partition(".")[0] not in _LIBRARIES
+    return not _is_library(getattr(member.fget, "__module__", None))

@@ -15,13 +15,14 @@ from typing import Any
 
 from ._allowlist import Allowed, AllowList, is_record_class
 from ._classes import Definition, examine
+from ._comparison import declared_difference
 from ._graph import attributes, reachable
 from ._initial import InitialObject
 from ._pickling import Loaded, Name, Pickle, describe, reducers
 from ._round_trip import RoundTrip, UnstableRecord
 from ._stored import stored_names
 from ._table import AnyTable, Table, TableNumbers
-from ._upgrade import Upgrade
+from ._upgrade import Change, Upgrade
 
 _FORMAT = 1
 
@@ -42,16 +43,18 @@ class StateCodec:
         self.round_trip = RoundTrip(self.allowed)
         self.undeclared: set[str] = set()
         """The fields that loaded records had, and that their class does not declare."""
+        self.classes: list[type] = []
+        """The classes of the records that were loaded so far."""
         self._resolvers: dict[str, Resolver] = {}
         self._verified = b"", b""  # the latest pickle that is known to load, and the state with it
-        self._headers: dict[tuple[Name, ...], bytes] = {}
+        self._headers: dict[tuple[object, ...], bytes] = {}
 
         with self._blaming(initial, None, local=()):
             pristine = self._unpickle_object(Pickle(initial).data, self.module, None)
         self.initial = InitialObject(initial, pristine.value, self._copy)
         self.initial.discard(pristine.value)
         with self._blaming(initial, None, self.initial.local):
-            self._adopt(initial, pristine.found, None, changed=())
+            self._adopt(initial, pristine.found, None, excused=list(pristine.found.values()))
 
     def dump(self, obj: object) -> bytes:
         """Return the state of ``obj``. Raises TypeError unless it loads again, and is then the same."""
@@ -80,7 +83,7 @@ class StateCodec:
         return self._header(copy.found)
 
     def _header(self, found: Mapping[Name, Any]) -> bytes:
-        names = tuple(found)
+        names = len(self.round_trip.tolerated), *found
         if names not in self._headers:
             layouts = {".".join(name): layout_of(each) for name, each in found.items() if layout_of(each)}
             header = {
@@ -88,7 +91,7 @@ class StateCodec:
                 "module": self.module,
                 "attributes": self.initial.saved,
                 "fields": layouts,
-                "classes": definitions_of(found),
+                "classes": self.definitions_of(found),
             }
             self._headers[names] = json.dumps(header).encode() + b"\n"
         return self._headers[names]
@@ -121,18 +124,39 @@ class StateCodec:
             self.initial.complete(obj, known)
             if check:
                 classes = {name: cls for name, (cls, _) in written.items()}
-                self._adopt(obj, classes, TableNumbers(tables) if open_table else None, upgrade.with_other_code)
+                self._adopt(obj, classes, TableNumbers(tables) if open_table else None, self._excused(written))
         except Exception as error:
             raise self.cannot_load(error) from error
         self.undeclared |= upgrade.undeclared
         return obj
 
-    def _adopt(
-        self, obj: object, found: Mapping[Name, Any], tables: TableNumbers | None, changed: Iterable[type]
-    ) -> None:
+    def _excused(self, written: Mapping[Name, tuple[type, Definition]]) -> list[type]:
+        """Return the classes whose records may always have changed at a load. To refuse them would lock a state out."""
+        excused = []
+        for name, (cls, definition) in written.items():
+            now = examine(cls)
+            if cls is self._class:  # no save has checked it
+                is_excused = not Change(name, now, definition).has_other_code
+            else:
+                is_excused = now.may_always_have_changed(definition)
+            if is_excused:
+                excused.append(cls)
+        return excused
+
+    def _adopt(self, obj: object, found: Mapping[Name, Any], tables: TableNumbers | None, excused: list[type]) -> None:
         if suspects := self.round_trip.suspects(found.values()):
             with contextlib.closing(_Trials(self, tables)) as trials:
-                self.round_trip.adopt(obj, suspects, set(changed), trials)
+                self.round_trip.adopt(obj, suspects, excused, trials)
+                if example := trials.change_of_tables():
+                    self.round_trip.judge(self._class, example, excused)
+
+    def definitions_of(self, found: Mapping[Name, Any]) -> list[Any]:
+        """Return the value of the key "classes", for the classes and functions in a pickle."""
+        classes = {name: cls for name, cls in found.items() if is_record_class(cls)}
+        return [[*name, self.definition_of(cls).rest_as_json()] for name, cls in classes.items()]
+
+    def definition_of(self, cls: type) -> Definition:
+        return examine(cls).definition._replace(unstable=cls in self.round_trip.tolerated)
 
     def cannot_load(self, error: Exception) -> ValueError:
         problem = describe(error)
@@ -149,7 +173,10 @@ class StateCodec:
     def _resolve(self, writer: str, module: str, qualname: str) -> Any:
         # The module has another name when a script has become part of a package, or is imported.
         moved = module == writer != self.module and hasattr(sys.modules[self.module], qualname.partition(".")[0])
-        return self.allowed.resolve(self.module if moved else module, qualname)
+        found = self.allowed.resolve(self.module if moved else module, qualname)
+        if is_record_class(found):
+            self.classes.append(found)
+        return found
 
     def unpickle(self, pickled: bytes) -> Loaded:
         """Load a pickle of this version that has no numbered tables."""
@@ -226,6 +253,16 @@ class _Trials:
         self._codec.initial.complete(loaded.value, self._codec.initial.saved)
         return loaded
 
+    def change_of_tables(self) -> str | None:
+        """Describe what the ``__setstate__`` of a copy has changed in the entries of the object's tables."""
+        for table, copy in self._tables.copies if self._tables else ():
+            if len(copy) != len(table):
+                return f"a table of {len(table):,} entries gets {len(copy):,}"
+            for key, value in (copy._entries.updated | copy._entries.added).items():
+                if difference := declared_difference(table.get(key), value):
+                    return difference
+        return None
+
     def close(self) -> None:
         for copy in self._copies:
             self._codec.initial.discard(copy)
@@ -239,12 +276,6 @@ def pickle_with(value: object, tables: TableNumbers | None) -> Pickle:
 
 def layout_of(found: object) -> list[str]:
     return examine(found).layout if isinstance(found, type) else []
-
-
-def definitions_of(found: Mapping[Name, Any]) -> list[Any]:
-    """Return the value of the key "classes", for the classes and functions in a pickle."""
-    classes = {name: cls for name, cls in found.items() if is_record_class(cls)}
-    return [[*name, examine(cls).definition.rest_as_json()] for name, cls in classes.items()]
 
 
 def _written_classes(header: Any, pickled: bytes, resolve: Resolver) -> dict[Name, tuple[type, Definition]]:

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Iterator, Mapping, Sequence, Sized
+from collections.abc import Container, Iterator, Mapping, Sequence, Sized
 from typing import Any, NamedTuple
 
 from ._codec import StateCodec, pickle_with
 from ._graph import attributes, reachable
 from ._mutable import MutableRecords
 from ._notes import Notes
-from ._stale import KeptRecords, OmittedAttributes
+from ._stale import KeptRecords, OmittedAttributes, referred_to_from_outside
 from ._table import AnyTable, Table, TableNumbers
 from ._table_writeback import Writeback
 
@@ -51,7 +51,8 @@ class Misuse:
         self._kept = KeptRecords()
         self._places: list[_Place] = []
         self._next_read_check: dict[str, float] = {}
-        self._class_attributes = _class_containers(initial, codec)
+        self._class_attributes = _class_containers(type(initial), attributes(initial), codec)
+        self._watched_classes = 0
         for name, (container, _) in self._class_attributes.items():
             if type(container) is Table:
                 self._report(self._in_class(name), has_atomic)
@@ -148,7 +149,18 @@ class Misuse:
         self._next_read_check[method] = now + _READ_CHECK_INTERVAL
         return self._comparing(obj, tables, method)
 
+    def before_rollback(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
+        """Watch the records outside of tables to which something else refers. The rollback makes them copies."""
+        if self._has_atomic:
+            with contextlib.suppress(Exception):  # the call has left something that cannot be pickled
+                parts = [part for _, part in pickle_with(obj, TableNumbers(tables)).parts().values()]
+                self._kept.remember(filter(self._mutable.is_record, referred_to_from_outside(parts, obj)))
+
     def check_class_attributes(self) -> None:
+        """Records share the containers in the body of their class too."""
+        for cls in self._codec.classes[self._watched_classes :]:
+            self._class_attributes = _class_containers(cls, (), self._codec) | self._class_attributes
+            self._watched_classes += 1
         for name, (container, size) in self._class_attributes.items():
             if len(container) != size:
                 self._notes.add(self._in_class(name))
@@ -176,18 +188,14 @@ class Misuse:
         )
 
     def _in_class(self, name: str) -> str:
-        return (
-            f"{self._class_name}.{name} belongs to the class, so its changes are never saved: "
-            "if it is state, assign it in __init__"
-        )
+        return f"{name} belongs to the class, so its changes are never saved: if it is state, assign it in __init__"
 
 
-def _class_containers(initial: object, codec: StateCodec) -> dict[str, tuple[Sized, int]]:
+def _class_containers(cls: type, own: Container[str], codec: StateCodec) -> dict[str, tuple[Sized, int]]:
     """Return the containers that a method finds through ``self``, though they are the class's, and their sizes."""
-    own = attributes(initial)
     return {
-        name: (value, len(value))
-        for base in reversed(type(initial).__mro__)
+        f"{cls.__qualname__}.{name}": (value, len(value))
+        for base in reversed(cls.__mro__)
         if codec.allowed.owns(base)
         for name, value in vars(base).items()
         if isinstance(value, dict | list | set | Table) and name not in own and not name.startswith("__")

@@ -47,6 +47,7 @@ class ReplicaState:
         self.rolled_back = False
         """Whether the latest call was undone."""
         self._name, self._limit = name, max_table_bytes
+        self._has_atomic = has_atomic
         self._codec = StateCodec(initial, allow)
         self._mutable = MutableRecords(self._codec)
         self._notes = Notes(name, initial, self._codec)
@@ -151,11 +152,21 @@ class ReplicaState:
                 raise
 
     def _save_after_reads(self) -> None:
-        if self._after_reads:
-            try:
-                self._save()
-            except TypeError:
-                self._open(self._savepoint, check=False)
+        """Reads should change nothing. If they have, a release has kept that, so it stays unless calls are atomic.
+
+        A read may have put a record of a table into an attribute, where a later change to it would miss the table.
+        """
+        if not self._after_reads:
+            return
+        try:
+            saved = self._prepare(limited=True)
+        except TypeError:
+            saved = None
+        if saved is None or (self._has_atomic and saved.rest != self._savepoint):
+            self._open(self._savepoint, check=False)
+            return
+        self._misuse.check_omitted(self._object, saved, atomic=False)
+        self._keep(saved)
 
     def _end_call(self, atomic: bool) -> None:
         # A method may have caught the error of an entry, after it has changed another one.
@@ -174,6 +185,7 @@ class ReplicaState:
 
     def _roll_back(self) -> None:
         self.rolled_back = True
+        self._misuse.before_rollback(self._object, self._tables)
         self._open(self._savepoint, check=False)
 
     def _save(self) -> bytes:
@@ -273,7 +285,6 @@ class ReplicaState:
                 self._entry_check.note_arrival(entries)
             if mark:
                 self._entry_check.check()
-                self._entries.pin_defaults()
         except Exception as error:
             raise self._codec.cannot_load(error) from error
         if mark:

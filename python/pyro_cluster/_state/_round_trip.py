@@ -2,21 +2,14 @@
 
 from __future__ import annotations
 
-import copyreg
-import functools
-import inspect
-import reprlib
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable
 from pickle import PickleError
 from typing import Any, Protocol
 
 from ._allowlist import AllowList, is_record_class
-from ._classes import examine, held_values
+from ._classes import examine
+from ._comparison import Comparison
 from ._pickling import Loaded, Pickle
-from ._table import Table
-
-_SCALARS = frozenset({str, bytes, bytearray, int, bool, type(None)})
-_PROTOCOL = 4  # the latest in which arrays reduce to bytes, which can be compared
 
 Unstable = dict[type, str]
 """Classes whose records change, each with an example."""
@@ -61,19 +54,26 @@ class RoundTrip:
             for cls, example in _unstable(saved, copy, suspects, copier).items():
                 raise UnstableRecord(cls, example)
 
-    def adopt(self, value: object, suspects: Collection[type], changed: Collection[type], copier: Copier) -> None:
-        """Check a value that others have stored. Raise UnstableRecord if a ``changed`` class alters it."""
+    def adopt(self, value: object, suspects: Collection[type], excused: Collection[type], copier: Copier) -> None:
+        """Check a value that others have stored."""
         saved = copier.pickle(value)
         for cls, example in _unstable(saved, copier.load(saved.data), suspects, copier).items():
-            if cls in changed:
-                raise UnstableRecord(cls, example)
-            self.tolerated.add(cls)
+            self.judge(cls, example, excused)
+
+    def judge(self, cls: type, example: str, excused: Collection[type]) -> None:
+        """Raise UnstableRecord for a class that changes its stored records, unless it may always have done so."""
+        if cls not in excused:
+            raise UnstableRecord(cls, example)
+        self.tolerated.add(cls)
 
 
 def explain(cls: type, example: str = "") -> str:
     examined = examine(cls)
     if examined.migrates:
-        remedy = "let __setstate__ change only records of earlier versions, and omit in __getstate__ what it renews"
+        remedy = (
+            "let __setstate__ change only records of earlier versions, and always in the same way. Assign new ids and "
+            "times in a method, and omit in __getstate__ what __setstate__ renews"
+        )
     elif examined.runs_code:
         remedy = "pickle runs its constructor again, so compute the value before you construct it, or use a dataclass"
     else:
@@ -108,81 +108,7 @@ def _differences(saved: Pickle, copy: Loaded, classes: Collection[type], skips: 
     for position, record in saved.parts().values():
         cls = type(record)
         if cls in classes and cls not in found:
-            comparison = _Comparison(record, seen, lambda each: each in classes or skips(each))
+            comparison = Comparison(record, seen, lambda each: each in classes or skips(each))
             if example := comparison.difference(copies[position]):
                 found[cls] = example
     return found
-
-
-class _Comparison:
-    """Compares one record with its copy, by what pickle sees of them and by their attributes."""
-
-    def __init__(self, record: object, seen: dict[int, object], is_apart: Callable[[type], bool]) -> None:
-        self._record = record
-        self._seen = seen  # the references keep the ids unique
-        self._is_apart = is_apart  # whether records of a class are compared on their own, or not at all
-
-    def difference(self, copy: object) -> str | None:
-        pairs = [(self._record, copy)]
-        while pairs:
-            original, copied = pairs.pop()
-            if original is copied or id(original) in self._seen or self._skips(original):
-                continue
-            parts = _paired_parts(original, copied)
-            if parts is None:
-                return f"{reprlib.repr(original)} becomes {reprlib.repr(copied)}"
-            if parts:
-                self._seen[id(original)] = original
-                pairs += parts
-        return None
-
-    def _skips(self, value: object) -> bool:
-        cls = type(value)
-        if cls is Table:
-            return True
-        return value is not self._record and is_record_class(cls) and self._is_apart(cls)
-
-
-def _paired_parts(one: Any, other: Any) -> list[tuple[Any, Any]] | None:
-    """Return the parts that remain to be compared, or None if the values differ."""
-    cls = type(one)
-    if cls is not type(other):
-        return None
-    if cls in _SCALARS:
-        return [] if one == other else None
-    if cls in (float, complex):
-        return [] if repr(one) == repr(other) else None  # a NaN equals nothing
-    if cls not in (list, tuple, dict, set, frozenset):
-        return [(_contents(one), _contents(other))]
-
-    if len(one) != len(other):
-        return None
-    if cls in (set, frozenset):
-        # Other members may be equal only to themselves. If they are records, they are compared on their own.
-        return [] if {each for each in one if type(each) in _SCALARS} <= other else None
-    if cls is not dict:
-        return list(zip(one, other, strict=True))
-    if one.keys() == other.keys():
-        return [(value, other[key]) for key, value in one.items()]
-    return list(zip(one.items(), other.items(), strict=True))
-
-
-def _contents(value: Any) -> list[Any]:
-    """Return what pickle saves of an object, and the attributes that it may miss."""
-    cls: type = type(value)
-    if isinstance(value, type) or inspect.isroutine(value):
-        return [getattr(value, "__qualname__", None)]
-    reducer = copyreg.dispatch_table.get(cls)
-    reduced = reducer(value) if reducer else value.__reduce_ex__(_PROTOCOL)
-    if isinstance(reduced, str):
-        return [reduced]
-    contents = [list(part) if isinstance(part, Iterator) else part for part in reduced[1:]]
-    if isinstance(value, set | frozenset):  # it reduces to a list, in no fixed order
-        contents[0] = set(value)
-    if is_record_class(cls) and examine(cls).may_drop_attributes:
-        contents.append({name: each for name, each in held_values(value).items() if not _is_cached(cls, name)})
-    return contents
-
-
-def _is_cached(cls: type, name: str) -> bool:
-    return isinstance(inspect.getattr_static(cls, name, None), functools.cached_property)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import collections
+import gc
 import itertools
 import sys
 import threading
@@ -105,6 +106,18 @@ class KeptRecords:
         """Return the records that have changed since ``begin_call``, unless they are among those that get saved."""
         changed = [record for record, pickled in self._kept if _pickle(record) != pickled]
         return [record for record in changed if id(record) not in saved()]
+
+
+def referred_to_from_outside(parts: list[Any], root: object) -> list[Any]:
+    """Return those parts of a graph, without its root, that have more references than the others account for."""
+    inside = collections.Counter(map(id, gc.get_referents(*parts)))
+    unreferenced = _references([object()])[0]
+    counts = _references(parts)
+    return [
+        part
+        for part, count in zip(parts, counts, strict=True)
+        if count - inside.get(id(part), 0) > unreferenced and part is not root
+    ]
 
 
 def _references(records: Collection[object]) -> list[int]:

@@ -184,7 +184,8 @@ class TableNumbers:
     def __init__(self, attached: Mapping[int, AnyTable]) -> None:
         self._numbers = {id(table): number for number, table in attached.items()}
         self._next = max(attached, default=0) + 1  # the numbers below 1 are for the package's own tables
-        self._copies: list[AnyTable] = []  # the references keep the ids unique
+        self.copies: list[tuple[AnyTable, AnyTable]] = []
+        """The tables that ``open_copy`` has made, each after its original."""
         self.found: dict[int, AnyTable] = {}
         """The tables that were pickled."""
 
@@ -201,7 +202,7 @@ class TableNumbers:
         table: AnyTable = Table()
         table._attach(self.found[number], _Copies())
         self._numbers[id(table)] = number
-        self._copies.append(table)
+        self.copies.append((self.found[number], table))
         return table
 
     def for_trial(self) -> TableNumbers:

@@ -10,9 +10,11 @@ from pickle import UnpicklingError
 from typing import Any, cast
 
 from ._codec import StateCodec
+from ._comparison import declared_difference
 from ._pickling import Name
 from ._stored import stored_records
 from ._table_entries import DEFAULTS, EntryCodec, EntryCopier, is_constant, varying_default
+from ._table_examples import Examples
 from ._table_shapes import PREFIX_BYTES, SHAPES, Shape
 from ._table_store import Store
 from ._upgrade import Change
@@ -30,7 +32,9 @@ class EntryCheck:
         self._shapes = entries.shapes
         self._arrived: set[bytes] = set()  # the prefixes that entries have had since the last check
         self._recent: list[bytes] | None = []  # those entries, unless they are many
+        self._examples = Examples(codec, entries, store)
         self._sampled: set[Shape] = set()
+        self._excused: dict[Shape, list[type]] = {}
         self._named_structs: set[type] = set()
 
     def note_arrival(self, entries: Collection[bytes]) -> None:
@@ -41,9 +45,16 @@ class EntryCheck:
             self._recent = None
 
     def check(self) -> None:
-        """Raise unless this version can load the entries that have arrived, as far as they still exist."""
+        """Raise unless this version takes the entries over. Then add what later versions must know to the open delta."""
         self._shapes.reload()
         self._name_struct_fields()
+        self._check_arrivals()
+        self._examples.check(self._all_entries)
+        self._entries.pin_defaults()
+        self._examples.record()
+
+    def _check_arrivals(self) -> None:
+        """Load the entries that have arrived, as far as they still exist."""
         if self._recent is not None:
             with contextlib.suppress(Exception):  # a later delta may have deleted the culprit
                 self._check(self._recent)
@@ -78,10 +89,24 @@ class EntryCheck:
 
     def _check_entry(self, stored: bytes, shape: Shape) -> None:
         value = self._entries.decode(stored, checking=True)
-        is_unchanged = not shape.suspects or self._entries.pickle(value).data == stored[PREFIX_BYTES:]
-        if not is_unchanged:
-            copier = EntryCopier(self._entries, self._codec)
-            self._codec.round_trip.adopt(value, shape.suspects, shape.upgrade.with_other_code, copier)
+        upgraded = self._entries.pickle(value).data
+        if upgraded == stored[PREFIX_BYTES:]:
+            return
+        if shape.suspects:
+            self._check_stable(stored, shape, value, upgraded)
+        self._examples.offer(stored, upgraded)
+
+    def _check_stable(self, stored: bytes, shape: Shape, value: object, upgraded: bytes) -> None:
+        """The entry is migrated at each load, so the result must be the same each time, and then stay as it is."""
+        round_trip = self._codec.round_trip
+        if shape not in self._excused:
+            self._excused[shape] = self._shapes.excused(shape)
+        round_trip.adopt(value, shape.suspects, self._excused[shape], EntryCopier(self._entries, self._codec))
+
+        again = self._entries.decode(stored)
+        if self._entries.pickle(again).data != upgraded and (difference := declared_difference(value, again)):
+            for cls in shape.suspects:
+                round_trip.judge(cls, difference, self._excused[shape])
 
     def _sample_suffices(self, prefix: bytes, shape: Shape) -> bool:
         """Report whether all entries of a shape load if some do. The application's code may fail for any one."""
@@ -95,7 +120,7 @@ class EntryCheck:
             return False
         if written.layout is None:
             return not now.is_positional
-        if not set(written.layout) <= set(now.layout):
+        if not set(written.layout) <= set(now.layout) or not set(now.assigned) <= set(written.assigned or now.assigned):
             return False
         if now.kind == "enum":
             return True

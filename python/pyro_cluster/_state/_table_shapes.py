@@ -15,7 +15,7 @@ from typing import Any
 
 from ._allowlist import is_record_class
 from ._classes import Definition, RecordClass, examine
-from ._codec import StateCodec, definitions_of, layout_of
+from ._codec import StateCodec, layout_of
 from ._pickling import Loaded, Name
 from ._table_store import Store
 from ._upgrade import Upgrade
@@ -79,7 +79,7 @@ class Shapes:
 
     def __init__(self, codec: StateCodec, store: Store) -> None:
         self._codec, self._store = codec, store
-        self._own_texts: dict[tuple[Name, ...], bytes] = {}
+        self._own_texts: dict[tuple[object, ...], bytes] = {}
         self._by_text: dict[bytes, Shape] = {}
         self._by_prefix: dict[bytes, Shape] = {}
         self._prefixes: dict[bytes, bytes] = {}  # by text
@@ -105,13 +105,13 @@ class Shapes:
 
     def text_for(self, found: Mapping[Name, Any]) -> bytes:
         """Return this version's shape for the classes and functions in a pickle."""
-        names = tuple(found)
+        names = len(self._codec.round_trip.tolerated), *found
         if names not in self._own_texts:
             in_order = dict(sorted(found.items()))
             shape = {
                 "module": self._codec.module,
                 "names": [[*name, layout_of(each)] for name, each in in_order.items()],
-                "classes": definitions_of(in_order),
+                "classes": self._codec.definitions_of(in_order),
             }
             self._own_texts[names] = json.dumps(shape).encode()
         return self._own_texts[names]
@@ -132,12 +132,22 @@ class Shapes:
         shapes = (shape for shape in self._by_prefix.values() if shape.is_from_release or not in_release)
         return any(_is_version(now, written) for written in _definitions_in(shapes, now))
 
+    def excused(self, shape: Shape) -> list[type]:
+        """Return the classes of a shape whose entries may always have changed at a load."""
+        excused = []
+        for name, now in shape.classes.items():
+            # A shape of a release says nothing about that. What this package has recorded since then does.
+            recorded = [each for each in _definitions_in(self._by_prefix.values(), now) if each.code is not None]
+            if any(map(now.may_always_have_changed, recorded or [shape.written[name]])):
+                excused.append(now.cls)
+        return excused
+
     def record_versions(self) -> None:
-        """Give each changed class a shape, so that a rollback to this version is known as one, even without entries."""
-        for shape in self.all().values():
-            for name, now in shape.classes.items():
-                if shape.written[name].layout not in (None, now.layout) and not self.has_served(now):
-                    self.prefix_for(self.text_for({(now.cls.__module__, now.name): now.cls}))
+        """Give today's version of each class a shape, so that later ones know of it even if it writes no entry."""
+        shapes = list(self._by_prefix.values())
+        for now in dict.fromkeys(now for shape in shapes for now in shape.classes.values()):
+            if self._codec.definition_of(now.cls) not in _definitions_in(shapes, now):
+                self.prefix_for(self.text_for({(now.cls.__module__, now.name): now.cls}))
 
 
 def _definitions_in(shapes: Iterable[Shape], now: RecordClass) -> list[Definition]:

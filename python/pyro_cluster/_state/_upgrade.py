@@ -57,7 +57,6 @@ class Upgrade:
             for name, (cls, definition) in written.items()
             if definition != examine(cls).definition
         }
-        self.with_other_code = {change.now.cls for change in self.changes.values() if change.has_other_code}
         self._incomplete = incomplete
         self.undeclared: set[str] = set()
         """The fields that loaded records have, and that their class does not declare."""
@@ -135,13 +134,28 @@ class Upgrade:
         for name in new:
             if name in extra:
                 object.__setattr__(record, name, extra.pop(name))
-            elif default := now.fields.get(name):
+            elif default := now.defaults.get(name):
                 object.__setattr__(record, name, choose(change.name, name, functools.partial(default, record)))
             elif self._is_required(change, name) and not hasattr(record, name):
                 raise UnpicklingError(
                     f"stored records lack {now.name}.{name}: give it a default, or set it in __setstate__"
                 )
+        self._complete_attributes(record, change)
         return bool(new)
+
+    def _complete_attributes(self, record: object, change: Change) -> None:
+        """Look after the attributes that are no declared fields."""
+        now, written = change.now, change.written
+        if not now.fields and now.has_dict:
+            # A release may have left the record without one, so that it shares the list in the class body.
+            for name, default in now.defaults.items():
+                if name not in vars(record) and is_mutable(getattr(now.cls, name)):
+                    vars(record)[name] = default(record)
+        if written.assigned is not None:
+            known = {*written.assigned, *(written.layout or ())}
+            for name in now.assigned:
+                if name not in known and not hasattr(record, name):
+                    raise UnpicklingError(f"stored records lack {now.name}.{name}: set it in __setstate__")
 
     def _is_required(self, change: Change, name: str) -> bool:
         if change.written.layout is None:  # the field may be an old one that is not always assigned

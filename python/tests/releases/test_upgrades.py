@@ -3,10 +3,12 @@
 import functools
 import os
 import pickle
+import random
 import subprocess
 import sys
 from pathlib import Path
 
+import class_histories
 import pytest
 from class_versions import KINDS, Server, Version, add_record, first_state, new_record, values
 from released import PACKAGES, python_path
@@ -58,6 +60,19 @@ def test_upgrade_from_a_release_has_the_values_or_is_refused(release, mapping):
         server.call(lambda shop: None)
         wrong += wrong_upgrades(server.dump(), kind, mapping)
     assert not wrong, f"{len(wrong)} wrong upgrades:\n" + "\n".join(wrong)
+
+
+def first_states_of(version):
+    return {mapping: class_histories.first_state(version, mapping) for mapping in ("dict", "table")}
+
+
+@pytest.mark.parametrize("steps", [(), ("pass", "pass")], ids=["no hook", "hook"])
+@pytest.mark.parametrize("kind", ["dataclass", "plain", "pydantic"])
+def test_history_of_migrations_from_a_release(kind, steps):
+    version = class_histories.Version(kind, steps=steps, place="helper")
+    states = in_release(RELEASE_04, first_states_of, version)
+    for seed in range(30):
+        class_histories.live_through(random.Random(seed), version, dict(states))
 
 
 def add_to_each(states, key, mapping):

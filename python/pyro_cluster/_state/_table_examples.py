@@ -1,0 +1,109 @@
+"""Checks that a version reads old entries as the versions before it have read them.
+
+An entry keeps the form in which it was written, and each version migrates it anew. So a version that drops a part of a
+migration, or converts a field that old entries have only as a default, would give them other values than callers have
+seen. To notice that, each version stores a few *examples*: an old entry, and what it has made of it. The next version
+must load both to the same value.
+"""
+
+from __future__ import annotations
+
+import reprlib
+from collections.abc import Callable, Iterable
+from pickle import UnpicklingError
+
+from ._codec import StateCodec
+from ._comparison import declared_difference
+from ._pickling import dumps
+from ._table_entries import DEFAULTS, EntryCodec
+from ._table_shapes import PREFIX_BYTES, Shape
+from ._table_store import Store
+
+_KEY = "examples"  # in the table of the defaults, where release 0.4 ignores it
+_NO_SHAPE = b"\xff" * PREFIX_BYTES
+_PER_SHAPE = 4
+
+
+class Examples:
+    """The examples of one store."""
+
+    def __init__(self, codec: StateCodec, entries: EntryCodec, store: Store) -> None:
+        self._codec, self._entries, self._store = codec, entries, store
+        self._accepted: set[bytes] = set()
+        self._chosen: dict[bytes, dict[int, bytes]] = {}  # by prefix, and by how much the upgrade changes their size
+        self._results: dict[bytes, tuple[bytes, bytes]] = {}  # the shape and the pickle, by the stored entry
+
+    def offer(self, stored: bytes, upgraded: bytes) -> None:
+        """Consider an entry that this version changes. Those that it changes in different ways are preferred."""
+        chosen = self._chosen.setdefault(stored[:PREFIX_BYTES], {})
+        if len(chosen) < _PER_SHAPE:
+            chosen.setdefault(len(upgraded) - len(stored), stored)
+
+    def check(self, all_entries: Callable[[], Iterable[bytes]]) -> None:
+        """Raise UnpicklingError if this version would change what an earlier one has made of the entries."""
+        for encoded in self._stored().values():
+            if encoded not in self._accepted:
+                for before, after in self._codec.unpickle(encoded[PREFIX_BYTES:]).value:
+                    self._check(before, after, all_entries)
+                self._accepted.add(encoded)
+
+    def _check(self, before: bytes, after: bytes, all_entries: Callable[[], Iterable[bytes]]) -> None:
+        shapes = self._entries.shapes
+        old, migrated = shapes.of(before), shapes.of(after)
+        if not self._codec.round_trip.tolerated.isdisjoint(old.suspects):
+            return
+        try:
+            value = self._entries.decode(before)
+        except Exception:  # noqa: BLE001 - if the entry still exists, its own check reports this
+            return
+        try:
+            difference = declared_difference(self._entries.decode(after), value)
+        except Exception as error:  # noqa: BLE001 - it is reported below
+            difference = f"what that has made of one does not load: {reprlib.repr(error)}"
+        if difference is None:
+            return
+
+        live = {shapes.of(prefix) for prefix in {entry[:PREFIX_BYTES] for entry in all_entries()}}
+        is_rollback = all(map(shapes.has_served, old.classes.values())) and not _has_written(migrated, live)
+        if old in live and not is_rollback:
+            classes = ", ".join(now.name for now in old.classes.values())
+            raise UnpicklingError(
+                f"this version reads older entries with {classes} otherwise than the previous version does "
+                f"({difference}): keep its __setstate__, or first let a method of the previous version, not a "
+                "read_only one, touch all entries"
+            )
+
+    def record(self) -> None:
+        """Add this version's examples to the open delta, in place of the earlier ones."""
+        stored = self._stored()
+        wanted = {(_KEY, prefix): self._encode(chosen.values()) for prefix, chosen in self._chosen.items()}
+        if wanted == stored:
+            return
+        table = self._store.edit(DEFAULTS)
+        for key in stored.keys() - wanted.keys():
+            del table[key]
+        for key, encoded in wanted.items():
+            table[key] = encoded
+        self._store.update(self._store.rest, self._store.sizes | {DEFAULTS: 0})
+        self._accepted.update(wanted.values())
+
+    def _encode(self, chosen: Iterable[bytes]) -> bytes:
+        pairs = []
+        for before in chosen:
+            if before not in self._results:
+                saved = self._entries.pickle(self._entries.decode(before))
+                found = self._codec.unpickle(saved.data).found
+                self._results[before] = self._entries.shapes.text_for(found), saved.data
+            text, pickled = self._results[before]
+            pairs.append((before, self._entries.shapes.prefix_for(text) + pickled))
+        return _NO_SHAPE + dumps(pairs)
+
+    def _stored(self) -> dict[tuple[str, bytes], bytes]:
+        table = self._store.read(DEFAULTS)
+        return {key: table[key] for key in table if key[0] == _KEY}
+
+
+def _has_written(version: Shape, live: Iterable[Shape]) -> bool:
+    """Report whether any entry is from the version of a shape, as far as that differs from today's."""
+    others = {name: change.written for name, change in version.upgrade.changes.items()}
+    return any(shape.written.get(name) == written for shape in live for name, written in others.items())
