@@ -180,7 +180,7 @@ def test_publish_gives_up_on_a_node_that_hangs(local_cluster, monkeypatch):
         cluster.create_topic("jobs")
         cluster.publish("jobs", "first")
         events = cluster._client.nodes.service("Pyro.EventService", "msgpack")
-        node = local_cluster.addresses.index(events._preferred)
+        node = local_cluster.addresses.index(events.policy.preferred)
         local_cluster.pause(node)
         try:
             pool.submit(cluster.publish, "jobs", "second").result(LONG)
