@@ -27,6 +27,7 @@ _FREE_RESETS = 3  # a request that has ended more connections may be what crashe
 _LEAST_WAIT = 0.01  # seconds; a member that has no estimate yet reports next to nothing
 _JITTER = 1.25
 _OVERDUE_FACTOR = 3
+_SURPRISE_FACTOR = 4  # times the allowance for a handshake, which is twice the last one
 _MAX_PATIENCE = 0.3  # of the timeout
 _PRESUMED_DEAD = 3.0  # seconds without any sign of life, after which a member is no longer taken to be only busy
 
@@ -138,11 +139,14 @@ class Retries:
         chosen = self._call.queues_at = min(busy, key=cost)
         return chosen
 
+    def _adds_no_load(self) -> bool:
+        """Report whether a repeat is cheap: a call with a key runs once, and a node passes a call to the leader."""
+        return self._call.key is not None or self._group.policy.calls_nodes
+
     def _pay(self, is_hedge: bool) -> bool:
         """Report whether the call may run once more than it may have so far."""
         group, call = self._group, self._call
-        runs_once = call.key is not None
-        if runs_once or group.policy.calls_nodes or self._paid >= self._lost + len(call.attempts):
+        if self._adds_no_load() or self._paid >= self._lost + len(call.attempts):
             return True
         if is_hedge:
             is_allowed = group.hedge_budget.take(group.calls)
@@ -200,11 +204,23 @@ class Retries:
         may_be_busy = any(_may_be_only_busy(attempt, now) for attempt in call.attempts)
         if may_be_busy and not self._is_overdue(now):
             return None
-        another = self._pick([*self._tried, *silent, *(attempt.member for attempt in call.attempts)])
+        sluggish = [member for member in members if self._is_hardly_quicker(member, now)]
+        for member in sluggish:
+            member.probe()  # it may have recovered
+        another = self._pick([*self._tried, *silent, *sluggish, *(attempt.member for attempt in call.attempts)])
         if another is None or not self._pay(is_hedge=may_be_busy):
             return None
         call.maybe_ran = True
         return another
+
+    def _is_hardly_quicker(self, member: Member, now: float) -> bool:
+        """Report whether a member is so slow to answer a handshake that the silence of another one is no surprise.
+
+        That is how a group looks whose members all compute, and a hedge would only add to their work.
+        """
+        if self._adds_no_load():
+            return False
+        return now - self._call.attempts[-1].sent < _SURPRISE_FACTOR * member.connect_allowance
 
     def _is_overdue(self, now: float) -> bool:
         """Report whether the call takes much longer than others of its method, or cannot afford to wait for that."""

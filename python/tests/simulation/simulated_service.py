@@ -98,7 +98,7 @@ class World:
         self.rng = random.Random(seed)
         self.members, self.max_concurrency, self.computes = members, max_concurrency, computes
         self.calls, self.has_outage = [], False
-        self.interpreters = [Interpreter(scheduler) for _ in range(members)]
+        self.interpreters = [Interpreter(scheduler, random.Random(self.rng.random())) for _ in range(members)]
         self._client_options, self._clients = client_options, {}
         self._sockets, self._dead = collections.defaultdict(list), set()
 

@@ -17,6 +17,7 @@ from pyro_cluster._io._runtime import run
 
 LATENCY = 0.0002  # seconds, one way
 _STEPS_TO_ACCEPT = 5  # that need the GIL: select, accept, two for the socket, and the start of a thread
+_CHANCE_TO_LOSE_A_TURN = 0.6
 _TICK = 1e-7  # what a wait takes at least, so that rounding cannot stop the clock
 
 
@@ -100,8 +101,14 @@ class Event:
 class Interpreter:
     """The GIL of a server's process. Threads get it in turn, and a frozen process gives it to none."""
 
-    def __init__(self, scheduler):
-        self._scheduler, self._free_at = scheduler, 0.0
+    def __init__(self, scheduler, rng):
+        self._scheduler, self._rng, self._free_at = scheduler, rng, 0.0
+
+    def regain(self):
+        """Get the GIL back after a system call. The real one is not fair, so a thread often loses its turn."""
+        self.hold(0)
+        while self._free_at > self._scheduler.now and self._rng.random() < _CHANCE_TO_LOSE_A_TURN:
+            self.hold(0)
 
     def hold(self, seconds):
         """Wait for a turn, and compute."""
@@ -178,14 +185,14 @@ class ServerSocket(End):
 
     def __enter__(self):
         for _ in range(_STEPS_TO_ACCEPT):
-            self._interpreter.hold(0)
+            self._interpreter.regain()
         return self
 
     def __exit__(self, *_):
         self.close()
 
     def setsockopt(self, *_):
-        self._interpreter.hold(0)
+        self._interpreter.regain()
 
     settimeout = setsockopt
 
@@ -197,11 +204,11 @@ class ServerSocket(End):
 
     def recv(self, size):
         data = self.read()
-        self._interpreter.hold(0)
+        self._interpreter.regain()
         return data
 
     def sendall(self, data):
-        self._interpreter.hold(0)
+        self._interpreter.regain()
         self.write(data)
 
 

@@ -167,13 +167,14 @@ def test_hedges_keep_no_busy_group_overloaded(world, seed):
     """The methods compute, so that a busy server is also slow to answer a handshake."""
     it = world(members=3, max_concurrency=8, computes=True)
     seconds, contract = 0.6, choose(seed, CONTRACTS[1:])
-    times = [n * seconds / 3 / 0.75 for n in range(170)] + [2 + n * 0.05 for n in range(24)]
-    calls = it.run([Call(it.rng.randrange(8), at, seconds, 10, contract) for at in times])
+    clients, burst = choose(seed, [4, 8, 2]), 20
+    times = [n * seconds / 3 / 0.75 for n in range(135)] + [2 + n * 0.05 for n in range(burst)]
+    calls = it.run([Call(n % clients, at, seconds, 10, contract) for n, at in enumerate(times)])
 
-    late = [call for call in calls if call.at > 35]
+    late = [call for call in calls if call.at > 31]
     assert not failed(late)
     assert statistics.median(call.ended - call.began for call in late) < 3 * seconds
-    assert repeats(calls) <= 0.1 * len(calls)
+    assert repeats(calls) <= burst / 2
 
 
 @SEEDS
