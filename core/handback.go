@@ -41,11 +41,10 @@ func (c *clientConn) askForHandBack(meta *callMeta, flags uint16) *callMeta {
 // markHandedBack returns the exception of a reply, as a [corehook.HandedBack] if the reply says so.
 func markHandedBack(e *python.Exception, reply wire.Message) error {
 	data, _ := reply.Annotation(wire.AnnotationHandBack)
-	if !e.NotExecuted || len(data) < 4 {
+	if !e.NotExecuted || len(data) < 8 {
 		return e
 	}
-	wait := time.Duration(binary.BigEndian.Uint32(data)) * time.Millisecond
-	return &corehook.HandedBack{Err: e, Wait: wait}
+	return &corehook.HandedBack{Err: e, Wait: readMillis(data), Step: readMillis(data[4:])}
 }
 
 func isHandedBack(err error) bool {
@@ -70,11 +69,20 @@ func (c *servedCall) takeHandBack(flags uint16) {
 var errBusy = errcode.Overloaded.New("no worker is free, and the call was handed back")
 
 // replyHandedBack hands a call back.  That is no refusal, so the call is left out of the statistics.
-func (dp *dispatcher) replyHandedBack(call *servedCall, m wire.Message, s python.Serializer, wait time.Duration) bool {
+func (dp *dispatcher) replyHandedBack(call *servedCall, m wire.Message, s python.Serializer, busy *corehook.HandedBack) bool {
 	call.observation.discard()
-	millis := uint32(min(wait.Milliseconds(), math.MaxUint32))
 	return dp.replyError(call, m, s, errBusy, Annotations{
 		wire.AnnotationNotExecuted: nil,
-		wire.AnnotationHandBack:    binary.BigEndian.AppendUint32(nil, millis),
+		wire.AnnotationHandBack:    appendMillis(appendMillis(nil, busy.Wait), busy.Step),
 	})
+}
+
+// appendMillis rounds up, since zero means that there is no estimate.
+func appendMillis(data []byte, d time.Duration) []byte {
+	millis := (d + time.Millisecond - 1).Milliseconds()
+	return binary.BigEndian.AppendUint32(data, uint32(min(millis, math.MaxUint32)))
+}
+
+func readMillis(data []byte) time.Duration {
+	return time.Duration(binary.BigEndian.Uint32(data)) * time.Millisecond
 }

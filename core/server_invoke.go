@@ -99,7 +99,7 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 	attribute := o.attributeLock(r.Method, m.Flags)
 	if err := o.enter(call, attribute); err != nil {
 		if busy, ok := err.(*corehook.HandedBack); ok {
-			return dp.replyHandedBack(call, m, s, busy.Wait)
+			return dp.replyHandedBack(call, m, s, busy)
 		}
 		return dp.replyError(call, m, s, err, notExecuted)
 	}

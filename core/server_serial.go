@@ -89,7 +89,7 @@ func (s *serialLock) admit(call *servedCall) (*admission.Ticket, error) {
 	if call.mayHandBack {
 		ticket, wait := s.turns.AdmitIfIdle(call.info.Method, call.deadline)
 		if ticket == nil {
-			return nil, &corehook.HandedBack{Err: errBusy, Wait: wait}
+			return nil, &corehook.HandedBack{Err: errBusy, Wait: wait, Step: s.turns.Step(call.info.Method)}
 		}
 		return ticket, nil
 	}

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -16,8 +17,8 @@ import (
 // Handing back is no failure.  It counts neither against the member nor against the retry budget,
 // and asking the next member continues the same attempt.
 
-// waitFloor is added to the members' waits before they are compared.  A member that has just begun
-// an unknown method names a few milliseconds, which say nothing.
+// waitFloor is the least that a queued call of an unknown method is taken to cost.  A member that has
+// just begun such a method names a few milliseconds, which say nothing.
 const waitFloor = 10 * time.Millisecond
 
 // search is the state of a call's search for an idle member.
@@ -30,16 +31,13 @@ type search struct {
 // busyMember is a member that has handed a call back.
 type busyMember struct {
 	*replica
-	wait         time.Duration // as the member has estimated it
-	queuedBefore int64         // replica.queued when it was asked
+	told         *corehook.HandedBack // its forecast
+	queuedBefore int64                // replica.queued when it was asked
 }
 
-// handedBack returns the wait that a member has named, if err says that it handed the call back.
-func handedBack(err error) (wait time.Duration, ok bool) {
-	if back, ok := errors.AsType[*corehook.HandedBack](err); ok {
-		return back.Wait, true
-	}
-	return 0, false
+// handedBack returns the member's forecast, if err says that it handed the call back.
+func handedBack(err error) (*corehook.HandedBack, bool) {
+	return errors.AsType[*corehook.HandedBack](err)
 }
 
 // offersHandBack reports whether the member offered to hand calls back when it was last connected.
@@ -117,27 +115,35 @@ func (c *call) pickAfterHandBack(v *view, now int64) *replica {
 		}
 		c.search.over = true
 	}
-	var best *busyMember
-	for i := range c.search.busy {
-		member := &c.search.busy[i]
-		if member.retired.Load() || !member.isHealthy() || slices.Contains(c.tried, member.replica) {
-			continue
-		}
-		if best == nil || member.probableWait() < best.probableWait() {
-			best = member
-		}
-	}
-	if best == nil {
+	usable := slices.DeleteFunc(slices.Clone(c.search.busy), func(member busyMember) bool {
+		return member.retired.Load() || !member.isHealthy() || slices.Contains(c.tried, member.replica)
+	})
+	if len(usable) == 0 {
 		return nil
 	}
+	best := shortestQueue(usable, c.deadline)
 	best.queued.Add(1)
-	return best.replica
+	return best
 }
 
-// probableWait returns the member's estimate, raised for each call that this proxy has queued there
-// since it asked.  The calls of a burst all get the same answers, and would otherwise all queue at
-// one member.
-func (m *busyMember) probableWait() float64 {
-	ahead := m.queued.Load() - m.queuedBefore
-	return (m.wait + waitFloor).Seconds() * float64(1+ahead)
+// shortestQueue returns the member at which a call would probably start first.  The calls of a
+// burst all hear of the same waits, and would all queue at one member.  So each call that this
+// proxy has queued at a member since it asked adds a step to that member's wait.
+func shortestQueue(members []busyMember, deadline time.Time) *replica {
+	isTooLate := func(m busyMember) bool { return !deadline.IsZero() && m.told.Wait >= time.Until(deadline) }
+	if inTime := slices.DeleteFunc(slices.Clone(members), isTooLate); len(inTime) > 0 {
+		members = inTime
+	}
+	var longestStep, longestWait time.Duration
+	for _, m := range members {
+		longestStep, longestWait = max(longestStep, m.told.Step), max(longestWait, m.told.Wait)
+	}
+	// If no member knows how long the method takes, a step as long as the longest wait spreads the calls evenly.
+	guessedStep := cmp.Or(longestStep, longestWait+waitFloor)
+
+	probableWait := func(m busyMember) time.Duration {
+		ahead := m.queued.Load() - m.queuedBefore
+		return m.told.Wait + time.Duration(ahead)*cmp.Or(m.told.Step, guessedStep)
+	}
+	return slices.MinFunc(members, func(a, b busyMember) int { return cmp.Compare(probableWait(a), probableWait(b)) }).replica
 }

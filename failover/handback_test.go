@@ -143,6 +143,41 @@ func TestBurstQueuesEvenly(t *testing.T) {
 	})
 }
 
+// The members are busy for different times, and the burst fits only if the calls go by those.
+func TestBurstQueuesWhereItCanFinish(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	for name, tt := range map[string]struct {
+		history []time.Duration // of the method, at each member
+		busyFor [2]time.Duration
+		takes   time.Duration
+		size    int
+	}{
+		"one is almost free": {[]time.Duration{100 * ms, 1000 * ms, 1000 * ms, 1000 * ms}, [2]time.Duration{1000 * ms, 1000 * ms}, 1000 * ms, 16},
+		"no history":         {nil, [2]time.Duration{1000 * ms, 1000 * ms}, 1000 * ms, 16},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, g *simGroup) {
+				members := g.joinSolvers(2, expose.Plain)
+				for _, took := range tt.history {
+					g.occupy(members[0], took)
+					g.occupy(members[1], took)
+					time.Sleep(took)
+				}
+				g.occupy(members[0], tt.busyFor[0])
+				time.Sleep(550 * ms)
+				g.occupy(members[1], tt.busyFor[1])
+				proxies := g.clients(1, Options{CallTimeout: 10500 * ms})
+				for _, o := range offer(t, proxies, evenly(tt.size, 0, 0), "solve", tt.takes.Milliseconds()) {
+					if o.err != nil {
+						t.Error(o.err)
+					}
+				}
+			})
+		})
+	}
+}
+
 func TestCallsThatAreNotHandedBack(t *testing.T) {
 	t.Parallel()
 	solve := func(ctx context.Context, p *Proxy) error { return p.Call(ctx, "solve", nil, 0) }

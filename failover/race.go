@@ -207,11 +207,11 @@ func (c *call) decide(h *race, err error) error {
 	<-h.supervised
 	var winner *backup
 	for _, b := range h.ended {
-		wait, isBusy := handedBack(b.err)
+		told, isBusy := handedBack(b.err)
 		switch {
 		case isBusy:
 			c.p.budget.refund(1)
-			c.noteBusy(busyMember{b.by, wait, b.by.queued.Load()})
+			c.noteBusy(busyMember{b.by, told, b.by.queued.Load()})
 		case !isAnswered(b.err):
 			if !answered {
 				c.attempts++

@@ -33,6 +33,10 @@ const freeDisconnects = 3
 // Without a limit, a call whose attempts all fail slowly would outlive its client for ever.
 const maxExtensions = 2
 
+// patienceWithStranger is how long a call whose method the other members lack waits for the first
+// handshake of a member.
+const patienceWithStranger = 5 * time.Second
+
 // call is the state of one call across its attempts.
 type call struct {
 	p        *Proxy
@@ -57,6 +61,7 @@ type call struct {
 	disconnects  int        // attempts during which the connection broke
 	extensions   int        // see maxExtensions
 	missing      error      // the error of a member that lacks the method, or nil
+	slowMayOffer bool       // a member that was too slow in this round may have the method
 	skipped      int        // attempts that found the method missing; they send nothing
 	search       search     // for an idle member
 	pause        time.Duration
@@ -140,11 +145,11 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 			return c.fail(c.last)
 		case r == nil && c.shed != nil && !c.mayHaveRun: // another round would only add to the load
 			return c.fail(c.shed)
-		case r == nil && c.missing != nil && !c.mayHaveRun:
+		case r == nil && c.missing != nil && !c.mayHaveRun && !c.slowMayOffer:
 			return c.missing
 		case r == nil:
 			c.rounds++
-			c.tried, c.unauthorized = c.tried[:0], 0
+			c.tried, c.unauthorized, c.slowMayOffer = c.tried[:0], 0, false
 			c.search.busy = nil // their estimates are out of date
 			c.sleep(ctx)
 		case c.isRetry() && !p.budget.withdraw(now):
@@ -233,8 +238,8 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		r, start, c.other = c.other, c.sent, nil
 	}
 	c.note(r, start, err)
-	if wait, ok := handedBack(err); ok {
-		c.noteBusy(busyMember{r, wait, queuedBefore})
+	if told, ok := handedBack(err); ok {
+		c.noteBusy(busyMember{r, told, queuedBefore})
 		c.search.continues, c.last = true, err
 		return false, nil
 	}
@@ -282,6 +287,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	if result.outcome == core.CallNotExecuted && errors.Is(err, builtinTimeout) {
 		c.reached = p.now()
 	}
+	c.slowMayOffer = c.slowMayOffer || c.mayYetOffer(r, err)
 	if result.overloaded {
 		if c.patient || !isRepeatable(contract) {
 			c.shed = err
@@ -302,6 +308,22 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		}
 	}
 	return false, nil
+}
+
+// mayYetOffer reports whether a member that has failed with err was only slow, and is worth another
+// round even if all others lack the method, as during a rolling upgrade.
+func (c *call) mayYetOffer(r *replica, err error) bool {
+	isStalled := errors.Is(err, builtinTimeout)
+	if !isStalled && !errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	if isStalled || r.pinned() != nil {
+		return true
+	}
+	// It has not answered a handshake.  The method may as well be misspelt, so the patience is limited.
+	waited := time.Duration(c.p.now() - c.begun)
+	hasHalfLeft := c.deadline.IsZero() || waited < time.Until(c.deadline)
+	return waited < patienceWithStranger && hasHalfLeft
 }
 
 // countAttempt counts the attempt that begins, unless it continues one that was handed back.

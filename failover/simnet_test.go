@@ -226,6 +226,20 @@ func TestCallFindsMemberWithMethod(t *testing.T) {
 	})
 }
 
+func TestCallWaitsForSlowMemberWithMethod(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		g.join("10.0.0.1", new(simWorker), core.DaemonOptions{})
+		g.join("10.0.0.2", new(newerWorker), core.DaemonOptions{})
+		heal := g.Cut(simnet.Path{From: "10.0.0.2", To: "10.0.1.1"}) // as if it held the GIL
+		p := g.proxy(false)
+		if err := p.Call(t.Context(), "typo", nil); !errors.Is(err, python.AttributeError) || errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("got %v, want an AttributeError", err)
+		}
+		time.AfterFunc(3*time.Second, heal)
+		g.must(p.Call(t.Context(), "added", nil))
+	})
+}
+
 func TestOverloadOfMaxConns(t *testing.T) {
 	simulate(t, func(t *testing.T, g *simGroup) {
 		g.join("10.0.0.1", new(simWorker), core.DaemonOptions{})

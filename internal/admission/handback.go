@@ -17,6 +17,13 @@ func (q *Queue) AdmitIfIdle(method string, deadline time.Time) (t *Ticket, wait 
 	return t, 0
 }
 
+// Step returns how much each queued call of a method adds to the wait, or 0 if there is no estimate.
+func (q *Queue) Step(method string) time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.times.of(method, time.Now()).mean / time.Duration(max(q.workers, 1))
+}
+
 // forecast sums up the service times that are expected of some calls.
 type forecast struct {
 	work        time.Duration // sum of the mean service times

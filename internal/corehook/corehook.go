@@ -29,6 +29,7 @@ var WithHandBack func(ctx context.Context) context.Context
 type HandedBack struct {
 	Err  error         // the server's exception
 	Wait time.Duration // how long the call would probably have waited
+	Step time.Duration // what each queued call of the method adds to that; 0 if the server does not know
 }
 
 func (e *HandedBack) Error() string { return e.Err.Error() }

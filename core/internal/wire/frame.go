@@ -85,7 +85,7 @@ const (
 	AnnotationReplyCache  = "PCKA"
 	AnnotationCallID      = "PCID"
 	AnnotationNoSession   = "PCNS"
-	AnnotationHandBack    = "PCHB"
+	AnnotationHandBack    = "PCHB" // in a reply: the wait, and what each queued call adds to it, as uint32 of milliseconds
 )
 
 // MaxSendBytes bounds what is sent: Pyro5 refuses more than 1 GiB when nobody changed its

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from ._attempt import Attempt
     from ._keys import Key
     from ._member import Member
+    from ._outcome import HandedBack
     from ._session import Session
 
 GET_ATTRIBUTE = "__getattr__"
@@ -79,8 +80,8 @@ class Call:
     """How often all members have failed."""
     errors: Mapping[str, BaseException] = _EMPTY
     """The last one of each member, by location."""
-    waits: Mapping[Member, float] = _EMPTY
-    """The members that have handed the call back, with the seconds that it would queue at each."""
+    waits: Mapping[Member, HandedBack] = _EMPTY
+    """The members that have handed the call back, with their forecasts."""
     queues_at: Member | None = None
     """The one of them that it has chosen."""
 

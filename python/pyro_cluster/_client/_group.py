@@ -35,6 +35,8 @@ from ._slots import Slots
 
 CALLS_PER_OWN_SERVER = 64  # by default; a server of this project has no pool of threads that a few clients could fill
 
+_PATIENCE_WITH_STRANGER = 5.0  # seconds
+
 
 class Group:
     """Interchangeable servers of one object."""
@@ -67,7 +69,7 @@ class Group:
 
     def _most_calls(self) -> int:
         """Return the limit of calls in flight. It stays low until a handshake has shown what the servers are."""
-        known = [member.is_own_server for member in self.members if member.is_own_server is not None]
+        known = [member.metadata.is_own_server for member in self.members if member.metadata is not None]
         return CALLS_PER_OWN_SERVER * len(self.members) if known and all(known) else 0
 
     async def _refresh(self, call: Call) -> None:
@@ -162,7 +164,7 @@ class Group:
                 await retries.note_failure(member, ended, failed)
             except HandedBack as handed_back:
                 assert member is not None
-                call.waits = {**call.waits, member: handed_back.wait}
+                call.waits = {**call.waits, member: handed_back.with_traceback(None)}
             except NotUnpacked as refusal:
                 if not call.may_pack:
                     raise refusal.error from None
@@ -228,7 +230,7 @@ class Group:
         if route := metadata.routes.get(method):
             return route
         self.metadata = metadata
-        member.is_own_server = metadata.is_own_server
+        member.metadata = metadata
         self.slots.resize()
 
         if not is_offered(method, metadata):
@@ -258,10 +260,7 @@ class Group:
         """Report whether another member may have the method, as during a rolling upgrade."""
         if not self.policy.spreads_calls or call.name.startswith("__"):
             return False
-        return any(
-            not (member is lacking or member.ejected or member.fallback or member.location in call.errors)
-            for member in self.members
-        )
+        return any(_may_offer(call, member) for member in self.members if member is not lacking)
 
     def _request(
         self, call: Call, member: Member, connection: Connection, route: Route, now: float
@@ -360,7 +359,7 @@ class Group:
         match outcome:
             case Outcome.HANDED_BACK:
                 attempt.member.readmit()
-                raise HandedBack(int.from_bytes(attempt.reply.annotations["PCHB"], "big") / 1000)
+                raise HandedBack(attempt.reply.annotations["PCHB"])
             case Outcome.BUSY | Outcome.UNAVAILABLE:
                 raise Failed(error)
             case Outcome.UNKNOWN:
@@ -377,3 +376,16 @@ class Group:
             raise error from None
         call.note_error(member, error)
         raise call.failure(self.name, "its repetition was rejected")
+
+
+def _may_offer(call: Call, member: Member) -> bool:
+    """Report whether a call should wait for a member that may have its method. One that is slow is not dead."""
+    error = call.errors.get(member.location)
+    if member.fallback or not (error is None or isinstance(error, TimeoutError)):
+        return False
+    if error is None and not member.ejected:
+        return True
+    if member.metadata is not None:
+        return is_offered(call.method, member.metadata)
+    # It has never answered a handshake. The method may as well be misspelt, so the patience is limited.
+    return time.monotonic() - call.started < min(call.timeout / 2, _PATIENCE_WITH_STRANGER)

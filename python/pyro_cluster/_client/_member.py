@@ -20,7 +20,7 @@ from .._codec._values import Serializer
 from .._io._endpoint import Endpoint, join_location
 from .._io._runtime import Runtime, is_deadline, log
 from .._settings._token import server_token
-from ._connection import Connection, Refused
+from ._connection import Connection, Metadata, Refused
 from ._outlier import FailureRate
 from ._pool import Pool
 
@@ -75,7 +75,7 @@ class Member:
         self.silent_since = math.inf  # it has not even refused a probe since then
         self.failures = FailureRate()
         self.calls: set[Call] = set()  # in flight
-        self.is_own_server: bool | None = None  # None before the first handshake
+        self.metadata: Metadata | None = None  # of the latest handshake
         self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
         self._ips: list[str] = []  # of the last connection
         self._dialer = dialer

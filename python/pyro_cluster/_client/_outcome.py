@@ -70,6 +70,8 @@ class Failed(Exception):
 class HandedBack(Exception):
     """The member has no free worker. That is no failure."""
 
-    def __init__(self, wait: float) -> None:
-        self.wait = wait
+    def __init__(self, annotation: bytes) -> None:
+        self.wait = int.from_bytes(annotation[:4], "big") / 1000
         """Seconds that the call would probably queue there."""
+        self.step = int.from_bytes(annotation[4:8], "big") / 1000
+        """Seconds that each queued call of its method adds to that, or 0 if the member does not know."""

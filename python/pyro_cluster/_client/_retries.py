@@ -45,7 +45,6 @@ class Retries:
         self._tried: list[Member] = []  # in this round
         self._failed_at = 0.0
         self._resets = 0
-        self._has_waited_in_vain = False  # in a queue, which has left no time for another one
         self._lost = 0  # attempts that have failed, and may have run
         self._paid = 0  # repeats that a budget has allowed
         self._is_retry_paid = False
@@ -57,8 +56,6 @@ class Retries:
         self._failed_at = time.monotonic()
         if not _is_overload(error) and not isinstance(error, AttributeError):
             self._blame(member, attempt, failed)
-        elif attempt and self._failed_at - attempt.sent >= margin_of(call.timeout) / 2:
-            self._has_waited_in_vain = True
 
         was_cut_short = self._failed_at >= call.deadline and not failed.may_have_run
         if not was_cut_short or member.location not in call.errors:
@@ -123,20 +120,27 @@ class Retries:
             return group.policy.pick(unasked)
         if healthy := [member for member in unasked if member.is_healthy]:
             return group.policy.pick(healthy)
-        return None if self._has_waited_in_vain else self._shortest_queue(busy)
+        return self._shortest_queue(busy)
 
     def _shortest_queue(self, busy: list[Member]) -> Member:
         """The calls of a burst all hear of the same waits, and must not all choose the same member.
 
-        So a client spreads its own calls evenly, and chance separates those of different clients.
+        So a client adds its own queued calls to each wait, and chance separates the calls of different clients.
         """
+        call = self._call
+        affordable = call.timeout - margin_of(call.timeout)
+        in_time = [member for member in busy if call.waits[member].wait < affordable] or busy
+        # If no member knows how long the method takes, a step as long as the longest wait spreads the calls evenly.
+        guessed_step = max(call.waits[member].step for member in busy)
+        guessed_step = guessed_step or max(call.waits[member].wait for member in in_time) + _LEAST_WAIT
 
-        def cost(member: Member) -> tuple[float, float]:
-            own_calls = sum(call.queues_at is member for call in member.calls.copy())
+        def probable_wait(member: Member) -> float:
+            told = call.waits[member]
+            own_calls = sum(each.queues_at is member for each in member.calls.copy())
             jitter = self._group.policy.random.uniform(1, _JITTER)
-            return own_calls / member.weight, (self._call.waits[member] + _LEAST_WAIT) * jitter
+            return (told.wait + _LEAST_WAIT) * jitter + own_calls * (told.step or guessed_step)
 
-        chosen = self._call.queues_at = min(busy, key=cost)
+        chosen = call.queues_at = min(in_time, key=probable_wait)
         return chosen
 
     def _adds_no_load(self) -> bool:
@@ -148,12 +152,10 @@ class Retries:
         group, call = self._group, self._call
         if self._adds_no_load() or self._paid >= self._lost + len(call.attempts):
             return True
-        if is_hedge:
-            is_allowed = group.hedge_budget.take(group.calls)
-        else:
-            # When a member dies, all calls that were in flight there need a token at once.
-            is_allowed = group.retry_budget.take(group.calls, at_least=group.slots.permits)
-            self._is_retry_paid |= is_allowed
+        budget = group.hedge_budget if is_hedge else group.retry_budget
+        # When a member dies or freezes, all calls that were in flight there need a token at once.
+        is_allowed = budget.take(group.calls, at_least=group.slots.permits)
+        self._is_retry_paid |= is_allowed and not is_hedge
         self._paid += is_allowed
         return is_allowed
 
@@ -165,7 +167,6 @@ class Retries:
         if any(map(_is_overload, errors)) and not call.maybe_ran:
             raise call.failure(group.name, "the object is overloaded", Code.OVERLOADED)
         self._tried.clear()
-        self._has_waited_in_vain = False
         call.rounds += 1
 
         # A server that is out of threads gets one back when a session ends, whose calls need slots for that.

@@ -43,10 +43,12 @@ class ShuttingDown(Overloaded):
 class HandedBack(Overloaded):
     """No worker is free, and the client has asked to try other members first."""
 
-    def __init__(self, wait: float) -> None:
+    def __init__(self, wait: float, step: float) -> None:
         super().__init__("the server is at max_concurrency")
         self.wait = wait
         """Seconds that the call would probably have waited."""
+        self.step = step
+        """Seconds that each queued call of its method adds to that, or 0 if there is no estimate."""
 
 
 class _Waiter:
@@ -163,7 +165,7 @@ class Capacity:
             # searches would take more of the members' time than the calls do.
             is_saturated = len(self._queue) >= self.limit and all(estimate.mean for _, estimate in backlog + running)
             if not (is_saturated and wait < min(_SHORT_WAIT, margin_of(budget))):
-                raise HandedBack(wait)
+                raise HandedBack(wait, self._admission.estimate(call._member, now).mean / self.limit)
 
         # A refusal at once leaves the client time for another member. It must be sure, so it assumes the best.
         own = Estimate(mean=self._admission.estimate(call._member, now).shortest)

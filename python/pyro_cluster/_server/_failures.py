@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import Any
 
@@ -24,8 +25,12 @@ def refusal(request: Any, error: Exception) -> bytes:
 
 
 def hand_back(request: Any, reason: HandedBack) -> bytes:
-    milliseconds = min(round(1000 * reason.wait), 0xFFFFFFFF)
-    return failure(request, not_admitted(reason), {"PCNX": b"", "PCHB": milliseconds.to_bytes(4, "big")})
+    forecast = _milliseconds(reason.wait) + _milliseconds(reason.step)
+    return failure(request, not_admitted(reason), {"PCNX": b"", "PCHB": forecast})
+
+
+def _milliseconds(seconds: float) -> bytes:
+    return min(math.ceil(1000 * seconds), 0xFFFFFFFF).to_bytes(4, "big")
 
 
 def not_admitted(reason: Overloaded) -> Exception:

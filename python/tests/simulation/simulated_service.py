@@ -142,6 +142,10 @@ class World:
     def at(self, seconds, action):
         self.scheduler.later(self.start + seconds - self.scheduler.now, action)
 
+    def remove_method(self, daemon, name):
+        """Make a member one of an earlier version."""
+        del daemon._dispatcher._interface.methods[name]
+
     def freeze(self, member, at, seconds):
         self.at(at, lambda: self.interpreters[member].freeze(seconds))
 

@@ -5,7 +5,7 @@ import os
 import statistics
 
 import pytest
-from pyro_cluster._server import _dispatch
+from pyro_cluster._server import _capacity, _dispatch
 from simulated_service import CONTRACTS, Call, World
 
 SEEDS = pytest.mark.parametrize("seed", range(int(os.environ.get("SEEDS", "6"))))
@@ -118,6 +118,45 @@ def test_burst_is_spread_over_the_queues_of_all_members(world, seed, clients):
 
 
 @SEEDS
+@pytest.mark.parametrize("history", ["known", "unknown"])
+def test_burst_queues_where_it_can_finish(world, seed, history):
+    """The members are busy for different times, and the burst fits only if the calls go by those."""
+    it = world(members=2, max_concurrency=1)
+    seconds, busy_for, size, timeout = choose(seed, [(0.1, (12, 0), 8, 5), (1, (0.2, 1), 14, 10), (0.3, (2, 0), 20, 5)])
+    earlier = [Call(1, 12 - busy_for[0], busy_for[0], 60, "slow_plain") for _ in range(2)]
+    if history == "known":
+        earlier += [Call(1, 13, seconds, 60) for _ in range(6)]
+    busy = [Call(2, 17, busy_for[0], 60, "slow_plain"), Call(2, 17.01, busy_for[1], 60, "slow_idempotent")]
+    burst = [Call(0, 17.05, seconds, timeout) for _ in range(size)]
+    assert not failed(it.run(earlier + busy + burst))
+
+
+@SEEDS
+def test_call_that_has_queued_in_vain_tries_a_member_that_has_become_free(world, seed, monkeypatch):
+    monkeypatch.setattr(_capacity, "_MIN_STALLED_WAIT", math.inf)  # as at a Go server
+    it = world(members=2, max_concurrency=1)
+    busy = [Call(1, 0, 1.5, 60, "slow_idempotent"), Call(1, 0.9, 12, 60, "slow_plain")]
+    assert not failed(it.run([*busy, Call(0, 1, 0.1, 5, choose(seed, CONTRACTS))]))
+
+
+@SEEDS
+@pytest.mark.parametrize("delay", ["busy", "frozen"])
+def test_call_waits_for_the_only_member_that_has_its_method(world, seed, delay):
+    """During a rolling upgrade, a new member that is slow does not make its methods unknown."""
+    it = world(members=choose(seed, [2, 3]), max_concurrency=1)
+    for old in it.daemons[1:]:
+        it.remove_method(old, "plain")
+        it.remove_method(old, "slow_plain")
+    is_known_to_client = choose(seed, [True, True, False])
+    earlier = [Call(0, 0, 0, 10)] if is_known_to_client else []
+    if delay == "busy":
+        earlier.append(Call(1, 1, 7, 20, "slow_plain"))
+    else:
+        it.freeze(0, 1, 7 if is_known_to_client else 3)
+    assert not failed(it.run([*earlier, Call(0, 1.3, 0.2, 10), Call(0, 6.5, 0.2, 10)]))
+
+
+@SEEDS
 def test_saturated_group_with_a_quick_method_hands_few_calls_back(world, seed, monkeypatch):
     handed_back, original = [], _dispatch.hand_back
     monkeypatch.setattr(_dispatch, "hand_back", lambda *args: handed_back.append(1) or original(*args))
@@ -192,6 +231,14 @@ def test_repeatable_calls_leave_a_member_that_has_failed(world, seed, fault):
 
     assert all(call.method == "plain" for call in failed(calls))
     assert not failed(call for call in calls if call.at > fails_at + 1.2)
+
+
+@SEEDS
+def test_calls_with_a_short_timeout_leave_a_frozen_member(world, seed):
+    it = world(members=2)
+    it.freeze(0, 3, 30)
+    times = arrivals(it.rng, choose(seed, [50, 280, 400]), 2, 3.5)
+    assert not failed(it.run([Call(0, at, 0.25, 3, "read_only") for at in times]))
 
 
 @SEEDS
