@@ -34,14 +34,14 @@ else:
     )
 
 
-class _CallFailed(CommunicationError):
+class _CallDetails:
     object: str | None = None
     method: str | None = None
     code: str | None = None
     errors: Mapping[str, BaseException] = types.MappingProxyType({})
 
 
-class NotExecuted(_CallFailed):
+class NotExecuted(CommunicationError, _CallDetails):
     """The call failed, and no server ran it. It is safe to make it again.
 
     Example::
@@ -60,7 +60,7 @@ class NotExecuted(_CallFailed):
     """
 
 
-class OutcomeUnknown(_CallFailed):
+class OutcomeUnknown(CommunicationError, _CallDetails):
     """The call was sent and no reply came. It may have run, or may still run.
 
     It has the attributes of :class:`NotExecuted`.

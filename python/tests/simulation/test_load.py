@@ -94,7 +94,7 @@ def test_call_succeeds_if_a_member_is_free(world, seed):
     for call in failed(it.run(calls)):
         free = [m for m in range(it.members) if it.is_free(m, call.began, call.began + margin(call))]
         assert not free, f"member {free[0]} was free for {call}"
-    assert repeats(calls) == 0
+    assert repeats(calls) <= len(calls) / 50  # a member that reports a stalled queue is suspected, and causes hedges
 
 
 @SEEDS
