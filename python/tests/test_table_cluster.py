@@ -45,6 +45,19 @@ def serve(cluster, name, obj, **options):
     return contextlib.closing(server)
 
 
+def serve_unready(cluster, name, obj):
+    server = pc.Server(name, obj, replicated=True, cluster=cluster, drain_timeout=0, ttl=1)
+    server.start()
+    return contextlib.closing(server)
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + BOUND
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
 def status(nodes, name):
     return json.loads(nodes.run("replicate", "status", name, "--output", "json"))
 
@@ -208,3 +221,56 @@ def test_large_tables_resume_after_a_restore_without_events(tmp_path):
         with serve(cluster, "bank", Bank()):  # the log has all of the state again
             assert status(nodes, "bank")["table_bytes"] > 10 << 20
             assert bank.total() == 2
+
+
+@pytest.mark.faults
+def test_restarted_server_does_not_replace_the_state_after_a_restore_without_events(tmp_path):
+    with (
+        LocalCluster(1) as nodes,
+        pc.connect(nodes.address, timeout=BOUND) as cluster,
+        serve(cluster, "bank", Bank(), ttl=3) as holder,
+    ):
+        bank = cluster.proxy("bank")
+        bank.open(5)
+        nodes.run("backup", "save", str(tmp_path / "backup"), "--no-events")
+        restore(nodes, tmp_path / "backup")
+        with serve_unready(cluster, "bank", Bank()):
+            nodes.run("ns", "leave", "bank", holder.uri)  # it joins again, and is then the later member
+            wait_until(lambda: holder.uri in str(status(nodes, "bank")))
+            nodes.run("replicate", "resume", "bank", "--timeout", "60s")
+            assert bank.total() == 10
+
+
+class Ledger:
+    """It cannot load the state of a Cashbox."""
+
+    def __init__(self):
+        self.cents = 0
+
+    def add(self, cents):
+        self.cents += cents
+        return self.cents
+
+
+class Cashbox:
+    def __init__(self):
+        self.euros = 0
+
+    def add(self, euros):
+        self.euros += euros
+        return self.euros
+
+
+@pytest.mark.faults
+def test_server_that_refuses_the_state_does_not_create_the_object_anew():
+    with (
+        LocalCluster(1) as nodes,
+        pc.connect(nodes.address, timeout=BOUND) as cluster,
+        serve(cluster, "cash", Cashbox(), ttl=12),  # it notices the end after the other one
+    ):
+        assert cluster.proxy("cash").add(5) == 5
+        with serve_unready(cluster, "cash", Ledger()):
+            wait_until(lambda: "cannot load" in str(status(nodes, "cash")))
+            nodes.run("replicate", "end", "cash")
+            wait_until(lambda: "cash" in nodes.run("replicate", "list").split())
+            assert cluster.proxy("cash").add(1) == 6

@@ -17,6 +17,7 @@ import (
 //	pc_get_state()                        with annotationDelta: (delta, is a snapshot, sizes), or a plain state
 //	pc_get_state("snapshot", head)        freezes the committed state for this connection, and returns its mark
 //	pc_get_state("dump")                  returns the latest state; or freezes it and returns None, if it has large tables
+//	pc_get_state("dump", True)            the same, but returns False if the member has only its initial object
 //	pc_get_state("next")                  returns its next bytes, and none at its end
 //	pc_set_state("rewind", head)          rolls back what is not known to be committed, and returns the mark then
 //	pc_set_state("apply", data, begins, mark)

@@ -72,8 +72,22 @@ func (x *inspection) close() {
 	}
 }
 
+// errAllInitial means that no member has a state from an earlier life of the object.
+var errAllInitial = errors.New("the members have only their initial objects")
+
 // seed writes the first checkpoint.  It changes no member before that is in the log.
+//
+// After an end, or a restore without events, the members have the only copies of the state.  So one that
+// has only its initial object, as after a restart, is the source only if all are like that.
 func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint, term uint64) error {
+	err := v.seedFromFirst(ctx, d, members, term, true)
+	if errors.Is(err, errAllInitial) {
+		return v.seedFromFirst(ctx, d, members, term, false)
+	}
+	return err
+}
+
+func (v *supervisor) seedFromFirst(ctx context.Context, d *Definition, members []endpoint, term uint64, unlessInitial bool) error {
 	if len(members) == 0 {
 		return permanentError{errors.New("it has no member yet, whose state it starts with")}
 	}
@@ -87,11 +101,17 @@ func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint
 	}()
 	var source *inspection
 	var absent []error
+	skippedInitial := false
 	for _, m := range members {
 		if d.From != "" && !isURI(d.From, m.uri) {
 			continue
 		}
-		x, inParts := v.inspectFirst(ctx, d, m, term)
+		x, inParts := v.inspectFirst(ctx, d, m, term, unlessInitial)
+		if x.isInitial() {
+			x.close()
+			skippedInitial = true
+			continue
+		}
 		inspections = append(inspections, x)
 		switch {
 		case inParts:
@@ -108,6 +128,9 @@ func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint
 		if source != nil && d.Group != "" {
 			break
 		}
+	}
+	if source == nil && skippedInitial {
+		return errAllInitial
 	}
 	if source == nil {
 		return errors.Join(append(absent, errors.New("no member to take the first state from is running"))...)

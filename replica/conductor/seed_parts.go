@@ -14,13 +14,13 @@ import (
 
 // inspectFirst is [fence.inspect] for the state that an object starts with.  That may be large, as after
 // a restore without events.  So a member may answer that its tables follow in parts, and inParts is then set.
-func (v *supervisor) inspectFirst(ctx context.Context, d *Definition, m endpoint, term uint64) (x *inspection, inParts bool) {
+func (v *supervisor) inspectFirst(ctx context.Context, d *Definition, m endpoint, term uint64, unlessInitial bool) (x *inspection, inParts bool) {
 	canStoreChain := d.hasPackageMethods() && d.mode() == ModePrimary && v.cluster.LocalView().Format() >= chainFormat
 	comparesStates := d.Group == ""
 	if !canStoreChain || comparesStates {
 		return v.fence.inspect(ctx, m, term, d.Get), false
 	}
-	x = v.fence.inspect(ctx, m, term, d.Get, "dump")
+	x = v.fence.inspect(ctx, m, term, d.Get, "dump", unlessInitial)
 	if x.conn != nil && errors.Is(x.err, python.TypeError) { // the getter of release 0.3 has no arguments
 		x.state, x.err = x.invoke(d.Get)
 	}
@@ -31,7 +31,16 @@ func (v *supervisor) inspectFirst(ctx context.Context, d *Definition, m endpoint
 	return x, string(payload) == marshalNone
 }
 
-const marshalNone = "N"
+const marshalNone, marshalFalse = "N", "F"
+
+// isInitial reports whether the member has declined to return a state that is only its initial object.
+func (x *inspection) isInitial() bool {
+	if x.err != nil || x.kind().needsProbe() {
+		return false
+	}
+	payload, _ := x.state.Payload()
+	return string(payload) == marshalFalse
+}
 
 // seedFromParts writes the first checkpoint, with a chain whose snapshot a member returns in parts.
 func (v *supervisor) seedFromParts(ctx context.Context, source *inspection) error {

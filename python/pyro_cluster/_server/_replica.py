@@ -63,11 +63,13 @@ class Replica:
     ) -> None:
         self._name = name
         self._runner = runner
-        self._call_lock = threading.Lock()  # guards the next four
+        self._call_lock = threading.Lock()  # guards the next six
         self._state = ReplicaState(name, initial, allow, max_table_bytes, has_atomic)
         self._last_resync = 0  # serial of its connection
         self._outbox = Outbox(name, lambda token, topic: self.may_publish(token, topic))
         self._reported_notes: list[str] = []
+        self._has_joined_state = False  # it has run a call, or has loaded the object's state
+        self._was_offered_state = False
         self._leader_lock = threading.Lock()  # a lock of its own, so that a slow call delays no handshake
         self._serials = itertools.count()
         self._leader = _Leader(self.new_token(), 0)
@@ -108,6 +110,7 @@ class Replica:
         call = CURRENT.get()
         with self._call_lock:
             self._check_caller()
+            self._has_joined_state = True
             offer = current_context.client.credentials.offer
             has_no_commit = call._reads or (offer is not None and call._member in offer.reads)
             events = call._events = CallEvents(self._outbox, offer, has_no_commit)
@@ -144,7 +147,7 @@ class Replica:
             if step == "next":
                 return _next_piece(connection.snapshot)
             if step == "dump":
-                return self._dump(connection)
+                return self._dump(connection, *args)
             if step == "snapshot":
                 mark, connection.snapshot = self._state.snapshot(*args)
                 return mark
@@ -152,8 +155,19 @@ class Replica:
                 return self._end_batch(asked[:_ID_BYTES], asked[_ID_BYTES:])
             return self._state.dump()
 
-    def _dump(self, connection: Connection) -> bytes | None:
-        """Return all of the state, or None if it has large tables, which then follow in pieces."""
+    def _dump(self, connection: Connection, unless_initial: bool = False) -> bytes | bool | None:
+        """Return the state that the object starts with, or None if it has large tables, which then follow in pieces.
+
+        With ``unless_initial``, return False if this server has nothing of an earlier life of the object.
+        """
+        if not (self._has_joined_state and self._state.is_loaded):
+            if unless_initial:
+                return False
+            if self._was_offered_state:
+                raise ValueError(  # the nodes take a TypeError for a getter without arguments
+                    "this server could not load the object's state, which another one may still have: "
+                    "start a server that has it, or restart this one to begin with its initial object"
+                )
         state = self._state.dump()
         if len(state) <= _MAX_WHOLE_TABLES or not state.startswith(HEADER):
             return state
@@ -176,12 +190,14 @@ class Replica:
         with self._locked():
             self._last_resync = current_context.client.credentials.serial
             self._outbox.take()  # their batch is rolled back
+            self._was_offered_state = True
             if not args:
                 self._state.load(bytes(serpent.tobytes(state)))
             elif state == "rewind":
                 return self._state.rewind(*args)
             else:
                 self._state.apply(*args)
+            self._has_joined_state |= self._state.is_loaded
             self._reported_notes = self._state.notes()
             return *self._state.sizes(), self._reported_notes
 
