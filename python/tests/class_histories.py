@@ -20,7 +20,7 @@ class Version:
     kind: str
     fields: tuple = (("price", "0"),)  # with the source of their defaults
     steps: tuple = ()  # the lines of the migration, which works on the dict ``fields``
-    place: str = "inline"  # of those lines: in __setstate__, or in a helper in another module
+    place: str = "inline"  # of those lines: in __setstate__, in a helper in another module, or in a list of functions
     of_shop: str = ""  # a line that the served object's __setstate__ runs for each ``account``
 
     def source(self):
@@ -46,12 +46,14 @@ class Version:
     def _setstate(self):
         is_model = self.kind == "pydantic"
         lines = ["fields = state['__dict__']" if is_model else "fields = state"]
-        lines += self.steps if self.place == "inline" else ["helpers.Migration().run(fields)"]
+        calls = {"helper": "helpers.Migration().run(fields)", "registry": "helpers.MIGRATIONS[0](None, fields)"}
+        lines += self.steps if self.place == "inline" else [calls[self.place]]
         lines.append("super().__setstate__(state)" if is_model else "vars(self).update(state)")
         return ["def __setstate__(self, state):", *(f"    {line}" for line in lines)]
 
     def _helpers(self):
         helper = "\n        ".join(["import uuid\nclass Migration:\n    def run(self, fields):", "pass", *self.steps])
+        helper += "\nMIGRATIONS = [Migration.run]"
         return f"import class_histories\nhelpers = class_histories.helpers({helper!r})\n"
 
 

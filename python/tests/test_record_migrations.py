@@ -313,3 +313,51 @@ def test_served_object_that_has_always_changed_at_a_load_gets_a_note(mapping):
     second.call(lambda shop: shop.accounts.update(ann=1), False)
     assert second.dump()
     assert "Counting changes each time that it is loaded" in second.notes()[0]
+
+
+# The order of a set depends on the process. Here it differs each time.
+SHUFFLED_SET = """
+import random, threading
+class Account:
+    def __init__(self, tags):
+        self.tags, self.price, self.lock = set(tags), 1, threading.Lock()
+    def __getstate__(self):
+        return {"tags": random.sample(sorted(self.tags), len(self.tags)), "price": self.price}
+    def __setstate__(self, state):
+        self.tags, self.price, self.lock = set(state["tags"]), state["price"] + FEE, threading.Lock()
+"""
+
+
+def test_set_that_is_saved_as_a_list_may_change_its_order(mapping):
+    source, tags = "FEE = 0" + SHUFFLED_SET, set("abcdefgh")
+    state = stored(source, mapping, [{"tags": tags}] * 5)
+    assert field(upgraded(state, mapping, source, source, source), "tags") == tags
+    with pytest.raises(ValueError, match="changes each time that it is loaded"):
+        upgraded(state, mapping, "FEE = 1" + SHUFFLED_SET)
+
+
+def test_old_records_keep_their_value_when_a_constant_of_the_migration_changes(mapping):
+    migrating = DATACLASS.format("owner") + (
+        "    currency: str = ''\n"
+        "    def __setstate__(self, state):\n"
+        "        vars(self).update({'currency': CURRENCY} | state)\n"
+    )
+    state = stored(DATACLASS.format("owner"), mapping, [{}])
+    euros, dollars = f"CURRENCY = 'EUR'\n{migrating}", f"CURRENCY = 'USD'\n{migrating}"
+    assert field(upgraded(state, mapping, euros, euros), "currency") == "EUR"
+    if mapping == "dict":
+        assert field(upgraded(state, mapping, euros, dollars), "currency") == "EUR"
+    else:
+        with pytest.raises(ValueError, match="reads older entries with Account otherwise"):
+            upgraded(state, mapping, euros, dollars)
+
+
+def test_new_private_attribute_keeps_its_first_default(mapping):
+    def with_private(default):
+        return f"import uuid\n{MODEL.format('owner')}    _limit: object = pydantic.PrivateAttr({default})\n"
+
+    state = stored(MODEL.format("owner"), mapping, [{}])
+    assert field(upgraded(state, mapping, with_private("5"), with_private("500")), "_limit") == 5
+    if mapping == "table":
+        with pytest.raises(ValueError, match="the default of Account._limit differs each time"):
+            upgraded(state, mapping, with_private("default_factory=uuid.uuid4"))

@@ -15,7 +15,7 @@ def test_upgrade_has_the_values_or_is_refused(kind, mapping):
     assert not wrong, f"{len(wrong)} wrong upgrades:\n" + "\n".join(wrong)
 
 
-@pytest.mark.parametrize("place", ["inline", "helper"])
+@pytest.mark.parametrize("place", ["inline", "helper", "registry"])
 @pytest.mark.parametrize("kind", ["dataclass", "plain", "pydantic"])
 def test_table_reads_like_a_dict_through_a_history_of_migrations(kind, place):
     version = class_histories.Version(kind, place=place)

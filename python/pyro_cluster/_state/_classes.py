@@ -91,6 +91,8 @@ class RecordClass:
         self.assigned = sorted(_assigned_by_constructor(cls) - set(self.layout)) if self.has_dict else []
         self.defaults = _defaults_of(self)
         """The defaults of the fields, or for a plain class the values in its body."""
+        self.private_defaults = _private_defaults(cls) if self.kind == "pydantic" else {}
+        """The defaults of a pydantic model's private attributes, which are not in the layout."""
         self.definition = Definition(
             self.layout,
             self.kind,
@@ -105,6 +107,12 @@ class RecordClass:
     def new_defaults(self, old: list[str]) -> dict[str, Callable[[], object]]:
         """Return how to make the defaults of the fields that the class has gained. Those that need a record raise."""
         gained = {name: default for name, default in self.defaults.items() if name not in old}
+        return {name: functools.partial(default, _NoRecord()) for name, default in gained.items()}
+
+    def new_private_defaults(self, written: Definition) -> dict[str, Callable[[], object]]:
+        """Like ``new_defaults``, for the private attributes that stored records may lack."""
+        old = (written.form or "").split()
+        gained = {name: default for name, default in self.private_defaults.items() if name not in old}
         return {name: functools.partial(default, _NoRecord()) for name, default in gained.items()}
 
     def may_always_have_changed(self, written: Definition) -> bool:
@@ -240,6 +248,20 @@ def _model_default(cls: Any, field: Any) -> Default | None:
         return default
     adapter = functools.cache(lambda: sys.modules["pydantic"].TypeAdapter(field.rebuild_annotation()))
     return lambda record: adapter().validate_python(default(record))
+
+
+def _private_defaults(cls: Any) -> dict[str, Default]:
+    defaults = {name: _private_default(attribute) for name, attribute in cls.__private_attributes__.items()}
+    return {name: default for name, default in defaults.items() if default}
+
+
+def _private_default(attribute: Any) -> Default | None:
+    if getattr(attribute, "default_factory_takes_validated_data", False):
+        return lambda record: attribute.default_factory(held_values(record))
+    if attribute.default_factory is not None:
+        return lambda _: attribute.default_factory()
+    is_required = type(attribute.default).__name__ == "PydanticUndefinedType"
+    return None if is_required else lambda _: attribute.get_default()
 
 
 def _struct_fields(cls: Any) -> dict[str, Default | None]:

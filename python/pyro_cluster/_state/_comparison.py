@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import collections
+import contextlib
 import copyreg
 import functools
 import inspect
 import reprlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, MutableMapping
 from typing import Any
 
 from ._allowlist import is_record_class
@@ -14,6 +16,8 @@ from ._classes import examine, held_values
 from ._table import Table
 
 _SCALARS = frozenset({str, bytes, bytearray, int, bool, type(None)})
+_BUILT_INS = _SCALARS | {float, list, tuple, dict}
+_KINDS_WITH_ONLY_ATTRIBUTES = "object", "dataclass", "attrs", "pydantic"
 _PROTOCOL = 4  # the latest in which arrays reduce to bytes, which can be compared
 
 _Contents = Callable[[Any], list[Any]]
@@ -21,7 +25,13 @@ _Contents = Callable[[Any], list[Any]]
 
 def declared_difference(one: object, other: object) -> str | None:
     """Describe the first difference between two values, without the fields that their classes do not declare."""
-    return Comparison(one, {}, lambda _: False, _declared_contents).difference(other)
+    in_pickle = Comparison(one, {}, lambda _: False).difference(other)
+    if in_pickle is None:  # what is not saved, such as the time of the load, may differ
+        return None
+    try:
+        return Comparison(one, {}, lambda _: False, _declared_contents).difference(other)
+    except TypeError:  # an attribute that is not saved, such as a lock, cannot be compared
+        return in_pickle
 
 
 class Comparison:
@@ -30,7 +40,7 @@ class Comparison:
     def __init__(
         self,
         record: object,
-        seen: dict[int, object],
+        seen: MutableMapping[int, object],
         is_apart: Callable[[type], bool],
         contents: _Contents | None = None,
     ) -> None:
@@ -45,6 +55,8 @@ class Comparison:
             original, copied = pairs.pop()
             if original is copied or id(original) in self._seen or self._skips(original):
                 continue
+            if _may_save_set_in_order(original) and self._has_same_attributes(original, copied):
+                continue
             parts = _paired_parts(original, copied, self._contents)
             if parts is None:
                 return f"{reprlib.repr(original)} becomes {reprlib.repr(copied)}"
@@ -53,11 +65,41 @@ class Comparison:
                 pairs += parts
         return None
 
+    def _has_same_attributes(self, record: object, copy: object) -> bool:
+        if type(record) is not type(copy):
+            return False
+        own, other = held_values(record), held_values(copy)
+        if own.keys() != other.keys():
+            return False
+        seen: dict[int, object] = {id(record): record}  # it counts only if all is equal
+        for name, value in own.items():
+            comparison = Comparison([value], collections.ChainMap(seen, self._seen), self._is_apart, self._contents)
+            with contextlib.suppress(TypeError):  # it cannot be saved, as with a lock
+                if comparison.difference([other[name]]):
+                    return False
+        self._seen.update(seen)
+        return True
+
     def _skips(self, value: object) -> bool:
         cls = type(value)
         if cls is Table:
             return True
         return value is not self._record and is_record_class(cls) and self._is_apart(cls)
+
+
+def _may_save_set_in_order(value: object) -> bool:
+    """Report whether a record has a set, and code that may save it as a list, whose order depends on the process."""
+    cls: type = type(value)
+    if cls in _BUILT_INS or not is_record_class(cls):
+        return False
+    examined = examine(cls)
+    if not examined.chooses_state or examined.kind not in _KINDS_WITH_ONLY_ATTRIBUTES:
+        return False
+    held = list(held_values(value).values())
+    for each in held.copy():
+        if isinstance(each, dict | list | tuple):
+            held += each.values() if isinstance(each, dict) else each
+    return any(isinstance(each, set | frozenset) for each in held)
 
 
 def _paired_parts(one: Any, other: Any, contents: _Contents) -> list[tuple[Any, Any]] | None:

@@ -220,6 +220,10 @@ class ReplicaState:
                 "its state has over 1 MiB outside of tables, all saved at each change: keep records in a pc.Table"
             )
 
+    @property
+    def is_loaded(self) -> bool:
+        return self._object is not None
+
     def _loaded(self) -> Any:
         if self._object is None:
             raise TypeError("this server has not loaded the state")

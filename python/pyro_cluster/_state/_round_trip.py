@@ -72,7 +72,7 @@ def explain(cls: type, example: str = "") -> str:
     if examined.migrates:
         remedy = (
             "let __setstate__ change only records of earlier versions, and always in the same way. Assign new ids and "
-            "times in a method, and omit in __getstate__ what __setstate__ renews"
+            "times in a method, omit in __getstate__ what __setstate__ renews, and save a set as it is or sorted"
         )
     elif examined.runs_code:
         remedy = "pickle runs its constructor again, so compute the value before you construct it, or use a dataclass"

@@ -150,7 +150,7 @@ class EntryCheck:
             has_other_fields = bool(set(now.layout) - set(old) - pinned.keys())
             may_have_moved = (has_other_fields or now.migrates) and not self._shapes.has_served(now)
             for field, stored in pinned.items():
-                if field not in now.layout:
+                if field not in now.layout and field not in now.private_defaults:
                     is_lost = may_have_moved
                 elif now.is_positional:
                     is_lost = field not in defaults or self._entries.decode(stored) != defaults[field]()

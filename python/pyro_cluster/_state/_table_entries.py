@@ -103,7 +103,8 @@ class EntryCodec:
         for prefix, shape in self.shapes.all().items():
             for name, change in shape.upgrade.changes.items():
                 old = change.written.layout
-                for field, default in change.now.new_defaults(change.now.layout if old is None else old).items():
+                gained = change.now.new_defaults(change.now.layout if old is None else old)
+                for field, default in (gained | change.now.new_private_defaults(change.written)).items():
                     self._pin((prefix, name, field), default)
 
     def _pin(self, key: tuple[bytes, Name, str], default: Callable[[], object]) -> None:

@@ -64,13 +64,17 @@ class Examples:
             return
 
         live = {shapes.of(prefix) for prefix in {entry[:PREFIX_BYTES] for entry in all_entries()}}
-        is_rollback = all(map(shapes.has_served, old.classes.values())) and not _has_written(migrated, live)
+        # A definition does not cover all that a migration depends on, such as a global constant. So a version that
+        # seems to be the previous one, and reads an entry otherwise, is a new one.
+        seems_unchanged = not migrated.upgrade.changes
+        has_served = all(map(shapes.has_served, old.classes.values()))
+        is_rollback = has_served and not seems_unchanged and not _has_written(migrated, live)
         if old in live and not is_rollback:
             classes = ", ".join(now.name for now in old.classes.values())
             raise UnpicklingError(
                 f"this version reads older entries with {classes} otherwise than the previous version does "
-                f"({difference}): keep its __setstate__, or first let a method of the previous version, not a "
-                "read_only one, touch all entries"
+                f"({difference}): let its __setstate__ and defaults give the first of these values, also if that came "
+                "from a clock, or first let a method of the previous version, not a read_only one, touch all entries"
             )
 
     def record(self) -> None:

@@ -79,7 +79,7 @@ class Upgrade:
             names = stored_record.form().names
             _check_loaded(record, change, names)
             if change.now.kind == "pydantic":
-                _complete_model(record, names)
+                _complete_model(record, names, functools.partial(choose, change.name))
             if record is loaded.value and type(record) is served:
                 continue
             if self._complete(record, change, names, choose):
@@ -195,9 +195,9 @@ def _shows_stored_value(record: object, name: str) -> bool:
         return False
 
 
-def _complete_model(model: Any, stored_names: list[str]) -> None:
+def _complete_model(model: Any, stored_names: list[str], choose: Callable[[str, Callable[[], object]], object]) -> None:
     """Give a pydantic model what its constructor would have added for private attributes and extra fields."""
-    cls = type(model)
+    cls: Any = type(model)
     if cls.model_config.get("extra") == "allow" and model.__pydantic_extra__ is None:
         object.__setattr__(model, "__pydantic_extra__", {})
 
@@ -214,21 +214,12 @@ def _complete_model(model: Any, stored_names: list[str]) -> None:
     new = [name for name in declared if name not in private]
     check_rename(cls, [name for name in private if name not in declared], new)
     for name in new:
-        attribute = declared[name]
-        if attribute.default_factory is not None:
-            private[name] = _call_private_factory(attribute, model)
-        elif type(attribute.default).__name__ != "PydanticUndefinedType":
-            private[name] = attribute.get_default()
+        if default := examine(cls).private_defaults.get(name):
+            private[name] = choose(name, functools.partial(default, model))
         elif had_none and stored_names:
             raise UnpicklingError(
                 f"stored records lack {cls.__qualname__}.{name}: give it a default, or set it in __setstate__"
             )
-
-
-def _call_private_factory(attribute: Any, model: Any) -> object:
-    if getattr(attribute, "default_factory_takes_validated_data", False):
-        return attribute.default_factory(held_values(model))
-    return attribute.default_factory()
 
 
 def _rehash(parts: Collection[Any], completed: set[int]) -> None:
