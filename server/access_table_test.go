@@ -154,6 +154,8 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"load_parts": needs("register", "x", []byte{}),
 			"member":     needs("lookup register", "x", "PYRO:x@localhost:1"),
 			"leave":      needs("register", "x", "PYRO:x@localhost:1"),
+			// For an object that exists, the caller also needs the permission to publish.
+			"may_publish": needs("register", "x", "token", "topic"),
 		},
 		"Pyro.EventService": {
 			"topics":                needs(authenticated),
