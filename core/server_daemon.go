@@ -299,6 +299,9 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 func (d *Daemon) Shutdown(ctx context.Context) error {
 	d.draining.Store(true)
 	err := d.ln.Close()
+	if deadline, ok := ctx.Deadline(); ok {
+		d.evictQueuesBefore(deadline)
+	}
 	// Idle connections see the deadline; busy ones check d.draining before they wait.
 	d.mu.Lock()
 	d.drainStreamsLocked(ctx)

@@ -58,6 +58,22 @@ func (o *object) leave(attribute sync.Locker) {
 	}
 }
 
+// evictionMargin is the time for a refusal to reach the client before its connection is cut.
+const evictionMargin = 500 * time.Millisecond
+
+// evictQueuesBefore has Serial objects refuse their waiting calls shortly before a shutdown cuts the
+// connections, so that the clients know that those did not run.  It leaves time for the call that
+// has started last.
+func (d *Daemon) evictQueuesBefore(deadline time.Time) {
+	left := time.Until(deadline)
+	for _, value := range d.objects.Range {
+		if s := value.(*object).serial; s != nil {
+			ahead := min(max(2*s.turns.Longest(), left/5)+evictionMargin, left/2)
+			time.AfterFunc(left-ahead, s.turns.Evict)
+		}
+	}
+}
+
 // serialLock runs the calls of a Serial object in turn, under admission control.
 type serialLock struct {
 	turns admission.Queue

@@ -18,6 +18,7 @@ import (
 // solver is the object of a member that runs one call at a time.
 type solver struct {
 	uri     python.URI
+	daemon  *core.Daemon
 	runs    atomic.Int32
 	refused atomic.Int32 // as the daemon's observer counts them
 }
@@ -39,6 +40,7 @@ func (g *simGroup) joinSolvers(n int, contract expose.Contract) (all []*solver) 
 	for i := range n {
 		s := new(solver)
 		d := g.serve(fmt.Sprint("10.0.0.", i+1), core.DaemonOptions{Observer: s})
+		s.daemon = d
 		var err error
 		s.uri, err = d.Register("worker", s, expose.Options{
 			Serial:    true,
@@ -176,6 +178,22 @@ func TestBurstQueuesWhereItCanFinish(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestQueuedCallsLeaveMemberBeforeItsShutdownEnds(t *testing.T) {
+	simulate(t, func(t *testing.T, g *simGroup) {
+		members := g.joinSolvers(2, expose.Plain)
+		time.AfterFunc(1500*time.Millisecond, func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			members[0].daemon.Shutdown(ctx)
+		})
+		for _, o := range offer(t, g.clients(1, Options{CallTimeout: time.Minute}), evenly(32, 0, 0), "solve", 1000) {
+			if o.err != nil {
+				t.Error(o.err)
+			}
+		}
+	})
 }
 
 func TestCallsThatAreNotHandedBack(t *testing.T) {

@@ -18,6 +18,9 @@ import (
 // ErrOverloaded means that a call was shed before it started.
 var ErrOverloaded = errors.New("the call cannot finish before its deadline")
 
+// ErrEvicted means that a waiting call was refused by [Queue.Evict].
+var ErrEvicted = errors.New("the server stops before the call's turn")
+
 // Queue tracks the calls of one object.  The zero value is ready, and safe for concurrent use.
 type Queue struct {
 	// Window is how much estimated work [Ticket.Wait] lets start ahead of the object, to keep a
@@ -47,6 +50,7 @@ type Ticket struct {
 	backlog, work     time.Duration // its shares of the queue's sums
 	mean              time.Duration // its method's mean service time when it arrived, or 0
 	started, done     bool
+	evicted           bool
 	place             *list.Element // in waiting, or nil
 	decided           chan struct{} // closed when the queue takes it out of waiting
 }
@@ -184,10 +188,27 @@ func (t *Ticket) Wait(ctx context.Context) error {
 		}
 		q.mu.Lock()
 	}
+	if t.evicted {
+		return ErrEvicted
+	}
 	if err == nil && !t.started {
 		return ErrOverloaded
 	}
 	return err
+}
+
+// Evict refuses the waiting calls that have a deadline.  Their clients may try another server.
+func (q *Queue) Evict() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for place := q.waiting.Front(); place != nil; {
+		t := place.Value.(*Ticket)
+		place = place.Next()
+		if !t.deadline.IsZero() {
+			t.evicted = true
+			t.dequeue()
+		}
+	}
 }
 
 // hasRoom reports whether another call may start.  The window closes while no call ends, since the
