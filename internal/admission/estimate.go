@@ -55,7 +55,8 @@ func (times *serviceTimes) add(method string, took time.Duration, now time.Time)
 		s = new(samples)
 		(*times)[strings.Clone(method)] = s
 	}
-	if !now.Before(s.expires) {
+	// Samples must not expire while one slow call runs, and leave it as the only one.
+	if began := now.Add(-took); !began.Before(s.expires) {
 		s.count = 0
 	}
 	s.ring[s.count%maxSamples] = took

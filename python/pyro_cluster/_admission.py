@@ -69,7 +69,8 @@ class Admission:
     def observe(self, method: str | None, seconds: float, now: float) -> None:
         """Record the service time of a call that has just ended."""
         samples = self._samples.get(method)
-        if samples is None or (now - samples.latest >= _STALE_AFTER and samples.estimate(now) == Estimate()):
+        began = now - seconds  # samples must not expire while one slow call runs, and leave it as the only one
+        if samples is None or (began - samples.latest >= _STALE_AFTER and samples.estimate(began) == Estimate()):
             if len(self._samples) >= _MAX_METHODS:
                 self._samples.clear()
             samples = self._samples[method] = _Samples(maxlen=_MAX_SAMPLES)

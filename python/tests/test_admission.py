@@ -37,6 +37,8 @@ def test_objects_share_half_of_the_files_for_their_further_slots(monkeypatch):
 
     monkeypatch.setattr(resource, "getrlimit", lambda _: (512, 512))
     monkeypatch.setattr(_slots, "_grown", set())
+    monkeypatch.setattr(_slots, "_LARGE_STEP", 500)
+    monkeypatch.setattr(_slots, "_GROWTH_INTERVAL", 0)
     first, second, third = burst(500), burst(500), burst(500)
     assert (first.permits, second.permits, third.permits) == (192, 96, 16)
 

@@ -18,6 +18,13 @@ _FILES_ON_WINDOWS = 1024
 _SHARE_OF_FILES = 0.5  # that all objects together may use for slots beyond their first ones
 _KEEP_EXTRA = 20.0  # seconds; by then the pool has closed the connections that a burst has left
 
+# Each new slot costs a handshake, which with TLS is worth many calls. So the slots grow in steps, and in small ones
+# while they turn over quickly, since the open connections will then soon have cleared the queue.
+_GROWTH_INTERVAL = 0.05  # seconds
+_LARGE_STEP, _SMALL_STEP = 16, 2
+_QUICK_TURNOVER = 4  # calls that got a freed slot since the last step
+_KEEP_TURNOVER = 1.0  # seconds after which that count says nothing
+
 _grown = weakref.WeakSet["Slots"]()
 
 
@@ -32,6 +39,8 @@ class Slots(Semaphore):
         self.admission = Admission()
         self._least, self._limit = permits, limit
         self._needed_at = 0.0
+        self._next_step_at = 0.0
+        self._turnover = 0
 
     @property
     def permits(self) -> int:
@@ -44,13 +53,25 @@ class Slots(Semaphore):
     async def wait_in_queue(self, ticket: object, method: str, deadline: float) -> bool:
         """The second step of ``admit``."""
         arrived = time.monotonic()
-        self.resize()
-        has_slot = await self._wait(ticket, deadline)
+        has_slot = await self._wait_while_growing(ticket, deadline)
+        self._turnover += has_slot
         now = time.monotonic()
         if has_slot and now <= self.admission.latest_start(method, arrived, deadline, now):
             return True
         self.admission.note_refusal(now)
         return False
+
+    async def _wait_while_growing(self, ticket: object, deadline: float) -> bool:
+        if self._limit is None:
+            return await self._wait(ticket, deadline)
+        while True:
+            self.resize()
+            steps_ahead = max(self._queue.index(ticket) - self._permits, 0) // _LARGE_STEP
+            reached_at = time.monotonic() + (1 + steps_ahead) * _GROWTH_INTERVAL
+            if await self._wait(ticket, min(reached_at, deadline)):
+                return True
+            if reached_at >= deadline:
+                return False
 
     def observe_failure(self, method: str, seconds: float) -> None:
         """Record an attempt that got no reply. The method takes at least that long."""
@@ -64,11 +85,21 @@ class Slots(Semaphore):
             return
         wanted = min(max(len(self._queue), self._permits), self._limit())
         if wanted > self._permits:
-            wanted = min(wanted, self._permits + _spare_files())
-            self._needed_at = time.monotonic()
-            _grown.add(self)
+            wanted = self._permits + self._take_step(wanted - self._permits)
         self._permits = max(wanted, self._least)
         self._wake_holders()
+
+    def _take_step(self, missing: int) -> int:
+        """Return how many slots to add now."""
+        now = time.monotonic()
+        if now < self._next_step_at:
+            return 0
+        is_turning_over = self._turnover >= _QUICK_TURNOVER and now < self._next_step_at + _KEEP_TURNOVER
+        step = min(missing, _SMALL_STEP if is_turning_over else _LARGE_STEP, _spare_files())
+        self._turnover = -step  # the new slots are not freed ones
+        self._next_step_at, self._needed_at = now + _GROWTH_INTERVAL, now
+        _grown.add(self)
+        return step
 
     def _extra(self, now: float) -> int:
         """Return the slots beyond the first ones, after giving up those that are no longer needed."""

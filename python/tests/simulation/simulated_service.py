@@ -179,6 +179,9 @@ class World:
 
         return caller
 
+    def connections(self):
+        return sum(map(len, self._sockets.values()))
+
     def is_free(self, member, start, end):
         """Report whether a member had a free worker for all of a time."""
         runs = [run for call in self.calls for run in call.runs if run.member == member]

@@ -79,6 +79,22 @@ def test_queued_call_is_refused_only_if_it_would_miss_its_deadline(world, seed, 
 
 
 @SEEDS
+def test_one_slow_call_does_not_get_the_queue_behind_it_refused(world, seed):
+    it = world(members=1, max_concurrency=1)
+    slow, timeout = choose(seed, [(6, 10), (18, 30)])
+    quick = [Call(0, n / 2, 0.05, timeout) for n in range(10 + 2 * slow)]
+    assert not failed(it.run([*quick, Call(1, 4.7, slow, timeout)]))
+
+
+@SEEDS
+def test_burst_of_quick_calls_opens_few_connections(world, seed):
+    """With TLS, a handshake costs the client as much as many calls do."""
+    it = world(members=choose(seed, [16, 8, 3]))
+    assert not failed(it.run([Call(0, 0, 0.005, 10) for _ in range(600)]))
+    assert it.connections() < 100
+
+
+@SEEDS
 def test_call_succeeds_if_a_member_is_free(world, seed):
     """Many clients, which know nothing of each other's calls, keep the group at about 70 % of its capacity."""
     it = world(members=choose(seed, [4, 2, 3, 8]), max_concurrency=choose(seed, [1, 1, 2]))
