@@ -5,11 +5,17 @@ import (
 	"iter"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
 // pingTimeout is the shortest request timeout of any profile.  It leaves a backup, which waits for
 // repairWithin, the time to fetch a segment over a new connection.
 const pingTimeout = 2 * time.Second
+
+// closingPause lets a silent connection end, which happens in the background.  A ping that still got
+// it would fail at once, and a node that hangs would seem the quickest.
+const closingPause = 100 * time.Millisecond
 
 // sources yields all other nodes, those first that answer a ping first.
 //
@@ -28,7 +34,7 @@ func (r *Repairer) sources(ctx context.Context) iter.Seq[string] {
 			pings.Go(func() {
 				// The second ping has a new connection, and so tells a dropped connection from a node
 				// that hangs.  A node that answers neither may only be slow, and is still asked.
-				if r.ping(ctx, node) != nil {
+				if r.ping(ctx, node) != nil && deadline.Sleep(ctx, closingPause) {
 					_ = r.ping(ctx, node)
 				}
 				pinged <- node
