@@ -27,6 +27,8 @@ func (t topicTxn) do(c *Command) (r Result) {
 		r.Code = t.putCursor(c.Name, c.Cursor)
 	case KindAck:
 		r.Code = t.acknowledge(c.Name, c.Cursor)
+	case KindFailEvents:
+		r = t.fail(c)
 	case KindRemoveCursor:
 		r.Count = t.removeCursor(c.Name, c.Cursor.Name)
 	case KindDiskFull:
@@ -67,6 +69,9 @@ func (t topicTxn) removeTopics(names []string) (n int) {
 			continue
 		}
 		n++
+		for _, c := range old.cursors.all() {
+			t.forgetFailures(c, everyOffset)
+		}
 		t.topics = t.topics.remove(name)
 		t.writes = append(t.writes, Write{Topic: old.Created, Removed: true})
 		t.note(Change{Kind: ChangeTopic, Name: name})
@@ -259,9 +264,11 @@ func (t topicTxn) removeCursor(topic, name string) int {
 	if !ok {
 		return 0
 	}
-	if _, ok := old.cursors.get(name); !ok {
+	cursor, ok := old.cursors.get(name)
+	if !ok {
 		return 0
 	}
+	t.forgetFailures(cursor, everyOffset)
 	changed := *old
 	changed.cursors = old.cursors.remove(name)
 	t.setTopic(&changed)
@@ -281,6 +288,8 @@ func (t topicTxn) acknowledge(topic string, c *Cursor) Code {
 	changed := *before
 	changed.Next = max(changed.Next, old.First) // what is gone needs no acknowledgement
 	changed.acknowledge(c.Acked, old.Last)
+	t.forgetFailures(before, Range{First: 0, Last: changed.Next - 1})
+	t.forgetFailures(before, c.Acked...)
 	t.setCursor(old, &changed)
 	return OK
 }

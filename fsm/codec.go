@@ -263,7 +263,7 @@ func codeFields(c coder, cmd *Command) {
 		c.uint(&cmd.Number)
 	case KindExpire:
 		codeHeader(c, cmd, 0)
-	case KindPutCursor, KindAck, KindRemoveCursor:
+	case KindPutCursor, KindAck, KindRemoveCursor, KindFailEvents:
 		codeCursorCommand(c, cmd)
 	case KindDiskFull, KindDiskFree:
 		codeHeader(c, cmd, 1)
@@ -377,7 +377,7 @@ func codeCursorCommand(c coder, cmd *Command) {
 	switch cmd.Kind {
 	case KindPutCursor:
 		codeHeader(c, cmd, 7)
-	case KindAck:
+	case KindAck, KindFailEvents:
 		codeHeader(c, cmd, 3)
 	case KindRemoveCursor:
 		codeHeader(c, cmd, 2)
@@ -389,7 +389,17 @@ func codeCursorCommand(c coder, cmd *Command) {
 		codeCursorSettings(c, x)
 	case KindAck:
 		codeList(c, &x.Acked, 3, codeRange)
+	case KindFailEvents:
+		codeList(c, &cmd.Failures, 5, codeFailure)
 	}
+}
+
+func codeFailure(c coder, f *Failure) {
+	c.fields(4)
+	c.uint(&f.Number)
+	codeInt(c, &f.Attempts)
+	c.bool(&f.Retry)
+	c.int((*int64)(&f.Delay))
 }
 
 func codeCursorSettings(c coder, x *Cursor) {

@@ -85,7 +85,10 @@ func commandsOfAllKinds() map[string]struct {
 		"put cursor": {with(KindPutCursor, func(c *Command) {
 			c.Name, c.Cursor = "t", &Cursor{Name: "c", Next: 300, Delivery: Delivery{"u", "s", 3, "x"}}
 		}), "019192209d" + h + "a174a163cd012ca175a17303a178"},
-		"ack":           {with(KindAck, func(c *Command) { c.Name, c.Cursor = "t", &Cursor{Name: "c", Acked: []Range{{1, 300}, {302, 302}}} }), "0191922199" + h + "a174a163929201cd012c92cd012ecd012e"},
+		"ack": {with(KindAck, func(c *Command) { c.Name, c.Cursor = "t", &Cursor{Name: "c", Acked: []Range{{1, 300}, {302, 302}}} }), "0191922199" + h + "a174a163929201cd012c92cd012ecd012e"},
+		"fail events": {with(KindFailEvents, func(c *Command) {
+			c.Name, c.Cursor, c.Failures = "t", &Cursor{Name: "c"}, []Failure{{300, 2, true, 7}}
+		}), "0191922b99" + h + "a174a1639194cd012c02c307"},
 		"remove cursor": {with(KindRemoveCursor, func(c *Command) { c.Name, c.Cursor = "t", &Cursor{Name: "c"} }), "0191922298" + h + "a174a163"},
 		"disk full":     {with(KindDiskFull, func(c *Command) { c.Node.ID = "i" }), "0191922397" + h + "a169"},
 		"put document":  {with(KindPutDocument, func(c *Command) { c.Name, c.Settings, c.Expect = "n", "t", 300 }), "0191922599" + h + "a16ea174cd012c"},

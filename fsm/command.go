@@ -142,7 +142,11 @@ const (
 	// second time.  Count is then the index of that step.  Otherwise it counts the steps.
 	KindTransactTopics Kind = 42
 
-	lastKind = KindTransactTopics
+	// KindFailEvents is of format 7.  It uses Name, Cursor.Name and Failures.  It stores each failure
+	// that is newer than the stored one of its event, until that event is acknowledged.  Counts them.
+	KindFailEvents Kind = 43
+
+	lastKind = KindFailEvents
 )
 
 // Format is the highest format of the log and of the state that this program knows.  A cluster
@@ -256,6 +260,8 @@ type Command struct {
 	Number uint64
 	Cursor *Cursor // nil unless the kind uses it
 
+	Failures []Failure
+
 	// Incarnations identify the starts of a node, the latest last, as recorded in its data
 	// directory.  They must include the latest one in the state.  If not, another process has run
 	// the node from a copy of the directory: [NodeSuperseded].
@@ -296,7 +302,7 @@ const (
 	FormatNeeded Code = 10
 	// UnknownTopic refuses commands about a topic that is not there.
 	UnknownTopic Code = 11
-	// UnknownCursor refuses a KindAck for a cursor that is not there.
+	// UnknownCursor refuses a KindAck or KindFailEvents for a cursor that is not there.
 	UnknownCursor Code = 12
 	// DiskFull refuses a KindAppend.  Result.Text is the id of a node whose disk is full.
 	DiskFull Code = 13
