@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import contextvars
 import math
 import types
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from Pyro5.callcontext import current_context
@@ -26,6 +27,9 @@ DESCRIBE = "<describe>"
 """Sends no request, and returns the metadata of an object that has the member named by the argument."""
 
 TIMEOUT = "timeout"  # the code of a call whose time has run out
+
+OUTER_DEADLINE = contextvars.ContextVar[Callable[[], float] | None]("pyro_cluster.outer_deadline", default=None)
+"""Set in a served call that passes its deadline on to the calls that it makes through proxies."""
 
 _EMPTY: Mapping[Any, Any] = types.MappingProxyType({})
 
@@ -71,6 +75,8 @@ class Call:
 
     started = 0.0
     deadline = math.inf
+    outer_deadline = math.inf
+    """That of the served call which makes this one, if it is earlier than this one's own."""
     key: Key | None = None
     id = b""
     """Set if the call may run twice. The servers derive that of a call with a key."""
@@ -112,6 +118,13 @@ class Call:
         """When all members were too slow, each gets twice the time."""
         return 1 << min(self.rounds, 5)
 
+    def nest(self, target: str, outer_deadline: float) -> None:
+        """Shorten the deadline to that of the served call which makes this one."""
+        if outer_deadline <= self.started:
+            raise self.failure(target, "the deadline of the outer call has passed", TIMEOUT)
+        if outer_deadline < self.deadline:
+            self.deadline = self.outer_deadline = outer_deadline
+
     def note_error(self, member: Member, error: BaseException) -> None:
         self.errors = {**self.errors, member.location: error}
 
@@ -145,5 +158,10 @@ class Call:
 
     def timed_out(self, target: str) -> Exception:
         allowed = self.deadline - self.started
-        limit = "its timeout" if math.isclose(allowed, self.timeout, abs_tol=1e-6) else "the server's time limit"
+        if self.deadline == self.outer_deadline:
+            limit = "the outer call's remaining time"
+        elif math.isclose(allowed, self.timeout, abs_tol=1e-6):
+            limit = "its timeout"
+        else:
+            limit = "the server's time limit"
         return self.failure(target, f"no reply within {limit} of {allowed:.3g} s", TIMEOUT)

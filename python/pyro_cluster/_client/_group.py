@@ -21,7 +21,7 @@ from .._io._ids import fresh_id
 from .._io._runtime import log, reset_after_fork
 from . import _budget
 from ._attempt import Attempt, first_ended
-from ._call import DESCRIBE, TIMEOUT, Call, end_to_end
+from ._call import DESCRIBE, OUTER_DEADLINE, TIMEOUT, Call, end_to_end
 from ._connect import from_pool, from_session, join_session
 from ._connection import Connection, Metadata
 from ._iterator import AsyncRemoteIterator
@@ -95,6 +95,9 @@ class Group:
         self.used = call.started = time.monotonic()
         self.calls += 1
         call.deadline = call.started + call.timeout
+        # Calls of the nodes are exempt, so that a cancelled method can still release its locks.
+        if (outer_deadline := OUTER_DEADLINE.get()) and not self.policy.calls_nodes:
+            call.nest(self.name, outer_deadline())
         try:
             if call.session:
                 await join_session(self, call, call.session)

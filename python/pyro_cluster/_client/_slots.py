@@ -32,6 +32,7 @@ class Slots(Semaphore):
     """A queue that refuses the calls that would start too late. Under overload a plain one would waste them all.
 
     It has ``permits`` slots. While calls wait, it grows up to ``limit()``, as far as the process has files to spare.
+    It adds slots in steps, because each new one costs a handshake.
     """
 
     def __init__(self, runtime: Runtime, permits: int, limit: Callable[[], int] | None = None) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import ssl
 import time
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -17,6 +18,7 @@ from ._context import Identity
 
 _FIRST_READ = 1 << 14  # an idle connection has this much allocated
 _CHUNK = 1 << 20
+_MAX_READ_AHEAD = 1 << 20
 
 
 class Connection(socketutil.SocketConnection):  # type: ignore[misc]
@@ -71,9 +73,25 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
     def is_lost(self) -> bool:
         """Report whether the client is known to have hung up. Only the connection's own thread may ask."""
         try:
-            return bool(poller(self.sock.fileno())(0)) and not socket.socket.recv(self.sock, 1, socket.MSG_PEEK)
-        except (OSError, ValueError):
+            if poller(self.sock.fileno())(0):
+                self._read_ahead()
+        except (OSError, ValueError, errors.ConnectionClosedError):
             return True
+        return False
+
+    def _read_ahead(self) -> None:
+        """Buffer what has arrived, without waiting.
+
+        Peeking at the socket would miss an end that is behind other bytes: further requests, or TLS's close_notify.
+        """
+        timeout = self.sock.gettimeout()
+        self.sock.settimeout(0)
+        try:
+            with contextlib.suppress(BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
+                while len(self._received) < _MAX_READ_AHEAD:
+                    self._received += self._receive(_FIRST_READ)
+        finally:
+            self.sock.settimeout(timeout)
 
     def hidden_address(self) -> str | None:
         """Return this server's address if it is a primary, whose callers see only the nodes."""

@@ -115,6 +115,11 @@ def current_call() -> CallInfo:
     return call
 
 
+def is_serving(call: CallInfo) -> bool:
+    """Report whether a call is still in progress, and in this process."""
+    return not call._has_ended and call not in _forked_from
+
+
 def _is_in_task() -> bool:
     try:
         return asyncio.get_running_loop() is not None

@@ -235,6 +235,8 @@ class Daemon:
                 annotations["PCDL"] = b""
             if self._dispatcher.capacity.limit is not None:
                 annotations["PCHB"] = b""
+            if self._dispatcher.cancels_abandoned:
+                annotations["PCCN"] = b""
         connection.send(reply_to(request, payload, annotations, kind=protocol.MSG_CONNECTOK))
         return True
 

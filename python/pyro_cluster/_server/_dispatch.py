@@ -20,6 +20,7 @@ from .._codec import _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
+from ._abandonment import Watch
 from ._capacity import Capacity, HandedBack, Overloaded
 from ._connection import Connection, reply_to
 from ._context import CURRENT, CallInfo
@@ -72,6 +73,8 @@ class Dispatcher:
         interceptors: Sequence[Interceptor] = (),
         guard: Guard | None = None,
         run_atomic: Callable[[Operation, Surround], Any] | None = None,
+        cancel_abandoned: bool = False,
+        replicated: bool = False,
     ) -> None:
         extra = extra or {}
         if clash := extra.keys() & (interface.methods.keys() | interface.properties.keys()):
@@ -82,6 +85,7 @@ class Dispatcher:
         self.totals = Totals()
         self.latest_error = 0.0, ""  # its time and text
         self.guard = guard
+        self.cancels_abandoned, self._is_replicated = cancel_abandoned, replicated
         self.iterators = Iterators(self._log, guard)
         self.name, self._interface, self._run = name, interface, run
         self._run_atomic = run_atomic if interface.atomic else None
@@ -168,7 +172,11 @@ class Dispatcher:
         except Overloaded as error:
             return NOT_EXECUTED, refusal(request, not_admitted(error))
         except Exception as error:  # noqa: BLE001 - the caller gets it
-            return EXCEPTION, failure(request, with_traceback(error), server=connection.hidden_address(), typed=typed)
+            # A client that is late in noticing its own timeout must not take this for the method's answer.
+            is_cut_off = self.cancels_abandoned and time.monotonic() >= call._deadline
+            annotations = {"PCDL": b""} if is_cut_off else None
+            server = connection.hidden_address()
+            return EXCEPTION, failure(request, with_traceback(error), annotations, server=server, typed=typed)
 
     def _call(
         self,
@@ -192,6 +200,8 @@ class Dispatcher:
         if self.guard:
             self.guard.check(call._identity, member)
         call._permitted = True
+        if self.cancels_abandoned:
+            self._watch_caller(call, is_lost)
         self.capacity.acquire(call, is_lost, mid_batch)
         try:
             if self._run_atomic and (method, member) in self._interface.atomic:
@@ -205,6 +215,17 @@ class Dispatcher:
             raise
         finally:
             self.capacity.release(call)
+
+    def _watch_caller(self, call: CallInfo, is_lost: Callable[[], bool]) -> None:
+        """Have the call stopped once nobody waits for it, unless it must run to its end."""
+        is_oneway = is_lost is _never
+        is_replicated_write = self._is_replicated and not call._reads
+        if is_oneway or is_replicated_write:
+            return
+        watch = Watch(call, is_lost)
+        if watch.is_abandoned():
+            raise Overloaded("its caller no longer waits")
+        watch.install()
 
     def _surround(
         self, member: str, args: Any, kwargs: Any, reply_codec: ServerCodec | None, run: Callable[[], Any]

@@ -15,6 +15,7 @@ import Pyro5.errors
 import Pyro5.server
 from Pyro5.callcontext import current_context
 
+from ._abandonment import WATCH
 from ._context import task_factory, with_pyro_context
 from ._expose import Operation
 
@@ -70,7 +71,10 @@ class Runner:
 
     def _wait(self, awaitable: Awaitable[Any]) -> Any:
         values = current_context.to_global()
-        result = self._start(awaitable, values).result()
+        if watch := WATCH.get():
+            result = watch.wait(awaitable, lambda watched: self._start(watched, values))
+        else:
+            result = self._start(awaitable, values).result()
         current_context.from_global(values)
         return result
 

@@ -66,6 +66,7 @@ def serve(
     interceptors: Iterable[Interceptor] = (),
     health: Callable[[], object] | None = None,
     max_table_bytes: int = MAX_TABLE_BYTES,
+    cancel_abandoned: bool = False,
 ) -> None:
     """Serve the public methods and properties of ``obj`` until SIGTERM or SIGINT, then drain and return.
 
@@ -96,6 +97,7 @@ def serve(
         interceptors=interceptors,
         health=health,
         max_table_bytes=max_table_bytes,
+        cancel_abandoned=cancel_abandoned,
     )
     # The handler is restored before the drain, so that a second signal ends the process at once.
     with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _SigtermInterrupts():
@@ -123,6 +125,9 @@ class Server:
     Each of the ``interceptors`` takes an :class:`Invocation`, and returns a context manager that surrounds the call.
     While ``health()`` returns False, raises or hangs, the server is not ready, and calls go to other members.
     A call fails if it would grow the entries of a replicated object's tables beyond ``max_table_bytes``.
+    With ``cancel_abandoned``, an ``async`` method is cancelled when its caller hangs up or its deadline passes, and the
+    calls that a method makes through proxies end by that deadline. One-way calls and the writes of a replicated object
+    always run to their end.
     """
 
     uri: str
@@ -154,6 +159,7 @@ class Server:
         interceptors: Iterable[Interceptor] = (),
         health: Callable[[], object] | None = None,
         max_table_bytes: int = MAX_TABLE_BYTES,
+        cancel_abandoned: bool = False,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -179,6 +185,8 @@ class Server:
             raise TypeError("cluster is an asyncio connection: use pc.aio.Server, or pass one of pc.connect")
         if not isinstance(acl, bool):
             raise TypeError(f"acl is {acl!r}: want True or False, and set the rules with `pyro-cluster acl set`")
+        if not isinstance(cancel_abandoned, bool):
+            raise TypeError(f"cancel_abandoned is {cancel_abandoned!r}: want True or False")
         _check_limit("max_connections", max_connections)
         _check_limit("max_handshake_bytes", max_handshake_bytes, least=1024)  # room for that of a node
         _check_limit("max_table_bytes", max_table_bytes)
@@ -195,6 +203,7 @@ class Server:
         # Only the leader has anything to send to a replica, and it is exempt.
         self._max_request_bytes = MAX_HANDSHAKE_BYTES if replicated else max_request_bytes
         self._tls, self._acl = tls, acl
+        self._cancel_abandoned = cancel_abandoned
         self.name = name
         self.ready = threading.Event()
         """Set while the server is a member that can take calls. ``/readyz`` reports the same."""
@@ -303,6 +312,8 @@ class Server:
             self._interceptors,
             guard,
             replica.run_atomic if replica else None,
+            cancel_abandoned=self._cancel_abandoned,
+            replicated=replica is not None,
         )
 
     def _run(self, operation: Operation) -> Any:

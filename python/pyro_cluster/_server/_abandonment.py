@@ -1,0 +1,72 @@
+"""Stops the work of a call that nobody waits for, in a server with ``cancel_abandoned``."""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import math
+import threading
+import time
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
+from typing import Any
+
+from .._client._call import OUTER_DEADLINE
+from ._context import CallInfo, is_serving
+
+_LOSS_CHECK = 0.05  # seconds
+
+
+class Watch:
+    """Watches the caller of one call. Only the thread of the call's connection may use it."""
+
+    def __init__(self, call: CallInfo, is_lost: Callable[[], bool]) -> None:
+        self._call, self._is_lost = call, is_lost
+
+    def install(self) -> None:
+        """Make the runner and the nested calls of the current context heed the caller."""
+        WATCH.set(self)
+        OUTER_DEADLINE.set(self._deadline)
+
+    def _deadline(self) -> float:
+        """A task that the call has left behind is work of its own, and has no deadline."""
+        return self._call._deadline if is_serving(self._call) else math.inf
+
+    def is_abandoned(self) -> bool:
+        return time.monotonic() >= self._call._deadline or self._is_lost()
+
+    def wait(self, awaitable: Awaitable[Any], start: Callable[[Awaitable[Any]], Future[Any]]) -> Any:
+        """Return the result of a method, or cancel it and raise TimeoutError. ``start`` runs it on the event loop."""
+        started: Future[asyncio.Task[Any]] = Future()
+
+        async def run() -> Any:
+            task = asyncio.current_task()
+            assert task is not None
+            started.set_result(task)
+            return await awaitable
+
+        ended = threading.Event()
+        outcome = start(run())
+        outcome.add_done_callback(lambda _: ended.set())
+        while not ended.wait(min(self._call._deadline - time.monotonic(), _LOSS_CHECK)):
+            if self.is_abandoned():
+                break
+        else:
+            return outcome.result()
+
+        # Cancelling the future would end this wait at once. But the call must keep its worker, and hold up a
+        # graceful shutdown, until the method has cleaned up.
+        started.add_done_callback(_cancel)
+        ended.wait()
+        if outcome.cancelled():
+            raise TimeoutError("the method was cancelled, because its caller no longer waits")
+        return outcome.result()
+
+
+WATCH = contextvars.ContextVar[Watch | None]("pyro_cluster.watch", default=None)
+
+
+def _cancel(started: Future[asyncio.Task[Any]]) -> None:
+    task = started.result()
+    if not task.done():
+        task.get_loop().call_soon_threadsafe(task.cancel)

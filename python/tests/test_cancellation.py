@@ -1,0 +1,254 @@
+"""A hang-up reaches the server, and with cancel_abandoned it stops the work that nobody waits for."""
+
+import asyncio
+import contextlib
+import queue
+import select
+import socket
+import ssl
+import subprocess
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import Pyro5.api
+import pyro_cluster as pc
+import pytest
+from Pyro5 import protocol
+from pyro_cluster._codec._wire import encode
+from pyro_cluster._server._connection import Connection
+from pyro_cluster._settings._config import find_program
+
+LONG = 60
+
+
+class Backend:
+    def __init__(self):
+        self.events = queue.Queue()
+        self.is_back = threading.Event()
+
+    async def _hang(self):
+        self.events.put("waiting")
+        try:
+            while not self.is_back.is_set():
+                await asyncio.sleep(0.01)
+        except asyncio.CancelledError:
+            self.events.put("cancelled")
+            raise
+        self.events.put("finished")
+        return "price"
+
+    async def fetch(self):
+        return await self._hang()
+
+    @Pyro5.api.oneway
+    async def notify(self):
+        await self._hang()
+
+    async def clean_up_slowly(self):
+        try:
+            await asyncio.Event().wait()
+        finally:
+            await self._hang()
+
+    def time_left(self):
+        return pc.current_call().time_left
+
+
+def events(served, count):
+    return [served.events.get(timeout=LONG) for _ in range(count)]
+
+
+@pytest.fixture
+def serve(shared_cluster, request):
+    with contextlib.ExitStack() as stack:
+
+        def start(obj, **options):
+            name = f"cancellation.{request.node.name}.{type(obj).__name__}"
+            server = stack.enter_context(pc.Server(name, obj, cluster=shared_cluster.address, **options))
+            if isinstance(obj, Backend):
+                stack.callback(obj.is_back.set)
+            return server
+
+        yield start
+
+
+def test_hung_calls_do_not_disable_a_method(cluster, serve):
+    served = Backend()
+    server = serve(served, cancel_abandoned=True, max_abandoned=2)
+    for _ in range(3):
+        with pytest.raises(pc.OutcomeUnknown):
+            cluster.proxy(server.name, timeout=0.5).fetch()
+        assert events(served, 2) == ["waiting", "cancelled"]
+    served.is_back.set()
+    assert cluster.proxy(server.name).fetch() == "price"
+
+
+@pytest.mark.parametrize("routed", [False, True])
+def test_a_hang_up_cancels_a_call_without_a_deadline(shared_cluster, serve, routed):
+    served = Backend()
+    server = serve(served, cancel_abandoned=True)
+    with Pyro5.api.Proxy(f"PYRO:{server.name}@{shared_cluster.addresses[0]}" if routed else server.uri) as stock:
+        stock._pyroBind()
+        stock._pyroTimeout = 0.5
+        with pytest.raises(Pyro5.errors.TimeoutError):
+            stock.fetch()
+    assert events(served, 2) == ["waiting", "cancelled"]
+
+
+def test_a_cancelled_task_cancels_a_method_on_the_applications_loop(shared_cluster):
+    served = Backend()
+
+    async def main():
+        async with (
+            await pc.aio.connect(shared_cluster.address, timeout=10 * LONG) as cluster,
+            pc.aio.Server("cancellation.aio", served, cluster=cluster, cancel_abandoned=True),
+        ):
+            call = asyncio.ensure_future(cluster.proxy("cancellation.aio").fetch())
+            assert await asyncio.to_thread(events, served, 1) == ["waiting"]
+            call.cancel()
+            assert await asyncio.to_thread(events, served, 1) == ["cancelled"]
+
+    asyncio.run(main())
+
+
+def test_a_cancelled_method_keeps_its_worker_until_it_has_cleaned_up(shared_cluster, serve):
+    served = Backend()
+    server = serve(served, cancel_abandoned=True, max_concurrency=1)
+    with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
+        with pytest.raises(pc.OutcomeUnknown):
+            cluster.proxy(server.name, timeout=0.5).clean_up_slowly()
+        assert events(served, 1) == ["waiting"]
+        with pytest.raises((pc.NotExecuted, pc.OutcomeUnknown)):
+            cluster.proxy(server.name, timeout=0.5).time_left()
+        served.is_back.set()
+        assert events(served, 1) == ["finished"]
+
+
+@pytest.mark.parametrize(
+    ("method", "options"),
+    [
+        ("fetch", {}),
+        ("notify", {"cancel_abandoned": True}),
+    ],
+    ids=["default", "oneway"],
+)
+def test_other_calls_run_to_their_end(shared_cluster, serve, method, options):
+    served = Backend()
+    server = serve(served, **options)
+    with pc.connect(shared_cluster.address, timeout=LONG) as cluster, contextlib.suppress(pc.OutcomeUnknown):
+        getattr(cluster.proxy(server.name, timeout=0.5), method)()
+    assert events(served, 1) == ["waiting"]
+    time.sleep(0.3)
+    served.is_back.set()
+    assert events(served, 1) == ["finished"]
+
+
+class Counter:
+    def __init__(self):
+        self.count = 0
+
+    async def add(self):
+        await asyncio.sleep(1.5)
+        self.count += 1
+
+    @pc.read_only
+    async def get(self):
+        return self.count
+
+
+def test_a_write_of_a_replicated_object_runs_to_its_end(shared_cluster, serve):
+    server = serve(Counter(), cancel_abandoned=True, replicated=True)
+    with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
+        assert cluster.proxy(server.name).get() == 0
+        with pytest.raises(pc.OutcomeUnknown):
+            cluster.proxy(server.name, timeout=0.7).add()
+        assert cluster.proxy(server.name).get() == 1
+
+
+class Front:
+    def __init__(self, cluster, backend):
+        self._cluster, self._backend = cluster, backend
+        self.outcomes = queue.Queue()
+
+    def nested(self):
+        return self._cluster.proxy(self._backend).time_left()
+
+    async def nested_async(self):
+        return await asyncio.to_thread(self.nested)
+
+    def nested_too_late(self):
+        time.sleep(pc.current_call().time_left + 0.01)
+        with self._cluster.lock(self._backend):
+            try:
+                self.outcomes.put(self.nested())
+            except pc.NotExecuted as error:
+                self.outcomes.put(error.code)
+
+    async def leave_task(self):
+        async def later():
+            await asyncio.sleep(0.5)
+            self.outcomes.put(await asyncio.to_thread(self.nested))
+
+        self._task = asyncio.create_task(later())
+
+
+@pytest.mark.parametrize("cancels", [True, False])
+def test_nested_calls_get_the_remaining_time(shared_cluster, serve, cancels):
+    with pc.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
+        served = Front(cluster, serve(Backend()).name)
+        name = serve(served, cancel_abandoned=cancels).name
+        front = cluster.proxy(name, timeout=LONG)
+        assert (front.nested() <= LONG + 1) == cancels
+        assert (front.nested_async() <= LONG + 1) == cancels
+
+        front.leave_task()
+        assert served.outcomes.get(timeout=LONG) > LONG + 1
+
+        with contextlib.suppress(pc.OutcomeUnknown):
+            cluster.proxy(name, timeout=0.5).nested_too_late()
+        assert (served.outcomes.get(timeout=LONG) == "timeout") == cancels
+
+
+def test_the_option_is_a_boolean():
+    with pytest.raises(TypeError, match="cancel_abandoned"):
+        pc.Server("cancellation.bad", Backend(), cancel_abandoned="no")
+
+
+@pytest.fixture(params=["plain", "tls"])
+def sockets(request, tmp_path):
+    """The client's and the server's end of a connection."""
+    near, far = socket.socketpair()
+    if request.param == "tls":
+        for args in (["init", "pki"], ["issue", "pki", "app", "--for", "server", "--host", "127.0.0.1"]):
+            subprocess.run([find_program(), "tls", *args], cwd=tmp_path, check=True, capture_output=True)
+        server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        server.load_cert_chain(tmp_path / "pki/app.pem", tmp_path / "pki/app.key")
+        client = ssl.create_default_context(cafile=tmp_path / "pki/ca.pem")
+        with ThreadPoolExecutor(1) as pool:
+            accepted = pool.submit(server.wrap_socket, far, server_side=True)
+            near, far = client.wrap_socket(near, server_hostname="127.0.0.1"), accepted.result()
+    with near, far:
+        yield near, far
+
+
+@pytest.mark.parametrize("requests", [0, 2])
+def test_a_hang_up_is_noticed_behind_other_bytes(sockets, requests):
+    near, far = sockets
+    connection = Connection(far, "peer")
+    for seq in range(requests):
+        near.sendall(encode(protocol.MSG_PING, 0, seq, 1, b"ping", b""))
+        assert not connection.is_lost()
+
+    if isinstance(near, ssl.SSLSocket):
+        near.setblocking(False)
+        with contextlib.suppress(ssl.SSLWantReadError):
+            near.unwrap()  # sends close_notify, as Go's clients do
+    near.close()
+    assert select.select([far], [], [], LONG)[0]
+    assert connection.is_lost()
+
+    for seq in range(requests):
+        request = connection.read_header(protocol.MSG_PING)
+        connection.read_body(request, None)
+        assert (request.seq, bytes(request.data)) == (seq, b"ping")
