@@ -2,6 +2,7 @@ import asyncio
 import math
 import os
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pyro_cluster as pc
@@ -171,6 +172,25 @@ def test_a_lock_is_renewed_and_lost_without_a_quorum(local_cluster):
         local_cluster.kill(0)
         local_cluster.kill(1)
         assert lock.lost.wait(LONG) and not lock.held
+
+
+@pytest.mark.faults
+def test_an_election_that_begins_in_an_outage_outlasts_it(connect, caplog):
+    with LocalCluster(nodes=1) as nodes, ThreadPoolExecutor(1) as pool, connect(nodes.address, timeout=1) as cluster:
+        nodes.kill(0)
+        with pytest.raises(pc.NotExecuted):
+            cluster.lock("job").acquire()
+        with pytest.raises(TimeoutError):
+            cluster.elect("scheduler", "host1", timeout=2).__enter__()
+
+        caplog.clear()
+        office = cluster.elect("scheduler", "host1")
+        elected = pool.submit(office.acquire)
+        while caplog.text.count("still waiting for lock") < 2 and not elected.done():
+            time.sleep(0.05)
+        nodes.start(0)
+        assert elected.result(LONG) and office.held
+        office.release()
 
 
 @pytest.mark.faults

@@ -193,8 +193,11 @@ class Cluster:
         return AsyncLock(self._renewer, asyncio.Event, name, "", ttl, timeout)
 
     def elect(self, name: str, value: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> AsyncLock:
-        """Like :meth:`lock`, with a value, such as an address, that :meth:`holder` shows to others."""
-        return AsyncLock(self._renewer, asyncio.Event, name, value, ttl, timeout)
+        """Like :meth:`lock`, with a value, such as an address, that :meth:`holder` shows to others.
+
+        Without a timeout, it waits through an outage of any length, also one that has begun before the call.
+        """
+        return AsyncLock(self._renewer, asyncio.Event, name, value, ttl, timeout, is_election=True)
 
     async def holder(self, name: str) -> Holder | None:
         """Return who holds a lock or is elected, or None."""

@@ -50,9 +50,17 @@ class BaseLock(Generic[E]):
     """What the blocking and the asyncio lock share. Each acquisition has a lease of its own."""
 
     def __init__(
-        self, renewer: Renewer, new_event: Callable[[], E], name: str, value: str, ttl: float, timeout: float | None
+        self,
+        renewer: Renewer,
+        new_event: Callable[[], E],
+        name: str,
+        value: str,
+        ttl: float,
+        timeout: float | None,
+        is_election: bool = False,
     ) -> None:
         self.name = name
+        self._is_election = is_election
         self._renewer, self._client = renewer, renewer.client
         self._new_event: Callable[[], E] = new_event
         self._value, self._ttl, self._timeout = value, ttl, timeout
@@ -114,7 +122,8 @@ class BaseLock(Generic[E]):
     async def _contend(self, deadline: float, limit: float) -> tuple[BaseLease[E], int] | None:
         """Wait for the lock until the deadline, and for replies until the limit.
 
-        Once a node has answered, an outage only costs the place in the queue.
+        Once a node has answered, an outage only costs the place in the queue. A candidate of an election does not
+        need that first answer: it has often just lost its office in the same outage.
         """
         reached, began = False, time.monotonic()
         while True:
@@ -130,7 +139,7 @@ class BaseLock(Generic[E]):
                 now = time.monotonic()
                 if now >= deadline and (reached or now >= min(limit, began + self._client.timeout)):
                     raise _Unanswered(f"lock {self.name!r} was not acquired in time: {error}") from error
-                if not reached:
+                if not (reached or self._is_election):
                     raise
                 log.warning("still waiting for lock %r: %s", self.name, error)
                 await self._client.runtime.sleep(0.2)
