@@ -34,6 +34,7 @@ type clientConn struct {
 	members    *members
 	native     bool              // the server is of this project, and reports calls that it did not run
 	deadlines  bool              // the server heeds deadlines
+	cancels    bool              // the server cancels abandoned calls
 	stableIDs  bool              // the server takes call ids
 	goServer   bool              // the server has no thread per connection, unlike a Python one
 	mux        bool              // the server multiplexes
@@ -175,8 +176,10 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	c.stableIDs = m.HasAnnotation(callid.Annotation)
 	c.goServer = m.HasAnnotation(wire.AnnotationMaxBytes)
 	c.deadlines = c.goServer || m.HasAnnotation(wire.AnnotationDeadline)
+	c.cancels = m.HasAnnotation(wire.AnnotationCancel)
 	if v := c.proxy.visitor; v != nil {
 		v.answersPing = c.goServer
+		v.cancels.Store(c.cancels)
 	}
 	c.packs = c.mux && m.HasAbility(wire.AbilityPacked) && wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress)[0]&wire.AbilityPacked != 0
 	if c.members.isEmpty() {
@@ -512,7 +515,7 @@ func (c *clientConn) result(m wire.Message, s python.Serializer, v *Invocation) 
 	switch {
 	case m.Flags&wire.FlagItemStream != 0: // flagged as an exception, too, for clients without streams
 		return c.stream(m, v)
-	case m.Flags&wire.FlagException != 0 && c.goServer && m.HasAnnotation(wire.AnnotationDeadline):
+	case m.Flags&wire.FlagException != 0 && c.deadlines && m.HasAnnotation(wire.AnnotationDeadline):
 		return c.badReply(context.DeadlineExceeded)
 	case m.Flags&wire.FlagException != 0:
 		return c.exception(m, s)

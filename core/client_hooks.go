@@ -8,5 +8,6 @@ func init() {
 	corehook.OffersHandBack = func(p any) bool { return p.(*Proxy).offersHandBack() }
 	corehook.HasStreams = func(p any) bool { return p.(*Proxy).hasStreams() }
 	corehook.IsPlain = func(p any) bool { return p.(*Proxy).plain.Load() }
+	corehook.IsConnected = func(p any) bool { return p.(*Proxy).isConnected() }
 	corehook.OwnsStream = func(p, r any) bool { return p.(*Proxy).ownsStream(r.(*Forwarded)) }
 }

@@ -15,6 +15,9 @@ import (
 // maxSlots limits the calls in flight on one connection.  Further calls use other connections.
 const maxSlots = 4096
 
+// pingSlots are further slots, so that the keepalive also works on a connection that is full.
+const pingSlots = 8
+
 // muxConn is the client's end of a multiplexed connection.
 //
 // It has no writer goroutine: callers append their requests to one buffer, and the first of them
@@ -203,7 +206,7 @@ func (m *muxConn) takeSlot() *slot {
 		return s
 	}
 	old := *m.slots.Load()
-	if len(old) == maxSlots {
+	if len(old) == maxSlots+pingSlots {
 		return nil
 	}
 	s := &slot{seq: uint16(len(old)), done: make(chan struct{}, 1)}

@@ -80,6 +80,9 @@ func (s *slot) woken() error {
 // abandon gives up a call whose context has ended.  The leader frees its slot when the reply
 // arrives.
 func (m *muxConn) abandon(ctx context.Context, s *slot) error {
+	if m.c.cancels {
+		m.cancel(s)
+	}
 	m.abandoned.Add(1)
 	err := m.c.faultOf(s.cacheSlot.Call, opRead, true, contextError(ctx))
 	s.cacheSlot.Abandoned = s.cacheSlot.Call != 0
@@ -91,6 +94,20 @@ func (m *muxConn) abandon(ctx context.Context, s *slot) error {
 	}
 	m.endIfRetired()
 	return &abandonedError{err}
+}
+
+// cancel tells the server that nobody waits for the call in s, without waiting for the write.  The
+// caller must still own s, or the message might follow the next call with that number.
+func (m *muxConn) cancel(s *slot) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !s.isCall || m.err != nil {
+		return
+	}
+	header := wire.Header{Type: wire.MsgPing, Serializer: wire.PingSerializer, Flags: wire.FlagOneway, Seq: s.seq}
+	if message, err := wire.AppendMessage(nil, header, Annotations{wire.AnnotationCancel: nil}, nil); err == nil {
+		m.postLocked(message)
+	}
 }
 
 // abandonedError wraps the error of a call whose caller no longer owns its slot.

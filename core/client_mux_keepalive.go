@@ -141,14 +141,9 @@ func (m *muxConn) pingLocked(state int32) *slot {
 		m.abandoned.Add(1)
 	}
 	start := len(m.out)
-	m.out = append(m.out, pingMessage...)
+	m.postLocked(pingMessage)
 	binary.BigEndian.PutUint16(m.out[start+10:], s.seq)
-	m.queued += uint64(len(pingMessage))
 	m.keepalive.pingedAt, m.keepalive.sentOneway = m.queued, false
-	if !m.flushing.Load() {
-		m.flushing.Store(true)
-		go m.writeRest()
-	}
 	return s
 }
 

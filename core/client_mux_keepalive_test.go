@@ -359,29 +359,31 @@ func (numbers) Count() func(yield func(int) bool) {
 	}
 }
 
-// A server that reads nothing, as more calls are in flight than it runs at once, is not taken for
-// dead.
+// A server that reads nothing, as more oneway calls are in flight than it runs at once, is not
+// taken for dead.
 func TestCrowdIsNotSilence(t *testing.T) {
 	behindWall(t, ProxyOptions{SilenceTimeout: 3 * time.Second}, func(t *testing.T, w *wall, a *account, p *Proxy) {
 		if err := p.Call(t.Context(), "sum", nil, 1, 2); err != nil {
 			t.Fatal(err)
 		}
-		const calls = maxCallsConn + 50
-		done := make(chan error)
+		const calls = defaultMaxOneway + defaultMaxOneway/8 + maxOnewayConn + 50
 		for range calls {
-			go func() { done <- p.Call(context.Background(), "block", nil, "x") }()
+			if err := p.CallOneway(t.Context(), "block", "x"); err != nil {
+				t.Fatal(err)
+			}
 		}
-		go func() {
+		done := start(func() error { return p.Call(t.Context(), "sum", nil, 1, 2) })
+		entered := start(func() error {
 			for range calls {
 				<-a.entered
 			}
-		}()
+			return nil
+		})
 		time.Sleep(10 * time.Minute)
 		close(a.release)
-		for range calls {
-			if err := <-done; err != nil {
-				t.Fatal(err)
-			}
+		<-entered
+		if err := <-done; err != nil {
+			t.Fatal(err)
 		}
 		if n := w.dials.Load(); n > 2 {
 			t.Errorf("%d connections, want at most 2", n)

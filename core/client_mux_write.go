@@ -16,7 +16,8 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	large := r.large()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if r.isOneway() && m.isFullLocked() {
+	closesStream := r.isOneway() && r.v != nil && r.v.kind == ofDaemon
+	if r.isOneway() && !closesStream && m.isFullLocked() {
 		if err := m.awaitRoomLocked(ctx); err != nil {
 			return nil, false, err
 		}
@@ -37,6 +38,9 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	}
 	seq := uint16(0)
 	if !r.isOneway() {
+		if m.inflight.Load() >= maxSlots {
+			return nil, false, errFull
+		}
 		if s = m.takeSlot(); s == nil {
 			return nil, false, errFull
 		}
@@ -56,7 +60,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	m.out = out
 	others := s != nil && s.begin(m)
 	m.queued += uint64(len(out) - before + len(large))
-	if s == nil && r.v != nil && r.v.kind == ofDaemon { // close_stream needs no confirmation
+	if closesStream { // that needs no confirmation
 		m.keepalive.sentOneway = true
 	} else if s == nil {
 		m.queuedOnewayLocked()
@@ -74,6 +78,16 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 		m.flushLocked(ctx, others)
 	}
 	return s, false, nil
+}
+
+// postLocked queues a message of the connection's own, and leaves the write to another goroutine.
+func (m *muxConn) postLocked(message []byte) {
+	m.out = append(m.out, message...)
+	m.queued += uint64(len(message))
+	if !m.flushing.Load() {
+		m.flushing.Store(true)
+		go m.writeRest()
+	}
 }
 
 // awaitWriterLocked waits for the write token to be free, for at most [wire.LargeWaits] writes, or

@@ -42,7 +42,8 @@ type ProxyOptions struct {
 	// means 1 GiB, as in Pyro5.  A larger reply fails only its own call, whose method has run.
 	MaxMessageBytes int
 	// MaxConns limits the connections in use, not counting the multiplexed one.  A call beyond the
-	// limit waits until another call has ended or a stream is closed.  Zero means no limit.
+	// limit waits until another call has ended or a stream is closed.  Zero means no limit.  A group
+	// proxy may open one more to each member, for its health checks.
 	MaxConns int
 	// MaxIdle is how many idle connections are kept; zero means 8, or MaxConns if that is set.
 	// All but the one used last are closed after 15 s at most.  Proxies that set neither option

@@ -178,6 +178,18 @@ func (p *pool) dropIdle() {
 	}
 }
 
+// isConnected reports whether a plain connection is open, idle or not.
+func (p *pool) isConnected() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.open {
+		if _, ok := c.(*clientConn); ok {
+			return true
+		}
+	}
+	return false
+}
+
 func (p *pool) isClosed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

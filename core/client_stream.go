@@ -71,11 +71,13 @@ func (s *Stream) Next(ctx context.Context, out any) error {
 	if s.c == nil {
 		return s.end
 	}
-	err := s.callDaemon(ctx, "get_next_stream_item", 0, out)
+	err := s.callDaemon(ctx, nextItemMethod, 0, out)
 	remote, isRemote := errors.AsType[*python.Exception](err)
 	switch {
 	case isRemote && remote.Class == python.StopIteration:
 		err = io.EOF
+	case isRemote && remote.NotExecuted:
+		s.sendClose(ctx) // the request has not reached the iterator, so the server still has the stream
 	case isRemote:
 	case s.c.breaks(err):
 		s.sendClose(ctx) // if the connection survives, the server may still be producing the item
@@ -166,7 +168,7 @@ func (s *Stream) sendClose(ctx context.Context) error {
 	if _, shared := s.c.(*muxConn); shared {
 		ctx = context.WithoutCancel(ctx)
 	}
-	return s.callDaemon(ctx, "close_stream", wire.FlagOneway, nil)
+	return s.callDaemon(ctx, closeStreamMethod, wire.FlagOneway, nil)
 }
 
 // callDaemon calls the daemon's own object, which any connection can call.

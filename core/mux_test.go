@@ -590,7 +590,7 @@ func TestMuxFull(t *testing.T) {
 	}
 	m := p.mux.Load()
 	m.mu.Lock()
-	full := make([]*slot, maxSlots)
+	full := make([]*slot, maxSlots+pingSlots)
 	for i := range full {
 		full[i] = &slot{seq: uint16(i), done: make(chan struct{}, 1)}
 	}
@@ -751,43 +751,6 @@ func TestPollsAfter(t *testing.T) {
 	}
 	if other.isAlone() || s.conn.isAlone() {
 		t.Error("one of two connections is alone")
-	}
-}
-
-// Of more calls of a connection than may run at once the others wait, and are run when there is
-// room.
-func TestCallsOfConnectionAreBounded(t *testing.T) {
-	t.Parallel()
-	const callers = maxCallsConn + 100
-	var running, most atomic.Int32
-	release := make(chan struct{})
-	d := serve(t, DaemonOptions{})
-	uri, err := d.Register("o", &expose.Servant{Methods: []expose.Method{{Name: "block", Direct: func(context.Context, *expose.Decoder, *expose.Encoder) error {
-		n := running.Add(1)
-		for seen := most.Load(); n > seen && !most.CompareAndSwap(seen, n); seen = most.Load() {
-		}
-		<-release
-		running.Add(-1)
-		return nil
-	}}}}, expose.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := NewProxy(uri, ProxyOptions{})
-	defer p.Close()
-	var wg sync.WaitGroup
-	for range callers {
-		wg.Go(func() {
-			if err := p.Call(t.Context(), "block", nil); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	eventually(t, func() bool { return running.Load() == maxCallsConn })
-	close(release)
-	wg.Wait()
-	if most.Load() > maxCallsConn {
-		t.Errorf("%d calls ran at once, want at most %d", most.Load(), maxCallsConn)
 	}
 }
 

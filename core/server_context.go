@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
@@ -36,8 +37,10 @@ type servedCall struct {
 	handshake   bool               // the context is that of ValidateHandshake
 	async       bool               // the call runs while the connection reads on
 	mayHandBack bool               // the client would rather have the call back than have it wait
-	cancel      context.CancelFunc // cancels Context if that belongs to an item stream
+	abandoned   atomic.Bool        // watchCaller has seen the caller give up
+	cancel      context.CancelFunc // cancels Context if that is the call's own, or an item stream's
 	deadline    time.Time          // the caller's deadline, or zero
+	waiting     context.Context    // see [muxCallers.add]; usually nil
 
 	mu       sync.Mutex // protects what follows; oneway calls and goroutines of a method may outlive the reply
 	reply    Annotations
@@ -102,7 +105,9 @@ func (c *servedCall) holdsReading() bool { return !c.async && c.conn.sendNotice.
 // beginStream makes the context last until the stream that the method returns has ended, rather
 // than until the caller's deadline.
 func (c *servedCall) beginStream() {
-	c.Context, c.cancel = context.WithCancel(c.Context)
+	if c.cancel == nil {
+		c.Context, c.cancel = context.WithCancel(c.Context)
+	}
 	c.deadline = time.Time{}
 }
 

@@ -54,9 +54,10 @@ type Daemon struct {
 	mu          sync.Mutex // protects what follows
 	serving     bool
 	closed      bool
-	ending      bool        // Serve waits for running
-	streamGrace *time.Timer // see drainStreamsLocked
-	cutOff      *time.Timer // deadline of a Shutdown that did not wait, or nil
+	ending      bool          // Serve waits for running
+	streamGrace *time.Timer   // see drainStreamsLocked
+	cutOff      *time.Timer   // deadline of a Shutdown that did not wait, or nil
+	evictions   []*time.Timer // see evictQueuesBefore
 	conns       map[*serverConn]struct{}
 	refusing    int
 }
@@ -112,6 +113,7 @@ func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 		return nil, errors.Join(err, ln.Close())
 	}
 	own.named(daemonID)
+	own.methods[closeStreamMethod].closesStream = true
 	d.observe(daemonID, own)
 	if opts.Observer != nil {
 		d.unknown = opts.Observer.Method("", "")
@@ -389,6 +391,9 @@ func (d *Daemon) stop() (conns []*serverConn, serving bool) {
 	d.closed = true
 	if d.streamGrace != nil {
 		d.streamGrace.Stop()
+	}
+	for _, eviction := range d.evictions {
+		eviction.Stop()
 	}
 	close(d.stopped)
 	d.workers.close()

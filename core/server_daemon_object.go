@@ -47,7 +47,7 @@ func (d *Daemon) servant() *expose.Servant {
 			a, err := d.replyCache.Resolve(ctx, name, noted)
 			return a.Result(), err
 		}},
-		{Name: "get_next_stream_item", Params: stream, Func: func(ctx context.Context, args []any) (any, error) {
+		{Name: nextItemMethod, Params: stream, Func: func(ctx context.Context, args []any) (any, error) {
 			id, _ := args[0].(string)
 			call, ok := ctx.Value(servedCallKey{}).(*servedCall)
 			if !ok {
@@ -55,7 +55,7 @@ func (d *Daemon) servant() *expose.Servant {
 			}
 			return d.nextItem(call, id)
 		}},
-		{Name: "close_stream", Params: stream, Contract: expose.Idempotent, Func: func(_ context.Context, args []any) (any, error) {
+		{Name: closeStreamMethod, Params: stream, Contract: expose.Idempotent, Func: func(_ context.Context, args []any) (any, error) {
 			id, _ := args[0].(string)
 			d.streams.endByID(id)
 			return nil, nil

@@ -27,6 +27,8 @@ type incoming struct {
 	cached bool    // answerCached has handled the reply cache
 	call   uint64  // id in the reply cache, or 0
 	args   msgpack.Arguments
+
+	waiting context.Context // see [muxCallers.add]; usually nil
 }
 
 // find sets r.method if the start of the payload is enough to tell.
@@ -84,7 +86,8 @@ func (t *target) lookup(d *Daemon, payload []byte) bool {
 	if method == nil {
 		return false
 	}
-	direct := method.RunsEncoded() && !method.Streams && o.serial == nil && o.instances == nil && o.idle == nil
+	direct := method.RunsEncoded() && !method.Streams && o.serial == nil && o.instances == nil && o.idle == nil &&
+		!method.closesStream && !(d.opts.CancelAbandoned && method.mayBeCanceled())
 	*t = target{method, direct, append(t.target[:0], payload[:n]...), version}
 	return true
 }
@@ -266,8 +269,11 @@ func (c *servedCall) setDeadline(m *wire.Message) {
 	}
 }
 
-// late returns errLate if the caller's deadline has passed.
+// late returns errLate if the caller's deadline has passed, or the call was canceled as abandoned.
 func (c *servedCall) late() error {
+	if c.abandoned.Load() {
+		return errLate
+	}
 	if c.deadline.IsZero() || time.Until(c.deadline) > 0 {
 		return nil
 	}

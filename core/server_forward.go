@@ -53,6 +53,7 @@ type Visitor struct {
 	shares     bool        // the client multiplexes
 	shared     *clientConn // multiplexed connection to the server, or nil
 	pipe       atomic.Pointer[relay.Pipe]
+	cancels    atomic.Bool // the server that was connected last cancels abandoned calls
 
 	answersPing bool
 	described   bool
@@ -265,7 +266,7 @@ func (r *Forwarded) answer(m wire.Message) (err error) {
 func (p *Proxy) Forward(ctx context.Context, r *Forwarded) error {
 	r.reply = r.reply[:0]
 	err := p.with(ctx, true, func(c conn) error { return c.(*clientConn).forward(ctx, r) })
-	if r.IsBound() && (err != nil || r.raised || r.Method() == "close_stream") {
+	if r.IsBound() && (err != nil || r.raised || r.Method() == closeStreamMethod) {
 		p.forgetStream(r)
 	}
 	return err
@@ -372,7 +373,8 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 		call.observation.of(r.visitor.observer(r.Method()))
 	}
 	ctx := context.Context(call)
-	if (r.IsBound() || r.visitor.described && call.deadline.IsZero()) && !r.IsOneway() { // the reply may never come
+	mayNeverEnd := r.IsBound() || (r.visitor.described && call.deadline.IsZero())
+	if (mayNeverEnd || r.visitor.cancels.Load()) && !r.IsOneway() { // the server must learn of a hang-up
 		request.Annotations, request.Payload = bytes.Clone(m.Annotations), bytes.Clone(m.Payload)
 		waiting, cancel := context.WithCancel(call)
 		defer cancel()

@@ -178,6 +178,9 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	if c.handsBack {
 		a[wire.AnnotationHandBack] = []byte{}
 	}
+	if c.offersCancellation() {
+		a[wire.AnnotationCancel] = []byte{}
+	}
 	c.outcome = o.outcome
 	if kept := c.openReplyCache(m, o); kept != nil {
 		a[wire.AnnotationReplyCache] = kept
@@ -196,6 +199,14 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		c.offeredBy, c.offered = call.info.Object, o.meta.Methods
 	}
 	return reply, a, nil
+}
+
+// offersCancellation reports whether the server that runs the client's calls cancels abandoned ones.
+func (c *serverConn) offersCancellation() bool {
+	if c.forwarder != nil {
+		return c.forwards.cancels.Load()
+	}
+	return c.daemon.opts.CancelAbandoned
 }
 
 // refuse rejects a client.  It reads the CONNECT first, because closing a socket with unread bytes

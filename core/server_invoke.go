@@ -52,7 +52,7 @@ func (dp *dispatcher) answer(ctx context.Context, r *incoming) bool {
 		return false
 	}
 	call := dp.newCall(ctx, r.Message, s)
-	call.number = r.call
+	call.number, call.waiting = r.call, r.waiting
 	call.observation = dp.observe(r.Size)
 	defer dp.observation.abandon()
 	start := len(dp.out)
@@ -85,6 +85,9 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 	}
 	call.observation.of(o.observed.unknown)
 	call.observation.meter(call)
+	if dp.conn.daemon.opts.CancelAbandoned && r.Object != daemonID && o.mayCancel(r.Method, m.Flags) {
+		defer call.watchCaller()()
+	}
 	if err := call.late(); err != nil {
 		return dp.replyError(call, m, s, err, notExecuted)
 	}
@@ -93,6 +96,10 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 		return dp.replyError(call, m, s, err, nil)
 	}
 	if m.Flags&(wire.FlagOneway|wire.FlagBatch) == wire.FlagOneway && r.Method != "__setattr__" && r.Method != "__getattr__" {
+		if r.Object == daemonID && r.Method == closeStreamMethod {
+			defer done()
+			return dp.closeStreamOneway(call, o, r)
+		}
 		return dp.startOneway(call, o, r, done)
 	}
 	defer func() { done() }()

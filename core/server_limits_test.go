@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
@@ -79,16 +80,21 @@ func TestMemoryPerClient(t *testing.T) {
 }
 
 // TestCallsPerClient has a client begin more calls through multiplexed connections than it may.
+// The others are refused.
 func TestCallsPerClient(t *testing.T) {
 	t.Parallel()
 	inBubble(t, DaemonOptions{MaxCallsPerClient: 5, ValidateHandshake: nameClients}, func(t *testing.T, ln *pipeListener, a *account, uri python.URI) {
 		var calls sync.WaitGroup
+		var refused atomic.Int32
 		call := func(who string, n int) {
 			p := NewProxy(uri, ProxyOptions{Dial: ln.dial, Handshake: who, SilenceTimeout: time.Second})
 			t.Cleanup(func() { p.Close() })
 			for range n {
 				calls.Go(func() {
-					if err := p.Call(t.Context(), "block", nil, who); err != nil {
+					err := p.Call(t.Context(), "block", nil, who)
+					if OutcomeOf(err) == CallNotExecuted && errcode.Of(err) == errcode.Overloaded {
+						refused.Add(1)
+					} else if err != nil {
 						t.Errorf("%s: %v", who, err)
 					}
 				})
@@ -103,10 +109,13 @@ func TestCallsPerClient(t *testing.T) {
 			t.Errorf("%d calls run at once, want 5, and one more for each connection", n)
 		}
 		before := len(a.entered)
+		if got := int(refused.Load()); got != 30-before {
+			t.Errorf("%d calls were refused, want %d", got, 30-before)
+		}
 		call("ann", 1)
 		time.Sleep(time.Minute)
 		if len(a.entered) != before+1 {
-			t.Error("another client has to wait, too")
+			t.Error("another client is refused, too")
 		}
 		close(a.release)
 		calls.Wait()

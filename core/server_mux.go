@@ -20,13 +20,13 @@ type muxServer struct {
 	calls  sync.WaitGroup // goroutines that lead or run methods
 	next   wire.PollNext  // belongs to the leader
 	async  atomic.Int32   // calls on workers and on replaced leaders
-	room   chan struct{}  // signaled when async drops to maxCallsConn
-	bytes  wire.Budget    // memory of those calls' requests
-	sample uint64         // random state for choosing calls to time, so that no call pattern evades it; belongs to the leader
+	limits muxLimits
+	sample uint64 // random state for choosing calls to time, so that no call pattern evades it; belongs to the leader
 
-	packed  []byte    // the rest of the packed message that is being served; belongs to the leader
-	methods []target  // by their numbers in packed messages; belongs to the leader
-	oneways onewayRun // belongs to the leader
+	packed  []byte      // the rest of the packed message that is being served; belongs to the leader
+	methods []target    // by their numbers in packed messages; belongs to the leader
+	oneways onewayRun   // belongs to the leader
+	callers *muxCallers // nil without CancelAbandoned
 
 	leaderStatus
 	done     []byte        // the leader's unwritten replies, for its successor; set before running
@@ -37,7 +37,11 @@ type muxServer struct {
 }
 
 func newMuxServer(c *serverConn) *muxServer {
-	s := &muxServer{conn: c, room: make(chan struct{}, 1), ended: make(chan struct{})}
+	s := &muxServer{conn: c, ended: make(chan struct{})}
+	s.limits.onewayPlaces = make(chan struct{}, maxOnewayConn)
+	if c.daemon.opts.CancelAbandoned {
+		s.callers = newMuxCallers()
+	}
 	s.out.Init(c.Conn)
 	s.onStall = s.takeOver
 	s.conn.In.UseSocket()
@@ -52,13 +56,20 @@ func (s *muxServer) serve() {
 	s.calls.Wait()
 }
 
-// end lets serve return once all calls have finished.  It leaves the connection's streams, so that
-// calls which wait for their items finish too.
+// end lets serve return once all calls have finished.
 func (s *muxServer) end() {
 	s.once.Do(func() {
 		close(s.ended)
-		s.conn.daemon.streams.leave(&s.conn.streams)
+		s.clientGone()
 	})
+}
+
+// clientGone ends the calls that would otherwise wait for a client that has hung up.
+func (s *muxServer) clientGone() {
+	if s.callers != nil {
+		s.callers.hangUp()
+	}
+	s.conn.daemon.streams.leave(&s.conn.streams)
 }
 
 // pollsAfter reports whether to poll for the next request after a write of that many replies.

@@ -8,42 +8,28 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// maxCallsConn limits the asynchronous calls of one connection.  At the limit the leader stops
-// reading.
-const maxCallsConn = 1024
-
 // asyncCall is a call that runs on a worker instead of the leader.
 type asyncCall struct {
 	dp      dispatcher
 	s       *muxServer
 	request incoming
 	bytes   []byte // the request's buffer
-	permits int    // taken from the client's quota of calls
+	share   callShare
 	timed   bool   // its duration feeds methodSpeed
 	work    func() // the method value run, allocated once
 }
 
 var asyncCalls sync.Pool
 
-// startAsync runs a call of a known method on a worker.  It returns false if the connection has
-// ended.
-func (s *muxServer) startAsync(r *incoming) bool {
-	if s.async.Add(1) > maxCallsConn && !s.awaitRoom() {
-		s.asyncDone()
-		return false
-	}
-	permits := s.conn.quota.BeginAsync(s.conn.ctx)
-	if n, limit := len(r.Annotations)+len(r.Payload), s.conn.daemon.opts.MaxMessageBytes; !s.bytes.TryTake(n, limit) {
-		stop := s.sendKeepalives()
-		s.bytes.Take(n, limit)
-		stop()
-	}
+// startAsync runs a call of a known method on a worker, within the share that it was admitted with.
+func (s *muxServer) startAsync(r *incoming, share callShare) {
+	s.async.Add(1)
 	a, ok := asyncCalls.Get().(*asyncCall)
 	if !ok {
 		a = new(asyncCall)
 		a.work = a.run
 	}
-	a.s, a.dp.conn, a.dp.result.Replacer, a.request, a.permits = s, s.conn, s.conn.daemon.replacer(), *r, permits
+	a.s, a.dp.conn, a.dp.result.Replacer, a.request, a.share = s, s.conn, s.conn.daemon.replacer(), *r, share
 	a.dp.holdQuota()
 	if s.conn.Holds(r.Payload) { // a large request takes the connection's buffer along
 		a.bytes, s.conn.Body = s.conn.Body, nil
@@ -60,7 +46,6 @@ func (s *muxServer) startAsync(r *incoming) bool {
 	a.timed = s.sample>>32%timedCalls == 0
 	s.calls.Add(1)
 	s.conn.daemon.workers.start(a.work)
-	return true
 }
 
 func (a *asyncCall) run() {
@@ -81,10 +66,9 @@ func (a *asyncCall) run() {
 // release returns the call's quotas and memory.  It runs even after a panic.
 func (a *asyncCall) release() {
 	s := a.s
-	s.bytes.Give(len(a.request.Annotations) + len(a.request.Payload))
-	s.conn.quota.EndAsync(a.permits)
+	s.giveBack(a.share)
 	a.dp.releaseQuota()
-	s.asyncDone()
+	s.async.Add(-1)
 	if a.dp.methodKeptMemory() {
 		a.bytes = nil
 	}
@@ -101,28 +85,4 @@ func (s *muxServer) finish(dp *dispatcher, reply []byte, fatal bool) {
 		s.end()
 		s.conn.Socket.Close()
 	}
-}
-
-// asyncDone records the end of an asynchronous call.
-func (s *muxServer) asyncDone() {
-	if s.async.Add(-1) == maxCallsConn {
-		select {
-		case s.room <- struct{}{}:
-		default:
-		}
-	}
-}
-
-// awaitRoom waits until there are at most maxCallsConn asynchronous calls, including the one about
-// to begin.  It returns false if the connection has ended.
-func (s *muxServer) awaitRoom() bool {
-	defer s.sendKeepalives()()
-	for s.async.Load() > maxCallsConn {
-		select {
-		case <-s.room:
-		case <-s.conn.ctx.Done():
-			return false
-		}
-	}
-	return true
 }

@@ -12,12 +12,13 @@ const keepaliveEvery = 50 * time.Millisecond
 
 // sendKeepalives pings the client until stop is called.  It is used while back-pressure keeps the
 // server from reading, and so from answering PING. The client would otherwise declare the
-// connection dead and fail its calls.
+// connection dead and fail its calls.  A ping that fails is also the only sign that the client has
+// hung up meanwhile.
 func (s *muxServer) sendKeepalives() (stop func()) {
 	if !s.conn.wantsKeepalive {
 		return func() {}
 	}
-	return s.out.Repeat(keepalivePing, keepaliveEvery, &s.calls)
+	return s.out.Repeat(keepalivePing, keepaliveEvery, &s.calls, s.clientGone)
 }
 
 // onewayRun is a run of oneway calls during which the leader has written nothing.

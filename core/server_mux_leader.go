@@ -94,7 +94,7 @@ func (l *muxLeader) serveBuffered() leadState {
 }
 
 // read makes r the next request, and looks its method up.  isRequest is false if it has read a
-// packed message, whose calls the following reads return.
+// cancellation, or a packed message, whose calls the following reads return.
 func (l *muxLeader) read(r *incoming) (isRequest bool, err error) {
 	s, c := l.s, l.s.conn
 	if len(s.packed) > 0 {
@@ -110,6 +110,10 @@ func (l *muxLeader) read(r *incoming) (isRequest bool, err error) {
 			s.packed = r.Payload
 		}
 		return false, err
+	}
+	if s.callers != nil && isCancellation(&r.Message) {
+		s.callers.giveUp(r.Seq)
+		return false, nil
 	}
 	l.dp.find(r)
 	return true, nil
@@ -134,12 +138,12 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		s.readOneway(r)
 		outlives = r.method != nil && r.method.Direct == nil
 	}
+	if s.callers != nil {
+		r.waiting = s.callers.add(r)
+	}
 	detaches := outlives && r.direct
-	if r.method != nil && !detaches && !r.method.speed.isShort() {
-		if !s.startAsync(r) {
-			return connEnded
-		}
-		return stillLeading
+	if r.method != nil && !detaches && !r.method.speed.isShort() && !r.method.closesStream {
+		return l.delegate(r)
 	}
 	alone := len(s.packed) == 0 // no other call shares the request's memory
 	if alone && len(r.Payload) >= wire.LargeBytes {
@@ -157,7 +161,7 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		s.finish(dp, dp.pack.Alone(dp.out, start), fatal)
 		dp.releaseQuota()
 		if !detaches {
-			s.asyncDone()
+			s.async.Add(-1)
 		}
 		return replaced
 	}
@@ -179,6 +183,25 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		s.calls.Add(1)
 		s.startLeader(l.next, dp.out)
 		return replaced
+	}
+	return stillLeading
+}
+
+// delegate gives a call to a worker, or refuses it at a limit.
+func (l *muxLeader) delegate(r *incoming) leadState {
+	s := l.s
+	if r.Flags&wire.FlagOneway != 0 {
+		share, ok := s.admitOneway(r)
+		if !ok {
+			return connEnded
+		}
+		s.startAsync(r, share)
+		return stillLeading
+	}
+	if share, refusal := s.admit(r); refusal != nil {
+		l.dp.refuse(r, refusal)
+	} else {
+		s.startAsync(r, share)
 	}
 	return stillLeading
 }

@@ -46,6 +46,8 @@ type method struct {
 	observer CallObserver // nil if nobody observes
 	speed    *methodSpeed
 	numbered *once.Memory // results by idempotency key; nil unless the contract is [expose.Once]
+
+	closesStream bool // it is close_stream of the daemon's own object, to which no limit applies
 }
 
 // newObject returns what is to be registered for obj, which may be a Factory.

@@ -37,8 +37,18 @@ type DaemonOptions struct {
 	// means 512 MiB. A single request may always have MaxMessageBytes.
 	MaxMemoryPerClient int
 	// MaxCallsPerClient limits a client's concurrent calls on multiplexed connections, such as
-	// those of Go programs.  Further calls wait.  Zero means 16,384.
+	// those of Go programs.  Requests for the next item of a stream count too.  Further calls are
+	// refused as not executed.  As many oneway calls may be in flight besides, and further ones wait.
+	// Zero means 16,384.
 	MaxCallsPerClient int
+	// CancelAbandoned ends the context of a method when its caller cancels the call or hangs up, and
+	// when the method has returned.  A call that is still queued then does not run.  Without it, the
+	// context ends only at the caller's deadline.
+	//
+	// It never applies to oneway calls, or to methods whose outcomes are kept for a retry: those with
+	// the contract [expose.Once] or [expose.Numbered], such as the writes of replicated objects.  Nor
+	// does it apply to the batches of an object that has such a method, or a oneway one.
+	CancelAbandoned bool
 	// Compress compresses replies of more than 100 bytes with zlib if that makes them shorter, as
 	// Pyro5's COMPRESSION does.  Compressed requests are always accepted.
 	Compress bool
@@ -137,7 +147,7 @@ const (
 	defaultMaxConnections   = 10_000
 	defaultMaxOneway        = 1_000
 	defaultMaxMemory        = 512 << 20
-	defaultMaxCalls         = 16 * maxCallsConn
+	defaultMaxCalls         = 16_384
 	defaultHandshakeTimeout = 10 * time.Second
 	defaultDrainTimeout     = 250 * time.Millisecond
 	defaultHousekeeping     = 2 * time.Second

@@ -58,18 +58,29 @@ func (o *object) leave(attribute sync.Locker) {
 	}
 }
 
-// evictionMargin is the time for a refusal to reach the client before its connection is cut.
-const evictionMargin = 500 * time.Millisecond
+// How long before the end of a shutdown a Serial object refuses its waiting calls.
+const (
+	evictionCalls    = 2                      // time for so many of its longest calls
+	evictionMinShare = 5                      // but at least a fifth of the shutdown, since it may know no durations
+	evictionMaxShare = 2                      // and at most half of it
+	evictionMargin   = 500 * time.Millisecond // added for the refusals to reach their clients
+)
 
 // evictQueuesBefore has Serial objects refuse their waiting calls shortly before a shutdown cuts the
 // connections, so that the clients know that those did not run.  It leaves time for the call that
 // has started last.
 func (d *Daemon) evictQueuesBefore(deadline time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.closed {
+		return
+	}
 	left := time.Until(deadline)
 	for _, value := range d.objects.Range {
 		if s := value.(*object).serial; s != nil {
-			ahead := min(max(2*s.turns.Longest(), left/5)+evictionMargin, left/2)
-			time.AfterFunc(left-ahead, s.turns.Evict)
+			forLastCall := max(evictionCalls*s.turns.Longest(), left/evictionMinShare)
+			ahead := min(forLastCall+evictionMargin, left/evictionMaxShare)
+			d.evictions = append(d.evictions, time.AfterFunc(left-ahead, s.turns.Evict))
 		}
 	}
 }
@@ -92,6 +103,9 @@ func (s *serialLock) enter(call *servedCall) error {
 		ticket.Done(admission.NotRun)
 		if err == admission.ErrOverloaded {
 			return errcode.ErrOverloaded
+		}
+		if call.abandoned.Load() {
+			return errLate
 		}
 		return python.ConnectionClosedError.New(errcode.ReasonDraining)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -34,6 +33,7 @@ func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
 		defer call.conn.watchDisconnect(func() { d.streams.leave(&call.conn.streams) })()
 	}
 	item, err := stream.nextItem()
+	d.streams.unclaim(&call.conn.streams, stream)
 	if err != nil {
 		d.streams.end(stream)
 		d.logPanic(stream.call.(*servedCall), err)
@@ -44,29 +44,33 @@ func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
 	return item, err
 }
 
-// watchDisconnectAfter is how long an iterator may block before the connection is watched for a
-// disconnect.
-const watchDisconnectAfter = time.Second
+// The methods of the daemon's own object with which clients read streams.
+const (
+	nextItemMethod    = "get_next_stream_item"
+	closeStreamMethod = "close_stream"
+)
 
-// watchDisconnect calls ended if the client disconnects while the connection's only reader runs a
-// method.  Otherwise nobody would notice for as long as the method blocks.  The caller must call
-// stop before it reads again.  Bytes that arrive meanwhile stay in the read buffer.
-func (c *serverConn) watchDisconnect(ended func()) (stop func()) {
-	looked := make(chan struct{})
-	timer := time.AfterFunc(watchDisconnectAfter, func() {
-		defer close(looked)
-		if _, err := c.In.Peek(1); err != nil && !wire.IsTimeout(err) {
-			ended()
-		}
-	})
-	return func() {
-		if timer.Stop() {
-			return
-		}
-		c.Socket.SetReadDeadline(wire.LongAgo)
-		<-looked
-		c.Socket.SetReadDeadline(time.Time{}) // wait restores Shutdown's deadline
+// closeStreamOneway runs close_stream outside the limit for oneway calls, since the calls that fill
+// it may be waiting for this one.  Each stream needs at most one worker for it.
+func (dp *dispatcher) closeStreamOneway(call *servedCall, o *object, r python.Request) bool {
+	d, m := dp.conn.daemon, o.methods[closeStreamMethod]
+	call.observation.of(m.observer)
+	defer call.end()
+	args, err := m.Bind(r.Args, r.Kwargs)
+	if err != nil {
+		call.observation.ends(CallNotExecuted)
+		d.logUnseen(call, err)
+		return true
 	}
+	id, _ := args[0].(string)
+	if stream := d.streams.take(id); stream != nil {
+		d.running.Add(1)
+		d.workers.start(func() { // the iterator's cleanup may block
+			defer d.running.Done()
+			d.streams.end(stream)
+		})
+	}
+	return true
 }
 
 // replyStream answers with the id of a new stream, and calls end when the stream ends.  Clients

@@ -51,5 +51,5 @@ func (dp *dispatcher) continuesStream(m wire.Message, s python.Serializer) bool 
 		return false
 	}
 	r, err := dp.parseRequest(m, s)
-	return err == nil && r.Object == daemonID && (r.Method == "get_next_stream_item" || r.Method == "close_stream")
+	return err == nil && r.Object == daemonID && (r.Method == nextItemMethod || r.Method == closeStreamMethod)
 }

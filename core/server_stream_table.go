@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,7 +18,7 @@ import (
 
 // streamTable holds a daemon's item streams.  A stream ends when its iterator ends or fails, when
 // the client closes it, when its lifetime is over, or linger after its last client has
-// disconnected.
+// disconnected.  It does not linger if that client was waiting for an item, which nobody would get.
 type streamTable struct {
 	limit    int
 	lifetime time.Duration // zero means no limit
@@ -56,6 +58,7 @@ type servedStream struct {
 	// Guarded by streamTable.mu:
 	client *streamOwner // nil while the stream lingers
 	linger *time.Timer  // runs while client is nil
+	asking *streamOwner // the connection that waits for an item, or nil
 }
 
 // open makes a stream of an iterator, and returns its id.
@@ -102,16 +105,30 @@ func newStreamID() string {
 // errStreamEnded is the answer to a client that asks for an item of a stream that is not there.
 func errStreamEnded() error { return python.PyroError.New("item stream terminated") }
 
-// claim returns the stream with that id, or nil.  If the stream lingers, c becomes its owner.
+// claim returns the stream with that id, for which c waits until unclaim.  If the stream lingers, c
+// becomes its owner.  The result is nil if there is no such stream, or if c is gone.
 func (s *streamTable) claim(c *streamOwner, id string) *servedStream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stream := s.all[id]
-	if stream != nil && stream.client == nil && !c.gone.Load() {
+	if stream == nil || c.gone.Load() {
+		return nil
+	}
+	if stream.client == nil {
 		stream.client = c
 		stream.linger.Stop()
 	}
+	stream.asking = c
 	return stream
+}
+
+// unclaim records that c has got its item.
+func (s *streamTable) unclaim(c *streamOwner, stream *servedStream) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if stream.asking == c {
+		stream.asking = nil
+	}
 }
 
 // nextItem runs the iterator until it yields.  The error is StopIteration after the last item.
@@ -167,9 +184,23 @@ func (stream *servedStream) stopIfFree() {
 	stream.stop()
 }
 
-// end ends a stream, now or as soon as its iterator has returned.
-func (s *streamTable) end(stream *servedStream) {
+// end ends streams, now or as soon as their iterators have returned.  It ends all contexts first,
+// because stopping one iterator may need the serial lock that another one holds while it waits.
+func (s *streamTable) end(streams ...*servedStream) {
+	for _, stream := range streams {
+		s.remove(stream)
+		if !stream.closed.Swap(true) {
+			stream.onEnd()
+		}
+	}
+	for _, stream := range streams {
+		stream.stopIfFree()
+	}
+}
+
+func (s *streamTable) remove(stream *servedStream) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	delete(s.all, stream.id)
 	if stream.lifetime != nil {
 		stream.lifetime.Stop()
@@ -177,31 +208,34 @@ func (s *streamTable) end(stream *servedStream) {
 	if stream.linger != nil {
 		stream.linger.Stop()
 	}
-	s.mu.Unlock()
-	if !stream.closed.Swap(true) {
-		stream.onEnd()
-	}
-	stream.stopIfFree()
+}
+
+// take removes the stream of that id from the table, or returns nil.  The caller must end it.
+func (s *streamTable) take(id string) *servedStream {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stream := s.all[id]
+	delete(s.all, id)
+	return stream
 }
 
 // endByID ends the stream of that id, if there is one.
 func (s *streamTable) endByID(id string) {
-	s.mu.Lock()
-	stream := s.all[id]
-	s.mu.Unlock()
-	if stream != nil {
+	if stream := s.take(id); stream != nil {
 		s.end(stream)
 	}
 }
 
 // leave is called when a connection has ended, even if its calls still run.  Its streams end after
-// linger, unless another connection claims them.
+// linger, unless another connection claims them.  Those for whose items it waits end at once.
 func (s *streamTable) leave(c *streamOwner) {
 	c.gone.Store(true)
 	var ended []*servedStream
 	s.mu.Lock()
 	for _, stream := range s.all {
 		switch {
+		case stream.asking == c:
+			ended = append(ended, stream)
 		case stream.client != c:
 		case s.linger < 0:
 			ended = append(ended, stream)
@@ -211,9 +245,7 @@ func (s *streamTable) leave(c *streamOwner) {
 		}
 	}
 	s.mu.Unlock()
-	for _, stream := range ended {
-		s.end(stream)
-	}
+	s.end(ended...)
 }
 
 // expire ends a stream that has lingered long enough.
@@ -233,9 +265,7 @@ func (s *streamTable) close() {
 	all := s.all
 	s.all = nil
 	s.mu.Unlock()
-	for _, stream := range all {
-		s.end(stream)
-	}
+	s.end(slices.Collect(maps.Values(all))...)
 }
 
 // hasOwner reports whether c owns a stream.

@@ -102,10 +102,10 @@ func TestItemStreamClientGone(t *testing.T) {
 		tls  bool
 		want time.Duration
 	}{
-		{"lingers", DaemonOptions{}, false, watchDisconnectAfter + defaultStreamLinger},
+		{"would linger", DaemonOptions{}, false, watchDisconnectAfter},
 		{"does not linger", DaemonOptions{StreamLinger: -1}, false, watchDisconnectAfter},
 		{"TLS", DaemonOptions{StreamLinger: -1}, true, watchDisconnectAfter},
-		{"lifetime", DaemonOptions{StreamLifetime: 10 * time.Second}, false, 10 * time.Second},
+		{"lifetime", DaemonOptions{StreamLifetime: watchDisconnectAfter / 2}, false, watchDisconnectAfter / 2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()

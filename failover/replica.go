@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 const (
@@ -48,26 +49,32 @@ type pinned interface {
 // coreEndpoint is the endpoint of a real server.
 type coreEndpoint struct {
 	*core.Proxy
-	health *core.Proxy // for Ping; nil if calls share no session, or MaxConns allows no further connection
+	health *core.Proxy // for Ping; nil if calls share no session
 }
 
 func newCoreEndpoint(uri python.URI, opts core.ProxyOptions) coreEndpoint {
 	e := coreEndpoint{Proxy: core.NewProxy(uri, opts)}
-	if !opts.IsolateCalls && opts.MaxConns <= 0 {
+	if !opts.IsolateCalls {
 		opts.IsolateCalls = true // so that its idle connection expires
 		e.health = core.NewProxy(uri, opts)
 	}
 	return e
 }
 
-// Ping has its own connection to a server that does not multiplex.  Borrowing one from the pool
-// would move a sequential caller to another connection, and so to another session instance.  The
-// pool is the fallback, because a server with no free thread refuses new connections.
+// Ping has its own connection to a server that does not multiplex, beyond MaxConns.  Borrowing one
+// from the pool would move a sequential caller to another connection, and so to another session
+// instance.  The pool is the fallback for a server that takes no new connections, as while it drains.
 func (r coreEndpoint) Ping(ctx context.Context) error {
-	if r.health != nil && corehook.IsPlain(r.Proxy) {
-		if err := r.health.Ping(ctx); err == nil || isSilence(err) || ctx.Err() != nil {
-			return err
-		}
+	if r.health == nil || !corehook.IsPlain(r.Proxy) {
+		return r.Proxy.Ping(ctx)
+	}
+	err := r.health.Ping(ctx)
+	if err == nil || isSilence(err) || ctx.Err() != nil {
+		return err
+	}
+	code, _ := errcode.OfRefusal(err)
+	if code == errcode.TooManyConnections && corehook.IsConnected(r.Proxy) {
+		return nil // it is alive, and the connections of this proxy are among those that fill it
 	}
 	return r.Proxy.Ping(ctx)
 }

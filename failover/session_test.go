@@ -52,23 +52,33 @@ func serveCarts(t *testing.T, network *simnet.Network, host string, opts core.Da
 
 func TestHealthCheckKeepsSession(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		network := simnet.New(1, time.Millisecond)
-		uri := serveCarts(t, network, "10.0.0.1", core.DaemonOptions{})
-		p := New("carts", Static(uri), Options{Proxy: core.ProxyOptions{Plain: true, Dial: network.Start("10.0.0.9").Dial}})
-		defer p.Close()
-		for want := 1; want <= 10; want++ {
-			var got int
-			if err := p.Call(t.Context(), "add", &got); err != nil || got != want {
-				t.Fatalf("got %d, %v, want %d", got, err, want)
-			}
-			time.Sleep(time.Second)
-			if err := p.CallOneway(t.Context(), "touch"); err != nil {
-				t.Fatal(err)
-			}
-			synctest.Wait() // the PING is in flight
-		}
-	})
+	for name, tt := range map[string]struct{ maxConns, serverConns int }{
+		"no limit":       {},
+		"one connection": {maxConns: 1},
+		"some":           {maxConns: 4},
+		"a full server":  {serverConns: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				network := simnet.New(1, time.Millisecond)
+				uri := serveCarts(t, network, "10.0.0.1", core.DaemonOptions{MaxConnections: tt.serverConns})
+				opts := core.ProxyOptions{Plain: true, MaxConns: tt.maxConns, Dial: network.Start("10.0.0.9").Dial}
+				p := New("carts", Static(uri), Options{Proxy: opts})
+				defer p.Close()
+				for want := 1; want <= 20; want++ {
+					var got int
+					if err := p.Call(t.Context(), "add", &got); err != nil || got != want {
+						t.Fatalf("got %d, %v, want %d", got, err, want)
+					}
+					time.Sleep(time.Second)
+					if err := p.CallOneway(t.Context(), "touch"); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(time.Duration(want) * 500 * time.Microsecond) // the next call meets each step of the PING
+				}
+			})
+		})
+	}
 }
 
 func TestCloseOutlastsPause(t *testing.T) {

@@ -191,7 +191,7 @@ type Limits struct {
 	// MaxConnectionsPerClient is the number of connections of one client.  Zero means no limit.
 	MaxConnectionsPerClient int
 	// MaxCallsPerClient is the number of concurrent calls of one client on multiplexed connections.
-	// Further calls wait.  Zero means [DefaultMaxCallsPerClient].
+	// Further calls are refused as not executed.  Zero means [DefaultMaxCallsPerClient].
 	MaxCallsPerClient int
 	// MaxMemoryPerClient is the total size in bytes of one client's large requests in progress.
 	// Further ones wait.  Zero means 512 MiB.

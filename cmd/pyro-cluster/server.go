@@ -140,7 +140,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.IntVar(&f.node.Limits.MaxConnections, "max-connections", server.DefaultMaxConnections, "maximum `number` of client connections, plus an eighth for clients that have few")
 	flags.IntVar(&f.node.Limits.MaxConnectionsPerClient, "max-connections-per-client", 0, "maximum `number` of connections of one client; 0 means no limit.  A client is an authenticated name, or else a host")
 	flags.IntVar(&f.node.Limits.MaxRate, "max-rate", 0, "maximum `number` of calls per second of one client; further ones wait.  0 means no limit")
-	flags.IntVar(&f.node.Limits.MaxCallsPerClient, "max-calls-per-client", server.DefaultMaxCallsPerClient, "maximum `number` of concurrent calls of one client on multiplexed connections; further ones wait")
+	flags.IntVar(&f.node.Limits.MaxCallsPerClient, "max-calls-per-client", server.DefaultMaxCallsPerClient, "maximum `number` of concurrent calls of one client on multiplexed connections; further ones are refused")
 	flags.StringVar(&f.maxMessage, "max-message-size", "1GiB", "maximum `size` of a request or result that passes through the node; a request never has more than 64MiB")
 	flags.StringVar(&f.maxMemory, "max-memory-per-client", "512MiB", "maximum total `size` of one client's large requests in progress; further ones wait")
 	flags.DurationVar(&f.node.PollTime, "poll-time", 50*time.Microsecond, "`time` for which the node busy-polls for a client's next request before it sleeps, which trades CPU time for latency; 0 turns it off")

@@ -15,6 +15,9 @@ var HasStreams func(proxy any) bool
 // IsPlain reports whether a *core.Proxy is known to use connections that are not multiplexed.
 var IsPlain func(proxy any) bool
 
+// IsConnected reports whether a *core.Proxy has a connection open.
+var IsConnected func(proxy any) bool
+
 // OwnsStream reports whether a *core.Forwarded is about an item stream that began at a *core.Proxy.
 var OwnsStream func(proxy, request any) bool
 

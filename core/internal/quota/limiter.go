@@ -42,9 +42,24 @@ func (c *Conn) TakeMemory(ctx context.Context, n int) int { return c.take(ctx, c
 // GiveMemory returns what TakeMemory took.  Like EndAsync, it may be called after Leave.
 func (c *Conn) GiveMemory(n int) { c.usage.memory.give(n) }
 
-// BeginAsync waits until the client may start another asynchronous call on a multiplexed
-// connection.  Pass the result to EndAsync.
-func (c *Conn) BeginAsync(ctx context.Context) int { return c.take(ctx, c.usage.calls, 1) }
+// TryBeginAsync reports whether the client may start another asynchronous call on a multiplexed
+// connection.  If so, EndAsync must follow.
+func (c *Conn) TryBeginAsync() bool {
+	if c.usage.calls.left.TryAcquire(1) {
+		return true
+	}
+	if c.t.opts.Slowed != nil {
+		c.t.opts.Slowed()
+	}
+	return false
+}
 
 // EndAsync is called when such a call has ended.
-func (c *Conn) EndAsync(n int) { c.usage.calls.give(n) }
+func (c *Conn) EndAsync() { c.usage.calls.give(1) }
+
+// BeginAsyncOneway is TryBeginAsync for a oneway call, which waits.  Such calls have a limit of their
+// own, so they never wait for calls that only the client can end.  Pass the result to EndAsyncOneway.
+func (c *Conn) BeginAsyncOneway(ctx context.Context) int { return c.take(ctx, c.usage.oneways, 1) }
+
+// EndAsyncOneway is called when such a call has ended.
+func (c *Conn) EndAsyncOneway(n int) { c.usage.oneways.give(n) }

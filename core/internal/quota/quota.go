@@ -45,7 +45,7 @@ type Options struct {
 	Calls     int // oneway calls of all clients
 	Rate      int // calls a second of one client; zero means any number
 	Memory    int // bytes for large requests of one client
-	Async     int // asynchronous calls of one client on multiplexed connections
+	Async     int // asynchronous calls of one client on multiplexed connections, and as many oneway ones
 
 	Done   <-chan struct{} // ends all waits for the rate limit
 	Slowed func()          // called when a connection is throttled by a limit
@@ -87,9 +87,10 @@ type client struct {
 
 // usage is the state of a client that its connections use without the table's lock.
 type usage struct {
-	memory *limiter // for large requests
-	calls  *limiter // for asynchronous calls
-	served atomic.Uint64
+	memory  *limiter // for large requests
+	calls   *limiter // for asynchronous calls
+	oneways *limiter // for asynchronous oneway calls
+	served  atomic.Uint64
 }
 
 // Conn is an admitted connection.  A nil Conn is a refused one: it has no limits, and starts no
@@ -204,7 +205,7 @@ func (t *Table) hasRoomLocked(name string) bool {
 func (t *Table) addLocked(c *Conn, name string) {
 	at := t.clients[name]
 	if at == nil {
-		at = &client{name: name, usage: &usage{memory: newLimiter(t.opts.Memory), calls: newLimiter(t.opts.Async)}}
+		at = &client{name: name, usage: &usage{memory: newLimiter(t.opts.Memory), calls: newLimiter(t.opts.Async), oneways: newLimiter(t.opts.Async)}}
 		t.clients[name] = at
 	}
 	c.client, c.usage = at, at.usage

@@ -109,9 +109,9 @@ func (c *Combiner) writeLocked(b, large []byte, cut int) {
 	}
 }
 
-// Repeat sends message periodically, on a goroutine in group, until stop is called.  Other senders
-// report write errors.
-func (c *Combiner) Repeat(message []byte, every time.Duration, group *sync.WaitGroup) (stop func()) {
+// Repeat sends message periodically, on a goroutine in group, until stop is called.  After a
+// write error it calls failed, and ends.
+func (c *Combiner) Repeat(message []byte, every time.Duration, group *sync.WaitGroup, failed func()) (stop func()) {
 	ended := make(chan struct{})
 	group.Go(func() {
 		ticker := time.NewTicker(every)
@@ -119,7 +119,10 @@ func (c *Combiner) Repeat(message []byte, every time.Duration, group *sync.WaitG
 		for {
 			select {
 			case <-ticker.C:
-				_ = c.Send(message, nil, 0)
+				if c.Send(message, nil, 0) != nil {
+					failed()
+					return
+				}
 			case <-ended:
 				return
 			}

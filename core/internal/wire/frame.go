@@ -74,6 +74,8 @@ const (
 //     inflated, as a number of 4 bytes.
 //   - PCHB, in CONNECTOK: the server hands calls back on request.  In INVOKE: that request.  In a
 //     RESULT with PCNX: for how many milliseconds the call would have waited, as a number of 4 bytes.
+//   - PCCN, in CONNECTOK: the server cancels calls that nobody waits for.  In a oneway PING: the
+//     caller of the call with that sequence number has given up.  No data.
 const (
 	AnnotationStream      = "STRM"
 	AnnotationDeadline    = "PCDL"
@@ -85,6 +87,7 @@ const (
 	AnnotationReplyCache  = "PCKA"
 	AnnotationCallID      = "PCID"
 	AnnotationNoSession   = "PCNS"
+	AnnotationCancel      = "PCCN"
 	AnnotationHandBack    = "PCHB" // in a reply: the wait, and what each queued call adds to it, as uint32 of milliseconds
 )
 
