@@ -111,10 +111,12 @@ func (t *txn) do(c *Command) (r Result) {
 		r.Code = t.drain(c.Name, c.Member.ID)
 	case KindResumeMember:
 		r.Code = t.resume(c.Name, c.Member.ID)
-	case KindLock:
+	case KindLock, KindClaimLock:
 		r.Code, r.Text = t.lock(c)
-	case KindUnlock:
-		r.Count = t.unlock(c.Name, c.Lease.ID)
+	case KindUnlock, KindUnclaimLock:
+		if t.ClaimID(c.Name, c.Lease.ID) == c.Claim {
+			r.Count = t.unlock(c.Name, c.Lease.ID)
+		}
 	case KindTransact:
 		r = t.transact(c)
 	case KindPutDocument:
@@ -128,7 +130,7 @@ func (t *txn) do(c *Command) (r Result) {
 // isStep reports whether a KindTransact can have commands of the kind.
 func (k Kind) isStep() bool {
 	switch k {
-	case KindRegister, KindRemove, KindSetTags, KindJoin, KindJoinPrimary, KindLeave, KindLock, KindUnlock:
+	case KindRegister, KindRemove, KindSetTags, KindJoin, KindJoinPrimary, KindLeave, KindLock, KindUnlock, KindUnclaimLock:
 		return true
 	}
 	return false

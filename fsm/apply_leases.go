@@ -46,6 +46,8 @@ func (t *txn) lock(c *Command) (code Code, text string) {
 	}
 	i := l.find(c.Lease.ID)
 	switch {
+	case i >= 0 && t.ClaimID(c.Name, c.Lease.ID) != c.Claim:
+		return LockHeld, l.Holder().Lease
 	case i >= 0 && l.Claims[i].Value == c.URI:
 		return OK, ""
 	case c.Safe && len(l.Claims) > 0 && i != 0:
@@ -57,6 +59,9 @@ func (t *txn) lock(c *Command) (code Code, text string) {
 	} else {
 		claims = append(claims, Claim{Lease: c.Lease.ID, Value: c.URI, Actor: t.actor, Asked: t.revision, Since: t.time})
 		t.keep(claimOf(c.Name), "", c.Lease.ID)
+		if c.Claim != "" {
+			t.mark(claimMark(c.Name, c.Lease.ID), c.Claim)
+		}
 	}
 	t.setClaims(l, claims)
 	return OK, ""
@@ -73,6 +78,9 @@ func (t *txn) unlock(name, lease string) int {
 		return 0
 	}
 	t.keep(claimOf(name), lease, "")
+	if t.ClaimID(name, lease) != "" {
+		t.documents = t.documents.remove(claimMark(name, lease))
+	}
 	claims := append(make([]Claim, 0, len(old.Claims)), old.Claims[:i]...)
 	t.setClaims(*old, append(claims, old.Claims[i+1:]...))
 	return 1

@@ -233,6 +233,18 @@ func codeFields(c coder, cmd *Command) {
 		codeHeader(c, cmd, 2)
 		c.str(&cmd.Name)
 		c.str(&cmd.Lease.ID)
+	case KindClaimLock:
+		codeHeader(c, cmd, 5)
+		c.str(&cmd.Name)
+		c.str(&cmd.Lease.ID)
+		c.str(&cmd.URI)
+		c.bool(&cmd.Safe)
+		c.str(&cmd.Claim)
+	case KindUnclaimLock:
+		codeHeader(c, cmd, 3)
+		c.str(&cmd.Name)
+		c.str(&cmd.Lease.ID)
+		c.str(&cmd.Claim)
 	case KindTransact:
 		codeHeader(c, cmd, 3)
 		codeList(c, &cmd.Conditions, 4, codeCondition)

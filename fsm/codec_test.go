@@ -63,11 +63,13 @@ func commandsOfAllKinds() map[string]struct {
 			"0191921098" + h + "a169" + "9201cf0000000200000000"},
 		"leave dead": {with(KindLeaveDead, func(c *Command) { c.Verdicts, c.Safe = []Verdict{{"g", "m", 7, Suspect, ""}}, true }),
 			"0191921398" + h + "9195a167a16d0701a0" + "c3"},
-		"set format":  {with(KindSetFormat, func(c *Command) { c.Format = 1 }), "0191921597" + h + "01"},
-		"grant lease": {with(KindGrantLease, func(c *Command) { c.Lease = Lease{ID: "l", TTL: time.Second} }), "0191921698" + h + "a16cce3b9aca00"},
-		"end leases":  {with(KindEndLeases, func(c *Command) { c.Names = []string{"l"} }), "0191921797" + h + "91a16c"},
-		"lock":        {with(KindLock, func(c *Command) { c.Name, c.Lease.ID, c.URI, c.Safe = "n", "l", "v", true }), "019192189a" + h + "a16ea16ca176c3"},
-		"unlock":      {with(KindUnlock, func(c *Command) { c.Name, c.Lease.ID = "n", "l" }), "0191921998" + h + "a16ea16c"},
+		"set format":   {with(KindSetFormat, func(c *Command) { c.Format = 1 }), "0191921597" + h + "01"},
+		"grant lease":  {with(KindGrantLease, func(c *Command) { c.Lease = Lease{ID: "l", TTL: time.Second} }), "0191921698" + h + "a16cce3b9aca00"},
+		"end leases":   {with(KindEndLeases, func(c *Command) { c.Names = []string{"l"} }), "0191921797" + h + "91a16c"},
+		"lock":         {with(KindLock, func(c *Command) { c.Name, c.Lease.ID, c.URI, c.Safe = "n", "l", "v", true }), "019192189a" + h + "a16ea16ca176c3"},
+		"claim lock":   {with(KindClaimLock, func(c *Command) { c.Name, c.Lease.ID, c.URI, c.Safe, c.Claim = "n", "l", "v", true, "c" }), "0191922c9b" + h + "a16ea16ca176c3a163"},
+		"unclaim lock": {with(KindUnclaimLock, func(c *Command) { c.Name, c.Lease.ID, c.Claim = "n", "l", "c" }), "0191922d99" + h + "a16ea16ca163"},
+		"unlock":       {with(KindUnlock, func(c *Command) { c.Name, c.Lease.ID = "n", "l" }), "0191921998" + h + "a16ea16c"},
 		"transact": {with(KindTransact, func(c *Command) {
 			c.Conditions, c.Lease.ID = []Condition{{"n", true, 7}}, "l"
 			c.Steps = []Command{{Kind: KindRegister, Name: "n", URI: "u"}, {Kind: KindUnlock, Name: "m", Lease: Lease{ID: "l"}}}

@@ -146,7 +146,14 @@ const (
 	// that is newer than the stored one of its event, until that event is acknowledged.  Counts them.
 	KindFailEvents Kind = 43
 
-	lastKind = KindFailEvents
+	// KindClaimLock and KindUnclaimLock are of format 7.  They are KindLock and KindUnlock with Claim,
+	// which tells apart the callers that share a lease; the older kinds count as an empty Claim.  A lease
+	// has one claim of a lock at most.  While that is another caller's, locking is refused with
+	// [LockHeld], and unlocking does nothing.  KindUnclaimLock may be a step of KindTransact.
+	KindClaimLock   Kind = 44
+	KindUnclaimLock Kind = 45
+
+	lastKind = KindUnclaimLock
 )
 
 // Format is the highest format of the log and of the state that this program knows.  A cluster
@@ -246,6 +253,7 @@ type Command struct {
 
 	Format uint8
 	Lease  Lease
+	Claim  string // id that the caller has chosen, see KindClaimLock
 	// Conditions and Steps belong to KindTransact, and Steps also to KindTransactTopics.  Steps need no
 	// Time, Session, Actor and Reason of their own.
 	Conditions []Condition
@@ -296,7 +304,8 @@ const (
 	ConditionFailed Code = 7
 	// LeaseEnded refuses a KindLock or KindTransact with a lease that has ended, or never existed.
 	LeaseEnded Code = 8
-	// LockHeld refuses a KindLock with Safe.  Result.Text is the id of the lease that has the lock.
+	// LockHeld refuses a KindLock with Safe, and any claim of a lease that has one for another caller.
+	// Result.Text is the id of the lease that has the lock.
 	LockHeld Code = 9
 	// FormatNeeded refuses a command of a format that the state does not have yet.
 	FormatNeeded Code = 10

@@ -86,6 +86,26 @@ type Claim struct {
 // Holder returns the claim that holds the lock.
 func (l *Lock) Holder() Claim { return l.Claims[0] }
 
+// claimMark names the document that has the id of a claim.  As a document it needs no new record in
+// snapshots, which the backups of released clients have no room for.
+func claimMark(lock, lease string) string { return "lock-claim/" + strconv.Quote(lock) + lease }
+
+// ClaimID returns the id of a lease's claim of a lock, see [KindClaimLock].  It is empty if the claim
+// has none, or if there is no claim.
+func (v *View) ClaimID(lock, lease string) string {
+	l, isClaimed := v.locks.get(lock)
+	if !isClaimed || v.format < KindClaimLock.Format() {
+		return ""
+	}
+	mark, isMarked := v.documents.get(claimMark(lock, lease))
+	i := l.find(lease)
+	// A state that was restored in an older format keeps the marks of the claims that end there.
+	if !isMarked || i < 0 || mark.Modified != l.Claims[i].Asked {
+		return ""
+	}
+	return mark.Text
+}
+
 // find returns the place of a lease's claim, or -1.
 func (l *Lock) find(lease string) int {
 	for i := range l.Claims {

@@ -46,8 +46,8 @@ type Lease struct {
 	life   context.Context // canceled when the lease is lost; not used for calls
 	end    context.CancelCauseFunc
 
-	rejoins     bool     // it was granted by [Coordinator.Keep]
-	withdrawals sync.Map // name of a lock → chan struct{}, see Lock.withdraw
+	rejoins bool // it was granted by [Coordinator.Keep]
+	turns   lockTurns
 
 	// Guarded by renewer.mu.
 	until  time.Time   // when the lease counts as lost
@@ -158,6 +158,13 @@ type renewer struct {
 
 func newRenewer(send func(context.Context, []string) ([]string, error)) *renewer {
 	return &renewer{send: send, leases: map[string]*Lease{}, sooner: make(chan struct{}, 1)}
+}
+
+// hasHadLease reports whether a node has ever granted this client a lease.
+func (r *renewer) hasHadLease() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.done != nil
 }
 
 // add starts to renew a lease whose grant was requested at the time sent.

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -20,7 +21,9 @@ type LockOptions struct {
 	Value string
 	// TTL is how long the lock stays held after this program dies.  Zero means [DefaultTTL].
 	TTL time.Duration
-	// Lease is the lease to attach the lock to.  If nil, the lock gets its own, with TTL.
+	// Lease is the lease to attach the lock to.  If nil, the lock gets its own, with TTL.  Calls
+	// that share a lease exclude each other like any others.  But only the first of them has a place in
+	// the lock's queue, and the next one joins it when that has unlocked.
 	Lease *Lease
 	// Wait is how long to wait for a held lock before returning [ErrLocked].  Zero means forever,
 	// negative not at all.  If the nodes do not answer, Lock fails at most two seconds later.
@@ -37,6 +40,12 @@ type Lock struct {
 	name  string
 	lease *Lease
 	owned bool // the lease is for this lock alone
+
+	// These are for a lease that is shared.
+	claim    string // id by which the nodes tell this call from others; empty if they are too old
+	turn     *lockTurn
+	release  sync.Once
+	released *lockRelease
 }
 
 // lockGrace is the time that the nodes have for a reply that its caller no longer waits for: after
@@ -44,8 +53,10 @@ type Lock struct {
 const lockGrace = time.Second
 
 // Lock acquires the lock of that name, or returns ctx's cause when ctx ends.  Waiters get the lock
-// in the order of their requests, and outlast an outage once a node has answered.  Locks have a
-// namespace of their own.
+// in the order of their requests, and outlast an outage once a node has answered.  In an election,
+// which is a lock with a Value, it is enough that one has answered an earlier Lock or Grant of this
+// client.  So a program can run again after each loss.  Locks have a namespace of their own, and are
+// not reentrant.
 func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
 	until := time.Now().Add(opts.Wait)
 	if opts.Wait != 0 {
@@ -53,65 +64,65 @@ func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (
 		ctx, cancel = context.WithDeadlineCause(ctx, time.Now().Add(max(opts.Wait, lockGrace)).Add(lockGrace), errLockUnanswered)
 		defer cancel()
 	}
-	for again := false; ; again = true {
-		l := &Lock{name: name, lease: opts.Lease, owned: opts.Lease == nil}
-		var err error
-		if l.owned {
-			granting, cancel := ctx, context.CancelFunc(func() {})
-			if again || opts.Wait != 0 {
-				granting, cancel = context.WithTimeout(ctx, c.client.opts.Timeout)
-			}
-			l.lease, err = c.grant(granting, opts.TTL, fsm.OneLockPrefix+rand.Text())
-			cancel()
-		} else {
-			err = l.awaitWithdrawal(ctx)
+	if opts.Lease != nil {
+		return c.lockShared(ctx, name, opts, until)
+	}
+	outlastsOutage := opts.Value != "" && c.leases.hasHadLease()
+	for {
+		granting, cancel := ctx, context.CancelFunc(func() {})
+		if outlastsOutage || opts.Wait != 0 {
+			granting, cancel = context.WithTimeout(ctx, c.client.opts.Timeout)
 		}
-		if again && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
+		lease, err := c.grant(granting, opts.TTL, fsm.OneLockPrefix+rand.Text())
+		cancel()
+		if outlastsOutage && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 			continue
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, err
 		}
+		outlastsOutage = true
+
+		l := &Lock{name: name, lease: lease, owned: true}
 		if err = c.claim(ctx, l, opts, until); err == nil {
 			return l, nil
 		}
-		if withdrawn := l.withdraw(ctx); err != errLockUnanswered {
-			select {
-			case <-withdrawn:
-			case <-time.After(lockGrace):
-			}
-		}
-		if !l.owned || !errors.Is(err, ErrLeaseEnded) || ctx.Err() != nil {
+		awaitWithdrawal(l.revokeLater(ctx), err)
+		if !errors.Is(err, ErrLeaseEnded) || ctx.Err() != nil {
 			return nil, err
 		}
 	}
 }
 
-var errLockUnanswered = &failover.CallError{Group: ObjectID, Method: "lock", Outcome: core.CallUnknown, Attempts: 1, Err: context.DeadlineExceeded}
+var errLockUnanswered = unanswered("lock", context.DeadlineExceeded)
 
-// withdraw takes a claim back in the background, or it might get the lock later.  It tries for as
+func unanswered(method string, cause error) error {
+	return &failover.CallError{Group: ObjectID, Method: method, Outcome: core.CallUnknown, Attempts: 1, Err: cause}
+}
+
+// revokeLater takes a claim back in the background, or it might get the lock later.  It tries for as
 // long as the claim's lease can last.
-func (l *Lock) withdraw(ctx context.Context) <-chan struct{} {
+func (l *Lock) revokeLater(ctx context.Context) <-chan struct{} {
 	done := make(chan struct{})
-	l.lease.withdrawals.Store(l.name, done)
 	go func() {
 		defer close(done)
-		defer l.lease.withdrawals.CompareAndDelete(l.name, done)
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.lease.ttl)
 		defer cancel()
-		_ = l.Unlock(ctx)
+		_ = l.lease.Revoke(ctx)
 	}()
 	return done
 }
 
-// awaitWithdrawal keeps the withdrawal of an earlier claim from releasing this one.
-func (l *Lock) awaitWithdrawal(ctx context.Context) error {
-	if done, ok := l.lease.withdrawals.Load(l.name); ok {
-		select {
-		case <-done.(chan struct{}):
-		case <-ctx.Done():
-		}
+// awaitWithdrawal gives the nodes a moment to take back a claim that has failed with err, unless they
+// have had that moment already.
+func awaitWithdrawal(withdrawn <-chan struct{}, err error) {
+	if err == errLockUnanswered {
+		return
 	}
-	return context.Cause(ctx)
+	select {
+	case <-withdrawn:
+	case <-time.After(lockGrace):
+	}
 }
 
 // forCleanup returns ctx, or a short replacement if it has ended.
@@ -139,11 +150,14 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, dead
 		// The idempotency key keeps a delayed request from claiming the lock after Unlock.
 		calling, end := c.client.session.Number(ctx)
 		var fence *uint64
-		err := withSentinel(nodes.Call(calling, "lock", &fence, l.name, l.lease.id, opts.Value, poll.Seconds(), true))
+		err := withSentinel(nodes.Call(calling, "lock", &fence, l.withClaim(l.name, l.lease.id, opts.Value, poll.Seconds(), true)...))
 		end()
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
+		case first && l.claim != "" && lacksClaims(err):
+			l.claim = ""
+			return c.claim(ctx, l, opts, deadline)
 		case err != nil:
 			return err
 		case fence != nil:
@@ -167,14 +181,14 @@ func (l *Lock) Context(parent context.Context) (ctx context.Context, cancel cont
 	return l.lease.Context(parent)
 }
 
-// Unlock releases the lock, also if ctx has already ended.
+// Unlock releases the lock, also if ctx has already ended.  If no node answers, a lock with a lease of
+// its own expires.  For one with [LockOptions].Lease, the client keeps trying in the background.  A
+// second Unlock never releases the lock of a later holder.
 func (l *Lock) Unlock(ctx context.Context) error {
 	if l.owned {
 		return l.lease.Revoke(ctx)
 	}
-	ctx, cancel := forCleanup(ctx)
-	defer cancel()
-	return l.lease.client.write(ctx, "unlock", nil, l.name, l.lease.id)
+	return l.unlockShared(ctx)
 }
 
 // LockInfo describes the holder of a lock.

@@ -190,9 +190,9 @@ func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 		action, attrs = "grant", []slog.Attr{slog.String("lease", c.Lease.ID), slog.Duration("ttl", c.Lease.TTL)}
 	case fsm.KindEndLeases:
 		action, attrs, counts = "revoke", []slog.Attr{slog.String("lease", summary(c.Names))}, true
-	case fsm.KindLock:
+	case fsm.KindLock, fsm.KindClaimLock:
 		action, attrs = "lock", []slog.Attr{slog.String("name", c.Name), slog.String("lease", c.Lease.ID)}
-	case fsm.KindUnlock:
+	case fsm.KindUnlock, fsm.KindUnclaimLock:
 		action, attrs, counts = "unlock", []slog.Attr{slog.String("name", c.Name), slog.String("lease", c.Lease.ID)}, true
 	case fsm.KindTransact:
 		action = "transact"

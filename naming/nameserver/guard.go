@@ -107,7 +107,7 @@ func (r authorizer) permit(ctx context.Context, c *fsm.Command) error {
 		return r.Check(ctx, removeAction, c.Name+"*")
 	case fsm.KindRemoveMatching: // the names are unknown until the leader has matched them
 		return r.Check(ctx, removeAction, "*")
-	case fsm.KindLock, fsm.KindUnlock:
+	case fsm.KindLock, fsm.KindUnlock, fsm.KindClaimLock, fsm.KindUnclaimLock:
 		return r.Check(ctx, lockAction, c.Name)
 	case fsm.KindGrantLease:
 		return r.checkLeases(ctx)

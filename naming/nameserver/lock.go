@@ -16,12 +16,16 @@ import (
 // the registry wakes all waiters, and there may be thousands.
 const lockPollDelay = 5 * time.Millisecond
 
+// maxClaimBytes limits the id of a claim.
+const maxClaimBytes = 64
+
 func (s *Server) lockMethods() []expose.Method {
 	name, lease := expose.Param{Name: "name"}, expose.Param{Name: "lease"}
+	claim := expose.Param{Name: "claim", Optional: true, Default: ""}
 	return []expose.Method{
 		{Name: "lock", Params: []expose.Param{name, lease, {Name: "value", Optional: true, Default: ""},
-			{Name: "wait", Optional: true, Default: 0}, {Name: "stay", Optional: true, Default: false}}, Func: s.lock},
-		{Name: "unlock", Params: []expose.Param{name, lease}, Contract: expose.Idempotent, Func: s.unlock},
+			{Name: "wait", Optional: true, Default: 0}, {Name: "stay", Optional: true, Default: false}, claim}, Func: s.lock},
+		{Name: "unlock", Params: []expose.Param{name, lease, claim}, Contract: expose.Idempotent, Func: s.unlock},
 		{Name: "locks", Params: []expose.Param{{Name: "prefix", Optional: true}}, Contract: expose.ReadOnly, Func: s.locks},
 		{Name: "holder", Params: []expose.Param{name}, Contract: expose.ReadOnly, Func: s.holder},
 	}
@@ -31,7 +35,8 @@ func (s *Server) lockMethods() []expose.Method {
 // wait seconds it returns None and withdraws the claim.  With stay, the claim keeps its place in
 // the queue for the next call.
 //
-// A retry after a lost reply is harmless.
+// A retry after a lost reply is harmless.  Callers that share a lease give their claims different
+// ids, or each would be taken for a retry of the other.
 func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 	c := fsm.Command{Kind: fsm.KindLock}
 	var err error
@@ -48,9 +53,25 @@ func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.Claim, err = claimArg(args[5]); err != nil {
+		return nil, err
+	}
 	v, err := s.view(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if c.Claim != "" {
+		c.Kind = fsm.KindClaimLock
+		if v.Format() < c.Kind.Format() {
+			return nil, errcode.UpgradeRequired.New("update all nodes")
+		}
+	}
+	if isClaimedByOther(v, &c) {
+		began := time.Now()
+		if v, err = s.awaitOtherClaim(ctx, v, &c, wait); v == nil {
+			return nil, err
+		}
+		wait = max(wait-time.Since(began), 0)
 	}
 	claim, claims := claimOf(v, c.Name, c.Lease.ID)
 	if !claims || claim.Value != c.URI {
@@ -66,6 +87,36 @@ func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 	return s.awaitLock(ctx, v, &c, wait, python.Truth(args[4]))
 }
 
+// isClaimedByOther reports whether the lease of c claims its lock for another caller.
+func isClaimedByOther(v *fsm.View, c *fsm.Command) bool {
+	_, claims := claimOf(v, c.Name, c.Lease.ID)
+	return claims && v.ClaimID(c.Name, c.Lease.ID) != c.Claim
+}
+
+// awaitOtherClaim waits until the other caller's claim has ended, since a lease has only one place in
+// the queue of a lock.  It returns the state then, or nil if that takes too long.
+func (s *Server) awaitOtherClaim(ctx context.Context, v *fsm.View, c *fsm.Command, wait time.Duration) (*fsm.View, error) {
+	if err := s.guard.Check(ctx, lockAction, c.Name); err != nil {
+		return nil, err
+	}
+	waiting, cancel := s.waiting(ctx, wait)
+	defer cancel()
+	for isClaimedByOther(v, c) {
+		next, err := s.store.Next(waiting, v.Revision())
+		switch {
+		case s.draining.Err() != nil:
+			return nil, unavailable(errDraining)
+		case waiting.Err() != nil:
+			return nil, nil
+		case err != nil:
+			return nil, unavailable(err)
+		}
+		v = next
+		deadline.Sleep(waiting, lockPollDelay)
+	}
+	return v, nil
+}
+
 // awaitLock waits until a claim holds its lock.
 func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wait time.Duration, stay bool) (any, error) {
 	waiting, cancel := s.waiting(ctx, wait)
@@ -73,6 +124,8 @@ func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wai
 	for {
 		claim, ok := claimOf(v, c.Name, c.Lease.ID)
 		switch {
+		case isClaimedByOther(v, c): // this one was withdrawn meanwhile
+			return nil, nil
 		case !ok:
 			return nil, errcode.LeaseExpired.New("%s", c.Lease.ID)
 		case claim.Fence > 0:
@@ -111,12 +164,21 @@ func (s *Server) withdraw(ctx context.Context, v *fsm.View, c *fsm.Command) (boo
 	r, err := applyToStore(ctx, s.store, fsm.Command{ // without the claim's idempotency key
 		Kind:       fsm.KindTransact,
 		Conditions: []fsm.Condition{{Name: c.Name, Lock: true, Revision: l.Holder().Fence}},
-		Steps:      []fsm.Command{{Kind: fsm.KindUnlock, Name: c.Name, Lease: c.Lease}},
+		Steps:      []fsm.Command{unlocking(c.Name, c.Lease.ID, c.Claim)},
 	})
 	if err != nil {
 		return false, unavailable(err)
 	}
 	return r.Code == fsm.OK, nil
+}
+
+// unlocking returns the command that ends a claim.  One without an id gets a kind that all nodes know.
+func unlocking(lock, lease, claim string) fsm.Command {
+	kind := fsm.KindUnclaimLock
+	if claim == "" {
+		kind = fsm.KindUnlock
+	}
+	return fsm.Command{Kind: kind, Name: lock, Lease: fsm.Lease{ID: lease}, Claim: claim}
 }
 
 // at waits until this node has applied a revision, and returns its state.
@@ -149,7 +211,16 @@ func lockArg(v any) (string, error) {
 	return name, err
 }
 
-// unlock releases a lock or withdraws a waiting claim.  It returns whether there was either.
+// claimArg is the id of a claim, which may be empty.
+func claimArg(v any) (string, error) {
+	id, err := optionalText("claim", v)
+	if err == nil && len(id) > maxClaimBytes {
+		err = python.ValueError.New("the id of the claim has %d bytes: want at most %d", len(id), maxClaimBytes)
+	}
+	return id, err
+}
+
+// unlock releases a lock or withdraws a waiting claim, if that has the given id.  It returns whether there was either.
 func (s *Server) unlock(ctx context.Context, args []any) (any, error) {
 	name, err := lockArg(args[0])
 	if err != nil {
@@ -159,7 +230,11 @@ func (s *Server) unlock(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.apply(ctx, fsm.Command{Kind: fsm.KindUnlock, Name: name, Lease: fsm.Lease{ID: lease}})
+	claim, err := claimArg(args[2])
+	if err != nil {
+		return nil, err
+	}
+	r, err := s.apply(ctx, unlocking(name, lease, claim))
 	return r.Count > 0, err
 }
 

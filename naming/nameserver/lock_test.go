@@ -70,7 +70,7 @@ func TestLockIsNeverLeftBehind(t *testing.T) {
 		done := make(chan any)
 		go func() {
 			defer close(done)
-			fence, err := s.methods["lock"].Func(context.Background(), []any{"x", "m", "", 0.0002, false})
+			fence, err := s.methods["lock"].Func(context.Background(), []any{"x", "m", "", 0.0002, false, ""})
 			if err != nil {
 				t.Error(err)
 			}

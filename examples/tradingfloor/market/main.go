@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log"
 	"math"
+	"os"
 	"os/signal"
 	"syscall"
 	"time"
@@ -37,7 +38,7 @@ func run(ctx context.Context) error {
 	defer client.Close()
 	fmt.Println("serving prices when it is elected")
 	for {
-		office, err := names.Lock(ctx, "market", naming.LockOptions{TTL: 2 * time.Second})
+		office, err := names.Lock(ctx, "market", naming.LockOptions{Value: fmt.Sprint("process ", os.Getpid()), TTL: 2 * time.Second})
 		if err != nil {
 			return err
 		}

@@ -119,8 +119,6 @@ func (r *room) step(in leaseRequest, out response) bool {
 		switch {
 		case !lives:
 			return out.ended
-		case r.holder == in.lease:
-			return out == response{fence: r.fence}
 		case r.holder != leaseID{}:
 			return out.refused
 		}
