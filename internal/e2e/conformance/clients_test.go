@@ -110,9 +110,9 @@ func (w *world) connect(t *testing.T, set clientKind) {
 }
 
 func (w *world) groupProxy(t *testing.T) invoker {
-	ns, err := naming.NewClient(w.nodes.Addresses(), naming.ClientOptions{})
+	ns, err := naming.NewClient(w.nodes.Addresses(), w.nodes.clientOptions())
 	must(t, err)
-	p := failover.New(w.name, ns, failover.Options{})
+	p := failover.New(w.name, ns, failover.Options{Proxy: w.nodes.clientOptions().Proxy})
 	t.Cleanup(func() {
 		p.Close()
 		ns.Close()
@@ -153,9 +153,13 @@ func (w *world) callByCommand(timeout time.Duration, method string, args ...any)
 }
 
 func (w *world) callByHTTP(timeout time.Duration, method string, args ...any) reply {
-	url := fmt.Sprintf("http://%s/pyro/%s/%s?$timeout=%g", w.nodes.httpAddress(0), w.name, method, timeout.Seconds())
+	scheme, web := "http", &http.Client{Timeout: timeout + generous}
+	if w.nodes.tls != nil {
+		scheme, web.Transport = "https", &http.Transport{TLSClientConfig: w.nodes.tls, DisableKeepAlives: true}
+	}
+	url := fmt.Sprintf("%s://%s/pyro/%s/%s?$timeout=%g", scheme, w.nodes.httpAddress(0), w.name, method, timeout.Seconds())
 	body := toJSON(map[string]any{"args": append([]any{}, args...)})
-	response, err := (&http.Client{Timeout: timeout + generous}).Post(url, "application/json", bytes.NewReader(body))
+	response, err := web.Post(url, "application/json", bytes.NewReader(body))
 	if err == nil {
 		defer response.Body.Close()
 		body, err = io.ReadAll(response.Body)

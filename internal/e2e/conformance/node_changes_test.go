@@ -74,7 +74,7 @@ var _ = rows(
 		var workers [2]*events.DurableSubscription
 		w.nodes.admin(t, "events", "create", "jobs")
 		for i := range workers {
-			c, err := events.NewClient(w.nodes.Addresses(), events.ClientOptions{})
+			c, err := events.NewClient(w.nodes.Addresses(), events.ClientOptions{Proxy: w.nodes.clientOptions().Proxy})
 			must(t, err)
 			defer c.Close()
 			workers[i], err = c.SubscribeDurable(bounded(t), "jobs", "workers", events.DurableOptions{AckWait: time.Hour})
@@ -103,7 +103,7 @@ var _ = rows(
 )
 
 func (n *nodes) client(t *testing.T) *naming.Client {
-	ns, err := naming.NewClient(n.Addresses(), naming.ClientOptions{})
+	ns, err := naming.NewClient(n.Addresses(), n.clientOptions())
 	must(t, err)
 	t.Cleanup(func() { ns.Close() })
 	return ns

@@ -82,6 +82,7 @@ func makeSerial(t *testing.T, w *world) {
 func directProxy(t *testing.T, w *world, opts core.ProxyOptions) *core.Proxy {
 	uri, err := python.ParseURI(w.uri(0))
 	must(t, err)
+	opts.TLS = w.nodes.tls
 	p := core.NewProxy(uri, opts)
 	t.Cleanup(func() { p.Close() })
 	return p

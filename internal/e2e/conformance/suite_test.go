@@ -13,7 +13,10 @@ import (
 	"time"
 )
 
-var worlds = flag.Int("conformance.worlds", 5*runtime.GOMAXPROCS(0), "how many worlds run side by side")
+var (
+	worlds  = flag.Int("conformance.worlds", 5*runtime.GOMAXPROCS(0), "how many worlds run side by side")
+	allMTLS = flag.Bool("conformance.mtls", false, "run all rows with mTLS")
+)
 
 // A row is a situation that shows a rule.
 type row struct {
@@ -28,6 +31,10 @@ type row struct {
 	perClient bool
 	// ownNodes gives each world its own cluster, which the row may disturb.
 	ownNodes bool
+	// mTLS makes the nodes and the servers require certificates.
+	mTLS bool
+	// switches are files that the servers find in the world's directory when they start.
+	switches []string
 	run      func(t *testing.T, w *world)
 }
 
@@ -40,7 +47,7 @@ func rows(more ...row) bool {
 }
 
 func TestConformance(t *testing.T) {
-	shared := startNodes(t)
+	shared := map[bool]*nodes{false: startNodes(t, *allMTLS), true: startNodes(t, true)}
 	slots := make(chan struct{}, *worlds)
 	var all sync.WaitGroup
 	defer all.Wait()
@@ -59,11 +66,11 @@ func TestConformance(t *testing.T) {
 				all.Go(func() {
 					defer func() { <-slots }()
 					t.Run(name, func(t *testing.T) {
-						nodes := shared
+						nodes := shared[r.mTLS]
 						if r.ownNodes {
-							nodes = startNodes(t)
+							nodes = startNodes(t, r.mTLS || *allMTLS)
 						}
-						r.run(t, newWorld(t, nodes, server, cmp.Or(r.members, 3), client))
+						r.run(t, newWorld(t, nodes, server, cmp.Or(r.members, 3), client, r.switches...))
 					})
 				})
 			}

@@ -69,9 +69,11 @@ type member struct {
 
 var objects atomic.Int64
 
-func newWorld(t *testing.T, n *nodes, kind serverKind, members int, clients clientKind) *world {
+func newWorld(t *testing.T, n *nodes, kind serverKind, members int, clients clientKind, switches ...string) *world {
 	w := &world{nodes: n, kind: kind, name: fmt.Sprintf("object%d", objects.Add(1)), dir: t.TempDir(), owner: t}
-	must(t, os.WriteFile(filepath.Join(w.dir, "journal"), nil, 0o600))
+	for _, file := range append([]string{"journal"}, switches...) {
+		must(t, os.WriteFile(filepath.Join(w.dir, file), nil, 0o600))
+	}
 	var uris []string
 	for i := range members {
 		w.members = append(w.members, &member{port: reservePort(t)})

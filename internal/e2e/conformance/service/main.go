@@ -13,6 +13,8 @@ import (
 	"syscall"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -28,19 +30,43 @@ var (
 	dir     = flag.String("dir", "", "directory of the journal and the gates")
 
 	nodes = strings.Split(os.Getenv("PCLUSTER_NS"), ",")
+
+	client naming.ClientOptions
+	daemon core.DaemonOptions
 )
 
 func main() {
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
-	if err := serve(ctx); err != nil {
+	if err := loadCertificates(); err != nil {
 		log.Fatal(err)
 	}
+	process, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	// SIGHUP ends only the server, so that the suite sees what it leaves behind in a process that lives on.
+	server, cancel := signal.NotifyContext(process, syscall.SIGHUP)
+	defer cancel()
+	if err := serve(server); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("stopped")
+	<-process.Done()
+}
+
+func loadCertificates() error {
+	ca := os.Getenv("PCLUSTER_TLS_CA")
+	if ca == "" {
+		return nil
+	}
+	files, err := certs.Open(certs.Options{CA: ca, Cert: os.Getenv("PCLUSTER_TLS_CERT"), Key: os.Getenv("PCLUSTER_TLS_KEY")})
+	if err != nil {
+		return err
+	}
+	client.Proxy.TLSSource, daemon.TLS = files.Config, files.Server()
+	return nil
 }
 
 func serve(ctx context.Context) error {
-	ns, err := naming.NewClient(nodes, naming.ClientOptions{})
+	ns, err := naming.NewClient(nodes, client)
 	if err != nil {
 		return err
 	}
@@ -52,6 +78,8 @@ func serve(ctx context.Context) error {
 	opts := naming.ServeOptions{
 		Address: "127.0.0.1:" + *port,
 		Nodes:   nodes,
+		Client:  client,
+		Daemon:  daemon,
 		Group:   &naming.JoinOptions{NewContract: true},
 		Health:  health,
 		Ready:   func(map[string]python.URI) { fmt.Println("ready") },

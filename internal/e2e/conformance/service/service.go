@@ -144,12 +144,12 @@ func exists(file string) bool {
 }
 
 func writeTwice(ctx context.Context, name, id string) error {
-	ns, err := naming.NewClient(nodes, naming.ClientOptions{})
+	ns, err := naming.NewClient(nodes, client)
 	if err != nil {
 		return err
 	}
 	defer ns.Close()
-	other := failover.New(name, ns, failover.Options{})
+	other := failover.New(name, ns, failover.Options{Proxy: client.Proxy})
 	defer other.Close()
 	return errors.Join(other.Call(ctx, "write", nil, id+".1", "", nil), other.Call(ctx, "write", nil, id+".2", "", nil))
 }

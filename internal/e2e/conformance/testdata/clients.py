@@ -12,7 +12,9 @@ import threading
 import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
+import stock_tls
 
+stock_tls.configure()
 NAME = sys.argv[1]
 loop = asyncio.new_event_loop()
 threading.Thread(target=loop.run_forever, daemon=True).start()

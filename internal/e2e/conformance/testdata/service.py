@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import contextlib
 import ctypes
 import logging
 import os
@@ -16,7 +17,9 @@ from pathlib import Path
 
 import Pyro5.api
 import pyro_cluster as pc
+import stock_tls
 
+stock_tls.configure()
 parser = argparse.ArgumentParser()
 parser.add_argument("--kind")
 parser.add_argument("--name")
@@ -25,6 +28,8 @@ parser.add_argument("--member", type=int)
 parser.add_argument("--version", type=int)
 parser.add_argument("--dir", type=Path)
 flags = parser.parse_args()
+
+STOP_SIGNALS = {signal.SIGTERM, signal.SIGHUP}  # SIGHUP ends only the server, and the process lives on
 
 
 def record(event, id):
@@ -182,7 +187,6 @@ def health():
 
 def serve():
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(message)s")
-    signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     options = {"replicated": True} if flags.kind == "python-replicated" else {"new_contract": True, "health": health}
     resource.setrlimit(resource.RLIMIT_NOFILE, (1024, 1024))  # a common limit
     if (flags.dir / "serial").exists():
@@ -190,10 +194,48 @@ def serve():
     options["acl"] = (flags.dir / "acl").exists()
     if (flags.dir / "typed").exists():
         pc.typed(Service)
-    with pc.Server(flags.name, Service(), host="127.0.0.1", port=flags.port, **options) as server:
+    options.update(host="127.0.0.1", port=flags.port)
+    if (flags.dir / "pc.serve").exists():
+        logging.getLogger("pyro_cluster.serve").addFilter(print_if_ready)
+        pc.serve(flags.name, Service(), **options)
+        return
+
+    signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
+    if (flags.dir / "asyncio").exists():
+        received = asyncio.run(serve_until_cancelled(options))
+    else:
+        received = serve_until_closed(options)
+    print("stopped", flush=True)
+    if received != signal.SIGTERM:
+        signal.sigwait({signal.SIGTERM})
+
+
+def print_if_ready(entry):
+    if entry.getMessage() == f"{flags.name}: ready":
+        print("ready", flush=True)
+    return True
+
+
+def serve_until_closed(options):
+    with pc.Server(flags.name, Service(), **options) as server:
         server.ready.wait()
         print("ready", flush=True)
-        signal.sigwait({signal.SIGTERM})
+        return signal.sigwait(STOP_SIGNALS)
+
+
+async def serve_until_cancelled(options):
+    async def run():
+        async with pc.aio.Server(flags.name, Service(), **options) as server:
+            await asyncio.to_thread(server.ready.wait)
+            print("ready", flush=True)
+            await asyncio.Future()
+
+    task = asyncio.create_task(run())
+    received = await asyncio.to_thread(signal.sigwait, STOP_SIGNALS)
+    task.cancel()
+    with contextlib.suppress(asyncio.CancelledError):
+        await task
+    return received
 
 
 if flags.kind.startswith("stock"):

@@ -1,0 +1,179 @@
+//go:build conformance
+
+package conformance
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A way is how a member loses its role.
+type way struct {
+	name     string
+	servers  serverKind // those that can be stopped in this way
+	switches []string
+	// stop returns when the member has lost its role.
+	stop func(w *world, t *testing.T, member int)
+}
+
+const (
+	packageServers = pythonGroup | pythonReplicated
+	// A stock server cannot drain.  In a replicated object the nodes make up for that.
+	drainingServers = allServers &^ stockGroup
+)
+
+var ways = []way{
+	{name: "SIGTERM", servers: drainingServers, switches: []string{"pc.serve"}, stop: (*world).terminate},
+	{name: "drain", servers: groups | goActive | goPrimary, stop: func(w *world, t *testing.T, i int) {
+		w.nodes.admin(t, "ns", "drain", w.name, w.uri(i))
+	}},
+	{name: "failed health check", servers: withHealth | goSerial, stop: func(w *world, t *testing.T, i int) {
+		w.setHealth(t, i, "fail")
+	}},
+	{name: "close", servers: packageServers, stop: (*world).endServer},
+	{name: "cancellation", servers: goServers | packageServers, switches: []string{"asyncio"}, stop: (*world).endServer},
+}
+
+var _ = rows(stoppingRows()...)
+
+// stoppingRows crosses the ways to stop with the kinds of server, with and without mTLS.
+func stoppingRows() (all []row) {
+	var plain []row
+	for _, how := range ways {
+		plain = append(plain, row{name: how.name, servers: how.servers, switches: how.switches, members: 2, run: how.oneMemberStops})
+	}
+	plain = append(plain,
+		row{name: "all at once", servers: drainingServers, switches: []string{"pc.serve"}, members: 2, run: allMembersStop},
+		row{name: "the only member", servers: drainingServers, switches: []string{"pc.serve"}, members: 1, run: allMembersStop},
+	)
+	for _, r := range plain {
+		r.rule, r.clients, r.name = 3, libraries|stockClient, "stop by "+r.name
+		secure := r
+		secure.name, secure.mTLS = r.name+" with mTLS", true
+		all = append(all, r, secure)
+	}
+	return all
+}
+
+// terminate sends SIGTERM twice, as a launcher that forwards the signal and systemd do together.
+func (w *world) terminate(t *testing.T, i int) {
+	m := w.members[i]
+	first := m.server
+	if m.sidecar != nil {
+		first = m.sidecar
+	}
+	if err := first.Signal(syscall.SIGTERM); err != nil {
+		t.Error(err)
+	}
+	time.Sleep(50 * time.Millisecond)
+	w.stop(t, i, syscall.SIGTERM)
+}
+
+// endServer makes the program of member i close or cancel its server, and live on.
+func (w *world) endServer(t *testing.T, i int) {
+	must(t, w.members[i].server.Signal(syscall.SIGHUP))
+	_, err := w.members[i].server.Line(bounded(t), "stopped")
+	must(t, err)
+}
+
+// backlog is accepted work: a write that runs until release is called, and one-way calls behind it.
+type backlog struct {
+	member  int // runs the write
+	write   func() reply
+	oneways []reply
+	release func()
+}
+
+func (w *world) buildBacklog(t *testing.T) backlog {
+	w.each(t, func(t *testing.T, c *client) { c.do("write", nothing).want(t, succeeded) })
+	hang, open := w.gate(t)
+	id, wait := w.clients[0].begin(generous, "write", hang)
+	b := backlog{member: w.awaitStart(t, id), write: wait, release: open}
+	for _, c := range w.clients {
+		for range 10 {
+			b.oneways = append(b.oneways, c.do("notify", sleep(5*time.Millisecond)).want(t, succeeded))
+		}
+	}
+	return b
+}
+
+// holdTime is how long the write of a backlog outlasts the start of a stop.  A health check needs a
+// second of that to fail.
+const holdTime = 2500 * time.Millisecond
+
+// oneMemberStops stops a member that has a backlog, while all clients go on with calls of both kinds.
+func (how way) oneMemberStops(t *testing.T, w *world) {
+	b := w.buildBacklog(t)
+	defer time.AfterFunc(holdTime, b.release).Stop()
+	var oneways []reply
+	writes := w.underWrites(nothing, func() {
+		oneways = w.underOneways(func() {
+			how.stop(w, t, b.member)
+			b.write()
+			time.Sleep(500 * time.Millisecond) // for calls right after the handover
+		})
+	})
+	w.wantAllOnce(t, slices.Concat(writes, oneways, b.oneways, []reply{b.write()}))
+}
+
+// allMembersStop stops all members while they have a backlog, and starts the next version.
+func allMembersStop(t *testing.T, w *world) {
+	b := w.buildBacklog(t)
+	defer time.AfterFunc(holdTime, b.release).Stop()
+	var stops sync.WaitGroup
+	for i := range w.members {
+		stops.Go(func() { w.terminate(t, i) })
+	}
+	stops.Wait()
+	before := w.journal(t, "start")
+	w.start(t, 0, 2)
+	calls := append(b.oneways, b.write())
+	w.wantAllOnce(t, calls)
+	if w.kind == stockActive {
+		return // it replays the calls since its last checkpoint, unless an operator has saved one
+	}
+	after := w.journal(t, "start")
+	for id, members := range before {
+		if len(after[id]) > len(members) {
+			t.Errorf("the next version has run %s again", id)
+		}
+	}
+}
+
+// underOneways calls change while each client makes one-way calls, and returns their replies.
+func (w *world) underOneways(change func()) []reply {
+	var (
+		senders sync.WaitGroup
+		done    atomic.Bool
+	)
+	sent := make([][]reply, len(w.clients))
+	for i, c := range w.clients {
+		senders.Go(func() {
+			for ; !done.Load(); time.Sleep(50 * time.Millisecond) {
+				sent[i] = append(sent[i], c.do("notify", nothing))
+			}
+		})
+	}
+	defer done.Store(true) // also if change ends the test
+	change()
+	done.Store(true)
+	senders.Wait()
+	return slices.Concat(sent...)
+}
+
+// wantAllOnce checks that all calls have succeeded, and have run once.  It waits for the one-way ones.
+func (w *world) wantAllOnce(t *testing.T, calls []reply) {
+	t.Helper()
+	for _, r := range calls {
+		r.want(t, succeeded)
+	}
+	eventually(t, "all calls have run", func() bool {
+		ended := w.journal(t, "end")
+		return !slices.ContainsFunc(calls, func(r reply) bool { return r.Outcome == succeeded && len(ended[r.ID]) == 0 })
+	})
+	w.wantOnce(t, calls...)
+}
