@@ -400,6 +400,7 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 		return wire.Message{}, c.fault(opSend, n > 0 || !c.exact, c.cause(ctx, err))
 	}
 	if !expectReply {
+		c.idle.sentOneway()
 		return wire.Message{}, nil
 	}
 	m, err := c.ReadMessage()
@@ -419,9 +420,9 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 	return m, nil
 }
 
-// answersPing reports whether an idle connection answers PING within pingTimeout.
+// answersPing reports whether an idle connection answers PING in time.
 func (c *clientConn) answersPing(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.idle.pingTimeout())
 	defer cancel()
 	c.seq++
 	return c.ping(ctx) == nil

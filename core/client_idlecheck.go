@@ -19,13 +19,26 @@ const (
 type idleState struct {
 	taken    wire.Instant // when it was made, or last left the idle pool
 	answered bool         // a reply has arrived since then
+	posted   wire.Instant // when the last oneway call was sent; zero if a reply has confirmed it
 }
 
 // newIdleState returns the state of a new connection.
 func newIdleState() idleState { return idleState{taken: wire.Now()} }
 
 // sawReply records that a reply has arrived.
-func (c *idleState) sawReply() { c.answered = true }
+func (c *idleState) sawReply() { c.answered, c.posted = true, 0 }
+
+// sentOneway records that a oneway call was sent.
+func (c *idleState) sentOneway() { c.posted = wire.Now() }
+
+// pingTimeout returns how long the answer to a PING may take.  It may be behind a backlog of oneway
+// calls.  Giving up the connection could lose those, and a server that drains accepts no other.
+func (c *idleState) pingTimeout() time.Duration {
+	if c.posted != 0 && wire.Now()-c.posted < wire.Instant(maxLinger) {
+		return maxLinger
+	}
+	return pingTimeout
+}
 
 // idleCheck detects pooled connections that a firewall may have dropped silently, so that the proxy
 // pings them before use.  It cannot ping during a call, because Python's servers answer PING only

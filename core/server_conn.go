@@ -34,7 +34,7 @@ type serverConn struct {
 	accepted       bool                                      // the handshake is done
 	native         bool                                      // the client claims to be a program of this project
 	handsBack      bool                                      // the client was offered to have calls handed back
-	backlogOnly    bool                                      // see backlogWait
+	backlog        *onewayBacklog                            // nil before the first oneway call; unused if multiplexed
 	called         bool                                      // the client has made a call; unused if multiplexed
 	streams        streamOwner                               // owner of the streams that the client reads
 	wantsMux       bool                                      // the connection is multiplexed
@@ -125,20 +125,6 @@ func (c *serverConn) recoverBug(ctx context.Context) {
 // first call is still served: many connect for a single call, and would not retry.
 func (c *serverConn) refuses() bool { return c.daemon.draining.Load() && (c.native || c.called) }
 
-// drainsOneway reports whether m is a oneway call that runs although the daemon is draining.  Its
-// sender would not learn of a refusal.
-func (c *serverConn) drainsOneway(m wire.Message) bool {
-	oneway := m.Flags&wire.FlagOneway != 0
-	if oneway && !c.native {
-		c.backlogOnly = true
-	}
-	return oneway
-}
-
-// backlogWait is how long a draining daemon waits for a stock client's next oneway call.  Such a
-// client hears no notice, so its connection ends as soon as all that it has sent is read.
-const backlogWait = 5 * time.Millisecond
-
 // wait blocks until there is something to read, under the idle timeout or the drain timeout.
 //
 // It does not race with Shutdown, which sets draining first and the read deadlines second: either
@@ -152,11 +138,7 @@ func (c *serverConn) wait() error {
 	}
 	if c.daemon.draining.Load() {
 		c.ReadBounded = true
-		deadline := c.drainDeadline()
-		if c.backlogOnly && !c.hasStreams() {
-			deadline = time.Now().Add(backlogWait)
-		}
-		if err := c.Socket.SetReadDeadline(deadline); err != nil {
+		if err := c.Socket.SetReadDeadline(c.drainDeadline()); err != nil {
 			return err
 		}
 	}

@@ -36,6 +36,7 @@ type servedCall struct {
 	number      uint64             // id in the reply cache, or 0
 	handshake   bool               // the context is that of ValidateHandshake
 	async       bool               // the call runs while the connection reads on
+	oneway      bool               // the call has no reply, so it runs even while the daemon drains
 	mayHandBack bool               // the client would rather have the call back than have it wait
 	abandoned   atomic.Bool        // watchCaller has seen the caller give up
 	cancel      context.CancelFunc // cancels Context if that is the call's own, or an item stream's
@@ -158,6 +159,12 @@ func CallInfoFrom(ctx context.Context) *CallInfo {
 		return &call.info
 	}
 	return nil
+}
+
+// isOneway implements corehook.IsOneway.
+func isOneway(ctx context.Context) bool {
+	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
+	return ok && call.oneway
 }
 
 // annotatedKey finds the context of a method, without making a CallInfo.

@@ -18,12 +18,13 @@ type directCall struct {
 	annotations   string   // the request's, in wire format; empty if it had only a deadline
 	number        uint64   // id in the reply cache, or 0
 	correlationID [16]byte // unset with lazyCorrelationID
-	timing        uint64   // bits 0-15: sequence number; 16: lazyCorrelationID; 17-63: deadline in ms since program start, or 0
+	timing        uint64   // bits 0-15: sequence number; 16: lazyCorrelationID; 17: onewayCall; 18-63: deadline in ms since program start, or 0
 }
 
 const (
 	lazyCorrelationID = 1 << 16 // a oneway call without a correlation id gets one on demand
-	callDeadline      = 17      // first bit of the deadline
+	onewayCall        = 1 << 17
+	callDeadline      = 18 // first bit of the deadline
 )
 
 // bounded reports whether the call has a deadline.
@@ -51,6 +52,7 @@ func (c *directCall) served() *servedCall {
 		}
 		s := &servedCall{Context: c.conn.ctx, conn: c.conn, answered: known == &endedCall, info: CallInfo{Object: c.method.object, Method: c.method.Name,
 			Peer: c.conn.peer, TLS: c.conn.tls, Principal: c.conn.principal, Serializer: "msgpack", Sequence: uint16(c.timing), CorrelationID: c.correlationID, Native: c.conn.native}}
+		s.oneway = c.timing&onewayCall != 0
 		s.setAnnotations(wire.AnnotationMap(c.annotations))
 		if c.bounded() {
 			s.deadline = c.deadline()
@@ -142,6 +144,9 @@ func (dp *dispatcher) nextCall(m *wire.Message, method *method) *directCall {
 	call := &dp.calls[0]
 	dp.calls = dp.calls[1:]
 	call.conn, call.method, call.timing = dp.conn, method, uint64(m.Seq)
+	if m.Flags&wire.FlagOneway != 0 {
+		call.timing |= onewayCall
+	}
 	switch {
 	case m.Flags&wire.FlagCorrelationID != 0:
 		call.correlationID = m.CorrelationID

@@ -65,7 +65,7 @@ func (dp *dispatcher) answerAll() {
 		if alone && !dp.conn.daemon.draining.Load() {
 			dp.conn.In.Poll() // the next call may come soon, and nobody else waits
 		}
-		if dp.conn.In.Buffered() == 0 && dp.conn.wait() != nil || !dp.answerNext() {
+		if dp.conn.In.Buffered() == 0 && dp.conn.awaitPlain() != nil || !dp.answerNext() {
 			return
 		}
 		dp.conn.In.Calls++
@@ -80,6 +80,9 @@ func (dp *dispatcher) answerAll() {
 // must be closed.
 func (dp *dispatcher) answerNext() (goesOn bool) {
 	m, err := dp.conn.ReadStarted()
+	if m.Flags&wire.FlagOneway != 0 && dp.conn.backlog == nil {
+		dp.conn.backlog = new(onewayBacklog)
+	}
 	switch {
 	case err == nil && dp.conn.undecided != nil && dp.openForwarderLate(m):
 		goesOn = true

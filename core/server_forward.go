@@ -356,7 +356,7 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 	call.observation = dp.observe(m.Size)
 	defer func() { call.observation.report(len(dp.out)) }()
 	defer call.end()
-	if dp.conn.refuses() && !dp.conn.drainsOneway(m) {
+	if dp.conn.refuses() && !call.oneway {
 		dp.replyError(call, m, s, python.ConnectionClosedError.New(errcode.ReasonDraining), notExecuted)
 		return false
 	}

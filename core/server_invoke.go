@@ -15,7 +15,7 @@ import (
 
 // newCall makes the context of a method.
 func (dp *dispatcher) newCall(ctx context.Context, m wire.Message, s python.Serializer) *servedCall {
-	call := &servedCall{Context: ctx, conn: dp.conn, info: CallInfo{
+	call := &servedCall{Context: ctx, conn: dp.conn, oneway: m.Flags&wire.FlagOneway != 0, info: CallInfo{
 		Peer:          dp.conn.peer,
 		TLS:           dp.conn.tls,
 		Principal:     dp.conn.principal,
@@ -65,7 +65,7 @@ func (dp *dispatcher) answer(ctx context.Context, r *incoming) bool {
 
 // invoke runs the method of a request and appends the reply to dp.out.
 func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializer) bool {
-	if dp.conn.refuses() && !dp.conn.drainsOneway(m) && !dp.continuesStream(m, s) {
+	if dp.conn.refuses() && !call.oneway && !dp.continuesStream(m, s) {
 		dp.replyError(call, m, s, python.ConnectionClosedError.New("server is shutting down"), notExecuted)
 		return dp.conn.wantsMux && dp.conn.hasStreams()
 	}

@@ -196,7 +196,7 @@ func (c *call) begin(ctx context.Context, now int64) error {
 	p := c.p
 	c.begun = now
 	if c.deadline, c.bounded = ctx.Deadline(); !c.bounded && p.opts.CallTimeout > 0 {
-		c.deadline = p.epoch.Add(time.Duration(now) + p.opts.CallTimeout)
+		c.deadline = p.epoch.Add(time.Duration(now) + c.defaultTimeout())
 	}
 	p.budget.deposit()
 	if p.view.Load() != nil {
@@ -222,6 +222,14 @@ func (c *call) begin(ctx context.Context, now int64) error {
 		return core.ErrClosed
 	}
 	return c.fail(err)
+}
+
+// defaultTimeout is that of a call whose context has no deadline.
+func (c *call) defaultTimeout() time.Duration {
+	if r := c.req.forwarded; r != nil && r.IsOneway() {
+		return c.req.session.router.onewayTimeout
+	}
+	return c.p.opts.CallTimeout
 }
 
 // attempt sends the request to r.  If that ends the call, done is true and err is its result.
@@ -575,7 +583,7 @@ func (c *call) expiredTimeout(err error) time.Duration {
 		return 0
 	}
 	if !c.bounded {
-		return c.p.opts.CallTimeout
+		return c.defaultTimeout()
 	}
 	began := c.p.epoch.Add(time.Duration(c.begun))
 	return short(c.deadline.Sub(began))

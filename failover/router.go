@@ -26,11 +26,13 @@ import (
 // it gets a ConnectionClosedError, as from a server that died.
 //
 // A call that reaches no member fails after [Options].CallTimeout, five seconds by default.
+// The default for a one-way call is a minute, since its sender would not learn of the loss.
 // AttemptTimeout does not apply, so a method may run for any time.  The other options mean the same
 // as for a Proxy.
 type Router struct {
-	resolver Resolver
-	opts     Options
+	resolver      Resolver
+	opts          Options
+	onewayTimeout time.Duration // replaces CallTimeout for one-way calls
 
 	mu     sync.Mutex // guards what follows
 	groups map[string]*routed
@@ -45,13 +47,14 @@ type routed struct {
 
 // NewRouter returns a router to the groups that r knows.
 func NewRouter(r Resolver, opts Options) *Router {
+	onewayTimeout := opts.CallTimeout
 	if opts.CallTimeout <= 0 {
-		opts.CallTimeout = 5 * time.Second
+		opts.CallTimeout, onewayTimeout = 5*time.Second, time.Minute
 	}
 	if opts.Subset == 0 {
 		opts.Subset = -1 // the router acts for many clients, which should spread over all members
 	}
-	return &Router{resolver: r, opts: opts, groups: make(map[string]*routed), idle: make(map[string]*history)}
+	return &Router{resolver: r, opts: opts, onewayTimeout: onewayTimeout, groups: make(map[string]*routed), idle: make(map[string]*history)}
 }
 
 // Forward connects a client to a member of the group that it calls.

@@ -18,6 +18,9 @@ var IsPlain func(proxy any) bool
 // IsConnected reports whether a *core.Proxy has a connection open.
 var IsConnected func(proxy any) bool
 
+// IsOneway reports whether ctx is that of a method whose caller gets no reply.
+var IsOneway func(ctx context.Context) bool
+
 // OwnsStream reports whether a *core.Forwarded is about an item stream that began at a *core.Proxy.
 var OwnsStream func(proxy, request any) bool
 
