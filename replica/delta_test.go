@@ -210,7 +210,6 @@ func TestEarlierReleaseGetsWholeStates(t *testing.T) {
 		time.Sleep(vacancyTimeout)
 		c.visit(a, 1)
 		c.wantSmallWrite("when nobody has come")
-		defer a.drain(t.Context())()
 		if err := a.leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -243,7 +242,7 @@ func TestRollCallWaitsForHandover(t *testing.T) {
 		c.visit(a, 1)
 		life, crash := context.WithCancel(t.Context())
 		defer crash()
-		defer a.drain(life)()
+		defer a.engine.(*primary).sendHeartbeats(life)()
 		c.start("b")
 		c.start("c")
 		c.list("b", "c")

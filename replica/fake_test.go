@@ -265,6 +265,21 @@ func (w *world) serve(b *bank, run func(*state) engine) *site {
 	return &site{e, b, front(servant, e), stop}
 }
 
+// leave retires a replica that has no calls.
+func (s *site) leave(ctx context.Context) error { return s.retire(ctx, func() {}) }
+
+// post makes a one-way call, and returns what its sender would not learn.
+func (s *site) post(ctx context.Context, method string, args ...any) error {
+	p := &pending{done: make(chan struct{}), oneway: true}
+	p.method, p.serializer = method, python.Msgpack{}.ID()
+	p.args, _ = python.Msgpack{}.AppendValue(nil, args)
+	number, end := new(failover.Numbers).Next()
+	p.end = end
+	p.setNumber(number)
+	_, err := s.change(ctx, p)
+	return err
+}
+
 // call calls a method as a daemon does.
 func (s *site) call(ctx context.Context, method string, args ...any) (any, error) {
 	i := slices.IndexFunc(s.front.Methods, func(m expose.Method) bool { return m.Name == method })

@@ -59,6 +59,7 @@ type member struct {
 
 	joined        atomic.Uint64 // number of this replica's join; zero before it
 	noOffersUntil atomic.Int64  // in nanoseconds since 1970
+	hasLeft       atomic.Bool   // it offers no snapshots any more
 	lacksMethod   atomic.Bool   // the replica cannot apply the next event
 
 	writing sync.Mutex            // guards what follows
@@ -73,13 +74,16 @@ type member struct {
 // rwLock is a sync.RWMutex whose readers give up with their contexts.
 type rwLock struct{ readers *semaphore.Weighted }
 
-func (l rwLock) Lock()                           { _ = l.readers.Acquire(context.Background(), math.MaxInt32) }
-func (l rwLock) Unlock()                         { l.readers.Release(math.MaxInt32) }
-func (l rwLock) RLock(ctx context.Context) error { return l.readers.Acquire(ctx, 1) }
-func (l rwLock) RUnlock()                        { l.readers.Release(1) }
+func newRWLock() rwLock { return rwLock{semaphore.NewWeighted(math.MaxInt32)} }
+
+func (l rwLock) Lock()                                { _ = l.LockWithin(context.Background()) }
+func (l rwLock) LockWithin(ctx context.Context) error { return l.readers.Acquire(ctx, math.MaxInt32) }
+func (l rwLock) Unlock()                              { l.readers.Release(math.MaxInt32) }
+func (l rwLock) RLock(ctx context.Context) error      { return l.readers.Acquire(ctx, 1) }
+func (l rwLock) RUnlock()                             { l.readers.Release(1) }
 
 func newMember(s *state, c config) *member {
-	m := &member{config: c, object: rwLock{semaphore.NewWeighted(math.MaxInt32)}, state: s, written: make(map[uint64][]*pending)}
+	m := &member{config: c, object: newRWLock(), state: s, written: make(map[uint64][]*pending)}
 	rand.Read(m.id[:])
 	m.batches.Store(firstBatch)
 	m.gate = newGate(s, m.isLogged)
@@ -110,12 +114,10 @@ func (m *member) join(ctx context.Context) error {
 	return err
 }
 
-// drain does nothing: the other replicas run this one's calls anyway.
-func (m *member) drain(context.Context) (done func()) { return func() {} }
-
-// leave has a snapshot saved for the replica's successor, and tells the others that they need not
-// wait for its votes.
-func (m *member) leave(ctx context.Context) error {
+// retire implements engine.  It has a snapshot saved for the replica's successor, and tells the others
+// that they need not wait for its votes.
+func (m *member) retire(ctx context.Context, finish func()) error {
+	finish()
 	// In an outage the replica gives up soon.  Otherwise it waits for a slow call, as Serve must anyway.
 	asking, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -126,11 +128,13 @@ func (m *member) leave(ctx context.Context) error {
 		return err
 	}
 	m.object.RUnlock()
-	ctx, cancel = context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
-	if err := m.requestSnapshot(ctx); err != nil {
+
+	if err := m.finalSnapshot(ctx); err != nil {
 		m.logger.Warn("no fresh snapshot for the next replica", slog.Any("error", err))
 	}
+	m.hasLeft.Store(true)
+	ctx, cancel = context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
 	return m.log.append(ctx, 0, appendMember(kindLeave, m.id))
 }
 

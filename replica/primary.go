@@ -27,7 +27,11 @@ type primary struct {
 	saveEvery time.Duration // zero: after each change
 	// isChosen reports whether the name server directs callers to this replica.
 	isChosen func(context.Context) (bool, error)
-	rollCall rollCall
+	// patienceWith returns how long the replica with a URI gets to answer a request for the role.
+	patienceWith  func(ctx context.Context, holder string) time.Duration
+	finishTimeout time.Duration // for the accepted calls, after such a request
+	rollCall      rollCall
+	uri           atomic.Pointer[python.URI] // nil until the replica has joined its group
 
 	id          memberID
 	gate        *gate
@@ -36,8 +40,13 @@ type primary struct {
 	progress
 	observed observed
 	unfit    chan error // size 1; stops a replica that cannot restore the state, so that another takes over
-	draining atomic.Bool
+	stopping atomic.Bool
 	restored atomic.Uint64 // the last epoch in which this replica has loaded the saved state
+
+	accepted  rwLock       // read-locked by each write until its end, and write-locked by a handover
+	oneways   atomic.Int64 // one-way calls among those writes
+	request   roleRequest
+	lastHeard atomic.Uint64 // number of the last request or heartbeat; zero once that is purged
 
 	allReadDeltas atomic.Bool   // the last verdict of rollCall
 	wantsWhole    chan struct{} // size 1; has a token after a negative verdict
@@ -48,6 +57,9 @@ type primary struct {
 	dirty bool   // there are unsaved changes
 	bytes int    // bytes written since the last purge
 
+	released   uint64 // number of the claim by which it has last released the role
+	releasedAt time.Time
+
 	unbatchedUntil time.Time
 	unsaved        []acknowledged // with saveEvery, the calls since the last save
 }
@@ -55,17 +67,20 @@ type primary struct {
 // observed is what a replica has read in the log.
 type observed struct {
 	sync.Mutex
-	epoch   uint64 // number of the last claim
-	claimed uint64 // number at which this replica has last tried to append one
-	state   latestState
-	parts   []byte // the parts of the next state so far
-	unread  uint64 // number of the next event
+	epoch     uint64   // number of the last claim
+	holder    memberID // the replica that made it
+	holderURI string   // empty if it is unknown
+	state     latestState
+	parts     []byte // the parts of the next state so far
+	unread    uint64 // number of the next event
 }
 
 func newPrimary(s *state, c config) *primary {
 	p := &primary{config: c, state: s, unfit: make(chan error, 1), lock: make(chan struct{}, 1)}
 	rand.Read(p.id[:])
 	s.tracksReplies = true
+	p.accepted, p.finishTimeout = newRWLock(), defaultShutdownTimeout
+	p.patienceWith = func(context.Context, string) time.Duration { return drainSilence }
 	p.rollCall = rollCall{topic: c.snapshots, logger: c.logger, registered: make(chan python.URI, 1)}
 	p.wantsWhole = make(chan struct{}, 1)
 	p.gate = newGate(s, p.isLogged)
@@ -76,7 +91,7 @@ func newPrimary(s *state, c config) *primary {
 }
 
 func (p *primary) start(ctx context.Context) (wait func() error) {
-	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followRollCall)
+	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followRollCall, p.followHandovers)
 }
 
 // join waits until the replica has read the log.  It fails if the replica could not take over.
@@ -93,28 +108,6 @@ func (p *primary) join(ctx context.Context) error {
 		return err
 	}
 	return p.state.check(state)
-}
-
-// leave saves any unsaved changes.  It also sees to it that the log ends with a whole state, since
-// an earlier release may be about to replace this replica.
-func (p *primary) leave(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-	defer cancel()
-	if err := p.enter(ctx); err != nil {
-		return err
-	}
-	defer p.exit()
-	if p.isActive() && p.endsWithDelta() {
-		p.dirty = true
-	}
-	if err := p.save(ctx); err != nil {
-		return err
-	}
-	// The primary writes a whole state when it sees that a standby has left the group.
-	if err := p.awaitWhole(ctx); err != nil {
-		p.logger.Warn("the log ends with a state that releases up to 0.4 cannot read", slog.Any("error", err))
-	}
-	return nil
 }
 
 func (p *primary) enter(ctx context.Context) error {
@@ -167,12 +160,16 @@ func (p *primary) observe(number uint64, data []byte) error {
 		p.logger.Warn("ignoring an event that no replica wrote", slog.Uint64("event", number))
 	case kind[0] == kindClaim:
 		p.observed.epoch, p.observed.parts = number, nil
+		p.observed.holder = readMember(r)
+		p.observed.holderURI = string(r.Rest())
 	case kind[0] == kindState:
 		epoch, place, parts := r.Uint(), r.Uint(), r.Uint()
 		if r.Err() != nil {
 			return r.Err()
 		}
-		p.observed.epoch = epoch // the claim may have been purged
+		if epoch != p.observed.epoch { // the claim was purged
+			p.observed.epoch, p.observed.holder, p.observed.holderURI = epoch, somebody, ""
+		}
 		if place == 0 {
 			p.observed.parts = nil
 		}
@@ -191,74 +188,6 @@ func (p *primary) isActive() bool {
 	p.observed.Lock()
 	defer p.observed.Unlock()
 	return p.epoch != 0 && p.epoch == p.observed.epoch
-}
-
-// takeOver makes the replica the active one, unless it is already or the name server has chosen
-// another.
-func (p *primary) takeOver(ctx context.Context) error {
-	for !p.isActive() {
-		if p.dirty {
-			p.logger.Error("another replica has taken over, and acknowledged changes are lost")
-		}
-		p.epoch, p.dirty, p.unsaved = 0, false, nil
-		chosen, err := p.isChosen(ctx)
-		if err == nil && chosen {
-			err = p.awaitPredecessor(ctx)
-		}
-		switch {
-		case err != nil:
-			return python.ConnectionClosedError.New("the primary is unknown: %v", err)
-		case !chosen, p.draining.Load() && !p.isClaimant():
-			return errStandby
-		}
-		_, last, err := p.log.bounds(ctx)
-		if err == nil {
-			err = p.waitApplied(ctx, last)
-		}
-		if err != nil {
-			return err
-		}
-		p.observed.Lock()
-		p.observed.claimed = last + 1
-		p.observed.Unlock()
-		claim := appendMember(kindClaim, p.id)
-		if err := p.log.append(ctx, last+1, claim); err == errConflict {
-			continue
-		} else if err != nil {
-			return appendError{err}
-		}
-		if err := p.observe(last+1, claim); err != nil {
-			return err
-		}
-		p.epoch = last + 1
-		if err := p.loadState(ctx); err != nil {
-			return err
-		}
-		p.restored.Store(p.epoch)
-		p.logger.Info("this replica is now active", slog.Uint64("epoch", p.epoch))
-	}
-	return nil
-}
-
-// loadState restores the saved state after a takeover.  A replica that cannot do so stops.
-func (p *primary) loadState(ctx context.Context) error {
-	state, err := p.savedState()
-	if err == nil && state == nil { // save the initial state, to roll back to if the next cannot be saved
-		p.dirty = true
-		return p.save(ctx)
-	}
-	if err == nil {
-		err = p.state.restore(state)
-	}
-	if err == nil {
-		return nil
-	}
-	p.epoch = 0
-	select {
-	case p.unfit <- err:
-	default:
-	}
-	return errStopping
 }
 
 // work runs the calls in the queue, and saves the state.
@@ -298,6 +227,15 @@ func (p *primary) work(ctx context.Context) error {
 }
 
 func (p *primary) change(ctx context.Context, c *pending) (outcome, error) {
+	if err := p.accepted.RLock(ctx); err != nil {
+		c.turnAway(err)
+		return c.outcome, c.err
+	}
+	defer p.accepted.RUnlock()
+	if c.oneway {
+		p.oneways.Add(1)
+		defer p.oneways.Add(-1)
+	}
 	return p.gate.submit(ctx, &p.queue, c)
 }
 

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -11,27 +12,95 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// Handover.  A primary that stops gracefully leaves its group first, so that new calls go to its
-// successor.  While it finishes the calls that it has, it sends heartbeats, and the successor waits
-// before it takes over.  Safety does not depend on that: the successor's claim fences as ever.
+// Handover.  The replica with the latest claim holds the role of the primary.  It gives the role up
+// when it stops, and when another replica requests it (primary_takeover.go), whatever the reason is:
+// a drain, a failed health check, or a removal from the group.
 //
-// The heartbeats are in the topic of the snapshots, of which primary mode has none.  In the log
-// they would disturb the conditional appends.
+// The holder finishes the calls that it has accepted, saves the state, and releases the role by a
+// claim in the name of nobody.  Meanwhile it sends heartbeats, so that the successor can tell it from
+// a dead one.  Safety does not depend on any of that: the successor's claim fences as ever.
+//
+// Requests and heartbeats are in the topic of the snapshots, of which primary mode has none.  In the
+// log they would disturb the conditional appends.
 
 const (
 	drainHeartbeat = 500 * time.Millisecond
 	drainSilence   = 3 * time.Second // after which the successor takes a draining primary for dead
 )
 
-// To a reader of snapshots, both look like a part of one whose beginning was purged.
+// To a reader of snapshots, these look like a part of one whose beginning was purged.  Successors of
+// release 0.4 go by the first two alone.
 var (
 	eventDraining = varint.AppendUint(nil, 0, 1, 0)
 	eventDrained  = varint.AppendUint(nil, 0, 2, 0)
+	requestPrefix = varint.AppendUint(nil, 0, 4, 0) // followed by the epoch that should end
 )
 
-// drain makes a successor wait until done is called.
-func (p *primary) drain(ctx context.Context) (done func()) {
-	if p.draining.Store(true); !p.isClaimant() {
+var (
+	nobody   = memberID{}  // its claim leaves the role vacant
+	somebody = memberID{1} // stands for a holder whose claim was purged
+)
+
+var errCallStillRuns = errors.New("a call still runs, and will run again at the next primary if its caller waits")
+
+// retire implements engine.
+func (p *primary) retire(ctx context.Context, finish func()) error {
+	p.stopping.Store(true)
+	if err := p.handOver(ctx, finish); err != nil {
+		return err
+	}
+	// An earlier release may be about to replace this replica.  The primary writes a whole state when
+	// it sees that a standby has left the group.
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	if err := p.awaitWhole(ctx); err != nil {
+		p.logger.Warn("the log ends with a state that releases up to 0.4 cannot read", slog.Any("error", err))
+	}
+	return nil
+}
+
+// handOver gives up the role, if this replica has it.  finish waits for the accepted calls.
+func (p *primary) handOver(ctx context.Context, finish func()) error {
+	defer p.sendHeartbeats(ctx)()
+	finish()
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	if p.enter(ctx) != nil {
+		return errCallStillRuns
+	}
+	defer p.exit()
+	return p.release(ctx)
+}
+
+// release saves the state whole, as all releases can read it, and leaves the role vacant.
+func (p *primary) release(ctx context.Context) error {
+	if p.isActive() && p.endsWithDelta() {
+		p.dirty = true
+	}
+	if err := p.saveAs(ctx, false); err != nil {
+		return err
+	}
+	p.observed.Lock()
+	next, isHolder := p.observed.unread, p.observed.holder == p.id
+	p.observed.Unlock()
+	if !isHolder {
+		return nil
+	}
+	p.epoch = 0 // even if the outcome of the append is unknown, the next call needs a new claim
+	p.released, p.releasedAt = next, time.Now()
+	vacancy := appendMember(kindClaim, nobody)
+	if err := p.log.append(ctx, next, vacancy); err == errConflict {
+		return nil // the successor has not waited
+	} else if err != nil {
+		return err
+	}
+	p.logger.Info("this replica has handed over")
+	return p.observe(next, vacancy)
+}
+
+// sendHeartbeats makes a successor wait until stop is called, or this replica has lost the role.
+func (p *primary) sendHeartbeats(ctx context.Context) (stop func()) {
+	if p.heldEpoch() == 0 {
 		return func() {}
 	}
 	send := func(event []byte) {
@@ -42,46 +111,67 @@ func (p *primary) drain(ctx context.Context) (done func()) {
 		}
 	}
 	send(eventDraining)
-	draining, stop := context.WithCancel(ctx)
+	draining, cancel := context.WithCancel(ctx)
 	var beating sync.WaitGroup
 	beating.Go(func() {
-		for deadline.Sleep(draining, drainHeartbeat) {
+		for deadline.Sleep(draining, drainHeartbeat) && p.heldEpoch() != 0 {
 			send(eventDraining)
 		}
 		send(eventDrained)
 	})
 	return func() {
-		stop()
+		cancel()
 		beating.Wait()
 	}
 }
 
-// isClaimant reports whether this replica has the latest claim, or is about to append it.
-func (p *primary) isClaimant() bool {
+// heldEpoch returns the number of the latest claim if that is this replica's, and otherwise zero.
+func (p *primary) heldEpoch() uint64 {
 	p.observed.Lock()
 	defer p.observed.Unlock()
-	return p.observed.claimed != 0 && p.observed.claimed >= p.observed.epoch
+	if p.observed.holder != p.id {
+		return 0
+	}
+	return p.observed.epoch
 }
 
-// awaitPredecessor waits while another primary drains.
-func (p *primary) awaitPredecessor(ctx context.Context) error {
-	first, last, err := p.snapshots.bounds(ctx)
-	if err != nil || first > last || p.draining.Load() {
-		return err
-	}
-	waiting, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silence := time.AfterFunc(drainSilence, cancel)
-	defer silence.Stop()
-	heard := false
-	_ = scan(waiting, p.snapshots, last, func(e event) bool { // fails after the silence
-		last = e.number
-		silence.Reset(drainSilence)
-		heard = bytes.Equal(e.data, eventDraining) || bytes.Equal(e.data, eventDrained)
-		return bytes.Equal(e.data, eventDraining)
+// followHandovers answers the requests for the role, and notes the heartbeats of its holder.
+func (p *primary) followHandovers(ctx context.Context) error {
+	return scan(ctx, p.snapshots, 1, func(e event) bool {
+		body, isRequest := bytes.CutPrefix(e.data, requestPrefix)
+		switch {
+		case bytes.Equal(e.data, eventDraining):
+			p.request.hear(time.Now())
+		case bytes.Equal(e.data, eventDrained):
+			p.request.hear(time.Time{})
+		case !isRequest:
+			return true
+		case newReader(body).Uint() == p.heldEpoch():
+			p.answerRequest(ctx)
+		}
+		p.lastHeard.Store(e.number)
+		return true
 	})
-	if heard {
-		_ = p.snapshots.purge(ctx, last+1) // or else the next successor does
+}
+
+// answerRequest hands over while the replica goes on serving.  New writes wait until then, so that
+// they cannot put it off.
+func (p *primary) answerRequest(ctx context.Context) {
+	reopen := func() {}
+	err := p.handOver(ctx, func() {
+		ctx, cancel := context.WithTimeout(ctx, p.finishTimeout)
+		defer cancel()
+		if p.accepted.LockWithin(ctx) == nil {
+			reopen = p.accepted.Unlock
+		}
+	})
+	reopen()
+	if err == nil || ctx.Err() != nil {
+		return
 	}
-	return context.Cause(ctx)
+	p.logger.Warn("the handover has failed", slog.Any("error", err))
+	// Heartbeats for further requests would keep the successor waiting for a call that hangs.
+	if p.enter(ctx) == nil {
+		p.exit()
+	}
 }

@@ -10,33 +10,127 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-func TestSuccessorWaitsForDrain(t *testing.T) {
+func TestPrimaryFinishesItsCallsAtEachLossOfRole(t *testing.T) {
 	t.Parallel()
-	for _, crashes := range []bool{false, true} {
+	for _, stops := range []bool{false, true} {
+		for _, saveEvery := range []time.Duration{0, time.Hour} {
+			synctest.Test(t, func(t *testing.T) {
+				p := newPair(t, saveEvery)
+				var calls, retiring sync.WaitGroup
+				defer retiring.Wait()
+				for range 2 {
+					calls.Go(func() { p.a.deposit(t, "slow", 4000) })
+				}
+				time.Sleep(time.Second)
+				if stops {
+					retiring.Go(func() { p.a.retire(t.Context(), calls.Wait) })
+				}
+				p.chosen = "b"
+				began := time.Now()
+				if got, calls := p.b.accounts(t); got["slow"] != 8000 || calls != 2 {
+					t.Errorf("got %v after %d calls", got, calls)
+				}
+				if took := time.Since(began); took > 7*time.Second+drainHeartbeat {
+					t.Errorf("the successor has waited for %v, although the calls took 7 s", took)
+				}
+			})
+		}
+	}
+}
+
+// The clients of a standby may not have heard of the change, or may never do so.
+func TestStandbyLosesNoOnewayCalls(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, 0)
+		var calls sync.WaitGroup
+		for range 200 {
+			calls.Go(func() { p.a.deposit(t, "slow", 10) })
+			calls.Go(func() {
+				if err := p.b.post(t.Context(), "deposit", "slow", 10); err != nil {
+					t.Error(err)
+				}
+			})
+			time.Sleep(30 * time.Millisecond)
+		}
+		calls.Wait()
+		if got, calls := p.a.accounts(t); got["slow"] != 4000 || calls != 400 {
+			t.Errorf("got %v after %d calls", got, calls)
+		}
+	})
+}
+
+func TestBacklogOutlastsHandover(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, 0)
+		var calls sync.WaitGroup
+		for range 40 {
+			calls.Go(func() { p.a.post(t.Context(), "deposit", "slow", 1000) })
+		}
+		time.Sleep(time.Second)
+		p.chosen = "b"
+		if _, calls := p.b.accounts(t); calls == 40 {
+			t.Error("the successor has waited beyond the timeout")
+		}
+		calls.Wait()
+		if got, calls := p.b.accounts(t); got["slow"] != 40_000 || calls != 40 {
+			t.Errorf("got %v after %d calls", got, calls)
+		}
+	})
+}
+
+// Each call gives up before the holder's silence is long enough.
+func TestHolderThatHangsOrHasDiedIsReplaced(t *testing.T) {
+	t.Parallel()
+	for _, hangs := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newPair(t, 0)
-			var calls sync.WaitGroup
-			defer calls.Wait()
-			for range 2 {
-				calls.Go(func() { p.a.deposit(t, "slow", 4000) })
+			p.a.deposit(t, "joe", 10)
+			if hangs {
+				go p.a.call(t.Context(), "deposit", "slow", 600_000)
+			} else {
+				p.a.stop()
 			}
 			time.Sleep(time.Second)
-			life, crash := context.WithCancel(t.Context())
-			defer crash()
-			done := p.a.drain(life)
+			if err := p.b.post(t.Context(), "deposit", "joe", 1); !errors.Is(err, errStandby) {
+				t.Errorf("a replica that is not chosen: got %v, want that it fences nobody", err)
+			}
 			p.chosen = "b"
-			go func() {
-				if calls.Wait(); crashes {
-					crash()
+			eventually := within(t, 20*time.Second)
+			for {
+				got, err := p.b.call(within(t, 200*time.Millisecond), "balance", "joe")
+				if got == 10 {
+					break
 				}
-				done()
-			}()
-			if got, calls := p.b.accounts(t); got["slow"] != 8000 || calls != 2 {
-				t.Errorf("got %v after %d calls", got, calls)
+				if eventually.Err() != nil {
+					t.Fatalf("got %v, %v", got, err)
+				}
 			}
 		})
+	}
+}
+
+func TestPatienceWithHolder(t *testing.T) {
+	t.Parallel()
+	own := naming.MemberHealth{URI: "own", Alive: true}
+	alive := naming.MemberHealth{URI: "alive", Alive: true}
+	dead := naming.MemberHealth{URI: "dead", Reason: "connection refused"}
+	drained := naming.MemberHealth{URI: "drained", Reason: "drained by an operator"}
+	unready := naming.MemberHealth{URI: "unready", Reason: "unready: no database"}
+	all := []naming.MemberHealth{own, alive, dead, drained, unready}
+	for holder, want := range map[string]time.Duration{
+		"own": 0, "dead": 0, "gone": unlistedSilence, "alive": drainSilence, "drained": drainSilence, "unready": drainSilence, "": drainSilence,
+	} {
+		if got := patienceAmong(all, "own", holder); got != want {
+			t.Errorf("holder %q: got %v, want %v", holder, got, want)
+		}
+	}
+	if got := patienceAmong(all[:3], "own", ""); got != 0 {
+		t.Errorf("unknown holder after a crash: got %v, want no wait", got)
 	}
 }
 

@@ -11,11 +11,14 @@ import (
 // save appends the state to the log, if it has changed.  The error is errStandby if another replica
 // has taken over.  An unsavable state is rolled back.  After other errors the replica must take over
 // again, which does the same.
-func (p *primary) save(ctx context.Context) error {
+func (p *primary) save(ctx context.Context) error { return p.saveAs(ctx, p.mayWriteDeltas()) }
+
+// saveAs is save that writes a whole state unless mayBeDelta is set.
+func (p *primary) saveAs(ctx context.Context, mayBeDelta bool) error {
 	if !p.dirty {
 		return nil
 	}
-	encoded, err := p.encodeState()
+	encoded, err := p.encodeState(mayBeDelta)
 	if err != nil && len(p.unsaved) > 0 {
 		encoded, err = p.rerunSavable()
 	}
@@ -45,18 +48,18 @@ func (p *primary) isPurgeDue() bool { return p.bytes >= p.marks.bytes }
 
 // encodeState returns a delta if it can, and otherwise the whole state.  The log can only be purged
 // up to a whole state.
-func (p *primary) encodeState() ([]byte, error) {
+func (p *primary) encodeState(mayBeDelta bool) ([]byte, error) {
 	m, err := p.state.image()
 	if err != nil {
 		return nil, err
 	}
-	if p.mayWriteDeltas() && !p.isPurgeDue() && m.isDeltaSmaller(p.state.newReplies) {
+	if mayBeDelta && !p.isPurgeDue() && m.isDeltaSmaller(p.state.newReplies) {
 		return m.encodeDelta(p.state.newReplies), nil
 	}
 	return m.encode(), nil
 }
 
-func (p *primary) mayWriteDeltas() bool { return p.allReadDeltas.Load() && !p.draining.Load() }
+func (p *primary) mayWriteDeltas() bool { return p.allReadDeltas.Load() && !p.stopping.Load() }
 
 // appendState appends an encoded state in parts, and returns the number of the first.
 func (p *primary) appendState(ctx context.Context, encoded []byte) (first uint64, err error) {

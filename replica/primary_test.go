@@ -88,6 +88,7 @@ func TestReplacedReplicaIsFenced(t *testing.T) {
 		}
 		resume := log.pause()
 		p.chosen = "b"
+		p.b.engine.(*primary).patienceWith = func(context.Context, string) time.Duration { return 0 } // a is listed as dead
 		if _, err := p.b.call(t.Context(), "deposit", "irmen", 1); err != nil {
 			t.Fatal(err)
 		}

@@ -14,9 +14,10 @@ import (
 // pending is a call whose caller waits at this replica.
 type pending struct {
 	call
-	end   func()        // releases an idempotency key that was made here; nil if the caller sent one
-	taken atomic.Bool   // claimed by the queue's reader, or by the caller who canceled it
-	done  chan struct{} // closed when there is a result
+	oneway bool          // nobody would learn of a refusal
+	end    func()        // releases an idempotency key that was made here; nil if the caller sent one
+	taken  atomic.Bool   // claimed by the queue's reader, or by the caller who canceled it
+	done   chan struct{} // closed when there is a result
 	outcome
 	err error // in place of an outcome
 

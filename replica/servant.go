@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
 // engine runs calls on all replicas, or on one.
@@ -21,11 +22,11 @@ type engine interface {
 	start(ctx context.Context) (wait func() error)
 	// ended is closed when the replica has stopped.
 	ended() <-chan struct{}
-	// join returns when the replica has caught up, and leave when the others no longer need it.
+	// join returns when the replica has caught up.
 	join(ctx context.Context) error
-	leave(ctx context.Context) error
-	// drain announces that the replica finishes its calls, until done is called.
-	drain(ctx context.Context) (done func())
+	// retire hands over before the replica stops.  It calls finish, which returns when the accepted
+	// calls have ended and no others can come.  Then it saves the state, and releases the replica's role.
+	retire(ctx context.Context, finish func()) error
 	// change runs a call that changes the object.
 	change(ctx context.Context, p *pending) (outcome, error)
 	// read calls f, which is a read-only method or an attribute.
@@ -115,7 +116,7 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, m *expose.
 	method := m.Name
 	info := core.CallInfoFrom(ctx)
 	p := &pending{done: make(chan struct{})}
-	p.method, p.from = method, clientOf(info)
+	p.method, p.from, p.oneway = method, clientOf(info), corehook.IsOneway(ctx)
 	format := formatOf(info)
 	p.serializer = format.ID()
 	var err error

@@ -6,17 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -52,10 +47,11 @@ type Options struct {
 }
 
 const (
-	defaultSnapshotCalls = 100_000
-	snapshotBytes        = 64 << 20
-	leaveTimeout         = 3 * time.Second
-	keepaliveTimeout     = 300 * time.Millisecond // detects a hung node; another one is the leader by then
+	defaultSnapshotCalls   = 100_000
+	snapshotBytes          = 64 << 20
+	defaultShutdownTimeout = 10 * time.Second // as in package naming
+	leaveTimeout           = 3 * time.Second
+	keepaliveTimeout       = 300 * time.Millisecond // detects a hung node; another one is the leader by then
 )
 
 // Serve serves a replica of the named object until ctx ends.  All replicas of the name must start
@@ -113,6 +109,9 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		defer ns.Close()
 		p := newPrimary(state, c)
 		p.saveEvery = opts.SaveEvery
+		if opts.ShutdownTimeout > 0 {
+			p.finishTimeout = opts.ShutdownTimeout
+		}
 		p.useGroup(ns, name, &opts.ServeOptions)
 		group.Primary, e = true, p
 	}
@@ -132,19 +131,22 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	}()
 	err := e.join(wanted)
 	if err == nil {
-		serving, withdraw := context.WithCancel(running)
-		drain := sync.OnceValue(func() (done func()) {
-			defer withdraw()
-			return e.drain(running)
-		})
-		context.AfterFunc(wanted, func() { drain() })
 		opts.Object = expose.Options{Intercept: opts.Object.Intercept} // the servant of front includes the others
-		err = naming.Serve(serving, map[string]any{name: front(servant, e)}, opts)
-		done := drain()
-		if leaveErr := e.leave(running); leaveErr != nil {
-			logger.Warn("could not notify the other replicas that this one has left", slog.Any("error", leaveErr))
+		serving, withdraw := context.WithCancel(running)
+		defer withdraw()
+		served := make(chan error, 1)
+		go func() {
+			defer cancel()
+			served <- naming.Serve(serving, map[string]any{name: front(servant, e)}, opts)
+		}()
+		<-wanted.Done()
+		finish := func() {
+			withdraw()
+			err = <-served
 		}
-		done()
+		if retireErr := e.retire(running, finish); retireErr != nil {
+			logger.Warn("could not hand over to the other replicas", slog.Any("error", retireErr))
+		}
 	}
 	stop()
 	switch failed := wait(); {
@@ -154,28 +156,6 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 		return nil
 	}
 	return err
-}
-
-// useGroup connects a replica to its group at the name server.  It wraps opts.Ready to learn the
-// replica's address.
-func (p *primary) useGroup(ns *naming.Client, name string, opts *naming.ServeOptions) {
-	var own atomic.Pointer[python.URI]
-	ready := opts.Ready
-	opts.Ready = func(uris map[string]python.URI) {
-		own.Store(new(uris[name]))
-		p.rollCall.registered <- uris[name]
-		if ready != nil {
-			ready(uris)
-		}
-	}
-	p.rollCall.groupAfter = func(ctx context.Context, version uint64) (failover.Group, error) {
-		return ns.GroupAfter(ctx, name, version)
-	}
-	p.isChosen = func(ctx context.Context) (bool, error) {
-		g, err := ns.Group(ctx, name)
-		uri := own.Load()
-		return err == nil && uri != nil && slices.ContainsFunc(g.Members, func(m failover.Member) bool { return m.URI == *uri && !m.Standby }), err
-	}
 }
 
 // findNodes returns the addresses of the nodes, of which one has answered.

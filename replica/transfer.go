@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -17,6 +19,9 @@ import (
 // snapshot from the one that has served longest.  In a rolling upgrade that has the old version,
 // whose snapshots both versions can restore.  Nobody votes on such a snapshot, since the versions
 // may encode equal states differently, and so it does not allow a purge of the log.
+//
+// When all replicas stop together, the donor may leave before it has saved.  The request is then
+// repeated, and in the end the last replica answers its own.
 
 const (
 	firstOfferTimeout = 2 * time.Second
@@ -24,7 +29,10 @@ const (
 	transferTimeout   = 10 * time.Second
 )
 
-var errNoOffer = errors.New("no replica offers a snapshot")
+var (
+	errNoOffer   = errors.New("no replica offers a snapshot")
+	errDonorLeft = errors.New("the replica that offered a snapshot has left")
+)
 
 // errLacksMethod is what callers get from a replica that waits for a snapshot.
 var errLacksMethod = python.ConnectionClosedError.New("the replica lacks a method that the log has, and waits for a snapshot")
@@ -57,33 +65,74 @@ func (m *member) freshSnapshot(ctx context.Context) error {
 	}
 }
 
-// requestSnapshot returns when a snapshot has all events that the log has now.
-func (m *member) requestSnapshot(ctx context.Context) error {
-	first, last, err := m.log.bounds(ctx)
-	if err != nil || first > last {
+// finalSnapshot is requestSnapshot for a replica that stops.  If no donor delivers, it saves its own
+// state, since the next version would otherwise replay its calls.
+func (m *member) finalSnapshot(ctx context.Context) error {
+	attempt, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	err := m.requestSnapshot(attempt)
+	if err == nil || !m.canDonate() {
 		return err
 	}
-	if active, err := m.isActiveMode(ctx, first, last); !active {
-		return err // a request would stop the replicas of primary mode
+	attempt, cancel = context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	_, last, err := m.log.bounds(attempt)
+	if err != nil {
+		return err
 	}
+	return m.orderSnapshot(attempt, m.id, last)
+}
+
+// requestSnapshot returns when a snapshot has all events that the log has now.
+func (m *member) requestSnapshot(ctx context.Context) error {
+	for {
+		first, last, err := m.log.bounds(ctx)
+		if err != nil || first > last {
+			return err
+		}
+		if active, err := m.isActiveMode(ctx, first, last); !active {
+			return err // a request would stop the replicas of primary mode
+		}
+		if err := m.log.append(ctx, 0, transferEvent(stepRequest, m.id, 0)); err != nil {
+			return err
+		}
+		donor, ok := m.oldestOffer(ctx, last+1)
+		if !ok {
+			return errNoOffer
+		}
+		if err := m.orderSnapshot(ctx, donor, last); err != errDonorLeft {
+			return err
+		}
+	}
+}
+
+// orderSnapshot has a donor save its state, and waits for a snapshot that has the events through last.
+func (m *member) orderSnapshot(ctx context.Context, donor memberID, last uint64) error {
 	_, saved, err := m.snapshots.bounds(ctx)
 	if err != nil {
 		return err
 	}
-	if err := m.log.append(ctx, 0, transferEvent(stepRequest, m.id, 0)); err != nil {
-		return err
-	}
-	donor, ok := m.oldestOffer(ctx, last+1)
-	if !ok {
-		return errNoOffer
-	}
 	if err := m.log.append(ctx, 0, transferEvent(stepOrder, donor, 0)); err != nil {
 		return err
 	}
-	return scan(ctx, m.snapshots, saved+1, func(e event) bool {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel(nil)
+	watching.Go(func() {
+		leave := appendMember(kindLeave, donor)
+		if scan(ctx, m.log, last+1, func(e event) bool { return !bytes.Equal(e.data, leave) }) == nil {
+			cancel(errDonorLeft)
+		}
+	})
+	err = scan(ctx, m.snapshots, saved+1, func(e event) bool {
 		p, err := readPart(e)
 		return err != nil || p.mark <= last || !p.isLast()
 	})
+	if err != nil && context.Cause(ctx) == errDonorLeft {
+		return errDonorLeft
+	}
+	return err
 }
 
 // isActiveMode reports whether replicas in active mode have written the events from first to last.
@@ -122,10 +171,20 @@ func (m *member) oldestOffer(ctx context.Context, from uint64) (donor memberID, 
 // offer answers the requests among events.  It runs ahead of the calls, which may be slow.
 func (m *member) offer(events []event) {
 	for _, e := range events {
-		if step := readStep(e); step.mark == stepRequest && m.joined.Load() != 0 && time.Now().UnixNano() > m.noOffersUntil.Load() {
+		if readStep(e).mark == stepRequest && m.canDonate() {
 			m.queue.post(transferEvent(stepOffer, m.id, m.joined.Load()))
 		}
 	}
+}
+
+// canDonate reports whether the replica can be expected to obey an order.
+func (m *member) canDonate() bool {
+	select {
+	case <-m.ended():
+		return false
+	default:
+	}
+	return m.joined.Load() != 0 && !m.hasLeft.Load() && time.Now().UnixNano() > m.noOffersUntil.Load()
 }
 
 // failedToSave stops the offers for a while, so that nobody keeps waiting for this replica.

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,6 +38,37 @@ func TestNewVersionReplaysNothing(t *testing.T) {
 			w.start(&bank{Odd: 1}).wantBalance(t, 10)
 			w.options = without("Deposit")
 			w.start(&bank{}).wantBalance(t, 10)
+		})
+	}
+}
+
+// The older replica is the donor, and leaves or dies before it has saved the last call.
+func TestJointStopReplaysNothing(t *testing.T) {
+	t.Parallel()
+	for _, dies := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			first := w.start(&bank{})
+			last := w.start(&bank{})
+			var stops sync.WaitGroup
+			stops.Go(func() {
+				if dies {
+					time.Sleep(moreOffersTimeout)
+				} else {
+					first.leave(t.Context())
+				}
+				first.stop()
+			})
+			time.Sleep(moreOffersTimeout / 2)
+			last.deposit(t, "joe", 10)
+			began := time.Now()
+			last.leave(t.Context())
+			if took := time.Since(began); !dies && took > time.Second {
+				t.Errorf("the last replica has waited for %v", took)
+			}
+			last.stop()
+			stops.Wait()
+			w.start(&bank{Odd: 1}).wantBalance(t, 10)
 		})
 	}
 }

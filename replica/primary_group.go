@@ -1,0 +1,72 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// useGroup connects a replica to its group at the name server.  It wraps opts.Ready to learn the
+// replica's address.
+func (p *primary) useGroup(ns *naming.Client, name string, opts *naming.ServeOptions) {
+	ready := opts.Ready
+	opts.Ready = func(uris map[string]python.URI) {
+		p.uri.Store(new(uris[name]))
+		p.rollCall.registered <- uris[name]
+		if ready != nil {
+			ready(uris)
+		}
+	}
+	p.rollCall.groupAfter = func(ctx context.Context, version uint64) (failover.Group, error) {
+		return ns.GroupAfter(ctx, name, version)
+	}
+	p.isChosen = func(ctx context.Context) (bool, error) {
+		g, err := ns.Group(ctx, name)
+		isOwn := func(m failover.Member) bool { return m.URI.String() == p.ownURI() && !m.Standby }
+		return err == nil && slices.ContainsFunc(g.Members, isOwn), err
+	}
+	p.patienceWith = func(ctx context.Context, holder string) time.Duration {
+		members, err := ns.Members(ctx, name)
+		if err != nil {
+			return drainSilence
+		}
+		return patienceAmong(members, p.ownURI(), holder)
+	}
+}
+
+// ownURI is empty until the replica has joined its group.
+func (p *primary) ownURI() string {
+	if uri := p.uri.Load(); uri != nil {
+		return uri.String()
+	}
+	return ""
+}
+
+// patienceAmong returns how long the holder of the role gets to answer a request.  Its URI is empty if
+// its claim was purged, or is of an earlier release.  It may then be any other member.
+func patienceAmong(members []naming.MemberHealth, own, holder string) time.Duration {
+	if holder != "" && holder == own {
+		return 0 // this process has replaced it
+	}
+	candidates := slices.DeleteFunc(slices.Clone(members), func(m naming.MemberHealth) bool {
+		return m.URI == own || (holder != "" && m.URI != holder)
+	})
+	isDead := func(m naming.MemberHealth) bool { return !m.Alive && !isOutOfService(m) }
+	switch {
+	case len(candidates) == 0:
+		return unlistedSilence
+	case slices.ContainsFunc(candidates, isDead) && !slices.ContainsFunc(candidates, isOutOfService):
+		return 0
+	}
+	return drainSilence
+}
+
+// isOutOfService reports whether a member runs, although it is not listed as alive.
+func isOutOfService(m naming.MemberHealth) bool {
+	return strings.HasPrefix(m.Reason, "unready: ") || strings.HasPrefix(m.Reason, "drained")
+}
