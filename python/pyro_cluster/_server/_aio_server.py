@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from .._client import _aio_cluster, _cluster
 from .._client._shared_cluster import shared_cluster
 from . import _serve
+from ._signals import REPEAT_WINDOW
 
 
 class Server:
@@ -53,7 +55,19 @@ class Server:
         return self
 
     async def __aexit__(self, *exc_info: object) -> None:
-        await asyncio.shield(asyncio.wrap_future(self._stop()))
+        stopped = asyncio.wrap_future(self._stop())
+        ignored_until = time.monotonic() + REPEAT_WINDOW
+        cancellation = None
+        while not stopped.done():
+            try:
+                await asyncio.shield(stopped)
+            except asyncio.CancelledError as error:
+                # A program that cancels its task on SIGTERM may get that twice. Its loop must outlast the calls.
+                if time.monotonic() >= ignored_until:
+                    raise
+                cancellation = error
+        if cancellation is not None:
+            raise cancellation
 
     def _start(self) -> None:
         cluster = self._cluster

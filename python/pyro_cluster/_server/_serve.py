@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
-import signal
 import ssl
 import threading
 import time
@@ -21,7 +20,6 @@ from .._client._shared_cluster import shared_cluster
 from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._contract import announce, contract_of
 from .._interceptor import Interceptor, check_interceptors
-from .._io._runtime import reset_after_fork
 from .._settings import _config
 from .._state._allowlist import Allowed
 from .._state._replica_state import MAX_TABLE_BYTES
@@ -36,6 +34,7 @@ from ._registration import GroupMember, Membership, ReplicaMember, Role, new_con
 from ._replica import Replica
 from ._reporter import Reporter
 from ._runner import Runner
+from ._signals import Sigterm
 from ._tls import choose_tls
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -99,11 +98,13 @@ def serve(
         max_table_bytes=max_table_bytes,
         cancel_abandoned=cancel_abandoned,
     )
-    # The handler is restored before the drain, so that a second signal ends the process at once.
-    with contextlib.closing(server), contextlib.suppress(KeyboardInterrupt), _SigtermInterrupts():
-        server.start()
-        while True:
-            time.sleep(1)
+    with Sigterm() as sigterm, contextlib.closing(server), contextlib.suppress(KeyboardInterrupt):
+        try:
+            server.start()
+            while True:
+                time.sleep(1)
+        finally:
+            sigterm.note_stop()
 
 
 class Server:
@@ -231,6 +232,7 @@ class Server:
             _warn_of_multiplex(name)
         self._running: contextlib.ExitStack | None = None
         self._pid = 0  # of the process that started the server
+        self._closing = threading.RLock()  # a signal handler may call close while its thread is in it
 
     def start(self) -> None:
         """Listen and join. Raises the reason if that fails; from then on the server rejoins by itself."""
@@ -289,9 +291,14 @@ class Server:
         log.info("%s: serving at %s", self.name, self.uri)
 
     def close(self) -> None:
-        """Leave, let the calls in progress end, and stop. In a forked child, this does nothing."""
-        if self._running is not None and self._pid == os.getpid():
-            self._running.close()
+        """Leave, let the calls in progress end, and stop. In a forked child, this does nothing.
+
+        A second call does not cut the first one short. In another thread, it waits for it.
+        """
+        if self._running is None or self._pid != os.getpid():
+            return
+        with self._closing:
+            self._running.pop_all().close()
 
     def __enter__(self) -> Server:  # noqa: PYI034 (typing.Self needs Python 3.11)
         self.start()
@@ -355,22 +362,3 @@ def _warn_of_multiplex(name: str) -> None:
 def _check_limit(option: str, limit: object, least: int = 1) -> None:
     if not isinstance(limit, int) or limit < least:
         raise ValueError(f"{option} is {limit!r}: want an integer of at least {least}")
-
-
-class _SigtermInterrupts:
-    """Makes SIGTERM raise KeyboardInterrupt, as SIGINT does. Only the main thread gets signals."""
-
-    _previous: Any = None
-
-    def __enter__(self) -> None:
-        if threading.current_thread() is threading.main_thread():
-            self._previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
-            reset_after_fork(self)
-
-    def __exit__(self, *exc_info: object) -> None:
-        if self._previous is not None:
-            signal.signal(signal.SIGTERM, self._previous)
-            self._previous = None
-
-    def after_fork(self) -> None:
-        self.__exit__()  # multiprocessing ends its workers with SIGTERM

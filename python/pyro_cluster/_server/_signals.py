@@ -1,0 +1,64 @@
+"""Turns signals into one request to stop."""
+
+from __future__ import annotations
+
+import math
+import signal
+import threading
+import time
+from typing import Any
+
+from .._io._runtime import reset_after_fork
+
+REPEAT_WINDOW = 1.0
+"""Seconds in which a repeated request to stop counts as the first one.
+
+A launcher such as ``uv run`` forwards SIGTERM, and systemd also sends it to the whole group of processes.
+"""
+
+
+class Sigterm:
+    """Within ``with``, the first SIGTERM raises KeyboardInterrupt, as SIGINT does.
+
+    Those within the next second are ignored, and a later one goes to the previous handler, which by default ends the
+    process. Only the main thread gets signals, so in another thread this does nothing.
+    """
+
+    def __init__(self) -> None:
+        self._previous: Any = None
+        self._is_stopping = False
+        self._ignored_until = -math.inf
+
+    def __enter__(self) -> Sigterm:  # noqa: PYI034 (typing.Self needs Python 3.11)
+        if threading.current_thread() is threading.main_thread():
+            self._previous = signal.signal(signal.SIGTERM, self._handle) or signal.SIG_DFL
+            reset_after_fork(self)
+        return self
+
+    def __exit__(self, *exc_info: object) -> None:
+        try:
+            # After a quick drain, the repetition would cut off what the program does next.
+            time.sleep(max(self._ignored_until - time.monotonic(), 0))
+        finally:
+            self._restore()
+
+    def note_stop(self) -> None:
+        """Record that the server stops, perhaps for another reason, so that no SIGTERM counts as the first."""
+        self._is_stopping = True
+
+    def after_fork(self) -> None:
+        self._restore()  # multiprocessing ends its workers with SIGTERM
+
+    def _handle(self, *_: object) -> None:
+        if not self._is_stopping:
+            self._ignored_until = time.monotonic() + REPEAT_WINDOW
+            self._is_stopping = True
+            raise KeyboardInterrupt
+        if time.monotonic() >= self._ignored_until:
+            self._restore()
+            signal.raise_signal(signal.SIGTERM)
+
+    def _restore(self) -> None:
+        previous, self._previous = self._previous, None
+        if previous is not None:
+            signal.signal(signal.SIGTERM, previous)

@@ -1,0 +1,105 @@
+"""A repeated request to stop does not cut the drain short."""
+
+import asyncio
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pyro_cluster as pc
+import pytest
+
+SERVER = """
+import logging, sys
+import pyro_cluster as pc
+
+class Worker:
+    def work(self):
+        print("working", flush=True)
+        return sys.stdin.readline().strip()
+
+logging.basicConfig(level=logging.INFO, stream=sys.stdout)
+pc.serve(sys.argv[1], Worker())
+"""
+
+
+@contextlib.contextmanager
+def draining_server(shared_cluster, name):
+    """Yield a process that has got SIGTERM in a call, and the future of that call."""
+    env = os.environ | {"PCLUSTER_NS": shared_cluster.address}
+    command = [sys.executable, "-u", "-c", SERVER, name]
+    with (
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+        ThreadPoolExecutor() as pool,
+        subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as server,
+    ):
+        try:
+            assert any("serving at" in line for line in server.stdout)
+            call = pool.submit(cluster.proxy(name).work)
+            assert any("working" in line for line in server.stdout)
+            server.terminate()
+            assert any("draining" in line for line in server.stdout)
+            yield server, call
+        finally:
+            server.kill()
+
+
+@pytest.mark.faults
+def test_sigterm_within_a_second_is_ignored(shared_cluster):
+    with draining_server(shared_cluster, "stop.repeated") as (server, call):
+        server.terminate()
+        print("done", file=server.stdin, flush=True)
+        assert call.result(60) == "done"
+        assert server.wait(60) == 0
+
+
+@pytest.mark.faults
+def test_later_sigterm_ends_the_process(shared_cluster):
+    with draining_server(shared_cluster, "stop.later") as (server, call):
+        time.sleep(1.1)
+        server.terminate()
+        assert server.wait(60) == -signal.SIGTERM
+        assert isinstance(call.exception(60), pc.OutcomeUnknown)
+
+
+class Worker:
+    def __init__(self):
+        self.began = threading.Event()
+
+    async def work(self):
+        self.began.set()
+        await asyncio.sleep(1.5)
+        return "done"
+
+
+def test_second_close_waits_for_the_first(shared_cluster):
+    worker = Worker()
+    with pc.connect(shared_cluster.address, timeout=60) as cluster, ThreadPoolExecutor() as pool:
+        with pc.Server("stop.close", worker, cluster=cluster) as server:
+            call = pool.submit(cluster.proxy("stop.close").work)
+            assert worker.began.wait(60)
+            pool.submit(server.close)
+            time.sleep(0.1)
+        assert call.result(60) == "done"
+
+
+def test_repeated_cancellation_lets_the_calls_end(shared_cluster):
+    worker = Worker()
+
+    async def serve():
+        async with pc.aio.Server("stop.cancel", worker, cluster=cluster):
+            calls.append(pool.submit(cluster.proxy("stop.cancel").work))
+            await asyncio.to_thread(worker.began.wait, 60)
+            for delay in 0, 0.05:
+                asyncio.get_running_loop().call_later(delay, asyncio.current_task().cancel)
+            await asyncio.Future()
+
+    calls = []
+    with pc.connect(shared_cluster.address, timeout=60) as cluster, ThreadPoolExecutor() as pool:
+        with pytest.raises(asyncio.CancelledError):
+            asyncio.run(serve())
+        assert calls[0].result(60) == "done"
