@@ -3,6 +3,8 @@
 package conformance
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -40,7 +42,8 @@ var ways = []way{
 
 var _ = rows(stoppingRows()...)
 
-// stoppingRows crosses the ways to stop with the kinds of server, with and without mTLS.
+// stoppingRows crosses the ways to stop with the kinds of server, with and without mTLS.  By
+// default each pair runs in only one of the two, which alternate as the squares of a chessboard do.
 func stoppingRows() (all []row) {
 	var plain []row
 	for _, how := range ways {
@@ -48,12 +51,19 @@ func stoppingRows() (all []row) {
 	}
 	plain = append(plain,
 		row{name: "all at once", servers: drainingServers, switches: []string{"pc.serve"}, members: 2, run: allMembersStop},
+		row{name: "overlapping signals", servers: goActive | goPrimary, members: 2, run: stopsOverlap},
 		row{name: "the only member", servers: drainingServers, switches: []string{"pc.serve"}, members: 1, run: allMembersStop},
 	)
-	for _, r := range plain {
+	const everyOther = goGroup | pythonGroup | goActive | pythonReplicated | stockPrimary
+	for i, r := range plain {
 		r.rule, r.clients, r.name = 3, libraries|stockClient, "stop by "+r.name
 		secure := r
 		secure.name, secure.mTLS = r.name+" with mTLS", true
+		r.fullOnly = everyOther
+		if i%2 == 1 {
+			r.fullOnly = ^everyOther
+		}
+		secure.fullOnly = ^r.fullOnly
 		all = append(all, r, secure)
 	}
 	return all
@@ -129,10 +139,30 @@ func allMembersStop(t *testing.T, w *world) {
 		stops.Go(func() { w.terminate(t, i) })
 	}
 	stops.Wait()
+	w.wantNoReplay(t, func() { w.wantAllOnce(t, append(b.oneways, b.write())) })
+}
+
+// stopsOverlap stops the last member after a write, while the first one still saves.
+func stopsOverlap(t *testing.T, w *world) {
+	c := w.clients[0]
+	early := c.do("write", nothing)
+	must(t, os.WriteFile(filepath.Join(w.dir, "slow-snapshot-0"), nil, 0o600))
+	var first sync.WaitGroup
+	first.Go(func() { w.terminate(t, 0) })
+	time.Sleep(time.Second)
+	late := c.do("write", nothing)
+	w.terminate(t, 1)
+	first.Wait()
+	must(t, os.Remove(filepath.Join(w.dir, "slow-snapshot-0")))
+	w.wantNoReplay(t, func() { w.wantAllOnce(t, []reply{early, late}) })
+}
+
+// wantNoReplay starts the next version after all members have stopped, calls check, and verifies that
+// no earlier call has run again.
+func (w *world) wantNoReplay(t *testing.T, check func()) {
 	before := w.journal(t, "start")
 	w.start(t, 0, 2)
-	calls := append(b.oneways, b.write())
-	w.wantAllOnce(t, calls)
+	check()
 	if w.kind == stockActive {
 		return // it replays the calls since its last checkpoint, unless an operator has saved one
 	}

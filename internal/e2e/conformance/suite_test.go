@@ -16,6 +16,7 @@ import (
 var (
 	worlds  = flag.Int("conformance.worlds", 5*runtime.GOMAXPROCS(0), "how many worlds run side by side")
 	allMTLS = flag.Bool("conformance.mtls", false, "run all rows with mTLS")
+	full    = flag.Bool("conformance.full", false, "also run what is left out to keep the suite short")
 )
 
 // A row is a situation that shows a rule.
@@ -25,6 +26,8 @@ type row struct {
 	// servers and clients are the kinds to which the row applies; zero means all.
 	servers serverKind
 	clients clientKind
+	// fullOnly are the servers that are left out without -conformance.full.
+	fullOnly serverKind
 	// members is the number of servers; zero means three.
 	members int
 	// perClient gives each kind of client a world of its own.
@@ -56,7 +59,11 @@ func TestConformance(t *testing.T) {
 		if r.perClient {
 			clients = kinds(clients[0])
 		}
-		for _, server := range kinds(cmp.Or(r.servers, allServers)) {
+		servers := cmp.Or(r.servers, allServers)
+		if !*full {
+			servers &^= r.fullOnly
+		}
+		for _, server := range kinds(servers) {
 			for _, client := range clients {
 				name := fmt.Sprintf("rule%d/%s/%v", r.rule, r.name, server)
 				if r.perClient {

@@ -57,6 +57,9 @@ func (s *service) Kept() []string {
 }
 
 func (s *service) Snapshot() ([]byte, error) {
+	if exists(fmt.Sprint("slow-snapshot-", *member)) {
+		time.Sleep(2 * time.Second)
+	}
 	if s.unsavable {
 		return nil, errors.New("the state has an unsavable value")
 	}

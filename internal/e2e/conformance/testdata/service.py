@@ -233,6 +233,7 @@ async def serve_until_cancelled(options):
     task = asyncio.create_task(run())
     received = await asyncio.to_thread(signal.sigwait, STOP_SIGNALS)
     task.cancel()
+    asyncio.get_running_loop().call_later(0.05, task.cancel)  # as after a repeated SIGTERM
     with contextlib.suppress(asyncio.CancelledError):
         await task
     return received
