@@ -71,7 +71,9 @@ func (s *Sidecar) Run(ctx context.Context) error {
 	if s.Object != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.DrainTimeout)
 		defer cancel()
-		if err := s.Object.Leave(ctx); err != nil {
+		// The client must leave the group itself, or it would join again while the server finishes.
+		_, err := s.Names.Leave(ctx, s.Group, s.Server.String())
+		if err := errors.Join(err, s.Object.Leave(ctx)); err != nil {
 			s.Logger.Warn("the server may still be running calls, which run again elsewhere if it stops", "error", err)
 		}
 	}
