@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -81,6 +82,9 @@ func (w *world) terminate(t *testing.T, i int) {
 	}
 	time.Sleep(50 * time.Millisecond)
 	w.stop(t, i, syscall.SIGTERM)
+	if strings.Contains(first.Tail(), "has joined again") {
+		t.Errorf("%s has joined again while it stopped", first.Name)
+	}
 }
 
 // endServer makes the program of member i close or cancel its server, and live on.
@@ -93,22 +97,27 @@ func (w *world) endServer(t *testing.T, i int) {
 // backlog is accepted work: a write that runs until release is called, and one-way calls behind it.
 type backlog struct {
 	member  int // runs the write
-	write   func() reply
-	oneways []reply
 	release func()
+	write   func() reply
+	oneways func() []reply
 }
 
 func (w *world) buildBacklog(t *testing.T) backlog {
 	w.each(t, func(t *testing.T, c *client) { c.do("write", nothing).want(t, succeeded) })
 	hang, open := w.gate(t)
-	id, wait := w.clients[0].begin(generous, "write", hang)
-	b := backlog{member: w.awaitStart(t, id), write: wait, release: open}
-	for _, c := range w.clients {
-		for range 10 {
-			b.oneways = append(b.oneways, c.do("notify", sleep(5*time.Millisecond)).want(t, succeeded))
-		}
+	id, write := w.clients[0].begin(generous, "write", hang)
+	member := w.awaitStart(t, id)
+	oneways := w.sendOneways(func(sent int) bool { return sent < 10 })
+	sent := make(chan struct{})
+	go func() {
+		oneways()
+		close(sent)
+	}()
+	select {
+	case <-sent:
+	case <-time.After(3 * time.Second): // a sender may have to wait for the write
 	}
-	return b
+	return backlog{member: member, release: open, write: write, oneways: oneways}
 }
 
 // holdTime is how long the write of a backlog outlasts the start of a stop.  A health check needs a
@@ -119,15 +128,18 @@ const holdTime = 2500 * time.Millisecond
 func (how way) oneMemberStops(t *testing.T, w *world) {
 	b := w.buildBacklog(t)
 	defer time.AfterFunc(holdTime, b.release).Stop()
-	var oneways []reply
-	writes := w.underWrites(nothing, func() {
-		oneways = w.underOneways(func() {
-			how.stop(w, t, b.member)
-			b.write()
-			time.Sleep(500 * time.Millisecond) // for calls right after the handover
-		})
+	var done atomic.Bool
+	oneways := w.sendOneways(func(int) bool {
+		time.Sleep(50 * time.Millisecond)
+		return !done.Load()
 	})
-	w.wantAllOnce(t, slices.Concat(writes, oneways, b.oneways, []reply{b.write()}))
+	writes := w.underWrites(nothing, func() {
+		defer done.Store(true)
+		how.stop(w, t, b.member)
+		b.write()
+		time.Sleep(500 * time.Millisecond) // for calls right after the handover
+	})
+	w.wantAllOnce(t, slices.Concat(writes, oneways(), b.oneways(), []reply{b.write()}))
 }
 
 // allMembersStop stops all members while they have a backlog, and starts the next version.
@@ -139,7 +151,7 @@ func allMembersStop(t *testing.T, w *world) {
 		stops.Go(func() { w.terminate(t, i) })
 	}
 	stops.Wait()
-	w.wantNoReplay(t, func() { w.wantAllOnce(t, append(b.oneways, b.write())) })
+	w.wantNoReplay(t, func() { w.wantAllOnce(t, append(b.oneways(), b.write())) })
 }
 
 // stopsOverlap stops the last member after a write, while the first one still saves.
@@ -174,25 +186,21 @@ func (w *world) wantNoReplay(t *testing.T, check func()) {
 	}
 }
 
-// underOneways calls change while each client makes one-way calls, and returns their replies.
-func (w *world) underOneways(change func()) []reply {
-	var (
-		senders sync.WaitGroup
-		done    atomic.Bool
-	)
+// sendOneways has each client make one-way calls while more says so.  wait returns their replies.
+func (w *world) sendOneways(more func(sent int) bool) (wait func() []reply) {
+	var senders sync.WaitGroup
 	sent := make([][]reply, len(w.clients))
 	for i, c := range w.clients {
 		senders.Go(func() {
-			for ; !done.Load(); time.Sleep(50 * time.Millisecond) {
-				sent[i] = append(sent[i], c.do("notify", nothing))
+			for more(len(sent[i])) {
+				sent[i] = append(sent[i], c.do("notify", sleep(5*time.Millisecond)))
 			}
 		})
 	}
-	defer done.Store(true) // also if change ends the test
-	change()
-	done.Store(true)
-	senders.Wait()
-	return slices.Concat(sent...)
+	return func() []reply {
+		senders.Wait()
+		return slices.Concat(sent...)
+	}
 }
 
 // wantAllOnce checks that all calls have succeeded, and have run once.  It waits for the one-way ones.
