@@ -1,7 +1,8 @@
-"""A repeated request to stop does not cut the drain short."""
+"""A server that stops loses no calls, also if it is told to stop twice."""
 
 import asyncio
 import contextlib
+import itertools
 import os
 import signal
 import subprocess
@@ -10,8 +11,10 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import Pyro5.api
 import pyro_cluster as pc
 import pytest
+from test_serve import eventually
 
 SERVER = """
 import logging, sys
@@ -103,3 +106,36 @@ def test_repeated_cancellation_lets_the_calls_end(shared_cluster):
         with pytest.raises(asyncio.CancelledError):
             asyncio.run(serve())
         assert calls[0].result(60) == "done"
+
+
+class Mailbox:
+    def __init__(self):
+        self.got = []
+
+    @Pyro5.api.oneway
+    def post(self, number):
+        self.got.append(number)
+
+
+@pytest.mark.faults
+def test_restart_of_the_only_member_loses_no_routed_oneway_calls(shared_cluster, caplog):
+    mailbox, restarted = Mailbox(), threading.Event()
+
+    def post_steadily():
+        with Pyro5.api.Proxy(f"PYRO:stop.mail@{shared_cluster.addresses[0]}") as proxy:
+            for number in itertools.count():
+                if restarted.wait(0.01):
+                    return number
+                proxy.post(number)
+
+    with ThreadPoolExecutor() as pool:
+        try:
+            with pc.Server("stop.mail", mailbox, cluster=shared_cluster.address):
+                sender = pool.submit(post_steadily)
+                eventually(lambda: mailbox.got)
+            with pc.Server("stop.mail", mailbox, cluster=shared_cluster.address):
+                restarted.set()
+                eventually(lambda: sorted(mailbox.got) == list(range(sender.result())))
+        finally:
+            restarted.set()
+    assert "cut off" not in caplog.text

@@ -33,6 +33,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.snapshot: Iterator[bytes] = iter(())  # the frames that a leader has yet to fetch from a replica
         self.packs = False  # whether the handshake has allowed packed messages
         self.idle_since: float | None = time.monotonic()  # None during a request
+        self.drain_pauses = 0.0  # seconds between its one-way calls while the server drains
         subject = (self.getpeercert() or {}).get("subject", ())
         self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
@@ -100,10 +101,10 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         host, port = self.sock.getsockname()[:2]
         return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
-    def hang_up(self) -> None:
+    def hang_up(self, how: int = socket.SHUT_RDWR) -> None:
         """End the connection from any thread."""
         with contextlib.suppress(OSError):
-            socket.socket.shutdown(self.sock, socket.SHUT_RDWR)  # SSLSocket's own would switch off encryption
+            socket.socket.shutdown(self.sock, how)  # SSLSocket's own would switch off encryption
 
 
 def reply_to(

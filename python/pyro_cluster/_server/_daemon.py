@@ -244,6 +244,8 @@ class Daemon:
         """Serve the next request, and report whether the connection stays open."""
         request = connection.read_header(protocol.MSG_INVOKE, protocol.MSG_PING)
         oneway = request.flags & protocol.FLAGS_ONEWAY
+        if oneway and self._draining:
+            self._send_steady_caller_away(connection)
         connection.idle_since = None
         self._activity.begin()
         try:
@@ -264,6 +266,16 @@ class Daemon:
             self._activity.end()
             connection.idle_since = time.monotonic()
         return True
+
+    def _send_steady_caller_away(self, connection: Connection) -> None:
+        """Half-close a connection whose one-way calls are no backlog, since they would go on until the timeout.
+
+        Routers and the clients of this project notice that before their next call. What they have sent is still read.
+        """
+        connection.drain_pauses += time.monotonic() - (connection.idle_since or time.monotonic())
+        needs_replies = connection.credentials is not None or connection in self._iterators.readers()
+        if connection.drain_pauses > _GRACE and not needs_replies:
+            connection.hang_up(socket.SHUT_WR)
 
     def _refuse(self, connection: Connection, request: Any, reason: Exception) -> None:
         STATS.count_call(self._dispatcher.name, UNKNOWN, NOT_EXECUTED, 0.0, request.size, 0)
