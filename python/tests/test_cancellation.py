@@ -18,6 +18,7 @@ from Pyro5 import protocol
 from pyro_cluster._codec._wire import encode
 from pyro_cluster._server._connection import Connection
 from pyro_cluster._settings._config import find_program
+from pyro_cluster.testing import LocalCluster
 
 LONG = 60
 
@@ -50,6 +51,9 @@ class Backend:
             await asyncio.Event().wait()
         finally:
             await self._hang()
+
+    async def follow(self):
+        yield await self._hang()
 
     def time_left(self):
         return pc.current_call().time_left
@@ -125,14 +129,7 @@ def test_a_cancelled_method_keeps_its_worker_until_it_has_cleaned_up(shared_clus
         assert events(served, 1) == ["finished"]
 
 
-@pytest.mark.parametrize(
-    ("method", "options"),
-    [
-        ("fetch", {}),
-        ("notify", {"cancel_abandoned": True}),
-    ],
-    ids=["default", "oneway"],
-)
+@pytest.mark.parametrize(("method", "options"), [("fetch", {}), ("notify", {"cancel_abandoned": True})])
 def test_other_calls_run_to_their_end(shared_cluster, serve, method, options):
     served = Backend()
     server = serve(served, **options)
@@ -157,6 +154,20 @@ class Counter:
         return self.count
 
 
+class Replicated:
+    backend = None  # on the class, so that it is no part of the state
+
+    def ping(self):
+        pass
+
+    async def write(self):
+        await self.backend.fetch()
+
+    @pc.read_only
+    async def read(self):
+        await self.backend.fetch()
+
+
 def test_a_write_of_a_replicated_object_runs_to_its_end(shared_cluster, serve):
     server = serve(Counter(), cancel_abandoned=True, replicated=True)
     with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
@@ -164,6 +175,27 @@ def test_a_write_of_a_replicated_object_runs_to_its_end(shared_cluster, serve):
         with pytest.raises(pc.OutcomeUnknown):
             cluster.proxy(server.name, timeout=0.7).add()
         assert cluster.proxy(server.name).get() == 1
+
+
+@pytest.mark.faults
+@pytest.mark.parametrize(("method", "end"), [("read", "cancelled"), ("write", "finished")])
+def test_a_replica_that_loses_its_leader_cancels_only_a_read(method, end, monkeypatch):
+    backend = Backend()
+    monkeypatch.setattr(Replicated, "backend", backend)
+    with (
+        LocalCluster(nodes=1) as nodes,
+        pc.connect(nodes.address, timeout=LONG) as cluster,
+        pc.Server("replica", Replicated(), cluster=cluster, replicated=True, cancel_abandoned=True),
+        ThreadPoolExecutor(1) as pool,
+    ):
+        assert cluster.proxy("replica").ping() is None
+        pool.submit(getattr(cluster.proxy("replica", timeout=3), method))
+        assert events(backend, 1) == ["waiting"]
+        nodes.kill(0)
+        time.sleep(1)
+        backend.is_back.set()
+        assert events(backend, 1) == [end]
+        nodes.start(0)
 
 
 class Front:
@@ -176,6 +208,9 @@ class Front:
 
     async def nested_async(self):
         return await asyncio.to_thread(self.nested)
+
+    def read_nested(self):
+        return list(self._cluster.proxy(self._backend).follow())
 
     def nested_too_late(self):
         time.sleep(pc.current_call().time_left + 0.01)
@@ -208,6 +243,15 @@ def test_nested_calls_get_the_remaining_time(shared_cluster, serve, cancels):
         with contextlib.suppress(pc.OutcomeUnknown):
             cluster.proxy(name, timeout=0.5).nested_too_late()
         assert (served.outcomes.get(timeout=LONG) == "timeout") == cancels
+
+
+def test_a_nested_iterator_ends_at_the_outer_deadline(shared_cluster, serve):
+    backend = Backend()
+    with pc.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
+        front = serve(Front(cluster, serve(backend).name), cancel_abandoned=True)
+        with pytest.raises(pc.OutcomeUnknown):
+            cluster.proxy(front.name, timeout=2).read_nested()
+        assert events(backend, 2) == ["waiting", "cancelled"]
 
 
 def test_the_option_is_a_boolean():

@@ -337,9 +337,10 @@ class Group:
         if not stream:
             raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
         self.policy.note_result(attempt)
-        return AsyncRemoteIterator(
-            attempt.member, attempt.connection, call.session, bytes(stream).decode(), call.timeout
-        )
+        stream_id = bytes(stream).decode()
+        items = AsyncRemoteIterator(attempt.member, attempt.connection, call.session, stream_id, call.timeout)
+        items.heeds_outer_deadline = not self.policy.calls_nodes
+        return items
 
     def _note_answer(self, call: Call, attempt: Attempt, retries: Retries | None) -> None:
         now = time.monotonic()

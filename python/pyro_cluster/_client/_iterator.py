@@ -13,6 +13,7 @@ from .._codec._remote_exceptions import with_remote_traceback
 from .._codec._wire import encode_annotations
 from .._errors import NotExecuted, OutcomeUnknown
 from .._io._runtime import RemoteStopIteration, run
+from ._call import OUTER_DEADLINE
 from ._connection import Connection
 from ._member import TRANSPORT_ERRORS, Member
 from ._session import Session
@@ -28,6 +29,8 @@ class AsyncRemoteIterator:
         """Seconds to wait for each item."""
         self.convert: Callable[[Any], Any] | None = None
         """Gives each item the type that its hint says."""
+        self.heeds_outer_deadline = False
+        """Whether a served call that fetches an item passes its deadline on, as it does to a nested call."""
         self._member = member
         self._connection = connection
         self._session = session if connection.pinned else None
@@ -42,7 +45,12 @@ class AsyncRemoteIterator:
         return self
 
     async def __anext__(self) -> Any:
-        deadline = time.monotonic() + self.timeout
+        now = time.monotonic()
+        deadline = now + self.timeout
+        if self.heeds_outer_deadline and not self._ended and (outer_deadline := OUTER_DEADLINE.get()):
+            deadline = min(deadline, outer_deadline())
+            if deadline <= now:
+                raise NotExecuted("no item was fetched: the deadline of the outer call has passed")
         if self._session is None or self._ended:
             return await self._fetch(deadline)
         ticket = object()

@@ -184,7 +184,8 @@ class Daemon:
                     self._connections.discard(connection)
                     self._iterators.detach(connection)
         except ssl.SSLError as error:
-            log.warning("TLS with %s: %s", peer, error)
+            is_hang_up = end == "closed" and isinstance(error, ssl.SSLEOFError | ssl.SSLZeroReturnError)
+            log.log(logging.DEBUG if is_hang_up else logging.WARNING, "TLS with %s: %s", peer, error)
         except (OSError, errors.CommunicationError) as error:
             log.debug("connection from %s ended: %s", peer, error)
         finally:
