@@ -242,3 +242,35 @@ func TestElectionLoopOutlastsOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestWaiterOutlastsOutage(t *testing.T) {
+	t.Parallel()
+	for name, outage := range map[string]func(r *lockRig) (end func()){
+		"the node is down": func(r *lockRig) func() {
+			r.daemon.Close()
+			return r.startNode
+		},
+		"there is no quorum": func(r *lockRig) func() {
+			r.store.Fail(namingtest.ErrDown)
+			return func() { r.store.Fail(nil) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLockRig(t, fsm.Format, func(t *testing.T, r *lockRig) {
+				r.lock(r.shared)
+				waiting := lockLater(t.Context(), r.client, "x", LockOptions{TTL: 5 * time.Minute})
+				time.Sleep(time.Second)
+				end := outage(r)
+				time.Sleep(20 * time.Minute)
+				end()
+				held, _ := r.store.State.View().Lock("x")
+				for _, claim := range held.Claims { // the leader would expire them
+					r.store.Do(t, fsm.Command{Kind: fsm.KindEndLeases, Names: []string{claim.Lease}})
+				}
+				if got := <-waiting; got.err != nil {
+					t.Error(got.err)
+				}
+			})
+		})
+	}
+}
