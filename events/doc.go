@@ -31,5 +31,7 @@
 //
 // [Client.Read] and [Client.Replay] read from any offset, and keep no state in the cluster.
 // [Client.SubscribeDurable] joins a consumer group: its subscribers share the events, and each event
-// is redelivered until one of them acknowledges it or it moves to a dead-letter topic.
+// is redelivered until one of them acknowledges it or it moves to a dead-letter topic. A subscriber
+// keeps a long job with [DurableSubscription.Extend], and gives a failed one back with
+// [DurableSubscription.Retry].
 package events

@@ -86,10 +86,14 @@ func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
 	for due := false; ; {
 		s.mu.Lock()
 		now := time.Now()
-		maps.DeleteFunc(s.held, func(_ uint64, until time.Time) bool { return !until.IsZero() && now.After(until) })
-		due = s.releaseBufferLocked(conn, now) || due
+		maps.DeleteFunc(s.held, func(_ uint64, h hold) bool { return h.isRunning() && now.After(h.until) })
+		unwanted := s.closing || s.isTooSlowLocked(conn, now)
+		if unwanted && len(s.buffer) > 0 {
+			s.dropBufferLocked()
+			due = true
+		}
 		var p pollRequest
-		if s.prefetch.wanted && len(s.buffer) == 0 {
+		if s.prefetch.wanted && len(s.buffer) == 0 && !s.closing {
 			p.most = min(max(s.prefetch.window, s.waiting, 1), s.opts.Pending-len(s.held))
 		}
 		if due || p.most > 0 {
@@ -115,23 +119,22 @@ func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
 	}
 }
 
-// releaseBufferLocked gives up the prefetched events if the program is too slow for them, and
-// reports whether it did. A node without receipts counts that as a delivery attempt, so there it
-// happens only if the program hangs.
-func (s *DurableSubscription) releaseBufferLocked(conn *leaderConn, now time.Time) bool {
-	slow := s.prefetch.contended && now.Sub(s.arrived) >= prefetchAge
+// isTooSlowLocked reports whether the prefetched events should go to other subscribers. A node
+// without receipts counts that as a delivery attempt, so there it happens only if the program hangs.
+func (s *DurableSubscription) isTooSlowLocked(conn *leaderConn, now time.Time) bool {
 	if !conn.receipts {
-		slow = now.Sub(s.active) > s.opts.AckWait
+		return now.Sub(s.active) > s.opts.AckWait
 	}
-	if !slow || len(s.buffer) == 0 {
-		return false
-	}
+	return s.prefetch.contended && now.Sub(s.arrived) >= prefetchAge
+}
+
+// dropBufferLocked gives up the prefetched events. The next poll releases them.
+func (s *DurableSubscription) dropBufferLocked() {
 	for i := range s.buffer {
 		delete(s.held, s.buffer[i].Number)
 	}
 	clear(s.confirm)
 	s.buffer, s.prefetch = nil, prefetch{wanted: s.waiting > 0}
-	return true
 }
 
 // pollWait returns how long the node may hold the next poll.
@@ -166,11 +169,18 @@ func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply,
 	if conn.receipts {
 		answer.contended, answer.notes = protocol.ParseNotes(r)
 	}
+	var attempts []int
+	if conn.attempts {
+		attempts = protocol.ParseAttempts(r)
+	}
 	if err := r.Err(); err != nil {
 		return nil, err
 	}
 	var err error
 	answer.events, err = parseEvents(s.topic, r.Rest())
+	for i := range min(len(attempts), len(answer.events)) {
+		answer.events[i].Attempt = attempts[i]
+	}
 	return &answer, err
 }
 
@@ -186,7 +196,8 @@ func (s *DurableSubscription) add(p pollRequest, answer *pollReply) {
 	for i := range events {
 		e := &events[i]
 		n := answer.notes[e.Number]
-		if e.Lost, s.held[e.Number] = n.Lost, (time.Time{}); n.Confirm {
+		e.Lost, s.held[e.Number] = n.Lost, hold{}
+		if n.Confirm {
 			s.confirm[e.Number] = true
 		}
 	}

@@ -26,7 +26,6 @@ const (
 	// subscriber only when it replies.
 	minPollWait            = time.Second
 	maxPollWait            = 10 * time.Second
-	ackTimeout             = 30 * time.Second
 	leaderKeepaliveTimeout = time.Second // by then another node has been elected
 )
 
@@ -37,7 +36,8 @@ type DurableOptions struct {
 	// the next event fails with [ErrOffsetOutOfRange].
 	From uint64
 	// AckWait is the acknowledgement timeout: an event that is not acknowledged this long after
-	// Next returned it is redelivered. Zero means 30 s. It is clamped to between 1 s and 24 h.
+	// Next returned it, or after the last Extend, is redelivered. Zero means 30 s. It is clamped to
+	// between 1 s and 24 h.
 	AckWait time.Duration
 	// Pending bounds the unacknowledged events of this subscriber, prefetched ones included. Zero
 	// means 1,000, which is the maximum. Within that bound the subscriber prefetches about what the
@@ -67,10 +67,10 @@ type DurableSubscription struct {
 
 	mu       sync.Mutex // guards what follows
 	conn     *leaderConn
-	buffer   []Event              // prefetched events
-	held     map[uint64]time.Time // deadlines of unacknowledged events; zero for those in buffer
-	received []uint64             // events from Next for which the node has no receipt yet
-	confirm  map[uint64]bool      // events in buffer whose receipt precedes their return from Next
+	buffer   []Event         // prefetched events
+	held     map[uint64]hold // unacknowledged events
+	received []uint64        // events from Next for which the node has no receipt yet
+	confirm  map[uint64]bool // events in buffer whose receipt precedes their return from Next
 	prefetch prefetch
 	acked    map[uint64]bool  // events acknowledged since the current poll was sent
 	more     notify.Broadcast // woken when there is something for Next
@@ -78,15 +78,11 @@ type DurableSubscription struct {
 	active   time.Time        // when the program last called Next or Ack
 	arrived  time.Time        // when the last events came
 	terminal error            // why the subscription has ended
+	closing  bool             // Close was called
+	bodies   int              // bodies of loops over All that run
+	lastAck  *ackBatch        // the latest batch of acknowledgements, sent or not
 	acking   *ackBatch        // the next batch of acknowledgements; nil if there is none
 	acks     chan struct{}    // has a token when acking is set
-}
-
-// ackBatch holds the offsets that one call acknowledges.
-type ackBatch struct {
-	numbers []uint64
-	done    chan struct{} // closed when err is known
-	err     error
 }
 
 // SubscribeDurable joins the subscription with that name on a durable topic, and creates it if
@@ -104,7 +100,7 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 		return nil, &core.LocalError{Err: fmt.Errorf("events: Pending is %d, Tries %d: want at most %d, and none below zero", o.Pending, o.Tries, defaultPending)}
 	}
 	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, progress: make(chan struct{}, 1), acks: make(chan struct{}, 1),
-		held: map[uint64]time.Time{}, confirm: map[uint64]bool{}, active: time.Now(), arrived: time.Now()}
+		held: map[uint64]hold{}, confirm: map[uint64]bool{}, active: time.Now(), arrived: time.Now()}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	ctx, cancel := c.withLifetime(ctx, openTimeout)
 	defer cancel()
@@ -130,6 +126,7 @@ type leaderConn struct {
 	proxy    *sharedProxy
 	key      string
 	receipts bool // the node accepts receipts; those of earlier releases do not
+	attempts bool // the node sends the numbers of attempts
 }
 
 // Unsubscribe removes a durable subscription, and reports whether there was one.
@@ -146,7 +143,7 @@ func (s *DurableSubscription) extendPeriod() time.Duration { return min(s.opts.A
 // node that failed, which is not tried first, and key is the subscriber's key there.
 func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*leaderConn, error) {
 	again := key != ""
-	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true}
+	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true, "attempts": true}
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -227,15 +224,16 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	defer cancel()
 	conn = &leaderConn{proxy: s.c.shared.take(node)}
 	var answer struct {
-		Leader, Key string
-		Held        []byte
-		Receipts    bool
+		Leader, Key        string
+		Held               []byte
+		Receipts, Attempts bool
 	}
-	held := s.numbers()
+	held, running := s.holds()
+	options["running"] = protocol.AppendHolds(nil, running)
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
 	if err == nil && answer.Key != "" {
 		retained, err := protocol.ParseRanges(answer.Held)
-		conn.key, conn.receipts = answer.Key, answer.Receipts
+		conn.key, conn.receipts, conn.attempts = answer.Key, answer.Receipts, answer.Attempts
 		s.resume(conn, retained)
 		return conn, leader, err
 	}
@@ -246,11 +244,18 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	return nil, leader, clientError(s.topic, err)
 }
 
-// numbers returns the offsets of the unacknowledged events.
-func (s *DurableSubscription) numbers() []uint64 {
+// holds returns the offsets of the unacknowledged events, and describes those that the program has.
+func (s *DurableSubscription) holds() (offsets []uint64, running []protocol.Hold) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Keys(s.held))
+	now := time.Now()
+	for n, h := range s.held {
+		offsets = append(offsets, n)
+		if h.attempt > 0 {
+			running = append(running, h.describe(n, now))
+		}
+	}
+	return offsets, running
 }
 
 // resume continues at a new leader, which lets the subscriber retain the events in ranges. It drops
@@ -259,11 +264,11 @@ func (s *DurableSubscription) resume(conn *leaderConn, ranges []fsm.Range) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	gone := func(n uint64) bool { return !protocol.InRanges(ranges, n) }
-	maps.DeleteFunc(s.held, func(n uint64, _ time.Time) bool { return gone(n) })
+	maps.DeleteFunc(s.held, func(n uint64, _ hold) bool { return gone(n) })
 	s.buffer = slices.DeleteFunc(s.buffer, func(e Event) bool { return gone(e.Number) })
 	s.conn, s.received = conn, nil
-	for n, until := range s.held {
-		if !until.IsZero() {
+	for n, h := range s.held {
+		if h.isRunning() {
 			s.received = append(s.received, n)
 		}
 	}
@@ -311,8 +316,16 @@ func (s *DurableSubscription) end(err error) {
 // [ErrUnknownSubscription] if either was removed. Events that retention has dropped cause no error:
 // see [Event.Lost].
 func (s *DurableSubscription) Next(ctx context.Context) (Event, error) {
+	return s.next(ctx, false)
+}
+
+// next implements Next. If the event is for the body of a loop, the caller must pass it to runBody.
+func (s *DurableSubscription) next(ctx context.Context, forBody bool) (Event, error) {
 	for {
-		e, more, err := s.pop()
+		if forBody && ctx.Err() != nil {
+			return Event{}, context.Cause(ctx) // a prefetched event would start a job after the stop
+		}
+		e, more, err := s.pop(forBody)
 		if more == nil {
 			return e, err
 		}
@@ -334,11 +347,11 @@ func (s *DurableSubscription) Next(ctx context.Context) (Event, error) {
 
 // pop takes an event from the buffer. If the buffer is empty, it counts the caller as waiting and
 // returns a channel to wait on.
-func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
+func (s *DurableSubscription) pop(forBody bool) (e Event, more <-chan struct{}, err error) {
 	defer s.signalProgress()
 	s.mu.Lock()
 	s.active, err = time.Now(), s.terminal
-	if s.ctx.Err() != nil {
+	if s.closing || s.ctx.Err() != nil {
 		err = core.ErrClosed
 	}
 	if err != nil || len(s.buffer) == 0 {
@@ -352,7 +365,10 @@ func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
 	}
 	e, s.buffer[0] = s.buffer[0], Event{}
 	s.buffer = s.buffer[1:]
-	s.held[e.Number] = s.active.Add(s.opts.AckWait)
+	s.held[e.Number] = hold{since: s.active, until: s.active.Add(s.opts.AckWait), attempt: e.Attempt}
+	if forBody {
+		s.bodies++
+	}
 	s.received = append(s.received, e.Number)
 	conn, confirm := s.conn, s.confirm[e.Number]
 	delete(s.confirm, e.Number)
@@ -368,17 +384,37 @@ func (s *DurableSubscription) pop() (e Event, more <-chan struct{}, err error) {
 	return e, nil, nil
 }
 
-// All yields the results of [DurableSubscription.Next] until ctx or the subscription ends. It does
-// not yield the error of ctx.
+// All yields the results of [DurableSubscription.Next] until ctx or the subscription ends. It yields
+// nothing after ctx has ended: neither prefetched events, nor the error of ctx.
 func (s *DurableSubscription) All(ctx context.Context) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		for {
-			e, err := s.Next(ctx)
-			if err != nil && ctx.Err() != nil || !yield(e, err) || err != nil {
+			e, err := s.next(ctx, true)
+			if err != nil {
+				if ctx.Err() == nil {
+					yield(e, err)
+				}
+				return
+			}
+			if !s.runBody(yield, e) {
 				return
 			}
 		}
 	}
+}
+
+// runBody passes an event to the body of a loop, and then completes a Close that was called meanwhile.
+func (s *DurableSubscription) runBody(yield func(Event, error) bool, e Event) bool {
+	defer func() {
+		s.mu.Lock()
+		s.bodies--
+		last := s.closing && s.bodies == 0
+		s.mu.Unlock()
+		if last {
+			s.shutDown()
+		}
+	}()
+	return yield(e, nil)
 }
 
 func (s *DurableSubscription) signalProgress() {
@@ -388,81 +424,28 @@ func (s *DurableSubscription) signalProgress() {
 	}
 }
 
-// Ack acknowledges events. Once it has returned nil, no subscriber gets them again. After an error
-// they may or may not be redelivered. Concurrent calls are batched.
-func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
-	if len(events) == 0 {
-		return nil
-	}
-	s.mu.Lock()
-	s.active = time.Now()
-	b := s.acking
-	if b == nil {
-		b = &ackBatch{done: make(chan struct{})}
-		s.acking = b
-	}
-	for _, e := range events {
-		b.numbers = append(b.numbers, e.Number)
-	}
-	s.mu.Unlock()
-	select {
-	case s.acks <- struct{}{}:
-	default:
-	}
-	select {
-	case <-b.done:
-		return b.err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-s.ctx.Done():
-		return core.ErrClosed
-	}
-}
-
-// acknowledge sends the batches that Ack collects, until the subscription ends.
-func (s *DurableSubscription) acknowledge() {
-	for {
-		select {
-		case <-s.acks:
-		case <-s.ctx.Done():
-			return
-		}
-		s.mu.Lock()
-		b := s.acking
-		s.acking = nil
-		s.mu.Unlock()
-		if b == nil {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(s.ctx, ackTimeout)
-		b.err = s.c.call(ctx, s.c.writers, s.topic, "ack_events", nil, s.name, protocol.AppendRanges(nil, protocol.RangesOf(b.numbers)))
-		cancel()
-		if b.err == nil {
-			s.forget(b.numbers)
-		}
-		close(b.done)
-	}
-}
-
-// forget drops acknowledged events from the subscriber's state.
-func (s *DurableSubscription) forget(numbers []uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.acked == nil {
-		s.acked = map[uint64]bool{}
-	}
-	for _, n := range numbers {
-		s.acked[n] = true
-		delete(s.held, n)
-	}
-	s.buffer = slices.DeleteFunc(s.buffer, func(e Event) bool { return s.acked[e.Number] })
-	s.signalProgress()
-}
-
-// Close ends this subscriber. The subscription remains, and unacknowledged events go to other
-// subscribers.
+// Close ends this subscriber. It sends the acknowledgements that it has been given, and waits up to
+// 5 s for them. The subscription remains, and unacknowledged events go to other subscribers.
+//
+// While the body of a loop over [DurableSubscription.All] runs, Close gives back only the
+// prefetched events, and returns at once. The body can still extend, retry and acknowledge its
+// event, and the subscriber ends with the loop.
 func (s *DurableSubscription) Close() error {
+	s.mu.Lock()
+	s.closing = true
+	s.more.Wake()
+	idle := s.bodies == 0
+	s.mu.Unlock()
+	if idle {
+		s.shutDown()
+	} else {
+		s.signalProgress()
+	}
+	return nil
+}
+
+func (s *DurableSubscription) shutDown() {
+	s.awaitAcks()
 	s.cancel(core.ErrClosed)
 	s.running.Wait()
-	return nil
 }

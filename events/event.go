@@ -43,8 +43,10 @@ type Event struct {
 	// subscription had handled them. The next event that it delivers, to any subscriber, carries
 	// the count.
 	Lost uint64
+	// Attempt is the number of this delivery to a durable subscription, from 1. It is zero for other
+	// events, and while the cluster has nodes of releases before 0.5.
+	Attempt int
 
-	_          [8]byte // see the size above
 	serializer uint8
 	payload    []byte // the encoded message; shared with other events, never modified
 }

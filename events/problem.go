@@ -34,7 +34,7 @@ const (
 	// ProblemDenied means that events wait, and the ACL keeps them from all callbacks.
 	ProblemDenied ProblemKind = "denied"
 	// ProblemOverdue means that a call of a callback runs beyond the timeout of its subscription, or
-	// for 15 minutes if that has none.
+	// for 15 minutes if that has none, or that a subscriber has held an event for 15 minutes.
 	ProblemOverdue ProblemKind = "overdue"
 	// ProblemDeadLetter means that the dead-letter topic has refused events for 30 s.
 	ProblemDeadLetter ProblemKind = "dead-letter"

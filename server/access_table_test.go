@@ -168,6 +168,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"close_stream":       needs(authenticated, "key"),
 			"next_events":        needs(authenticated, "key", 0, []byte{}, 0.0),
 			"confirm_receipt":    needs(authenticated, "key", []byte{}),
+			"extend_events":      needs(authenticated, "key", []byte{}),
 			"leave_subscription": needs(authenticated, "key"),
 
 			"publish":       needs("publish", "x", "message"),
@@ -180,6 +181,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"subscribe_durable":   needs("subscribe", "y", "name", someCallback),
 			"open_subscription":   needs("subscribe", "y", "name", map[string]any{"from": 0, "tries": 0, "ack_wait": 1}, []byte{}),
 			"ack_events":          needs("subscribe", "y", "name", []byte{}),
+			"retry_events":        needs("subscribe", "y", "name", []byte{}, 0.0),
 			"remove_subscription": needs("subscribe", "y", "name"),
 			"read_events":         needs("subscribe", "y", 1, 0.0),
 			"event_at":            needs("subscribe", "y", 0),

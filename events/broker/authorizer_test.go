@@ -148,6 +148,7 @@ func TestACL(t *testing.T) {
 		{events.ObjectID, "subscribe_durable", call("subscribe_durable", "open.d", "back", callback), "subscribe:open.d"},
 		{events.ObjectID, "open_subscription", call("open_subscription", "open.d", "asks", options, []byte{}), "subscribe:open.d"},
 		{events.ObjectID, "ack_events", call("ack_events", "open.d", "asks", []byte{1, 1}), "subscribe:open.d"},
+		{events.ObjectID, "retry_events", call("retry_events", "open.d", "asks", []byte{1, 1, 0, 0}, 0.0), "subscribe:open.d"},
 		{events.ObjectID, "remove_subscription", call("remove_subscription", "open.d", "asks"), "subscribe:open.d"},
 		{events.ObjectID, "purge_topic", call("purge_topic", "open.d", 1), "remove:open.d"},
 		{events.ObjectID, "remove_topic", call("remove_topic", "OPEN.D"), "remove:open.d"},
@@ -176,7 +177,7 @@ func TestACL(t *testing.T) {
 			}
 		}
 		seen := map[string]bool{
-			"read_stream": true, "close_stream": true, "next_events": true, "confirm_receipt": true, "leave_subscription": true, // need a key, which only who may subscribe has
+			"read_stream": true, "close_stream": true, "next_events": true, "confirm_receipt": true, "extend_events": true, "leave_subscription": true, // need a key, which only who may subscribe has
 			"topics":                true, // see TestACLOfLists
 			"subscription_problems": true, // see TestProblemDenied
 			"send_no_ack":           true, // is send without an answer

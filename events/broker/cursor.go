@@ -32,8 +32,8 @@ const (
 )
 
 // cursors holds the durable subscriptions that this node serves while it is the leader. Only the
-// leader knows which subscriber holds which event. Acknowledgements are in the replicated state, so
-// the next leader redelivers only what is unacknowledged.
+// leader knows which subscriber holds which event. Acknowledgements and failed attempts are in the
+// replicated state, so the next leader redelivers only what is unacknowledged, and counts on.
 type cursors struct {
 	*durable
 	problems atomic.Pointer[[]Problem] // result of the latest health check; nil on a follower
@@ -57,6 +57,7 @@ type cursor struct {
 	// Until reservedUntil, the events up to the offset reserved can only be reclaimed.
 	reserved      uint64
 	reservedUntil time.Time
+	saving        atomic.Bool // startSaving is at work
 
 	mu      sync.Mutex // guards what follows
 	pending pendingSet
@@ -68,12 +69,19 @@ type cursor struct {
 // member is a subscriber of a durable subscription.
 type member struct {
 	*cursor
-	key      string        // in cursors.members
+	memberOptions
+	key   string // in cursors.members
+	grant *grant
+	gone  bool       // cursor.mu guards it
+	ahead *readAhead // nil for a subscriber that takes events in batches
+}
+
+// memberOptions describe a subscriber.
+type memberOptions struct {
 	ackWait  time.Duration // how long it may hold an event
 	receipts bool          // it reports which events its program has received; clients of earlier releases do not
-	grant    *grant
-	gone     bool       // cursor.mu guards it
-	ahead    *readAhead // nil for a subscriber that takes events in batches
+	numbered bool          // it wants the number of each attempt
+	address  string        // where it connects from; empty for a callback
 }
 
 // Close removes the subscriber, and releases its events to others. It is called when the
@@ -95,10 +103,10 @@ func (m *member) Close() error {
 }
 
 // join adds a subscriber to a subscription.
-func (c *cursor) join(ackWait time.Duration, receipts bool) (*member, error) {
+func (c *cursor) join(o memberOptions) (*member, error) {
 	var random [16]byte
 	rand.Read(random[:])
-	m := &member{cursor: c, key: hex.EncodeToString(random[:]), ackWait: ackWait, receipts: receipts, grant: &grant{topics: []string{c.id.topic}}}
+	m := &member{cursor: c, key: hex.EncodeToString(random[:]), memberOptions: o, grant: &grant{topics: []string{c.id.topic}}}
 	c.cursors.mu.Lock()
 	defer c.cursors.mu.Unlock()
 	switch {
@@ -216,7 +224,7 @@ func (cs *cursors) get(id cursorID) (*cursor, error) {
 // syncLocked updates the cursor from a view, and counts the events that the topic has dropped. It
 // returns false if the subscription was removed.
 func (c *cursor) syncLocked(v *fsm.View) bool {
-	created, lost := c.pending.cursor.Created, c.pending.lost
+	created, lost, retries := c.pending.cursor.Created, c.pending.lost, c.pending.retries
 	known := c.pending.sync(v, c.id.topic, c.id.name)
 	if c.pending.cursor.Created != created {
 		c.health, lost = health{}, 0
@@ -225,12 +233,16 @@ func (c *cursor) syncLocked(v *fsm.View) bool {
 		c.counters.lost.Add(n)
 		c.health.noteLoss(n, time.Now())
 	}
+	if c.pending.retries != retries {
+		c.freed.Wake()
+	}
 	return known
 }
 
-// resume lets a subscriber retain the events that it got from the previous leader, except those
-// that another subscriber now holds. It returns the retained ones.
-func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm.Range, error) {
+// resume lets a subscriber retain the events that it got from the previous leader, or in its
+// previous session at this one, except those that another subscriber now holds. Running says more
+// about those of held that its program works on. It returns the retained ones.
+func (c *cursor) resume(ctx context.Context, m, previous *member, held []fsm.Range, running []protocol.Hold) ([]fsm.Range, error) {
 	view, err := c.cluster.LeaseView(ctx)
 	if err != nil {
 		return nil, err
@@ -239,11 +251,19 @@ func (c *cursor) resume(ctx context.Context, m *member, held []fsm.Range) ([]fsm
 	defer c.mu.Unlock()
 	c.syncLocked(view)
 	now := time.Now()
-	var retained []uint64
+	if previous != nil {
+		c.pending.release(previous, now) // under the same lock, so that no other subscriber gets between
+	}
+	retained := m.retainLocked(running, now)
+	decided := make(map[uint64]bool, len(running))
+	for _, hold := range running {
+		decided[hold.Offset] = true
+	}
 	examined := 0
 	for _, r := range held {
 		for n := max(r.First, c.pending.next()); n <= min(r.Last, c.pending.last) && examined < protocol.MaxInFlight; n++ {
-			if examined++; c.pending.claim(n, m, now, now.Add(m.ackWait)) != nil {
+			examined++
+			if !decided[n] && c.pending.claim(n, m, now, now.Add(m.ackWait)) != nil {
 				retained = append(retained, n)
 			}
 		}
@@ -257,6 +277,7 @@ type delivery struct {
 	fsm.Event
 	lost    uint64 // events lost before it
 	confirm bool   // the subscriber sends the receipt before its program gets the event
+	attempt int    // number of this attempt, from 1
 }
 
 // take assigns up to most events to a subscriber. If none is available, it waits for one, and
@@ -337,7 +358,13 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 	if err != nil {
 		return nil, again, unavailable(err)
 	}
-	events, dead := c.claim(found, m, most)
+	events, dead, unsaved := c.claim(found, m, most)
+	if err := c.commitFailures(ctx, c.id, unsaved); err != nil {
+		for i := range events {
+			m.requeue(events[i].Number)
+		}
+		return nil, again, err
+	}
 	for i := range dead {
 		c.deadLetter(ctx, &dead[i])
 	}
@@ -376,8 +403,9 @@ func (m *member) read(ctx context.Context, from uint64, size int) ([]fsm.Event, 
 }
 
 // claim assigns the events that nobody else holds to a subscriber. Dead are those that have used up
-// their delivery attempts.
-func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []fsm.Event) {
+// their delivery attempts. Unsaved are earlier attempts of the assigned events, which the caller
+// must commit before it delivers them.
+func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []fsm.Event, unsaved []fsm.Failure) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h, now := &c.pending, time.Now()
@@ -388,18 +416,21 @@ func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []deliver
 		}
 		switch x := h.claim(e.Number, m, now, now.Add(m.ackWait)); {
 		case x == nil:
-		case limit > 0 && x.attempts >= limit:
+		case h.isExhausted(x):
 			x.free(now.Add(deadLetterRetry))
 			dead = append(dead, e)
 		default:
 			if x.received {
 				c.counters.redelivered.Add(1)
 			}
+			if x.attempts > x.saved {
+				unsaved = append(unsaved, fsm.Failure{Number: e.Number, Attempts: x.attempts})
+			}
 			x.received, x.lost, h.unreported = false, x.lost+h.unreported, 0
-			events = append(events, delivery{Event: e, lost: x.lost, confirm: limit > 0 && x.orphaned})
+			events = append(events, delivery{Event: e, lost: x.lost, confirm: limit > 0 && x.orphaned, attempt: x.attempt()})
 		}
 	}
-	return events, dead
+	return events, dead, unsaved
 }
 
 // deadLetter moves an event to the subscription's dead-letter topic. After a failure the event
@@ -442,21 +473,6 @@ func (m *member) reconcile(buffered []fsm.Range) (contended bool) {
 	return m.idle > 0
 }
 
-// retry counts a failed delivery attempt. The event becomes available to any subscriber after an
-// exponential backoff.
-func (m *member) retry(number uint64) {
-	m.cursor.mu.Lock()
-	defer m.cursor.mu.Unlock()
-	for x := range m.pending.heldBy(m, fsm.Range{First: number, Last: number}) {
-		x.receive()
-		x.free(time.Now())
-		if most := m.pending.cursor.Tries; most == 0 || x.attempts < most {
-			x.until = x.until.Add(min(firstRedeliveryDelay<<min(x.attempts-1, 20), maxRedeliveryDelay))
-		}
-	}
-	m.freed.Wake()
-}
-
 // requeue releases an event that did not reach the subscriber's program, without counting an
 // attempt.
 func (m *member) requeue(number uint64) {
@@ -471,7 +487,12 @@ func (m *member) requeue(number uint64) {
 // acknowledge commits acknowledgements. Once it has returned nil, no leader redelivers the events.
 // Any node can call it.
 func (cs *cursors) acknowledge(ctx context.Context, id cursorID, ranges []fsm.Range) error {
-	if _, err := cs.run(ctx, fsm.Command{Kind: fsm.KindAck, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Acked: ranges}}); err != nil {
+	return cs.change(ctx, id, fsm.Command{Kind: fsm.KindAck, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Acked: ranges}})
+}
+
+// change commits a command about a subscription, and updates its cursor if this node has it.
+func (cs *cursors) change(ctx context.Context, id cursorID, command fsm.Command) error {
+	if _, err := cs.run(ctx, command); err != nil {
 		return err
 	}
 	cs.mu.Lock()

@@ -34,6 +34,8 @@ func (cs *cursors) methods() []expose.Method {
 		{Name: "subscription_problems", Contract: expose.ReadOnly, Func: cs.callProblems},
 		{Name: "leave_subscription", Params: params("subscriber"), Contract: expose.Idempotent, Func: cs.callLeave},
 		{Name: "ack_events", Params: params("topic", "name", "events"), Contract: expose.Idempotent, Func: cs.callAck},
+		{Name: "extend_events", Params: params("subscriber", "events"), Contract: expose.Idempotent, Func: cs.callExtend},
+		{Name: "retry_events", Params: params("topic", "name", "events", "delay"), Contract: expose.Idempotent, Func: cs.callRetry},
 		{Name: "remove_subscription", Params: params("topic", "name"), Contract: expose.Idempotent, Func: cs.callRemove},
 	}
 }
@@ -123,6 +125,12 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, valueError(err)
 	}
+	var running []protocol.Hold
+	if options["running"] != nil {
+		if running, err = holdsOf(options["running"]); err != nil {
+			return nil, err
+		}
+	}
 	want, ackWait, err := settingsOf(options)
 	if err != nil {
 		return nil, err
@@ -141,11 +149,9 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return elsewhere, nil
 	}
-	if key, _ := options["left"].(string); key != "" {
-		cs.leave(ctx, key) // the old session would still hold the events
-	}
-	receipts, _ := options["receipts"].(bool)
-	m, err := c.join(ackWait, receipts)
+	left, _ := options["left"].(string)
+	defer cs.leave(ctx, left) // after resume, which moves the events of that session to the new one
+	m, err := c.join(memberOptionsOf(ctx, options, ackWait))
 	if err != nil {
 		if errors.Is(err, errNotLeader) {
 			return elsewhere, nil
@@ -155,11 +161,22 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err := core.Track(ctx, m); err != nil {
 		return nil, unavailable(err)
 	}
-	retained, err := c.resume(ctx, m, held)
+	retained, err := c.resume(ctx, m, cs.member(left), held, running)
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	return map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, retained), "receipts": receipts}, nil
+	return map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, retained), "receipts": m.receipts, "attempts": m.numbered}, nil
+}
+
+// memberOptionsOf describes the caller of open_subscription.
+func memberOptionsOf(ctx context.Context, options map[string]any, ackWait time.Duration) memberOptions {
+	o := memberOptions{ackWait: ackWait}
+	o.receipts, _ = options["receipts"].(bool)
+	o.numbered, _ = options["attempts"].(bool)
+	if info := core.CallInfoFrom(ctx); info != nil && info.Peer != nil {
+		o.address = info.Peer.String()
+	}
+	return o
 }
 
 // settingsOf parses the options of a subscriber.
@@ -227,6 +244,9 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 	answer := []byte{byte(protocol.NextOpen)}
 	if m.receipts {
 		answer = protocol.AppendNotes(answer, contended, notesOf(events))
+	}
+	if m.numbered {
+		answer = protocol.AppendAttempts(answer, cs.attemptsOf(events))
 	}
 	plain := make([]fsm.Event, len(events))
 	for i := range events {
@@ -302,6 +322,19 @@ func (cs *cursors) callRemove(ctx context.Context, args []any) (any, error) {
 // removal is the command that removes a subscription.
 func removal(id cursorID) fsm.Command {
 	return fsm.Command{Kind: fsm.KindRemoveCursor, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name}}
+}
+
+// attemptsOf returns the numbers of the attempts. It returns none while the cluster has nodes of
+// earlier releases, because the next leader might not know them.
+func (cs *cursors) attemptsOf(events []delivery) []int {
+	if !cs.cluster.LocalView().KeepsFailures() {
+		return nil
+	}
+	attempts := make([]int, len(events))
+	for i := range events {
+		attempts[i] = events[i].attempt
+	}
+	return attempts
 }
 
 // notesOf returns the notes of those deliveries that need one.

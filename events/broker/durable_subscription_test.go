@@ -20,6 +20,12 @@ import (
 // inVirtualTime runs f with a client of an event server of its own, in virtual time.
 func inVirtualTime(t *testing.T, f func(t *testing.T, c *events.Client, s *broker.Standalone, net *fakeNet)) {
 	t.Helper()
+	onCluster(t, func(s *broker.Standalone) broker.Cluster { return s }, f)
+}
+
+// onCluster is inVirtualTime for a cluster that wraps the standalone one.
+func onCluster(t *testing.T, wrap func(*broker.Standalone) broker.Cluster, f func(t *testing.T, c *events.Client, s *broker.Standalone, net *fakeNet)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		net := newFakeNet(t)
 		b := broker.New(broker.Options{Proxy: core.ProxyOptions{Dial: net.Dial}, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
@@ -27,7 +33,7 @@ func inVirtualTime(t *testing.T, f func(t *testing.T, c *events.Client, s *broke
 		s := broker.NewStandalone(b.Changes)
 		ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 		var running sync.WaitGroup
-		running.Go(func() { b.Run(ctx, s) })
+		running.Go(func() { b.Run(ctx, wrap(s)) })
 		defer func() { cancel(); running.Wait() }()
 		<-b.Started()
 		node := net.Serve("n1:9090", b.Servant())

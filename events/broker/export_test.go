@@ -1,5 +1,7 @@
 package broker
 
+import "bytes"
+
 // Tests that use the client are in package broker_test, because package events imports this one.
 // They see the following, and [FakeCluster].
 
@@ -16,6 +18,17 @@ func (b *Broker) Started() <-chan struct{} { return b.started }
 
 // StepDown drops the delivery state, as a loss of leadership does.
 func (b *Broker) StepDown() { b.cursors.stepDown() }
+
+// LowerFormat gives the state the log format of an earlier release.
+func (s *Standalone) LowerFormat() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var snapshot bytes.Buffer
+	if err := s.state.View().Portable().Persist(&snapshot); err != nil {
+		return err
+	}
+	return s.state.Restore(&snapshot)
+}
 
 // Subscriptions returns the number of durable subscriptions in the leader's memory.
 func (b *Broker) Subscriptions() int {

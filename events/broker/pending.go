@@ -25,6 +25,7 @@ type pendingSet struct {
 	deliveries  []pendingDelivery // sorted by offset
 	lost        uint64            // events that the topic dropped before they were handled
 	unreported  uint64            // part of lost that no delivery carries yet
+	retries     uint64            // count of the retries that were applied
 }
 
 // pendingDelivery is an event that a subscriber holds, or that awaits redelivery. The subscriber
@@ -35,7 +36,10 @@ type pendingDelivery struct {
 	until    time.Time // when it becomes available to others
 	holder   *member   // nil while it awaits redelivery
 	attempts int       // deliveries that a program received
+	saved    int       // attempts that the replicated state knows to have failed
+	retried  int       // the latest attempt whose subscriber gave the event back
 	received bool      // the latest delivery is already accounted for
+	started  time.Time // when the program received it
 	// orphaned says that a subscriber vanished without a receipt for the event. The event may have
 	// crashed it, so later subscribers send the receipt before their program gets the event.
 	orphaned bool
@@ -45,7 +49,7 @@ type pendingDelivery struct {
 // receive counts the latest delivery as an attempt, once.
 func (x *pendingDelivery) receive() {
 	if !x.received {
-		x.received = true
+		x.received, x.started = true, time.Now()
 		x.attempts++
 	}
 }
@@ -60,6 +64,7 @@ func (h *pendingSet) sync(v *fsm.View, topic, name string) bool {
 		t, _ := v.Topic(topic)
 		x, _ := t.Cursor(name)
 		h.update(&t, &x)
+		h.loadFailures(v, time.Now())
 		h.revision = v.Revision()
 	}
 	h.settleDropped(time.Now())
@@ -107,7 +112,7 @@ func (h *pendingSet) undelivered(from, to uint64) uint64 {
 func (h *pendingSet) settleDropped(now time.Time) {
 	end, _ := h.find(h.first)
 	undecided := slices.DeleteFunc(h.deliveries[:end], func(o pendingDelivery) bool {
-		if o.holder != nil && o.until.After(now) {
+		if o.isHeld(now) {
 			return o.received
 		}
 		h.recordLoss(1)

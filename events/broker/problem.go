@@ -93,6 +93,9 @@ func (cs *cursors) check(problems []Problem) {
 	cs.mu.Unlock()
 	for _, c := range all {
 		problems = append(problems, c.check(time.Now())...)
+		if cs.cluster.LocalView().KeepsFailures() {
+			c.startSaving()
+		}
 	}
 	order := func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Subscription, b.Subscription), cmp.Compare(a.Kind, b.Kind))
@@ -125,6 +128,10 @@ func (c *cursor) check(now time.Time) (problems []Problem) {
 	if h.full.persists(now) {
 		report(protocol.ProblemFull, "%d events are unacknowledged, so no new ones are delivered; fix the subscribers, or limit the delivery attempts", protocol.MaxInFlight)
 	}
+	if job, count := c.longestHeld(now); count > 0 {
+		report(protocol.ProblemOverdue, "event %d has been held for %v by the worker at %s, in attempt %d (events held for over %v: %d); restart that worker if it hangs",
+			job.number, now.Sub(job.started).Round(time.Second), job.holder.address, job.attempts, longCall, count)
+	}
 	if h.deadLetter.persists(now) {
 		report(protocol.ProblemDeadLetter, "events cannot be moved to the dead-letter topic %s: %v", quoted(deadTopic), h.deadLetter.err)
 	}
@@ -132,6 +139,27 @@ func (c *cursor) check(now time.Time) (problems []Problem) {
 		report(protocol.ProblemUnreadable, "the next event cannot be read: %v", h.read.err)
 	}
 	return problems
+}
+
+// longestHeld counts the events that the programs of polling subscribers have had for longCall, and
+// returns the one that has been held longest. Push consumers report their own calls.
+func (c *cursor) longestHeld(now time.Time) (longest pendingDelivery, count int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pending.cursor.Callback != "" {
+		return longest, 0
+	}
+	for _, x := range c.pending.deliveries {
+		running := x.isHeld(now) && x.received && !x.started.IsZero()
+		if !running || now.Sub(x.started) < longCall {
+			continue
+		}
+		if count == 0 || x.started.Before(longest.started) {
+			longest = x
+		}
+		count++
+	}
+	return longest, count
 }
 
 // examine returns the present health. Its unlogged losses are for the caller to log.

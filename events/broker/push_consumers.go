@@ -195,7 +195,7 @@ func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout 
 	if err != nil {
 		return nil
 	}
-	m, err := of.join(pushAckWait, true)
+	m, err := of.join(memberOptions{ackWait: pushAckWait, receipts: true})
 	if err != nil {
 		return nil
 	}

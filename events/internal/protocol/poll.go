@@ -38,3 +38,22 @@ func ParseNotes(r *varint.Reader) (contended bool, notes map[uint64]Note) {
 	}
 	return contended, notes
 }
+
+// AppendAttempts encodes what follows the notes in a reply to a subscriber that has asked for
+// attempts: a uvarint count, and a uvarint for each event of the reply. That is the number of its
+// attempt, from 1. The count is 0 while the cluster cannot extend and retry events.
+func AppendAttempts(b []byte, attempts []int) []byte {
+	b = varint.AppendUint(b, uint64(len(attempts)))
+	for _, attempt := range attempts {
+		b = varint.AppendUint(b, uint64(attempt))
+	}
+	return b
+}
+
+// ParseAttempts decodes what [AppendAttempts] wrote.
+func ParseAttempts(r *varint.Reader) (attempts []int) {
+	for n := r.Uint(); n > 0 && r.Err() == nil; n-- {
+		attempts = append(attempts, int(min(r.Uint(), maxAttempt)))
+	}
+	return attempts
+}

@@ -1,0 +1,199 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// The leader counts delivery attempts in memory, and commits a count only when an attempt has
+// failed: when a subscriber asks for a retry, before the event is delivered again, and otherwise at
+// the next health check. The next leader starts from those counts, and learns of the attempts that
+// still run from the subscribers that reclaim them.
+
+// attempt returns the number of the latest delivery.
+func (x *pendingDelivery) attempt() int {
+	if x.holder != nil && !x.received {
+		return x.attempts + 1
+	}
+	return x.attempts
+}
+
+// isHeld reports whether a subscriber has the event, and its time is not over.
+func (x *pendingDelivery) isHeld(now time.Time) bool { return x.holder != nil && x.until.After(now) }
+
+// loadFailures applies the failures that were committed since the last view.
+func (h *pendingSet) loadFailures(v *fsm.View, now time.Time) {
+	inherited := h.revision == 0
+	for f, stored := range v.Failures(&h.cursor, h.revision) {
+		if f.Number < h.first {
+			continue
+		}
+		place, known := h.find(f.Number)
+		if !known {
+			// The event may crash its subscribers before they can send a receipt.
+			h.deliveries = slices.Insert(h.deliveries, place, pendingDelivery{number: f.Number, orphaned: true})
+		}
+		if inherited {
+			// Only here does a delay depend on the wall clock, and a wrong one cannot prolong it.
+			elapsed := max(now.UnixNano(), v.Time(), stored) - stored
+			f.Delay -= time.Duration(elapsed)
+		}
+		x := &h.deliveries[place]
+		x.saved = max(x.saved, f.Attempts)
+		h.applyFailure(x, f, now)
+	}
+}
+
+// applyFailure counts a failed attempt. Only a retry takes the event from its subscriber: one that has
+// timed out may still extend it, until another gets it.
+func (h *pendingSet) applyFailure(x *pendingDelivery, f fsm.Failure, now time.Time) {
+	if f.Attempts < x.attempt() { // a later attempt has begun
+		return
+	}
+	if x.holder != nil {
+		x.receive()
+	}
+	x.attempts = f.Attempts
+	if !f.Retry || x.retried == f.Attempts {
+		return
+	}
+	if h.isExhausted(x) {
+		f.Delay = 0 // it goes to the dead-letter topic
+	}
+	x.retried = f.Attempts
+	x.free(now.Add(f.Delay))
+	h.retries++
+}
+
+// isExhausted reports whether an event has used up its delivery attempts.
+func (h *pendingSet) isExhausted(x *pendingDelivery) bool {
+	return h.cursor.Tries > 0 && x.attempts >= h.cursor.Tries
+}
+
+// unsavedFailures returns the attempts that have ended without an acknowledgement, and that the next
+// leader would not know of.
+func (h *pendingSet) unsavedFailures(now time.Time) (failures []fsm.Failure) {
+	for i := range h.deliveries {
+		x := &h.deliveries[i]
+		if x.attempts <= x.saved || x.isHeld(now) {
+			continue
+		}
+		f := fsm.Failure{Number: x.number, Attempts: x.attempts}
+		if x.retried == x.attempts {
+			f.Retry, f.Delay = true, max(x.until.Sub(now), 0)
+		}
+		failures = append(failures, f)
+	}
+	return failures
+}
+
+// retain gives a subscriber more time for an event that its program works on, also after its time
+// was over or it has reconnected. It reports false if the event has gone to another attempt, or was
+// acknowledged or given back.
+func (h *pendingSet) retain(m *member, hold protocol.Hold, now time.Time) bool {
+	if hold.Offset < h.first {
+		return true // retention has dropped the event, so nobody else can get it
+	}
+	if hold.Offset > h.last || h.cursor.IsAcked(hold.Offset) {
+		return false
+	}
+	place, known := h.find(hold.Offset)
+	if !known {
+		if h.isFull() {
+			return false
+		}
+		h.deliveries = slices.Insert(h.deliveries, place, pendingDelivery{number: hold.Offset})
+	}
+	x := &h.deliveries[place]
+	superseded := x.attempt() > hold.Attempt || x.retried >= hold.Attempt
+	withAnother := x.holder != m && x.isHeld(now)
+	leavesForDeadLetter := x.holder == nil && x.until.After(now) && h.isExhausted(x)
+	if superseded || withAnother || leavesForDeadLetter {
+		return false
+	}
+	x.holder, x.attempts, x.received = m, hold.Attempt, true
+	x.started = now.Add(-hold.Age)
+	// The margin lets an acknowledgement arrive that an election has delayed.
+	x.until = now.Add(min(hold.Left+protocol.MinAckWait, m.ackWait))
+	return true
+}
+
+// extend is [pendingSet.retain] at a confirmed leader. It returns the events that the subscriber
+// still holds.
+func (m *member) extend(ctx context.Context, holds []protocol.Hold) ([]fsm.Range, error) {
+	view, err := m.cluster.LeaseView(ctx)
+	if err != nil {
+		return nil, unavailable(err)
+	}
+	if !view.KeepsFailures() {
+		return nil, errNeedsUpgrade()
+	}
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	if m.gone || !m.cluster.IsLeader() {
+		return nil, errNotLeader
+	}
+	if !m.syncLocked(view) {
+		return nil, protocol.Refusal(m.id.topic, fsm.Result{Code: fsm.UnknownCursor})
+	}
+	return protocol.RangesOf(m.retainLocked(holds, time.Now())), nil
+}
+
+func (m *member) retainLocked(holds []protocol.Hold, now time.Time) (retained []uint64) {
+	for _, hold := range holds {
+		if m.pending.retain(m, hold, now) {
+			retained = append(retained, hold.Offset)
+		}
+	}
+	return retained
+}
+
+// commitFailures stores failed attempts. Any node can call it. It does nothing while the cluster has
+// nodes of earlier releases, so there the counts end with the leadership.
+func (cs *cursors) commitFailures(ctx context.Context, id cursorID, failures []fsm.Failure) error {
+	if len(failures) == 0 || !cs.cluster.LocalView().KeepsFailures() {
+		return nil
+	}
+	return cs.change(ctx, id, fsm.Command{Kind: fsm.KindFailEvents, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name}, Failures: failures})
+}
+
+// saveFailures commits the attempts that have failed since the last time. After an error they stay
+// unsaved, and the next health check tries again.
+func (c *cursor) saveFailures() {
+	c.mu.Lock()
+	failures := c.pending.unsavedFailures(time.Now())
+	c.mu.Unlock()
+	_ = c.commitFailures(c.ctx, c.id, failures)
+}
+
+// startSaving runs saveFailures in the background, unless that is under way or has nothing to do.
+func (c *cursor) startSaving() {
+	c.mu.Lock()
+	due := len(c.pending.unsavedFailures(time.Now())) > 0
+	c.mu.Unlock()
+	if !due || !c.saving.CompareAndSwap(false, true) {
+		return
+	}
+	c.wg.Go(func() {
+		defer c.saving.Store(false)
+		c.saveFailures()
+	})
+}
+
+// retry counts a failed call of a callback. The event becomes available to any subscriber after an
+// exponential backoff.
+func (m *member) retry(number uint64) {
+	defer m.saveFailures()
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	for x := range m.pending.heldBy(m, fsm.Range{First: number, Last: number}) {
+		x.receive()
+		delay := min(firstRedeliveryDelay<<min(x.attempts-1, 20), maxRedeliveryDelay)
+		m.pending.applyFailure(x, fsm.Failure{Number: number, Attempts: x.attempts, Retry: true, Delay: delay}, time.Now())
+	}
+	m.freed.Wake()
+}

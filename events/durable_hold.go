@@ -1,0 +1,143 @@
+package events
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+)
+
+// ErrNotHeld means that a subscriber no longer has an event: its AckWait has passed and it went to
+// another delivery attempt, or it was acknowledged or retried.
+var ErrNotHeld = errors.New("events: the subscriber no longer holds the event")
+
+// hold is the state of an unacknowledged event. It is zero while the event is in the buffer.
+type hold struct {
+	since   time.Time // when the program received the event
+	until   time.Time // when other subscribers may have it
+	attempt int       // [Event].Attempt
+}
+
+// isRunning reports whether the program has received the event.
+func (h hold) isRunning() bool { return !h.until.IsZero() }
+
+func (h hold) describe(offset uint64, now time.Time) protocol.Hold {
+	return protocol.Hold{Offset: offset, Attempt: h.attempt, Age: now.Sub(h.since), Left: h.until.Sub(now)}
+}
+
+// Extend restarts the AckWait of an event that Next has returned. A program that works for longer
+// than AckWait calls it periodically, so that no other subscriber gets the event. Like
+// [DurableSubscription.Ack], it works after ctx has ended, and waits for a new leader.
+//
+// The error wraps [ErrNotHeld] if it is too late, and the program should then give up the work. It
+// wraps [errors.ErrUnsupported] if the cluster had nodes of releases before 0.5 when it delivered
+// the event.
+func (s *DurableSubscription) Extend(ctx context.Context, event Event) error {
+	if err := s.checkAttempt(&event); err != nil {
+		return err
+	}
+	ctx, cancel := s.settlingContext(ctx)
+	defer cancel()
+	for wait := newBackoff(); ; {
+		conn, h, ok := s.renew(&event)
+		if !ok {
+			return s.notHeld(&event)
+		}
+		held, answered, err := conn.extend(ctx, h)
+		err = clientError(s.topic, err)
+		switch {
+		case held:
+			return nil
+		case answered:
+			s.drop(&event)
+			return s.notHeld(&event)
+		case isFinal(err, true):
+			return err
+		}
+		// The poll finds the new leader meanwhile, and reclaims the event there.
+		if !pause(ctx, &wait) {
+			return errors.Join(context.Cause(ctx), err)
+		}
+	}
+}
+
+// renew restarts the subscriber's own timeout of an event, by which it reclaims the event from a new
+// leader. It reports false if the subscriber has since got the event again.
+func (s *DurableSubscription) renew(e *Event) (*leaderConn, protocol.Hold, bool) {
+	defer s.signalProgress()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	now := time.Now()
+	h, known := s.held[e.Number]
+	if known && h.attempt != e.Attempt {
+		return nil, protocol.Hold{}, false
+	}
+	if !known { // the time is over, but perhaps nobody else has the event yet
+		h = hold{since: now.Add(-s.opts.AckWait), attempt: e.Attempt}
+	}
+	h.until = now.Add(s.opts.AckWait)
+	s.held[e.Number], s.active = h, now
+	return s.conn, h.describe(e.Number, now), true
+}
+
+// extend asks the leader for more time. It has not answered if it no longer knows the subscriber.
+func (c *leaderConn) extend(ctx context.Context, h protocol.Hold) (held, answered bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	var reply any
+	err = c.proxy.Call(ctx, "extend_events", &reply, c.key, protocol.AppendHolds(nil, []protocol.Hold{h}))
+	retained, answered := reply.([]byte)
+	return len(retained) > 0, answered, err
+}
+
+// Retry gives an event back, to be delivered to any subscriber after a delay of at most 24 hours.
+// After its last attempt it moves to the dead-letter topic instead. Once Retry has returned nil,
+// the attempt and the delay survive a change of leader. Like [DurableSubscription.Ack], it works
+// after ctx has ended.
+//
+// It changes nothing if the event was acknowledged, or has gone to a later attempt. The error wraps
+// [errors.ErrUnsupported] if the cluster had nodes of releases before 0.5 when it delivered the
+// event. After any other error the event comes again when its AckWait has passed, or earlier.
+func (s *DurableSubscription) Retry(ctx context.Context, event Event, delay time.Duration) error {
+	if delay < 0 || delay > protocol.MaxRetryDelay {
+		return &core.LocalError{Err: fmt.Errorf("events: the delay is %v: want 0 to %v", delay, protocol.MaxRetryDelay)}
+	}
+	if err := s.checkAttempt(&event); err != nil {
+		return err
+	}
+	ctx, cancel := s.settlingContext(ctx)
+	defer cancel()
+	s.drop(&event) // first, because the next attempt may arrive before the reply
+	holds := protocol.AppendHolds(nil, []protocol.Hold{{Offset: event.Number, Attempt: event.Attempt}})
+	return s.c.call(ctx, s.c.writers, s.topic, "retry_events", nil, s.name, holds, delay.Seconds())
+}
+
+// checkAttempt refuses an event that can be neither extended nor retried.
+func (s *DurableSubscription) checkAttempt(e *Event) error {
+	switch {
+	case s.ctx.Err() != nil:
+		return core.ErrClosed
+	case e.Number == 0 || e.Topic != s.topic:
+		return &core.LocalError{Err: fmt.Errorf("events: the event is not from a durable subscription to %s", quoted(s.topic))}
+	case e.Attempt <= 0:
+		return &core.LocalError{Err: fmt.Errorf("events: %s: %w", protocol.NeedsUpgrade, errors.ErrUnsupported)}
+	}
+	return nil
+}
+
+// drop forgets an attempt, but not a later one of the same event.
+func (s *DurableSubscription) drop(e *Event) {
+	defer s.signalProgress()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.held[e.Number].attempt == e.Attempt {
+		delete(s.held, e.Number)
+	}
+}
+
+func (s *DurableSubscription) notHeld(e *Event) error {
+	return fmt.Errorf("%w: attempt %d of event %d of topic %s", ErrNotHeld, e.Attempt, e.Number, quoted(s.topic))
+}
