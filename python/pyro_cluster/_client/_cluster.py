@@ -186,6 +186,7 @@ class Cluster:
         ``durable`` names a consumer group of one durable topic instead: its workers share the events, and an
         event comes again unless it is acknowledged within ``ack_wait`` seconds (30). After ``max_attempts``
         it goes to the dead-letter topic. A new group starts at ``"first"`` (default), ``"new"`` or an offset.
+        :class:`Event` shows how a worker holds a long job, and retries one that fails.
         A topic that is not durable becomes so. ``type`` is a hint, to which ``event.data`` is converted.
         """
         return Stream(subscription(self._client, Event, topics, durable, start, ack_wait, max_attempts, type))

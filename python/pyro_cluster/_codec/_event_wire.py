@@ -28,6 +28,28 @@ def ranges(offsets: Iterable[int]) -> bytes:
     return b"".join(uvarint(offset) * 2 for offset in sorted(offsets))
 
 
+def holds(jobs: Iterable[tuple[int, int, float, float]]) -> bytes:
+    """Encode the offset, the attempt, the seconds so far and the seconds left of each job."""
+    return b"".join(
+        uvarint(offset) + uvarint(attempt) + _milliseconds(age) + _milliseconds(left)
+        for offset, attempt, age, left in jobs
+    )
+
+
+def _milliseconds(seconds: float) -> bytes:
+    return uvarint(max(round(seconds * 1000), 0))
+
+
+def offsets_in(encoded_ranges: bytes) -> set[int]:
+    """Decode ranges."""
+    reader = Reader(encoded_ranges)
+    offsets: set[int] = set()
+    while reader:
+        first, last = reader.uvarint(), reader.uvarint()
+        offsets.update(range(first, last + 1))
+    return offsets
+
+
 class Reader:
     """Takes bytes apart. It is true while some are left."""
 

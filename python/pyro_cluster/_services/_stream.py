@@ -57,6 +57,18 @@ class Source(ABC, Generic[T]):
     async def close(self) -> None:
         self.closed = True
 
+    def has_jobs(self) -> bool:
+        """Report whether the program works on items that it would lose with the connection."""
+        return False
+
+    async def end_iteration(self) -> None:
+        """Give back what the calling thread or task has taken and not finished. The source is closed."""
+        return
+
+    async def release(self) -> None:
+        """Close the source, and give back what the program has taken and not finished."""
+        await self.close()
+
     def take(self) -> T | None:
         """Return the next buffered item, if there is one."""
         if self.closed or self.client.runtime.closed:
@@ -100,10 +112,11 @@ class Stream(Generic[T]):
 
     async def _fill(self, deadline: float, limit: float) -> None:
         source = self._source
-        if deadline == math.inf:
+        if deadline == math.inf and not source.has_jobs():
             await source.fill(deadline)
             return
-        # The poll outlives the timeout. To break it off would end the connection, and a worker would lose its events.
+        # The poll outlives the timeout, or an exception from a signal handler. To break it off would end the
+        # connection, and a worker would lose its events.
         done = source.client.runtime.event()
 
         async def poll() -> None:
@@ -136,7 +149,12 @@ class Stream(Generic[T]):
         return item
 
     def close(self) -> None:
-        """End the stream. Any thread may call it."""
+        """End the stream. Any thread may call it, and so may a signal handler.
+
+        A worker of a consumer group gets no more events, and does not wait here for those that it has. It keeps each
+        until that is acknowledged, ``ack_wait`` passes, the loop that took it ends, or the stream's ``with`` block does.
+        An event in a ``with`` block of its own stays until the end of that block.
+        """
         run(self._source.close())
 
     def __iter__(self) -> Stream[T]:
@@ -146,13 +164,14 @@ class Stream(Generic[T]):
         try:
             return self.get()
         except Closed:
+            run(self._source.end_iteration())
             raise StopIteration from None
 
     def __enter__(self) -> Stream[T]:
         return self
 
     def __exit__(self, *exc_info: object) -> None:
-        self.close()
+        run(self._source.release())
 
 
 class AsyncStream(Generic[T]):
@@ -194,7 +213,7 @@ class AsyncStream(Generic[T]):
         return item
 
     async def close(self) -> None:
-        """End the stream."""
+        """See :meth:`pyro_cluster.Stream.close`."""
         await self._source.close()
 
     def __await__(self) -> Generator[Any, None, AsyncStream[T]]:
@@ -207,10 +226,11 @@ class AsyncStream(Generic[T]):
         try:
             return await self.get()
         except Closed:
+            await self._source.end_iteration()
             raise StopAsyncIteration from None
 
     async def __aenter__(self) -> AsyncStream[T]:
         return await self._open()
 
     async def __aexit__(self, *exc_info: object) -> None:
-        await self.close()
+        await self._source.release()

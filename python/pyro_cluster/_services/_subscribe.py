@@ -1,32 +1,28 @@
-"""Subscriptions that pull their events over a connection of their own."""
+"""Subscriptions and their events."""
 
 from __future__ import annotations
 
-import contextlib
+import asyncio
 import functools
-import time
-from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast
 
 from Pyro5 import serializers
-from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
-from .._client._link import GiveUp, Link
 from .._codec import _values
-from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Reader, ranges
+from .._codec._event_wire import Reader
 from .._codec._hints import Hint
-from .._errors import Closed, NotExecuted
-from .._io._endpoint import Endpoint
-from .._io._periodic import Periodic
-from .._io._runtime import log, run
-from ._publish import create_on_first_use, is_unknown_topic
+from .._io._runtime import run
+from ._job import Job
 from ._stream import Source
+from ._subscriber import REPLY_TIMEOUT, Subscriber
+from ._worker import Durable
 
 if TYPE_CHECKING:
     import typing_extensions
+    from typing_extensions import Self
 
     T = typing_extensions.TypeVar("T", default=Any)
 else:
@@ -34,11 +30,6 @@ else:
 
 Start = Literal["first", "new"] | int
 
-_REPLY_TIMEOUT = 2.0
-_CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
-_CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
-_LEADER_TIMEOUT = 0.6
-_KEEP_BUFFERED = 0.75  # for the next get(), after the one that asked for the event has left
 _MAX_PUBLISHERS = 16384
 
 
@@ -59,6 +50,7 @@ class BaseEvent(Generic[T]):
     key: str = ""
     _subscription: Durable[Any] | None = field(default=None, repr=False)
     _hint: Hint | None = field(default=None, repr=False)
+    _job: Job | None = field(default=None, repr=False)
 
     @functools.cached_property
     def data(self) -> T:
@@ -67,26 +59,135 @@ class BaseEvent(Generic[T]):
         data = _values.load(serializer, self._message, context, typed=self._hint is not None)
         return cast(T, self._hint.read(data, context) if self._hint else data)
 
+    @property
+    def attempt(self) -> int:
+        """The number of this delivery to a consumer group, from 1. A change of leader does not restart the count.
+
+        Raises:
+            RuntimeError: The subscription is not durable, or the cluster had nodes of releases before 0.5 when it
+                delivered the event.
+        """
+        _, job = self._delivery("have attempts")
+        job.check_supported()
+        return job.attempt
+
+    def _delivery(self, can: str) -> tuple[Durable[Any], Job]:
+        if self._subscription is None or self._job is None:
+            raise RuntimeError(f"only the events of a subscription with durable= {can}")
+        return self._subscription, self._job
+
     async def _ack(self) -> None:
-        if self._subscription is None or self.offset is None:
-            raise RuntimeError("only the events of a subscription with durable= can be acknowledged")
-        await self._subscription.ack(self.offset)
+        worker, job = self._delivery("can be acknowledged")
+        await worker.ack(job)
+
+    async def _extend(self) -> None:
+        worker, job = self._delivery("can be extended")
+        await worker.extend(job)
+
+    async def _retry(self, delay: float | None) -> None:
+        worker, job = self._delivery("can be retried")
+        await worker.retry(job, delay)
+
+    async def _begin(self) -> None:
+        worker, job = self._delivery("can be held in a with block")
+        await worker.begin(job)
+
+    async def _finish(self, *, failed: bool) -> None:
+        worker, job = self._delivery("can be held in a with block")
+        await worker.finish(job, failed=failed)
 
 
 class Event(BaseEvent[T]):
-    """An event of a subscription."""
+    """An event of a subscription.
+
+    In a consumer group, a ``with`` block holds the event for as long as it runs, also after the subscription is closed.
+    Its end acknowledges the event. If it raises, the event is retried with backoff, and the exception goes on to the
+    program. After :meth:`ack` or :meth:`retry` its end does nothing. Entering it raises what :meth:`extend` does, so
+    the body does not run for an event that has gone to another worker.
+
+    Example::
+
+        for job in cluster.subscribe("orders", durable="billing", max_attempts=5):
+            try:
+                with job:
+                    bill(job.data)
+            except Exception:
+                log.exception("attempt %d has failed", job.attempt)
+    """
 
     def ack(self) -> None:
         """Acknowledge the event. When this returns, no worker of the consumer group gets it again."""
         run(self._ack())
 
+    def extend(self) -> None:
+        """Restart the event's ``ack_wait``, and wait until the leader has confirmed that.
+
+        Raises:
+            TimeoutError: It is too late: the event has gone to another attempt, or its subscription gave it back.
+            NotExecuted: No leader answered within the cluster's timeout.
+            RuntimeError: The event was acknowledged or retried, its subscription is not durable, or the cluster had
+                nodes of releases before 0.5 when it delivered the event.
+        """
+        run(self._extend())
+
+    def retry(self, delay: float | None = None) -> None:
+        """Give the event back for another attempt by any worker, or after the last one to the dead-letter topic.
+
+        Example::
+
+            if job.data["customer"] not in customers:
+                job.retry(60)
+
+        Args:
+            delay: Seconds until the next attempt, at most 86400. By default it is 1 after the first attempt, and
+                doubles up to 300. It survives a change of leader.
+
+        Raises:
+            ValueError: The delay is out of range.
+            CommunicationError: No leader answered in time. The event comes again after ``ack_wait`` at the latest.
+            TimeoutError, RuntimeError: As for :meth:`extend`.
+        """
+        run(self._retry(delay))
+
+    def __enter__(self) -> Self:
+        run(self._begin())
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        run(self._finish(failed=kind is not None))
+
 
 class AsyncEvent(BaseEvent[T]):
-    """An event of an asyncio subscription."""
+    """An event of an asyncio subscription. Use it in ``async with``, as :class:`pyro_cluster.Event` describes.
+
+    The event loop extends the event, so a block must not stall the loop for half of ``ack_wait``.
+    """
 
     async def ack(self) -> None:
         """Acknowledge the event. When this returns, no worker of the consumer group gets it again."""
         await self._ack()
+
+    async def extend(self) -> None:
+        """See :meth:`pyro_cluster.Event.extend`."""
+        await self._extend()
+
+    async def retry(self, delay: float | None = None) -> None:
+        """See :meth:`pyro_cluster.Event.retry`."""
+        await self._retry(delay)
+
+    async def __aenter__(self) -> Self:
+        await self._begin()
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        # A job that has finished would run again if a cancellation broke off its acknowledgement.
+        finishing = asyncio.create_task(self._finish(failed=kind is not None))
+        finishing.add_done_callback(lambda task: task.cancelled() or task.exception())
+        try:
+            await asyncio.shield(finishing)
+        except asyncio.CancelledError:
+            await asyncio.wait([finishing], timeout=REPLY_TIMEOUT)
+            raise
 
 
 V = TypeVar("V", bound=BaseEvent)
@@ -122,90 +223,7 @@ def subscription(
     )
 
 
-class _Subscription(Source[V]):
-    """A subscriber that one node knows, and that moves to another when it loses its connection."""
-
-    _connection: Link | None = None
-
-    def __init__(self, client: Client, kind: Callable[..., V], name: str) -> None:
-        super().__init__(client, f"the subscription to {name}")
-        self._kind = kind
-        self._node: Endpoint | None = None
-        self._redirect: str | None = None  # the location to try first
-        self._key = ""  # by which that node knows the subscriber
-
-    def after_fork(self) -> None:
-        super().after_fork()
-        self._connection, self._key = None, ""
-
-    def __del__(self) -> None:
-        self._disconnect()  # a plain for loop never closes its iterator
-
-    @abstractmethod
-    async def _join(self) -> str | None:
-        """Subscribe on the new connection. Return None, or the location to try next ("" for any)."""
-
-    @abstractmethod
-    async def _leave(self) -> None:
-        """Tell the node that the subscriber ends."""
-
-    async def _open(self) -> None:
-        await self._connect(self.client.timeout)
-
-    async def _connect(self, timeout: float) -> None:
-        client, deadline = self.client, time.monotonic() + timeout
-        failure: object = "no leader"
-        redirect, self._redirect = self._redirect, None
-        tried = {self._node}
-        while (left := deadline - time.monotonic()) > 0:
-            redirected, left = bool(redirect), min(left, _REPLY_TIMEOUT)
-            try:
-                self._node = await client.nodes.find(redirect, left) if redirect else client.nodes.choose(tried)
-                tried.add(self._node)
-                self._connection = await client.nodes.dial(self._node, EVENT_SERVICE, left, SERIALIZER)
-                redirect = await self._join()
-            except BaseException as error:
-                self._disconnect()
-                if isinstance(error, Closed) or not isinstance(error, CommunicationError):
-                    raise
-                failure, redirect = error, ""
-            if redirect is None and not self.closed:
-                return
-            self._disconnect()
-            if self.closed:
-                raise Closed(f"{self.name} is closed")
-            if redirected or not redirect:
-                await client.runtime.sleep(0.1)
-        raise NotExecuted(f"{self.name} found no node within {timeout:g} s: {failure}")
-
-    def _disconnect(self) -> None:
-        connection, self._connection = self._connection, None
-        if connection is not None:
-            connection.close()
-
-    async def _call(self, method: str, *args: object, wait: float = 0.0, give_up: GiveUp | None = None) -> Any:
-        """Call the node. Any failure, Ctrl-C included, ends the connection."""
-        connection = self._connection
-        if connection is None:
-            raise NotExecuted("the connection was closed")
-        try:
-            return await connection.call(method, *args, timeout=wait + _REPLY_TIMEOUT, give_up=give_up)
-        except BaseException:
-            self._disconnect()
-            raise
-
-    async def close(self) -> None:
-        self.closed = True
-        with self._turn.ticket() as ticket:
-            try:
-                if await self._turn.acquire(ticket, 0):  # otherwise the end of the connection wakes the poll
-                    with contextlib.suppress(CommunicationError):
-                        await self._leave()
-            finally:
-                self._disconnect()
-
-
-class Live(_Subscription[V]):
+class Live(Subscriber[V]):
     """Gets what is published from now on, at most once."""
 
     def __init__(self, client: Client, kind: Callable[..., V], topics: list[str]) -> None:
@@ -242,151 +260,3 @@ class Live(_Subscription[V]):
                 del self._newest[next(iter(self._newest))]
         if ended:
             self._disconnect()
-
-
-class Durable(_Subscription[V]):
-    """A worker of a consumer group. It fetches one event at a time, so a slow worker holds up no other."""
-
-    def __init__(
-        self, client: Client, kind: Callable[..., V], topic: str, group: str, options: dict[str, float]
-    ) -> None:
-        super().__init__(client, kind, f"{topic} as {group}")
-        self._topic, self._group, self._options = topic, group, options
-        self._held: dict[int, float] = {}  # offsets that the program has, and when others may have them
-        self._received: set[int] = set()  # those of which the node does not know that yet
-        self._takes_receipts = False  # nodes of earlier releases do not
-        self._buffered: set[int] = set()  # offsets that the program does not have yet
-        self._buffered_until = 0.0
-        self._leader: str | None = None  # the location that the node advertises
-        self._claimer = Periodic(client.runtime, self.name, _CLAIM_INTERVAL, self._claim)
-        self._claiming = False
-
-    def after_fork(self) -> None:
-        super().after_fork()
-        self._held, self._received, self._buffered, self._claiming = {}, set(), set(), False
-
-    def take(self) -> V | None:
-        event = super().take()
-        if event is not None and event.offset is not None:
-            self._held[event.offset] = time.monotonic() + self._options["ack_wait"]
-            self._received.add(event.offset)
-            self._buffered.discard(event.offset)
-            self._claimer.start()
-        return event
-
-    async def fill(self, deadline: float) -> None:
-        # get(timeout=0) must not come back empty only because a claim has the connection.
-        await super().fill(max(deadline, time.monotonic() + _CLAIM_INTERVAL) if self._claiming else deadline)
-
-    async def _claim(self) -> bool:
-        """Follow the leader while the program works on events, so that no other worker gets them."""
-        if self.closed or not (self._buffered or self._prune_held()):
-            return False
-        self._claiming = True
-        try:
-            with self._turn.ticket() as ticket:
-                if await self._turn.acquire(ticket, 0):  # otherwise a poll does the same
-                    self._drop_unwanted()
-                    with contextlib.suppress(CommunicationError):
-                        await self._next(0, 0.0, _CLAIM_TIMEOUT)
-                    if self._connection is None and not self.closed:
-                        await self._connect(_REPLY_TIMEOUT)
-        except Exception as error:  # noqa: BLE001 (the next poll raises it to the program)
-            log.debug("%s cannot claim its events: %s", self.name, error)
-            return isinstance(error, CommunicationError)
-        finally:
-            self._claiming = False
-        return True
-
-    def _drop_unwanted(self) -> None:
-        """Drop an event that nobody has taken in time. The next request releases it to the other workers."""
-        if time.monotonic() >= self._buffered_until:
-            with contextlib.suppress(IndexError):
-                if (offset := self.items.popleft().offset) is not None:
-                    self._buffered.discard(offset)
-
-    async def _is_deposed(self) -> bool:
-        """Report whether this worker has events, and the cluster another leader. One that hangs cannot say so."""
-        if self._held and self._leader:
-            leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
-            if leader and leader != self._leader:
-                self._redirect = leader
-                return True
-        return False
-
-    async def ack(self, offset: int) -> None:
-        args = (self._topic, self._group, ranges([offset]))
-        await self.client.write("ack_events", *args, obj=EVENT_SERVICE, serializer=SERIALIZER)
-        self._held.pop(offset, None)
-
-    def _prune_held(self) -> set[int]:
-        for offset, until in self._held.copy().items():
-            if until < time.monotonic():
-                self._held.pop(offset, None)
-        return set(self._held)
-
-    async def _join(self) -> str | None:
-        buffered, held = self._buffered.copy(), self._prune_held()
-        options = {**self._options, "again": self.opened, "left": self._key, "receipts": True}
-        try:
-            answer = await self._call("open_subscription", self._topic, self._group, options, ranges(held | buffered))
-        except ValueError as error:
-            if self.opened or not is_unknown_topic(error):  # a running worker must not undo the removal of its topic
-                raise
-            await create_on_first_use(self.client, self._topic)
-            return ""
-        if not answer.get("key"):
-            return str(answer.get("leader") or "")
-        self._key, self._takes_receipts = answer["key"], answer.get("receipts", False)
-        self._received |= held
-        self._leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
-        return None
-
-    async def _confirm(self, offsets: set[int]) -> None:
-        if offsets and self._takes_receipts:
-            await self._call("confirm_receipt", self._key, ranges(offsets))
-
-    async def _leave(self) -> None:
-        await self._confirm(self._received.copy())
-        await self._call("leave_subscription", self._key)
-
-    async def _next(self, most: int, wait: float, timeout: float) -> Reader | None:
-        """Send receipts and ask for events. Return None if another node leads."""
-        buffered, received = self._buffered.copy(), self._received.copy()  # in this order, take() loses none
-        self._received -= received
-        receipts = [ranges(received)] if self._takes_receipts else []
-        args = (self._key, most, ranges(buffered - received), float(wait), *receipts)
-        answer = Reader(await self._call("next_events", *args, wait=timeout, give_up=self._is_deposed))
-        if answer.fixed(1):
-            self._disconnect()
-            return None
-        return answer
-
-    async def _poll(self, wait: float, timeout: float) -> None:
-        if self._connection is None:
-            await self._connect(timeout)
-        self._prune_held()
-        answer = await self._next(1, wait, wait)
-        if answer is None:
-            return
-        lost = suspect = 0
-        if self._takes_receipts:
-            answer.take(1)
-            for _ in range(answer.uvarint()):
-                _offset, lost, suspect = answer.uvarint(), answer.uvarint(), answer.fixed(1)
-        if not answer:
-            return
-        size, _checksum = answer.fixed(4), answer.take(4)
-        record = Reader(answer.take(size))
-        offset, nanoseconds, id, key = record.fixed(8), record.fixed(8), record.text(), record.text()
-        if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
-            await self._confirm({offset})
-        if lost:
-            log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
-        costs_attempt = suspect or not self._takes_receipts
-        self._buffered_until = time.monotonic() + (self._options["ack_wait"] if costs_attempt else _KEEP_BUFFERED)
-        self._buffered.add(offset)
-        self._claimer.start()
-        self.items.append(
-            self._kind(self._topic, nanoseconds / 1e9, lost, record.fixed(1), record.rest(), offset, id, key, self)
-        )

@@ -1,0 +1,109 @@
+"""The connection of its own over which a subscription pulls its events."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from abc import abstractmethod
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from Pyro5.errors import CommunicationError
+
+from .._client._core import Client
+from .._client._link import GiveUp, Link
+from .._codec._event_wire import EVENT_SERVICE, SERIALIZER
+from .._errors import Closed, NotExecuted
+from .._io._endpoint import Endpoint
+from ._stream import Source
+
+V = TypeVar("V")
+
+REPLY_TIMEOUT = 2.0
+
+
+class Subscriber(Source[V]):
+    """A subscriber that one node knows, and that moves to another when it loses its connection."""
+
+    _connection: Link | None = None
+
+    def __init__(self, client: Client, kind: Callable[..., V], name: str) -> None:
+        super().__init__(client, f"the subscription to {name}")
+        self._kind = kind
+        self._node: Endpoint | None = None
+        self._redirect: str | None = None  # the location to try first
+        self._key = ""  # by which that node knows the subscriber
+
+    def after_fork(self) -> None:
+        super().after_fork()
+        self._connection, self._key = None, ""
+
+    def __del__(self) -> None:
+        self._disconnect()  # a plain for loop never closes its iterator
+
+    @abstractmethod
+    async def _join(self) -> str | None:
+        """Subscribe on the new connection. Return None, or the location to try next ("" for any)."""
+
+    @abstractmethod
+    async def _leave(self) -> None:
+        """Tell the node that the subscriber ends."""
+
+    def _is_over(self) -> bool:
+        """Report whether the subscriber needs no connection any more."""
+        return self.closed
+
+    async def _open(self) -> None:
+        await self._connect(self.client.timeout)
+
+    async def _connect(self, timeout: float) -> None:
+        client, deadline = self.client, time.monotonic() + timeout
+        failure: object = "no leader"
+        redirect, self._redirect = self._redirect, None
+        tried = {self._node}
+        while (left := deadline - time.monotonic()) > 0:
+            redirected, left = bool(redirect), min(left, REPLY_TIMEOUT)
+            try:
+                self._node = await client.nodes.find(redirect, left) if redirect else client.nodes.choose(tried)
+                tried.add(self._node)
+                self._connection = await client.nodes.dial(self._node, EVENT_SERVICE, left, SERIALIZER)
+                redirect = await self._join()
+            except BaseException as error:
+                self._disconnect()
+                if isinstance(error, Closed) or not isinstance(error, CommunicationError):
+                    raise
+                failure, redirect = error, ""
+            if redirect is None and not self._is_over():
+                return
+            self._disconnect()
+            if self._is_over():
+                raise Closed(f"{self.name} is closed")
+            if redirected or not redirect:
+                await client.runtime.sleep(0.1)
+        raise NotExecuted(f"{self.name} found no node within {timeout:g} s: {failure}")
+
+    def _disconnect(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.close()
+
+    async def _call(self, method: str, *args: object, wait: float = 0.0, give_up: GiveUp | None = None) -> Any:
+        """Call the node. Any failure, Ctrl-C included, ends the connection."""
+        connection = self._connection
+        if connection is None:
+            raise NotExecuted("the connection was closed")
+        try:
+            return await connection.call(method, *args, timeout=wait + REPLY_TIMEOUT, give_up=give_up)
+        except BaseException:
+            self._disconnect()
+            raise
+
+    async def close(self) -> None:
+        self.closed = True
+        with self._turn.ticket() as ticket:
+            try:
+                if await self._turn.acquire(ticket, 0):  # otherwise the end of the connection wakes the poll
+                    with contextlib.suppress(CommunicationError):
+                        await self._leave()
+            finally:
+                self._disconnect()

@@ -1,0 +1,421 @@
+"""A worker of a consumer group.
+
+The leader ties a worker's jobs to its connection, so the connection lasts until the last job has ended, also after
+``close()``. Only polls and the background claims use it. A program's thread or task that is interrupted while it
+extends or retries one job therefore cannot cost the worker the others.
+
+No lock guards the state, because ``close()`` may interrupt any line from a signal handler.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from Pyro5.errors import CommunicationError
+
+from .._client._core import Client
+from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Reader, holds, offsets_in, ranges
+from .._errors import Closed, NotExecuted
+from .._io._periodic import Periodic
+from .._io._runtime import Event, log
+from ._job import MAX_DELAY, End, Job
+from ._publish import create_on_first_use, is_unknown_topic
+from ._subscriber import REPLY_TIMEOUT, Subscriber
+
+if TYPE_CHECKING:
+    from ._subscribe import BaseEvent
+
+V = TypeVar("V", bound="BaseEvent[Any]")
+
+_CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
+_CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
+_LEADER_TIMEOUT = 0.6
+_KEEP_BUFFERED = 0.75  # for the next get(), after the one that asked for the event has left
+
+
+def _current_taker() -> int:
+    """Identify the calling task, or else the thread."""
+    try:
+        task = asyncio.current_task()
+    except RuntimeError:
+        task = None
+    return threading.get_ident() if task is None else id(task)
+
+
+def _job_of(event: BaseEvent[Any]) -> Job:
+    return cast(Job, event._job)
+
+
+class Durable(Subscriber[V]):
+    """A worker of a consumer group. It fetches one event at a time, so a slow worker holds up no other."""
+
+    def __init__(
+        self, client: Client, kind: Callable[..., V], topic: str, group: str, options: dict[str, float]
+    ) -> None:
+        super().__init__(client, kind, f"{topic} as {group}")
+        self._topic, self._group, self._options = topic, group, options
+        self._ack_wait = options["ack_wait"]
+        self._jobs: dict[int, Job] = {}  # by offset: those that are prefetched, and those that the program has
+        self._received: set[int] = set()  # offsets of which the node does not know yet that the program has them
+        self._extending: dict[Event, Job] = {}  # the calls of extend() that wait for the leader
+        self._refusal: Exception | None = None  # why the last claim has failed, unless that was an outage
+        self._takes_receipts = False  # nodes of earlier releases do not
+        self._sends_attempts = False  # nor do they do that
+        self._buffered_until = 0.0
+        self._leader: str | None = None  # the location that the node advertises
+        self._claimer = Periodic(client.runtime, self.name, _CLAIM_INTERVAL, self._claim)
+        self._claiming = False
+
+    def after_fork(self) -> None:
+        super().after_fork()
+        self._jobs, self._received, self._extending, self._claiming = {}, set(), {}, False
+
+    # What the program calls.
+
+    def take(self) -> V | None:
+        while (event := super().take()) is not None:
+            job = _job_of(event)
+            if self.closed:  # close() has come between the check and the removal from the buffer
+                self._forget(job)
+                raise Closed(f"{self.name} is closed")
+            if job.end is not None:  # a new leader has given it to another worker
+                continue
+            now = time.monotonic()
+            self._received.add(job.offset)
+            job.taker, job.until = _current_taker(), now + self._ack_wait
+            job.taken = now
+            self._claimer.start()
+            return event
+        return None
+
+    async def fill(self, deadline: float) -> None:
+        # get(timeout=0) must not come back empty only because a claim has the connection.
+        await super().fill(max(deadline, time.monotonic() + _CLAIM_INTERVAL) if self._claiming else deadline)
+
+    def has_jobs(self) -> bool:
+        return bool(self._running())
+
+    async def ack(self, job: Job) -> None:
+        with self._settle(job, End.ACKNOWLEDGED):
+            await self._write("ack_events", ranges([job.offset]))
+
+    async def retry(self, job: Job, delay: float | None) -> None:
+        if delay is not None and not 0 <= delay <= MAX_DELAY:
+            raise ValueError(f"delay must be from 0 to {MAX_DELAY:g} seconds, got {delay!r}")
+        job.check_held()
+        seconds = job.backoff() if delay is None else float(delay)
+        with self._settle(job, End.RETRIED):
+            await self._write("retry_events", holds([job.hold()]), seconds)
+
+    async def extend(self, job: Job) -> None:
+        job.check_held()
+        deadline = time.monotonic() + self.client.timeout
+        answered = self.client.runtime.event()
+        self._refusal = None
+        self._extending[answered] = job
+        try:
+            # The job may have timed out here, and still be the leader's to give.
+            if self._jobs.setdefault(job.offset, job) is not job:
+                job.end = End.LOST
+                job.check_held()
+            self._claimer.start()
+            self._claimer.hurry()
+            while not await answered.wait(_CLAIM_INTERVAL):
+                job.check_held()
+                if self._refusal is not None:
+                    raise self._refusal
+                if time.monotonic() >= deadline:
+                    raise NotExecuted(f"{self.name} found no leader to extend a job within {self.client.timeout:g} s")
+        finally:
+            self._extending.pop(answered, None)
+        job.check_held()
+
+    async def begin(self, job: Job) -> None:
+        """Enter the block of a job, from which on the claims extend it."""
+        job.check_held()
+        if job.in_block:
+            raise RuntimeError(f"the event at offset {job.offset} is in a with block already")
+        if not job.reserve("block"):
+            job.end = End.RELEASED
+            job.check_held()
+        job.in_block, job.settled = True, False
+        try:
+            # A job that has waited, as in the queue of a thread pool, may be running elsewhere by now.
+            if self._is_due(job) or self._jobs.get(job.offset) is not job:
+                await self.extend(job)
+        except BaseException:
+            job.in_block = False
+            job.unreserve()
+            raise
+        self._claimer.start()
+
+    async def finish(self, job: Job, *, failed: bool) -> None:
+        """Leave the block of a job."""
+        try:
+            if job.settled:
+                return
+            if not failed:
+                await self.ack(job)
+            elif job.end is None:
+                await self._retry_after_failure(job)
+        finally:
+            job.in_block = False
+            self._forget(job)
+
+    async def _retry_after_failure(self, job: Job) -> None:
+        try:
+            await self.retry(job, None)
+        except Exception as error:  # noqa: BLE001 (the program must get the exception of its job)
+            log.warning("%s cannot retry the event at offset %d before its ack_wait: %s", self.name, job.offset, error)
+
+    async def close(self) -> None:
+        # This takes no lock and calls no node. If the connection stays, the next claim returns what was prefetched.
+        self.closed = True
+        self._drop_buffered()
+        self._disconnect_if_over()
+
+    async def end_iteration(self) -> None:
+        # Other threads and tasks may iterate too, and still be at work.
+        taker = _current_taker()
+        await self._release(job for job in self._running() if job.taker == taker)
+
+    async def release(self) -> None:
+        await self.close()
+        await self._release(self._running())
+
+    async def _release(self, jobs: Iterable[Job]) -> None:
+        released = [job for job in jobs if not job.is_pinned and job.reserve("release")]
+        for job in released:
+            job.end = End.RELEASED
+        if all(job.end is End.RELEASED for job in self._jobs.copy().values()):
+            await super().close()
+            self._jobs.clear()
+            return
+        # The connection must stay for the other jobs. At nodes of earlier releases, these wait for its end.
+        for job in released:
+            self._forget(job)
+        if numbered := [job.hold() for job in released if job.attempt]:
+            with contextlib.suppress(CommunicationError, ValueError):  # then ack_wait releases them
+                await self._write("retry_events", holds(numbered), 0.0, timeout=REPLY_TIMEOUT)
+
+    @contextlib.contextmanager
+    def _settle(self, job: Job, end: End) -> Iterator[None]:
+        """Keep a job while the cluster records its outcome, which may take an election."""
+        job.settled = job.settling = True
+        try:
+            yield
+            job.end = end
+            self._forget(job)
+        finally:
+            job.settling = False
+
+    async def _write(self, method: str, *args: object, timeout: float | None = None) -> None:
+        await self.client.write(
+            method, self._topic, self._group, *args, obj=EVENT_SERVICE, serializer=SERIALIZER, timeout=timeout
+        )
+
+    # The jobs.
+
+    def _running(self) -> list[Job]:
+        """Return the jobs that the program has, and forget those whose time is over."""
+        now, running = time.monotonic(), []
+        for job in self._jobs.copy().values():
+            if job.taken is None:
+                continue
+            if job.until >= now or self._is_kept(job):
+                running.append(job)
+            else:
+                self._forget(job)
+        return running
+
+    def _buffered(self) -> set[int]:
+        return {job.offset for job in self._jobs.copy().values() if job.taken is None}
+
+    def _is_kept(self, job: Job) -> bool:
+        return job.is_pinned or job in self._extending.copy().values()
+
+    def _is_due(self, job: Job) -> bool:
+        """Report whether a job that is to stay needs an extension."""
+        return time.monotonic() - job.extended >= self._ack_wait / 3
+
+    def _forget(self, job: Job) -> None:
+        if self._jobs.get(job.offset) is job:  # and not a later attempt
+            self._jobs.pop(job.offset, None)
+        self._disconnect_if_over()
+
+    def _lose(self, job: Job) -> None:
+        """Note that the leader does not keep a job for this worker."""
+        if not job.settled and job.end is None:
+            job.end = End.LOST
+            if job.in_block:
+                log.warning("%s has lost the event at offset %d, which may run twice", self.name, job.offset)
+        self._forget(job)
+
+    def _drop_buffered(self) -> None:
+        """Drop the events that nobody has taken. The next request releases them to the other workers."""
+        with contextlib.suppress(IndexError):
+            while True:
+                self._forget(_job_of(self.items.popleft()))
+
+    def _is_over(self) -> bool:
+        return self.closed and not self._jobs
+
+    def _disconnect_if_over(self) -> None:
+        if self._is_over():
+            self._disconnect()
+
+    # The connection to the leader.
+
+    async def _claim(self) -> bool:
+        """Follow the leader while the program works on events, so that no other worker gets them."""
+        if not self._running() and not self._buffered():
+            return False
+        self._claiming = True
+        try:
+            with self._turn.ticket() as ticket:
+                if await self._turn.acquire(ticket, 0):  # otherwise a poll does the same
+                    await self._report()
+        except CommunicationError as error:
+            log.debug("%s cannot claim its events: %s", self.name, error)
+        except Exception as error:  # noqa: BLE001 (extend() or the next poll raises it to the program)
+            log.debug("%s may not claim its events: %s", self.name, error)
+            self._refusal = error
+        finally:
+            self._claiming = False
+        return not self.client.runtime.closed
+
+    async def _report(self) -> None:
+        if self.closed or time.monotonic() >= self._buffered_until:
+            self._drop_buffered()
+        with contextlib.suppress(CommunicationError):
+            await self._next(0, 0.0, _CLAIM_TIMEOUT)
+        if self._connection is None and not self._is_over():
+            await self._connect(REPLY_TIMEOUT)
+
+    async def _is_deposed(self) -> bool:
+        """Report whether this worker has events, and the cluster another leader. One that hangs cannot say so."""
+        if self._jobs and self._leader:
+            leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
+            if leader and leader != self._leader:
+                self._redirect = leader
+                return True
+        return False
+
+    async def _join(self) -> str | None:
+        running = self._running()
+        jobs = self._jobs.copy()
+        described = [job.hold(self._ack_wait if self._is_kept(job) else None) for job in running if job.attempt]
+        options = {
+            **self._options,
+            "again": self.opened,
+            "left": self._key,
+            "receipts": True,
+            "attempts": True,
+            "running": holds(described),
+        }
+        try:
+            answer = await self._call("open_subscription", self._topic, self._group, options, ranges(jobs))
+        except ValueError as error:
+            if self.opened or not is_unknown_topic(error):  # a running worker must not undo the removal of its topic
+                raise
+            await create_on_first_use(self.client, self._topic)
+            return ""
+        if not answer.get("key"):
+            return str(answer.get("leader") or "")
+        self._key = answer["key"]
+        self._takes_receipts, self._sends_attempts = answer.get("receipts", False), answer.get("attempts", False)
+        for offset in jobs.keys() - offsets_in(answer["held"]):
+            self._lose(jobs[offset])
+        self._received |= {job.offset for job in self._running()}
+        self._leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
+        return None
+
+    async def _confirm(self, offsets: set[int]) -> None:
+        if offsets and self._takes_receipts:
+            await self._call("confirm_receipt", self._key, ranges(offsets))
+
+    async def _leave(self) -> None:
+        await self._confirm(self._received.copy())
+        await self._call("leave_subscription", self._key)
+
+    async def _send_extensions(self) -> bool:
+        """Extend the jobs in blocks that are due, and those that extend() waits for. Report whether the node leads."""
+        asked = self._extending.copy()
+        jobs = {job for job in self._running() if job.attempt and job.is_pinned and self._is_due(job)}
+        jobs.update(job for job in asked.values() if job.end is None)
+        if not jobs:
+            return True
+        sent, described = time.monotonic(), holds(job.hold(self._ack_wait) for job in jobs)
+        reply = await self._call("extend_events", self._key, described, wait=_CLAIM_TIMEOUT, give_up=self._is_deposed)
+        if reply is None:
+            return False
+        retained = offsets_in(reply)
+        for job in jobs:
+            if job.offset in retained:
+                job.extended, job.until = sent, sent + self._ack_wait
+            else:
+                self._lose(job)
+        for answered in asked:
+            answered.set()
+        return True
+
+    async def _next(self, most: int, wait: float, timeout: float) -> Reader | None:
+        """Send extensions and receipts, and ask for events. Return None if another node leads."""
+        if not await self._send_extensions():
+            self._disconnect()
+            return None
+        buffered, received = self._buffered(), self._received.copy()  # in this order, take() loses none
+        self._received -= received
+        receipts = [ranges(received)] if self._takes_receipts else []
+        args = (self._key, most, ranges(buffered - received), float(wait), *receipts)
+        answer = Reader(await self._call("next_events", *args, wait=timeout, give_up=self._is_deposed))
+        if answer.fixed(1):
+            self._disconnect()
+            return None
+        return answer
+
+    async def _poll(self, wait: float, timeout: float) -> None:
+        if self._connection is None:
+            await self._connect(timeout)
+        if self.has_jobs():  # the poll stands in for the claims of other threads or tasks
+            answer = await self._next(1, min(wait, _CLAIM_INTERVAL), _CLAIM_TIMEOUT)
+        else:
+            answer = await self._next(1, wait, wait)
+        if answer is not None:
+            await self._buffer(answer)
+
+    async def _buffer(self, answer: Reader) -> None:
+        """Add the event of a reply to the buffer, if it has one."""
+        arrived = time.monotonic()
+        lost = suspect = attempt = 0
+        if self._takes_receipts:
+            answer.take(1)
+            for _ in range(answer.uvarint()):
+                _offset, lost, suspect = answer.uvarint(), answer.uvarint(), answer.fixed(1)
+        if self._sends_attempts:
+            for _ in range(answer.uvarint()):
+                attempt = answer.uvarint()
+        if not answer or self.closed:
+            return
+        size, _checksum = answer.fixed(4), answer.take(4)
+        record = Reader(answer.take(size))
+        offset, nanoseconds, id, key = record.fixed(8), record.fixed(8), record.text(), record.text()
+        if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
+            await self._confirm({offset})
+        if lost:
+            log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
+        costs_attempt = suspect or not self._takes_receipts
+        self._buffered_until = time.monotonic() + (self._ack_wait if costs_attempt else _KEEP_BUFFERED)
+        if (earlier := self._jobs.get(offset)) is not None:
+            self._lose(earlier)
+        job = self._jobs[offset] = Job(offset, attempt, extended=arrived)
+        self._claimer.start()
+        codec, message = record.fixed(1), record.rest()
+        self.items.append(
+            self._kind(self._topic, nanoseconds / 1e9, lost, codec, message, offset, id, key, self, _job=job)
+        )

@@ -1,0 +1,238 @@
+"""A worker keeps its job: while it runs, when it is closed, and across elections."""
+
+import asyncio
+import contextlib
+import itertools
+import signal
+import threading
+import time
+
+import pyro_cluster as pc
+import pytest
+from pyro_cluster._services import _worker
+from runtimes import blocking_only
+
+BOUND = 60
+QUIET = 1.5  # in which a worker that polls gets an event that is free
+
+_topics = itertools.count()
+
+
+@pytest.fixture
+def topic(cluster):
+    name = f"job-{next(_topics)}"
+    cluster.create_topic(name)
+    return name
+
+
+def publish(cluster, topic, *jobs):
+    for job in jobs:
+        cluster.publish(topic, job)
+
+
+def worker(cluster, topic, **options):
+    return cluster.subscribe(topic, durable="workers", **{"ack_wait": 3600, **options})
+
+
+def assert_quiet(jobs, seconds=QUIET):
+    with pytest.raises(TimeoutError):
+        jobs.get(seconds)
+
+
+def test_a_block_holds_its_job_beyond_ack_wait_and_close(cluster, topic):
+    publish(cluster, topic, "long")
+    with worker(cluster, topic) as other, contextlib.ExitStack() as block:
+        with worker(cluster, topic, ack_wait=3) as jobs:
+            job = block.enter_context(jobs.get(BOUND))
+        assert job.attempt == 1
+        assert_quiet(other, 5)
+        block.close()
+        assert_quiet(other)
+    with pytest.raises(RuntimeError, match="acknowledged"):
+        job.extend()
+
+
+def test_a_failing_block_is_retried_with_backoff_until_it_is_a_dead_letter(cluster, topic):
+    publish(cluster, topic, "poison")
+    starts = []
+    with worker(cluster, topic, max_attempts=3) as jobs:
+        for attempt in 1, 2, 3:
+            job = jobs.get(BOUND)
+            starts.append(time.monotonic())
+            with pytest.raises(KeyError), job:
+                assert job.attempt == attempt
+                raise KeyError
+        assert_quiet(jobs)
+    assert starts[1] - starts[0] >= 1
+    assert starts[2] - starts[1] >= 2
+    with cluster.subscribe(f"dead.{topic}.workers", durable="audit") as dead:
+        assert dead.get(BOUND).data == "poison"
+
+
+def test_the_end_of_a_block_leaves_an_explicit_outcome(cluster, topic):
+    publish(cluster, topic, "job")
+    with worker(cluster, topic) as jobs:
+        with jobs.get(BOUND) as job:
+            for delay in -1, 86401, float("nan"):
+                with pytest.raises(ValueError, match="delay"):
+                    job.retry(delay)
+            job.retry(0)
+        with pytest.raises(RuntimeError, match="given back"):
+            job.retry(0)
+        with pytest.raises(KeyError), jobs.get(BOUND) as job:
+            job.ack()
+            raise KeyError
+        assert job.attempt == 2
+        assert_quiet(jobs, 1 + 2)
+
+
+def test_extend_keeps_a_job_and_a_lost_one_does_not_begin(cluster, topic):
+    publish(cluster, topic, "job")
+    with worker(cluster, topic, ack_wait=3) as jobs, worker(cluster, topic) as other:
+        job = jobs.get(BOUND)
+        for _ in range(4):
+            assert_quiet(other, 1)
+            job.extend()
+        assert other.get(BOUND).attempt == 2
+        with pytest.raises(TimeoutError, match="another attempt"), job:
+            pytest.fail("the job runs at two workers")
+
+
+def test_a_job_that_nobody_else_has_begins_after_its_ack_wait(cluster, topic):
+    publish(cluster, topic, "job")
+    with worker(cluster, topic, ack_wait=1) as jobs:
+        job = jobs.get(BOUND)
+        time.sleep(2)
+        with job:
+            assert job.attempt == 1
+        assert_quiet(jobs)
+
+
+def test_close_keeps_a_job_until_its_ack_wait(cluster, topic):
+    publish(cluster, topic, "job")
+    with worker(cluster, topic, ack_wait=4) as jobs, worker(cluster, topic) as other:
+        jobs.get(BOUND)
+        jobs.close()
+        assert_quiet(other)
+        assert other.get(BOUND).attempt == 2
+
+
+def test_leaving_releases_all_but_the_jobs_in_blocks(cluster, topic):
+    publish(cluster, topic, "running", "waiting")
+    with worker(cluster, topic) as other, contextlib.ExitStack() as block:
+        with worker(cluster, topic) as jobs:
+            block.enter_context(jobs.get(BOUND))
+            waiting = jobs.get(BOUND)
+        assert other.get(BOUND).data == "waiting"
+        assert_quiet(other)
+        with pytest.raises(TimeoutError, match="subscription ended"), waiting:
+            pytest.fail("the job runs at two workers")
+
+
+def test_close_returns_a_prefetched_event(cluster, topic, monkeypatch):
+    monkeypatch.setattr(_worker, "_KEEP_BUFFERED", 3600)
+    publish(cluster, topic, "running", "prefetched")
+    with worker(cluster, topic, max_attempts=1) as jobs, worker(cluster, topic) as other:
+        jobs.get(BOUND)
+        with monkeypatch.context() as patch:
+            patch.setattr(_worker.Durable, "take", lambda _: None)
+            while not jobs._source.items:
+                assert_quiet(jobs, 0)
+        jobs.close()
+        job = other.get(BOUND)
+        assert (job.data, job.attempt) == ("prefetched", 1)
+
+
+@blocking_only
+def test_the_end_of_a_loop_releases_only_its_own_jobs(cluster, topic):
+    publish(cluster, topic, "of another thread", "unfinished")
+    with worker(cluster, topic) as jobs, worker(cluster, topic) as other:
+        thread = threading.Thread(target=jobs.get)
+        thread.start()
+        thread.join()
+        for _ in jobs:
+            jobs.close()
+        assert other.get(BOUND).data == "unfinished"
+        assert_quiet(other)
+
+
+@blocking_only
+@pytest.mark.parametrize("stop", ["close", "exit"])
+def test_a_signal_during_a_poll_costs_no_job(cluster, topic, stop):
+    def handler(*_):
+        if stop == "exit":
+            raise SystemExit
+        jobs.close()
+
+    publish(cluster, topic, "running")
+    previous = signal.signal(signal.SIGUSR1, handler)
+    try:
+        with worker(cluster, topic) as jobs, worker(cluster, topic) as other, jobs.get(BOUND):
+            threading.Timer(0.4, signal.pthread_kill, (threading.get_ident(), signal.SIGUSR1)).start()
+            with contextlib.suppress(SystemExit):
+                assert list(jobs) == []
+            assert_quiet(other)
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
+
+
+def test_cancellations_cost_no_job(shared_cluster):
+    async def cancel_soon(work):
+        task = asyncio.create_task(work)
+        await asyncio.sleep(0)
+        task.cancel()
+        await asyncio.wait([task])
+        assert task.cancelled()
+
+    async def work(job):
+        async with job:
+            pass
+
+    async def main():
+        async with pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
+            await cluster.create_topic("cancelled")
+            await cluster.publish("cancelled", "job")
+            async with worker(cluster, "cancelled") as jobs:
+                job = await jobs.get(BOUND)
+                await cancel_soon(job.extend())
+                await job.extend()
+                await cancel_soon(work(job))  # while it acknowledges
+        async with pc.aio.connect(shared_cluster.address) as cluster, worker(cluster, "cancelled") as jobs:
+            with pytest.raises(TimeoutError):
+                await jobs.get(QUIET)
+
+    asyncio.run(main())
+
+
+def test_a_live_event_is_no_job(cluster):
+    with cluster.subscribe("no-job") as events:
+        cluster.publish("no-job", 1)
+        event = events.get(BOUND)
+    for use in event.extend, event.retry, (lambda: event.attempt), event.__enter__:
+        with pytest.raises(RuntimeError, match="durable="):
+            use()
+
+
+@pytest.mark.faults
+def test_jobs_attempts_and_delays_outlast_leaders(connect, local_cluster):
+    with connect(local_cluster.address, timeout=BOUND) as cluster:
+        cluster.create_topic("jobs")
+        publish(cluster, "jobs", "long", "failing")
+        with (
+            worker(cluster, "jobs", ack_wait=3) as busy,
+            busy.get(BOUND),
+            worker(cluster, "jobs", max_attempts=2) as jobs,
+        ):
+            busy.close()
+            job, start = jobs.get(BOUND), time.monotonic()
+            job.retry(10)
+            local_cluster.start(local_cluster.kill_leader())
+            job = jobs.get(BOUND)
+            assert (job.data, job.attempt) == ("failing", 2)
+            assert time.monotonic() - start >= 10
+            job.retry()
+            local_cluster.run("cluster", "transfer")
+            assert_quiet(jobs, 6)
+        with cluster.subscribe("dead.jobs.workers", durable="audit") as dead:
+            assert dead.get(BOUND).data == "failing"
+            assert_quiet(dead)
