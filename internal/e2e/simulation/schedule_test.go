@@ -53,7 +53,10 @@ var workloads = []func(*world){
 	func(w *world) { w.clients.StartLocks() },
 	func(w *world) { w.clients.StartTopic() },
 	func(w *world) { w.clients.StartNewTopics() },
-	func(w *world) { w.clients.StartConsumers() },
+	func(w *world) {
+		w.clients.StartConsumers()
+		w.clients.StartJobs()
+	},
 	(*world).startGroups,
 	func(w *world) { w.startReplicated("active", conductor.ModeActive) },
 	func(w *world) { w.startReplicated("primary", conductor.ModePrimary) },

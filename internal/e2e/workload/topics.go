@@ -28,7 +28,7 @@ type durables struct {
 // StartTopic creates [Topic], and has clients append to it.
 func (c *Clients) StartTopic() { c.enough["durable events"] = c.startTopic(Topic, 2).isEnough }
 
-func (c *Clients) startTopic(topic string, publishers int) *durables {
+func (c *Clients) createTopic(topic string) {
 	admin := c.config.Events(c.t)
 	defer admin.Close()
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
@@ -36,6 +36,10 @@ func (c *Clients) startTopic(topic string, publishers int) *durables {
 	if err := admin.CreateTopic(ctx, topic, retention); err != nil {
 		c.t.Fatalf("create a durable topic: %v", err)
 	}
+}
+
+func (c *Clients) startTopic(topic string, publishers int) *durables {
+	c.createTopic(topic)
 	d := &durables{topic: topic, acked: map[string]uint64{}}
 	c.start(topic, publishers, func(ctx context.Context, t *testing.T, c *client) {
 		publisher := c.Events(t)
