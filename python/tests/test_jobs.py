@@ -39,6 +39,7 @@ def assert_quiet(jobs, seconds=QUIET):
         jobs.get(seconds)
 
 
+@pytest.mark.faults
 def test_a_block_holds_its_job_beyond_ack_wait_and_close(cluster, topic):
     publish(cluster, topic, "long")
     with worker(cluster, topic) as other, contextlib.ExitStack() as block:
@@ -52,6 +53,7 @@ def test_a_block_holds_its_job_beyond_ack_wait_and_close(cluster, topic):
         job.extend()
 
 
+@pytest.mark.faults
 def test_a_failing_block_is_retried_with_backoff_until_it_is_a_dead_letter(cluster, topic):
     publish(cluster, topic, "poison")
     starts = []
@@ -69,6 +71,7 @@ def test_a_failing_block_is_retried_with_backoff_until_it_is_a_dead_letter(clust
         assert dead.get(BOUND).data == "poison"
 
 
+@pytest.mark.faults
 def test_the_end_of_a_block_leaves_an_explicit_outcome(cluster, topic):
     publish(cluster, topic, "job")
     with worker(cluster, topic) as jobs:
@@ -86,6 +89,7 @@ def test_the_end_of_a_block_leaves_an_explicit_outcome(cluster, topic):
         assert_quiet(jobs, 1 + 2)
 
 
+@pytest.mark.faults
 def test_extend_keeps_a_job_and_a_lost_one_does_not_begin(cluster, topic):
     publish(cluster, topic, "job")
     with worker(cluster, topic, ack_wait=3) as jobs, worker(cluster, topic) as other:
@@ -98,6 +102,7 @@ def test_extend_keeps_a_job_and_a_lost_one_does_not_begin(cluster, topic):
             pytest.fail("the job runs at two workers")
 
 
+@pytest.mark.faults
 def test_a_job_that_nobody_else_has_begins_after_its_ack_wait(cluster, topic):
     publish(cluster, topic, "job")
     with worker(cluster, topic, ack_wait=1) as jobs:
@@ -108,6 +113,7 @@ def test_a_job_that_nobody_else_has_begins_after_its_ack_wait(cluster, topic):
         assert_quiet(jobs)
 
 
+@pytest.mark.faults
 def test_close_keeps_a_job_until_its_ack_wait(cluster, topic):
     publish(cluster, topic, "job")
     with worker(cluster, topic, ack_wait=4) as jobs, worker(cluster, topic) as other:
@@ -189,7 +195,7 @@ def test_cancellations_cost_no_job(shared_cluster):
             pass
 
     async def main():
-        async with pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
+        async with await pc.aio.connect(shared_cluster.address, timeout=BOUND) as cluster:
             await cluster.create_topic("cancelled")
             await cluster.publish("cancelled", "job")
             async with worker(cluster, "cancelled") as jobs:
@@ -197,7 +203,7 @@ def test_cancellations_cost_no_job(shared_cluster):
                 await cancel_soon(job.extend())
                 await job.extend()
                 await cancel_soon(work(job))  # while it acknowledges
-        async with pc.aio.connect(shared_cluster.address) as cluster, worker(cluster, "cancelled") as jobs:
+        async with await pc.aio.connect(shared_cluster.address) as cluster, worker(cluster, "cancelled") as jobs:
             with pytest.raises(TimeoutError):
                 await jobs.get(QUIET)
 

@@ -47,12 +47,12 @@ type workerStop struct {
 
 var workerStops = []workerStop{
 	{name: "SIGTERM", stop: func(t *testing.T, c *crew) { c.signal(t, syscall.SIGTERM) }},
-	{name: "close", stop: func(t *testing.T, c *crew) { c.close(t) }},
+	{name: "close", stop: func(t *testing.T, c *crew) { c.signal(t, syscall.SIGHUP) }},
 	{name: "cancel", cancels: true, stop: func(t *testing.T, c *crew) { c.signal(t, syscall.SIGINT) }},
 	{name: "all at once, while the leader drains", ownNodes: true, stop: func(t *testing.T, c *crew) {
 		leader := c.nodes.Index(c.nodes.admin(t, "cluster", "leader"))
 		c.signal(t, spawn.Pause) // so that no idle worker has ended before it gets the signal
-		c.close(t)
+		c.signal(t, syscall.SIGHUP)
 		c.signal(t, syscall.SIGTERM)
 		c.signal(t, spawn.Resume)
 		must(t, c.nodes.End(leader, syscall.SIGTERM))
@@ -163,13 +163,5 @@ func (c *crew) journal(t *testing.T) []string {
 func (c *crew) signal(t *testing.T, s syscall.Signal) {
 	for _, p := range c.stopping {
 		must(t, p.Signal(s))
-	}
-}
-
-// close has another thread of each worker close the subscription.
-func (c *crew) close(t *testing.T) {
-	for _, p := range c.stopping {
-		_, err := fmt.Fprintln(p, "close")
-		must(t, err)
 	}
 }

@@ -1,14 +1,15 @@
 """The Python workers of the conformance suite.
 
 Each notes in the journal which jobs it starts. A job whose name begins with "long" lasts until the gate exists.
-SIGTERM or a line on stdin closes the subscription, and SIGINT cancels the loop. The worker then prints "stopping".
+SIGTERM closes the subscription in the handler, SIGHUP does so from another thread, and SIGINT cancels the loop. The
+worker then prints "stopping".
 """
 
 import argparse
 import asyncio
 import contextlib
+import os
 import signal
-import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -24,7 +25,7 @@ TIMEOUT = 40
 
 
 def say(line):
-    sys.stdout.buffer.raw.write(f"{line}\n".encode())  # unbuffered, since signal handlers call it
+    os.write(1, f"{line}\n".encode())  # unbuffered, since signal handlers call it
 
 
 def start(job):
@@ -40,12 +41,8 @@ def subscribe(cluster):
     return cluster.subscribe(args.topic, durable="workers", ack_wait=int(args.ack_wait))
 
 
-def on_a_line(action):
-    def wait():
-        if sys.stdin.buffer.raw.read(1):
-            action()
-
-    threading.Thread(target=wait, daemon=True).start()
+def on_sighup(action):
+    signal.signal(signal.SIGHUP, lambda *_: threading.Thread(target=action).start())
 
 
 def run(job):
@@ -69,7 +66,7 @@ def blocking():
         with contextlib.suppress(KeyboardInterrupt), subscribe(cluster) as jobs:
             signal.signal(signal.SIGTERM, close)
             signal.signal(signal.SIGINT, signal.default_int_handler)
-            on_a_line(close)
+            on_sighup(close)
             say("ready")
             for job in jobs:
                 if args.kind == "threads":
@@ -79,7 +76,6 @@ def blocking():
                 else:
                     run(job)
                     job.ack()
-        signal.signal(signal.SIGINT, signal.SIG_IGN)
         say("stopping")
         for future in running:
             future.result()
@@ -88,7 +84,7 @@ def blocking():
 async def hold_async(job):
     async with job:
         start(job)
-        while is_running(job):  # noqa: ASYNC110 (the gate is a file)
+        while is_running(job):
             await asyncio.sleep(0.05)
 
 
@@ -109,12 +105,12 @@ async def asynchronous():
                     await hold_async(job)
 
     loop = asyncio.get_running_loop()
-    async with pc.aio.connect(timeout=TIMEOUT) as cluster:
+    async with await pc.aio.connect(timeout=TIMEOUT) as cluster:
         jobs = subscribe(cluster)
         iterating = asyncio.create_task(iterate())
         loop.add_signal_handler(signal.SIGTERM, lambda: asyncio.create_task(close()))
         loop.add_signal_handler(signal.SIGINT, iterating.cancel)
-        on_a_line(lambda: asyncio.run_coroutine_threadsafe(close(), loop))
+        on_sighup(lambda: asyncio.run_coroutine_threadsafe(close(), loop))
         with contextlib.suppress(asyncio.CancelledError):
             await iterating
         say("stopping")

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"flag"
@@ -37,6 +36,7 @@ func main() {
 func work() error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	defer fmt.Println("stopping") // an idle worker ends before a goroutine can say so
 	context.AfterFunc(ctx, func() { fmt.Println("stopping") })
 	client, err := events.NewClient(strings.Split(os.Getenv("PCLUSTER_NS"), ","), events.ClientOptions{})
 	if err != nil {
@@ -48,11 +48,12 @@ func work() error {
 		return err
 	}
 	defer jobs.Close()
+	hangUp := make(chan os.Signal, 1)
+	signal.Notify(hangUp, syscall.SIGHUP)
 	go func() {
-		if bufio.NewScanner(os.Stdin).Scan() {
-			jobs.Close()
-			fmt.Println("stopping")
-		}
+		<-hangUp
+		jobs.Close()
+		fmt.Println("stopping")
 	}()
 	fmt.Println("ready")
 	for job, err := range jobs.All(ctx) {
