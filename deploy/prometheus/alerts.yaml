@@ -260,7 +260,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.subscription }} gets no events of {{ $labels.topic }}"
+          summary: "{{ $labels.subscription }} of {{ $labels.topic }} is stuck"
           description: '"pyro-cluster cluster status" says why, and what to do.'
 
       - alert: PyroSubscriptionLosesEvents

@@ -98,10 +98,10 @@ def main(stack: contextlib.ExitStack) -> None:
     stream = stack.enter_context(cluster.subscribe("orders", durable="story"))
     events = []
     for event in stream:
-        if event.data == "end":
-            break
-        events.append(event.data)
-        event.ack()
+        with event:
+            if event.data == "end":
+                break
+            events.append(event.data)
     taken = 100 - cluster.proxy("stock").left("tea")
     wait_for("a whole trace", lambda: any(ancestry(span)[-len(TRACE) :] == TRACE for span in list(spans)))
     print(
