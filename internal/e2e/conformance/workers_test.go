@@ -62,7 +62,7 @@ var workerStops = []workerStop{
 // TestWorkersStop shows rule 3 for jobs: however workers stop, they finish the jobs that they have,
 // start no other, and no job runs twice.
 func TestWorkersStop(t *testing.T) {
-	shared := startNodes(t)
+	shared := startNodes(t, *allMTLS)
 	for _, way := range workerStops {
 		var all sync.WaitGroup
 		for _, kind := range workerKinds {
@@ -73,7 +73,7 @@ func TestWorkersStop(t *testing.T) {
 				t.Run(way.name+"/"+kind.name, func(t *testing.T) {
 					nodes := shared
 					if way.ownNodes {
-						nodes = startNodes(t)
+						nodes = startNodes(t, true) // the way with most reconnections always has mTLS
 					}
 					stopWorkers(t, newCrew(t, nodes, kind), way)
 				})

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/events"
 )
 
@@ -33,12 +34,24 @@ func main() {
 	}
 }
 
+func connect() (*events.Client, error) {
+	var options events.ClientOptions
+	if ca := os.Getenv("PCLUSTER_TLS_CA"); ca != "" {
+		files, err := certs.Open(certs.Options{CA: ca, Cert: os.Getenv("PCLUSTER_TLS_CERT"), Key: os.Getenv("PCLUSTER_TLS_KEY")})
+		if err != nil {
+			return nil, err
+		}
+		options.Proxy.TLSSource = files.Config
+	}
+	return events.NewClient(strings.Split(os.Getenv("PCLUSTER_NS"), ","), options)
+}
+
 func work() error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	defer fmt.Println("stopping") // an idle worker ends before a goroutine can say so
 	context.AfterFunc(ctx, func() { fmt.Println("stopping") })
-	client, err := events.NewClient(strings.Split(os.Getenv("PCLUSTER_NS"), ","), events.ClientOptions{})
+	client, err := connect()
 	if err != nil {
 		return err
 	}
