@@ -67,8 +67,12 @@ func TestHealthCheckKeepsSession(t *testing.T) {
 				defer p.Close()
 				for want := 1; want <= 20; want++ {
 					var got int
-					if err := p.Call(t.Context(), "add", &got); err != nil || got != want {
+					var receipt Receipt
+					if err := p.Call(WithReceipt(t.Context(), &receipt), "add", &got); err != nil || got != want {
 						t.Fatalf("got %d, %v, want %d", got, err, want)
+					}
+					if len(receipt.Tries) != 1 { // in a larger group the retry would reach another session
+						t.Fatalf("the call was retried: %v", &receipt)
 					}
 					time.Sleep(time.Second)
 					if err := p.CallOneway(t.Context(), "touch"); err != nil {
