@@ -112,6 +112,10 @@ test-long: cc venv ## the tests that "make test" shortens or leaves out, at thei
 test-conformance: build venv ## what every call can rely on, for each kind of server and client (CONFORMANCE='-run ... -v')
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -tags conformance -timeout 20m ./internal/e2e/conformance $(CONFORMANCE)
 
+.PHONY: test-stopping
+test-stopping: ## every way to stop with every kind of server, with and without mTLS; test-conformance runs half of it
+	$(MAKE) test-conformance CONFORMANCE='-conformance.full -run /rule3/^stop_by $(CONFORMANCE)'
+
 .PHONY: test-pythons test-python-oldest test-python-newest
 test-pythons: test-python-oldest test-python-newest ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
 test-python-oldest test-python-newest: test-python-%: build
