@@ -43,10 +43,11 @@ type primary struct {
 	stopping atomic.Bool
 	restored atomic.Uint64 // the last epoch in which this replica has loaded the saved state
 
-	accepted  rwLock       // read-locked by each write until its end, and write-locked by a handover
-	oneways   atomic.Int64 // one-way calls among those writes
-	request   roleRequest
-	lastHeard atomic.Uint64 // number of the last request or heartbeat; zero once that is purged
+	accepted    rwLock       // read-locked by each write until its end, and write-locked by a handover
+	oneways     atomic.Int64 // one-way calls among those writes
+	request     roleRequest
+	hasBorrowed atomic.Bool   // the replica was not the chosen one at its last claim
+	lastHeard   atomic.Uint64 // number of the last request or heartbeat; zero once that is purged
 
 	allReadDeltas atomic.Bool   // the last verdict of rollCall
 	wantsWhole    chan struct{} // size 1; has a token after a negative verdict
@@ -59,6 +60,7 @@ type primary struct {
 
 	released   uint64 // number of the claim by which it has last released the role
 	releasedAt time.Time
+	wasFenced  bool // a handover has failed for a call that hung, and the replica was not chosen since
 
 	unbatchedUntil time.Time
 	unsaved        []acknowledged // with saveEvery, the calls since the last save
@@ -232,11 +234,16 @@ func (p *primary) change(ctx context.Context, c *pending) (outcome, error) {
 		return c.outcome, c.err
 	}
 	defer p.accepted.RUnlock()
-	if c.oneway {
-		p.oneways.Add(1)
-		defer p.oneways.Add(-1)
+	if !c.oneway {
+		return p.gate.submit(ctx, &p.queue, c)
 	}
-	return p.gate.submit(ctx, &p.queue, c)
+	p.oneways.Add(1)
+	defer p.oneways.Add(-1)
+	o, err := p.gate.submit(ctx, &p.queue, c)
+	if err != nil {
+		p.logger.Error("a one-way call may be lost", slog.String("method", c.method), slog.Any("error", err))
+	}
+	return o, err
 }
 
 // isLogged reports whether another primary has saved a state since this one took over.  Any call may

@@ -61,15 +61,27 @@ func (p *primary) retire(ctx context.Context, finish func()) error {
 
 // handOver gives up the role, if this replica has it.  finish waits for the accepted calls.
 func (p *primary) handOver(ctx context.Context, finish func()) error {
-	defer p.sendHeartbeats(ctx)()
+	stopHeartbeats := sync.OnceFunc(p.sendHeartbeats(ctx))
+	defer stopHeartbeats()
+	began := time.Now()
 	finish()
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+
+	// If finish has given up, the role can still change hands between two calls.
+	waiting, cancel := context.WithTimeout(ctx, max(p.finishTimeout-time.Since(began), leaveTimeout))
 	defer cancel()
-	if p.enter(ctx) != nil {
+	if p.enter(waiting) != nil {
 		return errCallStillRuns
 	}
 	defer p.exit()
-	return p.release(ctx)
+
+	timeout := leaveTimeout
+	if p.dirty { // acknowledged changes are at stake
+		timeout = max(timeout, p.finishTimeout)
+	}
+	saving, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	defer context.AfterFunc(saving, stopHeartbeats)() // the object's Snapshot may hang
+	return p.release(saving)
 }
 
 // release saves the state whole, as all releases can read it, and leaves the role vacant.
@@ -159,6 +171,9 @@ func (p *primary) followHandovers(ctx context.Context) error {
 func (p *primary) answerRequest(ctx context.Context) {
 	reopen := func() {}
 	err := p.handOver(ctx, func() {
+		if p.hasBorrowed.Load() && !p.stopping.Load() {
+			return // the chosen replica's callers come first, and the role can be borrowed again
+		}
 		ctx, cancel := context.WithTimeout(ctx, p.finishTimeout)
 		defer cancel()
 		if p.accepted.LockWithin(ctx) == nil {
@@ -172,6 +187,7 @@ func (p *primary) answerRequest(ctx context.Context) {
 	p.logger.Warn("the handover has failed", slog.Any("error", err))
 	// Heartbeats for further requests would keep the successor waiting for a call that hangs.
 	if p.enter(ctx) == nil {
+		p.wasFenced = err == errCallStillRuns && p.heldEpoch() == 0
 		p.exit()
 	}
 }

@@ -83,6 +83,40 @@ func TestBacklogOutlastsHandover(t *testing.T) {
 	})
 }
 
+// The former primary has lost its database, say.  Its backlog must not keep the object from serving.
+func TestSlowBacklogYieldsToSuccessor(t *testing.T) {
+	t.Parallel()
+	for _, millis := range []int{2000, 60_000} {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPair(t, 0)
+			for range 100 {
+				go p.a.post(t.Context(), "deposit", "slow", millis)
+			}
+			time.Sleep(time.Second)
+			p.chosen = "b"
+			p.b.deposit(t, "joe", 1)
+			for range 50 {
+				time.Sleep(time.Second)
+				if _, err := p.b.call(within(t, 3*time.Second), "deposit", "joe", 1); err != nil {
+					t.Fatalf("beside calls of %d ms: %v", millis, err)
+				}
+				time.Sleep(time.Second)
+			}
+		})
+	}
+}
+
+func TestHandoverWaitsForSlowSave(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, time.Hour)
+		p.a.deposit(t, "joe", 10)
+		p.a.bank.onSnapshot = func() { time.Sleep(2 * leaveTimeout) }
+		p.chosen = "b"
+		p.b.wantBalance(t, 10)
+	})
+}
+
 // Each call gives up before the holder's silence is long enough.
 func TestHolderThatHangsOrHasDiedIsReplaced(t *testing.T) {
 	t.Parallel()

@@ -36,8 +36,12 @@ func (p *primary) takeOver(ctx context.Context) error {
 		}
 		p.epoch, p.dirty, p.unsaved = 0, false, nil
 		chosen, err := p.isChosen(ctx)
+		// A replica whose call has hung would hold up the object with each further one.
+		mayBorrow := p.oneways.Load() > 0 && !p.wasFenced
 		switch {
-		case chosen, p.oneways.Load() > 0:
+		case chosen:
+			p.wasFenced = false
+		case mayBorrow:
 		case err != nil:
 			return python.ConnectionClosedError.New("the primary is unknown: %v", err)
 		default:
@@ -52,6 +56,7 @@ func (p *primary) takeOver(ctx context.Context) error {
 		}
 		mayClaim, err := p.requestRole(ctx, chosen)
 		if err == nil && mayClaim {
+			p.hasBorrowed.Store(!chosen)
 			err = p.claim(ctx, last+1)
 		}
 		if err != nil && err != errConflict {
