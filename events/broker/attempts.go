@@ -34,8 +34,8 @@ func (h *pendingSet) loadFailures(v *fsm.View, now time.Time) {
 		}
 		place, known := h.find(f.Number)
 		if !known {
-			// The event may crash its subscribers before they can send a receipt.
-			h.deliveries = slices.Insert(h.deliveries, place, pendingDelivery{number: f.Number, orphaned: true})
+			// Unless it was given back, the event may crash its subscribers before they can send a receipt.
+			h.deliveries = slices.Insert(h.deliveries, place, pendingDelivery{number: f.Number, orphaned: !f.Retry})
 		}
 		if inherited {
 			// Only here does a delay depend on the wall clock, and a wrong one cannot prolong it.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
@@ -184,6 +185,32 @@ func TestAttemptsSurviveElections(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestCallbackAttemptsSurviveElections: a callback's backoff and its count go on, too.
+func TestCallbackAttemptsSurviveElections(t *testing.T) {
+	t.Parallel()
+	withJobs(t, 0, func(j jobs) {
+		calls := make(chan time.Time, 100)
+		fail := func(context.Context, []any) (any, error) {
+			calls <- time.Now()
+			return nil, errors.New("poison")
+		}
+		j.net.Serve("callee:1", &expose.Servant{Class: "Callee", Methods: []expose.Method{{Name: "event", Params: []expose.Param{{Name: "event"}}, Func: fail}}})
+		subscribeCallback(j.T, j.net, "callee", 5)
+		appendMany(j.T, j.client, 1)
+		var times []time.Time
+		for range 5 {
+			times = append(times, <-calls)
+			time.Sleep(100 * time.Millisecond)
+			j.elect()
+		}
+		time.Sleep(time.Minute)
+		if last := times[4].Sub(times[3]); last < 8*time.Second || len(calls) > 0 {
+			j.Errorf("got a last delay of %v and %d more calls, want 8s and none", last, len(calls))
+		}
+		wantDead(j.T, j.state, 1)
+	})
 }
 
 // TestStopByContext: the job in hand is acknowledged with the context that has ended, and the

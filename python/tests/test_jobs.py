@@ -6,6 +6,7 @@ import itertools
 import signal
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pyro_cluster as pc
 import pytest
@@ -173,11 +174,17 @@ def test_a_signal_during_a_poll_costs_no_job(cluster, topic, stop):
     publish(cluster, topic, "running")
     previous = signal.signal(signal.SIGUSR1, handler)
     try:
-        with worker(cluster, topic) as jobs, worker(cluster, topic) as other, jobs.get(BOUND):
+        with (
+            worker(cluster, topic) as jobs,
+            worker(cluster, topic) as other,
+            jobs.get(BOUND),
+            ThreadPoolExecutor() as pool,
+        ):
+            waiting = pool.submit(assert_quiet, other, 2)
             threading.Timer(0.4, signal.pthread_kill, (threading.get_ident(), signal.SIGUSR1)).start()
             with contextlib.suppress(SystemExit):
                 assert list(jobs) == []
-            assert_quiet(other)
+            waiting.result()
     finally:
         signal.signal(signal.SIGUSR1, previous)
 
