@@ -297,7 +297,7 @@ func TestCancellationPassesTheLimits(t *testing.T) {
 		streams, oneways int
 		mostWaiting      int
 	}{
-		"many streams":     {streams: 1100, mostWaiting: 1100},
+		"many streams":     {streams: maxSlots + 20, mostWaiting: maxSlots + 20},
 		"calls per client": {opts: DaemonOptions{MaxCallsPerClient: 10}, streams: 30, oneways: 5, mostWaiting: 11},
 		"oneway calls":     {opts: DaemonOptions{MaxOneway: 2}, streams: 3, oneways: 20, mostWaiting: 3},
 	} {
