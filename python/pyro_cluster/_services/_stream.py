@@ -152,8 +152,8 @@ class Stream(Generic[T]):
         """End the stream. Any thread may call it, and so may a signal handler.
 
         A worker of a consumer group gets no more events, and does not wait here for those that it has. It keeps each
-        until that is acknowledged, ``ack_wait`` passes, the loop that took it ends, or the stream's ``with`` block does.
-        An event in a ``with`` block of its own stays until the end of that block.
+        until that is acknowledged, ``ack_wait`` passes, the loop that took it finds the stream closed, or the stream's
+        ``with`` block ends. An event in a ``with`` block of its own stays until the end of that block.
         """
         run(self._source.close())
 
