@@ -80,7 +80,7 @@ func (c *request) readForm(form string) error {
 
 // readJSON reads {"args": [], "kwargs": {}}.
 func (c *request) readJSON(body []byte) error {
-	value, err := fromJSON(body)
+	value, err := argumentsFromJSON(body)
 	if err != nil {
 		return badRequest("body: %v", err)
 	}

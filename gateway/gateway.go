@@ -292,7 +292,11 @@ func (c *request) run(ctx context.Context, o *object, d *description) (result co
 		}
 		return result, err
 	}
-	args, err := c.arguments(d.signatures[c.method])
+	signature := d.signatures[c.method]
+	args, err := c.arguments(signature)
+	if err == nil && signature == nil {
+		ctx, err = c.withTextArguments(ctx)
+	}
 	switch {
 	case err != nil:
 		return result, err

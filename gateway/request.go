@@ -1,14 +1,17 @@
 package gateway
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
@@ -63,7 +66,7 @@ func (c *request) readOwn(name, text string) (err error) {
 			return badRequest("$format is %q, want %s", text, formatNames())
 		}
 	case "$args", "$kwargs":
-		value, err := fromJSON([]byte(text))
+		value, err := argumentsFromJSON([]byte(text))
 		if err != nil {
 			return badRequest("%s: %v", name, err)
 		}
@@ -152,6 +155,22 @@ func (c *request) arguments(s *signature) ([]any, error) {
 		args = append(args, c.kwargs)
 	}
 	return args, nil
+}
+
+// textArguments is the annotation that names the keyword arguments that were given as text.  A typed
+// Python method converts them by its hints, which its server does not publish.
+const textArguments = "PCTX"
+
+// withTextArguments returns the context for a call of a method without a known signature.
+func (c *request) withTextArguments(ctx context.Context) (context.Context, error) {
+	if len(c.texts) == 0 {
+		return ctx, nil
+	}
+	names, err := toJSON(slices.Sorted(maps.Keys(c.texts)))
+	if err != nil {
+		return nil, err
+	}
+	return core.WithAnnotation(ctx, textArguments, names), nil
 }
 
 // correlationID returns the id that a client gives to a call, or a new one.

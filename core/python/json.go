@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
+	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
 )
 
 // JSON is JSON as Python's json module reads and writes it: with NaN, Infinity and -Infinity, and
@@ -47,6 +48,15 @@ var jsonFormat = format{
 	comma: ", ", colon: ": ",
 	request: [5]string{`{"object": `, `, "method": `, `, "params": `, `, "kwargs": `, "}"},
 	parts:   jsonParts{},
+	own:     writeVerbatim,
+}
+
+func writeVerbatim(w *writer, v any) bool {
+	number, ok := v.(verbatim.Number)
+	if ok {
+		w.raw(string(number))
+	}
+	return ok
 }
 
 type jsonParts struct{}
@@ -140,13 +150,22 @@ func (jsonParts) end(w *writer, c container, _, _ int) {
 	}
 }
 
-type jsonReader struct{ *textReader }
+type jsonReader struct {
+	*textReader
+	keepsDigits bool // see verbatim.ParseJSON
+}
 
-func parseJSON(data []byte, ordered bool) (any, error) {
+func init() {
+	verbatim.ParseJSON = func(data []byte) (any, error) { return readJSON(data, true, true) }
+}
+
+func parseJSON(data []byte, ordered bool) (any, error) { return readJSON(data, ordered, false) }
+
+func readJSON(data []byte, ordered, keepsDigits bool) (any, error) {
 	if err := checkText(data); err != nil {
 		return nil, fmt.Errorf("core: json: %w", err)
 	}
-	r := jsonReader{newTextReader(data, ordered)}
+	r := jsonReader{newTextReader(data, ordered), keepsDigits}
 	defer r.free()
 	v, err := r.value(0)
 	if err == nil {
@@ -278,10 +297,18 @@ func (r jsonReader) number() (any, error) {
 		r.pos += 2
 		r.digits()
 	}
-	if float {
-		return parseFloat(r.data[start:r.pos])
+	text := r.data[start:r.pos]
+	if !float {
+		return parseInt(text)
 	}
-	return parseInt(r.data[start:r.pos])
+	number, err := parseFloat(text)
+	if err != nil || !r.keepsDigits {
+		return number, err
+	}
+	if math.IsInf(number, 0) || !bytes.Equal(appendFloat(nil, number), text) {
+		return verbatim.Number(text), nil
+	}
+	return number, nil
 }
 
 func (r jsonReader) digits() {
