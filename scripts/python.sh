@@ -7,10 +7,13 @@ dependencies=$(sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"'
 case ${1:-} in
 oldest)
     version=$(sed -n 's/^requires-python = ">=\(.*\)"/\1/p' pyproject.toml)
-    # The bound of serpent is that of the oldest Pyro5.
-    dependencies="$(echo "$dependencies" | sed 's/>=/==/') serpent==1.41"
+    # The bound of serpent is that of the oldest Pyro5, and that of pydantic is the one of docs/typed.md.
+    dependencies="$(echo "$dependencies" | sed 's/>=/==/') serpent==1.41 pydantic==2.11.0"
     ;;
-newest) version=${NEWEST_PYTHON:-3.15} ;;
+newest)
+    version=${NEWEST_PYTHON:-3.15}
+    dependencies="$dependencies pydantic"
+    ;;
 *)
     echo "usage: python.sh oldest|newest" >&2
     exit 2
@@ -37,7 +40,7 @@ if [ -z "$python" ]; then
     python=$conda/bin/python
 fi
 "$python" -m venv --clear "$venv"
-for_tests=$(grep -vE '^(build|griffe|hatchling|msgspec|mypy|prometheus-client|eventlet|fastapi|gevent|gunicorn|uvicorn|psycopg.*)=' python/requirements-dev.txt | sed 's/#.*//')
+for_tests=$(grep -vE '^(build|griffe|hatchling|msgspec|mypy|prometheus-client|eventlet|fastapi|gevent|gunicorn|uvicorn|psycopg.*|pandas|pydantic|sqlmodel)=' python/requirements-dev.txt | sed 's/#.*//')
 # shellcheck disable=SC2086
 "$venv/bin/pip" install -q --disable-pip-version-check --no-compile $for_tests $dependencies
 echo "$want" >"$venv/made-from"

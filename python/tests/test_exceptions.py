@@ -1,15 +1,47 @@
 """A method's exception arrives as itself, with the server's frames."""
 
 import builtins
+import dataclasses
+import pathlib
 import pickle
 import sys
 import traceback
 import uuid
+from decimal import Decimal
 
 import pydantic
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
+
+
+class Request:
+    def __init__(self):
+        self.headers = {"Authorization": "the server's key"}
+
+
+@dataclasses.dataclass
+class Line:
+    sku: str
+
+
+class Overdrawn(Exception):
+    def __init__(self, missing):
+        self.missing = missing
+
+    def __str__(self):
+        return f"{self.missing:.2f} are missing"
+
+
+class Invalid(Exception):
+    """Like Django's ValidationError, it has itself in an attribute."""
+
+    def __init__(self, message):
+        self.errors = [self]
+        self.text = message
+
+    def __str__(self):
+        return ", ".join(each.text for each in self.errors)
 
 
 class Failing:
@@ -35,6 +67,23 @@ class Failing:
         error = ValueError("no")
         error.code, error.handle = 7, object()
         raise builtins.ExceptionGroup("one", [error]) if grouped else error
+
+    def overdraw(self):
+        raise Overdrawn(Decimal("1.5"))
+
+    def refuse(self):
+        raise Invalid("is taken")
+
+    def open(self):
+        pathlib.Path("no such file").read_text()
+
+    def request(self):
+        cause = ValueError("nested")
+        cause.request = Request()
+        error = ConnectionError("refused", Request())
+        error.request, error.history, error.reason = Request(), [{"first": Request()}], cause
+        error.status, error.line = 502, Line("tea")
+        raise error
 
     def group(self):
         raise builtins.ExceptionGroup("two", [ValueError(1), builtins.ExceptionGroup("one", [self.Refused(2)])])
@@ -70,6 +119,27 @@ def test_an_attribute_that_cannot_be_sent_is_left_out(cluster, server, serialize
         assert (error.args, error.code, hasattr(error, "handle")) == (("no",), 7, False)
 
 
+@pytest.mark.parametrize(
+    ("method", "cls", "message"),
+    [
+        ("overdraw", Overdrawn, "1.50 are missing"),
+        ("refuse", Invalid, "is taken"),
+        ("open", FileNotFoundError, "[Errno 2] No such file or directory: 'no such file'"),
+    ],
+)
+def test_an_exception_prints_the_servers_message(cluster, server, method, cls, message):
+    error = pytest.raises(cls, getattr(cluster.proxy(server.name), method)).value
+    assert str(error) == str(pickle.loads(pickle.dumps(error))) == message
+    assert f"{cls.__name__}: {message}" in "".join(traceback.format_exception_only(error))
+
+
+@pytest.mark.parametrize("serializer", ["serpent", "msgpack", "json"])
+def test_foreign_objects_stay_at_the_server(cluster, server, serializer):
+    error = pytest.raises(ConnectionError, cluster.proxy(server.name, serializer=serializer).request).value
+    assert "the server's key" not in repr((error.args, vars(error)))
+    assert (error.args[0], error.status, error.line["sku"]) == ("refused", 502, "tea")
+
+
 def test_a_batch_leaves_out_such_an_attribute_too(shared_cluster):
     with (
         pc.Server(str(uuid.uuid4()), Failing(), cluster=shared_cluster.address) as server,
@@ -78,6 +148,8 @@ def test_a_batch_leaves_out_such_an_attribute_too(shared_cluster):
         batch = Pyro5.api.BatchProxy(proxy)
         batch.holding()
         assert pytest.raises(ValueError, next, batch()).value.args == ("no",)
+        batch.request()
+        assert "the server's key" not in repr(vars(pytest.raises(ConnectionError, next, batch()).value))
 
 
 def test_traceback_has_the_server(cluster, server):

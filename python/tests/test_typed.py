@@ -117,12 +117,12 @@ def test_wrong_data(hint, data, message):
     "hint",
     [
         Callable[[], int],
-        list[complex],
+        list[range],
         Item | Receipt,
         dict[Item, int],
         Iterator[int],
         Private,
-        list[pydantic.PositiveInt],
+        str | Decimal,
     ],
 )
 def test_unsupported_hint(hint):

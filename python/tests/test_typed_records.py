@@ -1,10 +1,15 @@
 """Records keep their meaning in typed calls: defaults, unset fields, subclasses and tags."""
 
+import contextlib
 import enum
+import sys
+import textwrap
+import types
 import uuid
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from datetime import timedelta
+from decimal import Decimal
 from typing import Any, Generic, Literal, TypeVar
 
 import attrs
@@ -12,8 +17,11 @@ import numpy
 import pydantic
 import pyro_cluster as pc
 import pytest
+import typing_extensions
 from pyro_cluster._codec._hints import Hint
+from pyro_cluster._codec._packed import expand
 from pyro_cluster._codec._values import SERPENT
+from pyro_cluster._server._expose import Interface
 
 T = TypeVar("T")
 
@@ -216,3 +224,61 @@ def test_aliases_that_would_be_lost_are_refused():
 def test_an_event_of_another_class_is_refused(cluster):
     with pytest.raises(TypeError, match="Card"):
         cluster.publish("records", Card(), type=User)
+
+
+Tree = typing_extensions.TypeAliasType("Tree", "dict[str, Tree] | list[Tree] | Decimal")
+
+
+def test_a_recursive_alias():
+    hint, value = Hint(Tree, "tree"), {"a": [Decimal(1), {"b": Decimal(2)}]}
+    assert repr(hint.load(hint.dump(value, SERPENT))) == repr(value)
+    pytest.raises(TypeError, hint.load, {"a": [None]}).match(r"tree\['a'\]\[0\]")
+
+
+def test_a_value_that_contains_itself_is_refused():
+    loop = []
+    loop.append(loop)
+    pytest.raises(TypeError, Hint(Tree, "tree").dump, loop, SERPENT).match("tree: the value contains itself")
+
+
+def test_the_fast_encoding_sends_only_fields():
+    line = Line("tea")
+    vars(line)["password"] = "hash"
+    assert expand(Hint(list[Line], "result").pack([line])) == [TEA]
+    assert Hint(list[Line], "result").pack([CostedLine("tea")]) is None
+
+
+def test_interceptors_see_plain_data(shared_cluster):
+    seen = []
+
+    def note(call):
+        seen.append(call.args)
+        return contextlib.nullcontext()
+
+    lines = {"a": [Line("tea")]}
+    with (
+        pc.Server("records.intercepted", Shop(), cluster=shared_cluster.address, interceptors=[note]),
+        pc.connect(shared_cluster.address, timeout=60, interceptors=[note]) as noting,
+        pc.connect(shared_cluster.address, timeout=60) as packing,
+    ):
+        assert [each.proxy("records.intercepted", Shop).echo(lines) for each in (noting, packing)] == [lines] * 2
+    assert seen == [({"a": [TEA]},)] * 3
+
+
+@pytest.mark.skipif(sys.version_info < (3, 12), reason="the syntax needs Python 3.12: make test-pythons runs it")
+def test_type_parameters_with_postponed_annotations(monkeypatch):
+    module = types.ModuleType("with_type_parameters")
+    monkeypatch.setitem(sys.modules, module.__name__, module)
+    source = """
+        from __future__ import annotations
+        from decimal import Decimal
+        type Many[T] = list[T]
+        class Repo[T]:
+            def first[U](self, items: Many[T], other: U) -> str:
+                return repr(items[0])
+        class Prices(Repo[Decimal]):
+            pass
+    """
+    exec(textwrap.dedent(source), vars(module))  # noqa: S102
+    _, operation = Interface.of(pc.typed(module.Prices)).operation("first", [["1.10"], 1], {})
+    assert operation(module.Prices()) == "Decimal('1.10')"

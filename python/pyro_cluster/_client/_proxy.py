@@ -47,7 +47,10 @@ def _signatures(cls: type) -> dict[tuple[str, str], Signature]:
 
 
 async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
-    call.args, call.kwargs = signature.dump_arguments(call.args, call.kwargs, group.serializer_id, call.annotations)
+    may_pack = not group.interceptors  # they see plain data
+    call.args, call.kwargs = signature.dump_arguments(
+        call.args, call.kwargs, group.serializer_id, call.annotations, may_pack
+    )
     call.typed = True
     result = await group.call(call)
     if isinstance(result, AsyncRemoteIterator):

@@ -19,9 +19,12 @@ from Pyro5 import errors
 from Pyro5.callcontext import current_context
 
 from . import _msgpack, _packed, _serpent, _values
+from ._notes import Notes
+from ._packed import Packed
 from ._values import JSON, MSGPACK, SERPENT, Serializer
 
 PACKED = "PCPK"
+_FINGERPRINTS = "PCFP"
 
 _CALL, _RESULT = b"\x94", b"\x91"  # msgpack's arrays of four and of one
 # Comments, and not annotations, which a stock proxy in a released member would send on with its own calls.
@@ -60,12 +63,34 @@ class ClientCodec:
         typed: bool = False,
     ) -> tuple[bytes, Mapping[str, bytes]]:
         """Return the payload and its annotations. ``may_repeat`` says that the caller handles NotUnpacked."""
+        try:
+            return self._dump_call(target, method, args, kwargs, may_repeat, typed)
+        except (TypeError, ValueError, errors.SerializeError) as error:
+            if len(error.args) == 1 and (name := self._unsendable_argument(args, kwargs)):
+                error.args = (f"{method}() argument {name} cannot be sent: {error}",)
+            raise
+
+    def _unsendable_argument(self, args: tuple[Any, ...], kwargs: Mapping[str, Any]) -> str:
+        """Return the number or the name of the argument that the serializer has refused, since it does not say."""
+        for name, value in (*enumerate(args, 1), *kwargs.items()):
+            try:
+                _values.dump(self._serializer, _packed.expand(value))
+            except (TypeError, ValueError, errors.SerializeError):
+                return str(name)
+        return ""
+
+    def _dump_call(
+        self, target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], may_repeat: bool, typed: bool
+    ) -> tuple[bytes, Mapping[str, bytes]]:
         if self._id == SERPENT:
             if self._direct or (self._member_packs and may_repeat):
-                values = (*args, kwargs) if kwargs else args
-                packed = _packed.pack([target, method, list(args), kwargs], values, typed)
-                if packed and (self._direct or len(packed) <= _MAX_RELAYED):
-                    return (packed, _NONE) if self._direct else (_envelope(target, method), {PACKED: packed})
+                packed, added = _pack_call(target, method, args, kwargs, typed)
+                if packed and self._direct:
+                    return packed, added
+                if packed and len(packed) <= _MAX_RELAYED:
+                    return _envelope(target, method), {PACKED: packed, **added}
+            if typed:
+                args, kwargs = _packed.expand_arguments(args, kwargs)
             payload = _serpent.dump((target, method, args, kwargs), bytes_repr=True)
             return payload + _WANTS_PACKED if self._direct or self._relayed else payload, _NONE
         if self._id == MSGPACK and (self._direct or self._relayed):
@@ -78,6 +103,8 @@ class ClientCodec:
             offsets = reply.annotations.get(_msgpack.OFFSETS, b"")
             return _values.load(self._serializer, bytes(reply.data), _UNREADABLE, typed, offsets)
         self._member_packs = self._relayed
+        if typed and (fingerprint := reply.annotations.pop(_FINGERPRINTS, None)):
+            return Packed(reply.data[1:], bytes(fingerprint))
         try:
             return _packed.unpack(reply.data)[0]
         except Exception as error:
@@ -91,6 +118,16 @@ class ClientCodec:
         if len(frames) > 2 and frames[2].partition("\n")[0].endswith("loadsCall"):
             self._member_packs = False
             raise NotUnpacked(error)
+
+
+def _pack_call(
+    target: str, method: str, args: tuple[Any, ...], kwargs: Mapping[str, Any], typed: bool
+) -> tuple[bytes | None, Mapping[str, bytes]]:
+    if typed and (Packed in map(type, args) or Packed in map(type, kwargs.values())):
+        packed, fingerprints = _packed.pack_typed_call(target, method, args, kwargs)
+        return packed, {_FINGERPRINTS: fingerprints}
+    values = (*args, kwargs) if kwargs else args
+    return _packed.pack([target, method, list(args), kwargs], values, typed), _NONE
 
 
 @functools.lru_cache(maxsize=1024)
@@ -112,7 +149,7 @@ class ServerCodec:
     logs calls and compares replies, so keeps serpent.
     """
 
-    __slots__ = ("_arguments", "_offsets", "_packs", "_reply_packed", "_serializer", "_typed")
+    __slots__ = ("_arguments", "_fingerprints", "_offsets", "_packs", "_reply_packed", "_serializer", "_typed", "notes")
 
     def __init__(self, serializer: Serializer, annotations: dict[str, bytes], packs: bool, typed: bool) -> None:
         self._serializer, self._typed = serializer, typed
@@ -120,21 +157,25 @@ class ServerCodec:
         self._reply_packed = False
         self._arguments = annotations.pop(PACKED, None)
         self._offsets = annotations.pop(_msgpack.OFFSETS, None)
+        self._fingerprints = annotations.pop(_FINGERPRINTS, None)
+        self.notes: Notes | None = None
+        """What a request for a typed class has said beside its plain data."""
 
     def loadsCall(self, payload: bytes) -> Any:
         if self._packs:
             self._reply_packed = True
             if payload[:1] == _CALL:
-                target, method, args, kwargs = _packed.unpack(payload)
+                target, method, args, kwargs = self._unpack(payload)
                 return target, method, tuple(args), kwargs
             mark = payload[-len(_WANTS_PACKED) :]
             if self._arguments and mark == _IN_ANNOTATION and len(payload) < 1 << 14:  # it is cached
-                _, _, args, kwargs = _packed.unpack(self._arguments)
+                _, _, args, kwargs = self._unpack(self._arguments)
                 return *_open_envelope(bytes(payload)), tuple(args), kwargs  # the method that the node has checked
             self._reply_packed = mark == _WANTS_PACKED
         serializer, kind = self._serializer, self._serializer.serializer_id
         if self._typed:
-            call = _values.load_plain(kind, payload, self._offsets or b"")
+            self.notes = Notes()
+            call = _values.load_plain(kind, payload, self._offsets or b"", self.notes)
             return (call["object"], call["method"], call["params"], call["kwargs"]) if kind == JSON else call
         if kind == MSGPACK:
             return _msgpack.parse(payload, self._offsets or b"", classes=True)
@@ -143,7 +184,17 @@ class ServerCodec:
             return target, method, serializer.recreate_classes(args), serializer.recreate_classes(kwargs)
         return serializer.loadsCall(payload)
 
+    def _unpack(self, message: bytes) -> Any:
+        if self._typed and self._fingerprints:
+            return _packed.unpack_typed_call(message, bytes(self._fingerprints))
+        return _packed.unpack(message)
+
     def dumps(self, result: object) -> bytes:
+        if type(result) is Packed:
+            if self._reply_packed:
+                current_context.response_annotations[_FINGERPRINTS] = result.fingerprint
+                return _RESULT + result.data
+            result = _packed.expand(result)
         if self._reply_packed:
             message = [result]
             if packed := _packed.pack(message, message, self._typed):

@@ -1,164 +1,138 @@
-"""Converts between plain data and the values that a type hint describes. msgspec does most of it."""
+"""Converts between the values that a type hint describes and the plain data of one serializer."""
 
 from __future__ import annotations
 
-import base64
-import collections
-import datetime
 import functools
-import re
-from typing import Any, get_args
+import json
+from typing import Any
 
 import msgspec
-from msgspec import inspect as shapes
 
 from .._errors import SerializeError
-from . import _third_party
-from ._typed_records import Records, parts
+from . import _values
+from ._notes import Noted, Notes
+from ._packed import Packed, expand
+from ._shapes import _http, _models, _plain, _unions
+from ._shapes._leaves import Leaf, is_duration
+from ._shapes._one_pass import OnePass
+from ._shapes._resolve import shape_of
+from ._shapes._shape import Mismatch, Reading, Writing
 from ._values import JSON, SERPENT
 
-SCALARS = frozenset({int, float, str, bool, type(None)})
-_KEYS = (
-    shapes.AnyType,
-    shapes.IntType,
-    shapes.FloatType,
-    shapes.StrType,
-    shapes.BoolType,
-    shapes.BytesType,
-    shapes.EnumType,
-    shapes.LiteralType,
-    shapes.UUIDType,
-    shapes.DecimalType,
-    shapes.DateType,
-    shapes.DateTimeType,
-    shapes.TimeType,
-)
+SCALARS = _plain.SCALARS
 
 
 class Hint:
     """A supported type hint. ``name`` begins the path in its errors, all of which are TypeErrors."""
 
     def __init__(self, hint: Any, name: str) -> None:
-        self._hint, self._name = hint, name
-        self.scalar: type | None = hint if isinstance(hint, type) and hint in SCALARS else None
-        """The type of the values that need no conversion, if there is one."""
+        self._name = name
         try:
-            _check_constraints(hint)
-            self._shape = shapes.type_info(hint)
-            below = list(parts(self._shape, set()))
-            for part in below:
-                _check(part)
+            self._shape = shape = shape_of(hint)
         except TypeError as error:
             raise TypeError(f"{name} has an unsupported type hint: {error}") from None
-        self._has_durations = any(isinstance(part, shapes.TimeDeltaType) for part in below)
-        self.records = Records(self._shape)
+        self.scalar = shape.scalar if isinstance(shape, Leaf) else None
+        """The type of the values that need no conversion, if there is one."""
+        self.sends_scalars_as_they_are = not shape.has_serializers and not shape.needs_rehearsal
+        self._has_durations = any(map(is_duration, shape.reachable))
+        self._one_pass = OnePass.of(hint, shape)
 
     @staticmethod
     def of(hint: Any, name: str) -> Hint:
+        try:
+            hash(hint)
+        except TypeError:
+            return Hint(hint, name)
         return _cached(hint, name)
 
-    def dump(self, value: object, serializer_id: int) -> Any:
-        if type(value) in SCALARS:
+    def pack(self, value: object) -> Packed | None:
+        """Return a value as a part of a packed message, if that can be done in one pass."""
+        return self._one_pass.pack(value) if self._one_pass else None
+
+    def dump(self, value: object, serializer_id: int, is_result: bool = False) -> Any:
+        if type(value) in SCALARS and self.sends_scalars_as_they_are:
             return value
-        if isinstance(value, collections.OrderedDict):
-            value = dict(value.items())  # msgspec would read it in the order of insertion
-        kept: tuple[type, ...] = () if serializer_id == JSON else (bytes, bytearray, memoryview)
-        hook = _third_party.dump_for_json if serializer_id == JSON else _third_party.dump
-        kept += (datetime.timedelta,)
         try:
-            data = msgspec.to_builtins(value, builtin_types=kept, enc_hook=hook)
-            self.records.drop_unhinted(value, data)
-        except (TypeError, ValueError, RecursionError) as error:
-            raise TypeError(f"{self._name}: {error}") from None
-        if self._has_durations or serializer_id != SERPENT:  # serpent and packed messages write seconds anyway
-            return _third_party.in_seconds(data)
+            data = self._one_pass.dump(value) if self._one_pass else None
+            if data is None:
+                data = self._shape.dump(value, Writing(for_json=serializer_id == JSON, cuts=is_result))
+            data = self._for_serializer(data, serializer_id)
+            if self._shape.needs_rehearsal:
+                self._rehearse(value, data, serializer_id, is_argument=not is_result)
+        except Mismatch as error:
+            raise self._explain(error) from None
+        except RecursionError:
+            raise TypeError(f"{self._name}: the value contains itself, or is nested too deeply") from None
         return data
 
-    def load(self, data: object) -> Any:
-        if type(data) is self.scalar:
+    def _for_serializer(self, data: Any, serializer_id: int) -> Any:
+        if serializer_id == SERPENT and not self._has_durations:  # it writes seconds for those within Any
             return data
         try:
-            try:
-                value = msgspec.convert(data, self._hint, dec_hook=_third_party.load, str_keys=True)
-            except msgspec.ValidationError:
-                adapted = _adapt(data, self._shape)
-                value = msgspec.convert(adapted, self._hint, dec_hook=_third_party.load, str_keys=True)
-            self.records.restore_assigned(value, data, lambda item, hint: Hint.of(hint, self._name).load(item))
-        except (msgspec.ValidationError, ArithmeticError, ValueError) as error:
-            raise TypeError(self._explain(str(error))) from None
-        self.records.fill_defaults(value)
-        return value
+            data = _plain.in_lists_and_seconds(data)
+            return _plain.in_json_forms(data) if serializer_id == JSON else data
+        except ValueError as error:
+            raise Mismatch(str(error)) from None
 
-    def read(self, data: object, context: str) -> Any:
-        """Like load, for a result or an event."""
+    def _rehearse(self, value: object, data: Any, serializer_id: int, is_argument: bool) -> None:
+        """Load the data as the receiver will, which is the only way to know what pydantic makes of a union."""
+        reading = Reading(is_argument=is_argument, is_rehearsal=True)
+        if serializer_id == JSON:
+            data = _values.load_plain(JSON, json.dumps(data).encode())
+        if is_argument and (unset := self.unset_fields(value)):
+            self.note_unset(data, unset, reading.notes)
         try:
-            return self.load(data)
+            arrived = self._shape.load(data, reading)
+        except Exception:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
+            return
+        _unions.check_arrival(self._shape, value, arrived)
+
+    def load(self, data: object, notes: Notes | None = None, is_argument: bool = True) -> Any:
+        if type(data) is self.scalar:
+            return data
+        if type(data) is Packed:
+            value = self._one_pass.unpack(data) if self._one_pass else msgspec.NODEFAULT
+            if value is not msgspec.NODEFAULT:
+                return value
+            data = expand(data)
+        reading = Reading(notes or Notes(), is_argument)
+        try:
+            if reading.notes.has_digits:
+                data = _http.with_digits(self._shape, data, reading.notes)
+            value = self._one_pass.load(data) if self._one_pass else msgspec.NODEFAULT
+            return self._shape.load(data, reading) if value is msgspec.NODEFAULT else value
+        except Mismatch as error:
+            raise self._explain(error) from None
+        except RecursionError:
+            raise TypeError(f"{self._name}: the value is nested too deeply") from None
+
+    def read(self, received: object, context: str) -> Any:
+        """Like load, for a result or an event."""
+        data, notes = received if type(received) is Noted else (received, None)
+        try:
+            return self.load(data, notes, is_argument=False)
         except Exception as error:  # also those of __post_init__
             raise SerializeError(f"{context}: {error}") from error
 
-    def _explain(self, message: str) -> str:
-        path = self._name
-        if found := re.search(r" - at (`key` in )?`\$(.*)`$", message):
-            message, path = message[: found.start()] + (" as a key" if found[1] else ""), path + found[2]
-        return path + message if message.startswith((".", "[")) else f"{path}: {message}"  # a path inside a model
+    def from_parameter(self, given: object, notes: Notes) -> Any:
+        """Return the plain data that a parameter of a URL or a form stands for."""
+        return _http.from_parameter(self._shape, given, notes)
+
+    def unset_fields(self, value: object) -> Any:
+        return _models.unset_fields(self._shape, value)
+
+    def note_unset(self, data: object, unset: Any, notes: Notes) -> None:
+        """Take in what unset_fields() has returned at the sender."""
+        if self._shape.has_models:
+            _models.note_unset(self._shape, data, unset, notes.add_unset)
+
+    def is_foreign(self, value: object) -> bool:
+        """Report whether the value is a record, and of none of the hint's classes."""
+        is_for_records = any(shape.is_record and shape.wire == (dict,) for shape in self._shape.reachable)
+        return is_for_records and _plain.is_record_class(type(value)) and not self._shape.holds(value)
+
+    def _explain(self, error: Mismatch) -> TypeError:
+        return TypeError(f"{self._name}{error.path}: {error.reason}")
 
 
 _cached = functools.lru_cache(maxsize=256)(Hint)
-
-
-def _check_constraints(hint: Any) -> None:
-    for mark in getattr(hint, "__metadata__", ()):
-        if type(mark).__module__.startswith(("pydantic", "annotated_types")):
-            raise TypeError(f"{mark!r} would not be checked outside a pydantic model: use msgspec.Meta")
-    for argument in get_args(hint):
-        _check_constraints(argument)
-
-
-def _check(shape: shapes.Type) -> None:
-    for field in getattr(getattr(shape, "cls", None), "__attrs_attrs__", ()):
-        if field.init and field.name.startswith("_"):
-            raise TypeError(f"the private attrs field {field.name} would not be sent")
-    if isinstance(shape, shapes.CustomType):
-        _third_party.check(shape.cls)
-    elif isinstance(shape, shapes.DataclassType) and hasattr(shape.cls, "__pydantic_validator__"):
-        raise TypeError(f"the validators of the pydantic dataclass {shape.cls.__name__} would not run: use a BaseModel")
-    elif isinstance(shape, shapes.DictType):
-        for key in parts(shape.key_type, set()):
-            if not isinstance(key, (*_KEYS, shapes.UnionType, shapes.Metadata, shapes.TupleType, shapes.VarTupleType)):
-                raise TypeError("the keys of a dict must be scalars other than None, or tuples of them")
-
-
-def _adapt(data: Any, shape: Any) -> Any:
-    """Convert the forms of Pyro and Go that msgspec does not take, such as seconds for a timedelta."""
-    if isinstance(shape, shapes.Metadata):
-        return _adapt(data, shape.type)
-    if isinstance(shape, shapes.UnionType):
-        if type(data) is float and any(isinstance(each, shapes.FloatType) for each in shape.types):
-            return data
-        if type(data) is int and any(isinstance(each, shapes.IntType | shapes.FloatType) for each in shape.types):
-            return data
-        return functools.reduce(_adapt, shape.types, data)
-    if isinstance(shape, shapes.TimeDeltaType) and type(data) in (int, float):
-        return datetime.timedelta(seconds=data)
-    if isinstance(shape, shapes.IntType) and type(data) is float and data.is_integer():
-        return int(data)
-    fields = {field.encode_name: field.type for field in getattr(shape, "fields", ())}
-    if isinstance(data, bytes) and "encoding" in fields:  # a record that looked like serpent's form of bytes
-        return {"data": base64.b64encode(data).decode(), "encoding": "base64"}
-    if isinstance(data, dict):
-        if (tag := getattr(shape, "tag", None)) is not None and data.get(shape.tag_field, tag) != tag:
-            return data  # another alternative of a union
-        values = getattr(shape, "value_type", None)
-        adapted = {key: _adapt(item, fields.get(key, values)) for key, item in data.items()}
-        for key, field in fields.items():
-            if isinstance(field, shapes.BytesType | shapes.ByteArrayType) and data.get(key, b"") is None:
-                adapted[key] = b""  # Go's nil []byte
-            elif isinstance(field, shapes.DictType) and data.get(key, {}) is None:
-                adapted[key] = {}  # and its nil map
-        return adapted
-    if isinstance(data, list | tuple | set) and isinstance(shape, shapes.CollectionType):
-        return [_adapt(item, shape.item_type) for item in data]
-    if isinstance(data, list | tuple) and isinstance(shape, shapes.TupleType | shapes.NamedTupleType):
-        items = dict(enumerate(getattr(shape, "item_types", fields.values())))
-        return [_adapt(item, items.get(i)) for i, item in enumerate(data)]
-    return data

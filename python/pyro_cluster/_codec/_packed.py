@@ -9,7 +9,7 @@ from __future__ import annotations
 import datetime
 import decimal
 import uuid
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping, Sequence
 from itertools import chain
 from typing import Any
 
@@ -20,6 +20,8 @@ import serpent
 _TUPLE, _SET = 1, 2  # extension types, whose data is an array
 _MAX_DEPTH = 32  # serpent decides what is too deep, or circular
 _MANY = 256
+_NO_FINGERPRINT = bytes(4)
+_TOO_MUCH = (KeyError, ValueError, OverflowError)  # an integer above 64 bits, a lone surrogate
 
 _CONVERSIONS: dict[type, Callable[[Any], object]] = {
     decimal.Decimal: str,
@@ -36,6 +38,50 @@ _BUILTIN = _SCALARS | _CONTAINERS
 _SIMPLE = _SCALARS | {dict, list}
 
 _pack_simple: Callable[[object], bytes] = msgspec.msgpack.Encoder().encode
+_split_call = msgspec.msgpack.Decoder(tuple[str, str, list[msgspec.Raw], dict[str, msgspec.Raw]]).decode
+
+
+class Packed:
+    """A typed argument or result in its packed form. It stands for its plain data, which expand() returns."""
+
+    __slots__ = ("data", "fingerprint")
+
+    def __init__(self, data: bytes | memoryview | msgspec.Raw, fingerprint: bytes) -> None:
+        self.data = data
+        self.fingerprint = fingerprint
+        """Four bytes that stand for the fields of the sender's records."""
+
+
+def expand(value: Any) -> Any:
+    return unpack(value.data) if type(value) is Packed else value
+
+
+def expand_arguments(args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
+    return tuple(map(expand, args)), kwargs and {name: expand(value) for name, value in kwargs.items()}
+
+
+def pack_typed_call(target: str, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[bytes, bytes]:
+    """Return a call of which some arguments are Packed, and the fingerprints of all. It is empty if it needs serpent."""
+    try:
+        parts = list(map(_as_part, args)), {name: _as_part(value) for name, value in kwargs.items()}
+        message = _pack_simple([target, method, *parts])
+    except _TOO_MUCH:
+        return b"", b""
+    return message, b"".join([getattr(value, "fingerprint", _NO_FINGERPRINT) for value in (*args, *kwargs.values())])
+
+
+def _as_part(value: Any) -> msgspec.Raw:
+    return msgspec.Raw(value.data if type(value) is Packed else _pack(value))
+
+
+def unpack_typed_call(message: bytes, fingerprints: bytes) -> tuple[str, str, list[Any], dict[str, Any]]:
+    """Leave the arguments that have a fingerprint Packed, for their hints to read in one pass."""
+    target, method, args, kwargs = _split_call(message)
+    values = []
+    for index, part in enumerate((*args, *kwargs.values())):
+        fingerprint = fingerprints[4 * index : 4 * index + 4]
+        values.append(unpack(part) if fingerprint == _NO_FINGERPRINT else Packed(part, fingerprint))
+    return target, method, values[: len(args)], kwargs and dict(zip(kwargs, values[len(args) :], strict=True))
 
 
 def pack(message: list[Any], values: Collection[Any], typed: bool = False) -> bytes | None:
@@ -52,7 +98,7 @@ def pack(message: list[Any], values: Collection[Any], typed: bool = False) -> by
         if kinds is None:
             return None
         return _pack_simple(message) if kinds <= _SIMPLE else _pack(message)
-    except (KeyError, ValueError, OverflowError):  # an integer above 64 bits, a lone surrogate
+    except _TOO_MUCH:
         return None
 
 
@@ -120,4 +166,4 @@ def _extension(code: int, data: memoryview) -> object:
     return tuple(unpack(data)) if code == _TUPLE else set(unpack(data))
 
 
-unpack: Callable[[bytes | memoryview], Any] = msgspec.msgpack.Decoder(ext_hook=_extension).decode
+unpack: Callable[[Any], Any] = msgspec.msgpack.Decoder(ext_hook=_extension).decode

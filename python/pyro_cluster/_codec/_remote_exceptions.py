@@ -1,8 +1,8 @@
 """Remote exceptions that Pyro5 cannot rebuild, such as the application's own.
 
 The server adds keys to Pyro's dict for an exception, which other clients ignore: ``classes`` has the module and the
-qualified name of its class and of each base, ``slots`` its fields outside ``__dict__``, and ``server`` the
-address of a member that is behind the nodes.
+qualified name of its class and of each base, ``slots`` its fields outside ``__dict__``, ``message`` what it prints,
+and ``server`` the address of a member that is behind the nodes.
 """
 
 from __future__ import annotations
@@ -10,10 +10,11 @@ from __future__ import annotations
 import builtins
 import contextlib
 import functools
+import os
 import sys
 from collections.abc import Callable
-from pathlib import Path
-from typing import Any
+from pathlib import Path, PurePath
+from typing import Any, TypeVar
 
 import serpent
 from Pyro5 import errors, serializers
@@ -21,10 +22,14 @@ from Pyro5 import errors, serializers
 from .._errors import RemoteError
 from .._state._graph import slots
 from . import _packed, _serpent, _values
+from ._foreign import has_foreign_objects
 from ._hints import Hint
 from ._values import Serializer
 
+E = TypeVar("E", bound=BaseException)
+
 _GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
+_MESSAGE = "_pyroMessage"
 
 
 class RemoteTraceback(Exception):
@@ -35,10 +40,25 @@ def dump(serializer: Serializer, error: BaseException, server: str | None = None
     """Leave out the attributes that cannot be sent, such as a handle of a C library. Raise if an argument cannot."""
     with contextlib.suppress(Exception):
         return _encode(serializer, _describe(error), server, typed)
-    return _encode(serializer, _describe(error, functools.partial(sendable, serializer, typed=typed)), server, typed)
+    return _encode(serializer, _describe(error, functools.partial(_sendable, serializer, typed=typed)), server, typed)
 
 
-def sendable(serializer: Serializer, attributes: dict[str, Any], typed: bool = False) -> dict[str, Any]:
+def describe_for_batch(serializer: Serializer, error: BaseException) -> dict[str, Any]:
+    """Return Pyro's own dict for an exception, since only stock clients send batches."""
+    data: dict[str, Any] = serializers.SerializerBase.class_to_dict(error)
+    if data.get("__exception__"):
+        data |= _own_parts(data, functools.partial(_sendable, serializer))
+    return data
+
+
+def _own_parts(data: dict[str, Any], select: Callable[[dict[str, Any]], dict[str, Any]]) -> dict[str, Any]:
+    """Return the arguments and attributes without foreign objects. The message needs a text in place of an argument."""
+    attributes = {name: value for name, value in data.get("attributes", {}).items() if not has_foreign_objects(value)}
+    args = tuple(repr(each) if has_foreign_objects(each) else each for each in data.get("args", ()))
+    return {"args": args, "attributes": select(attributes)}
+
+
+def _sendable(serializer: Serializer, attributes: dict[str, Any], typed: bool = False) -> dict[str, Any]:
     """Return those attributes of an exception that the serializer accepts."""
     kept = {}
     for name, value in attributes.items():
@@ -69,7 +89,7 @@ def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str,
     if not data.get("__exception__"):
         return error
     cls = type(error)
-    data["attributes"] = select(data["attributes"])
+    data |= _own_parts(data, select)
     if isinstance(error, _GROUP):
         data["args"] = (error.message, [_describe(each, select) for each in error.exceptions])
     elif cls.__module__.startswith("pydantic") and not error.args:
@@ -77,13 +97,24 @@ def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str,
     if cls.__module__ not in ("builtins", "Pyro5.errors"):
         bases = [base for base in cls.__mro__ if issubclass(base, Exception) and base is not Exception]
         data["classes"] = [[_importable(base.__module__), base.__qualname__] for base in bases]
-        if fields := {name: getattr(error, name) for name in _slots(cls) if hasattr(error, name)}:
+        if (message := _printed(error)) is not None:
+            data["message"] = message.encode(errors="replace").decode()
+    if "classes" in data or getattr(error, "filename", None) is not None:
+        fields = {name: getattr(error, name) for name in _slots(cls) if hasattr(error, name)}
+        fields = {name: os.fspath(value) if isinstance(value, PurePath) else value for name, value in fields.items()}
+        if fields:
             data["slots"] = {name: value for name, value in fields.items() if _packed.is_plain([value])}
     return data
 
 
+def _printed(error: BaseException) -> str | None:
+    with contextlib.suppress(Exception):  # its __str__ may need an attribute that it lacks
+        return str(error)
+    return None
+
+
 def _slots(cls: type) -> list[str]:
-    return slots(cls) + (["errno", "strerror"] if issubclass(cls, OSError) else [])
+    return slots(cls) + (["errno", "strerror", "filename", "filename2"] if issubclass(cls, OSError) else [])
 
 
 def _importable(module: str) -> str:
@@ -101,10 +132,10 @@ def load(serializer: Serializer, payload: bytes) -> BaseException:
     error = data = None
     with contextlib.suppress(Exception):  # Pyro5 calls constructors, which raise all kinds
         error = serializer.loads(payload)
-    if error is None or b"server" in payload:
+    if error is None or b"server" in payload or b"slots" in payload:
         with contextlib.suppress(Exception):
             data = _values.parse(serializer.serializer_id, payload)
-            error = _rebuild(data) if error is None else error
+            error = _rebuild(data) if error is None else _with_slots(error, data)
     if not isinstance(error, BaseException):
         raise errors.SerializeError(f"the remote exception cannot be read: {payload[:200]!r}")
     if isinstance(data, dict) and data.get("__exception__") and "server" in data:
@@ -131,18 +162,61 @@ def _rebuild(data: dict[str, Any]) -> Exception:
     error = None
     if cls is not None:
         with contextlib.suppress(TypeError):  # it wants other arguments than it keeps
-            if cls.__module__ == "builtins":
-                error = cls(*_serpent.restore_bytes(args))
-            else:
-                error = cls.__new__(cls, *args)
-                BaseException.__setattr__(error, "args", args)
+            error = cls(*_serpent.restore_bytes(args)) if cls.__module__ == "builtins" else _bare(cls, args)
     if error is None:
-        error = _stand_in([base for base in bases if base], name, args)
+        return _fill(_stand_in([base for base in bases if base], name, args), data, prefix=f"{name}: ")
+    return _fill(error, data)
+
+
+def _bare(cls: Any, args: tuple[Any, ...]) -> Exception:
+    error: Exception = cls.__new__(cls, *args)
+    BaseException.__setattr__(error, "args", args)
+    return error
+
+
+def _fill(error: Exception, data: dict[str, Any], prefix: str = "") -> Exception:
+    """Give an exception its attributes. If it would not print the server's message, return one that does."""
     vars(error).update(data["attributes"])
+    _with_slots(error, data)
+    if "message" not in data or _printed(error) == prefix + data["message"]:
+        return error
+    with contextlib.suppress(TypeError):  # a class of a C library may allow no subclass
+        printing = _printing(type(error), error.args)
+        vars(printing).update(vars(error), **{_MESSAGE: prefix + data["message"]})
+        return _with_slots(printing, data)
+    return error
+
+
+def _with_slots(error: E, data: dict[str, Any]) -> E:
     for name, value in data.get("slots", {}).items():
         if name in _slots(type(error)) and getattr(error, name, ...) is not value:
             BaseException.__setattr__(error, name, _serpent.restore_bytes(value))
     return error
+
+
+def _printing(cls: type, args: tuple[Any, ...]) -> Exception:
+    return _bare(_printing_subclass(cls), args)
+
+
+@functools.lru_cache(maxsize=256)
+def _printing_subclass(cls: Any) -> type[Exception]:
+    """Return a subclass of the same name that prints a stored message, since the class itself cannot."""
+
+    def text(error: Exception) -> str:
+        return str(vars(error)[_MESSAGE])
+
+    def representation(error: Exception) -> str:
+        return f"{cls.__name__}({text(error)!r})"
+
+    def reduce(error: Exception) -> object:
+        is_stand_in = len(cls.__bases__) == 2 and cls.__bases__[0] is RemoteError  # it has no name to be pickled by
+        return cls.__reduce__(error) if is_stand_in else (_printing, (cls, error.args), vars(error))
+
+    names = {"__module__": cls.__module__, "__qualname__": cls.__qualname__}
+    subclass: type[Exception] = type(cls)(
+        cls.__name__, (cls,), {**names, "__str__": text, "__repr__": representation, "__reduce__": reduce}
+    )
+    return subclass
 
 
 def _imported(module: str, qualified_name: str) -> type[Exception] | None:

@@ -9,6 +9,8 @@ from typing import Any
 
 import serpent
 
+from ._notes import NAMELESS, Notes
+
 
 class _Writer(serpent.Serializer):  # type: ignore[misc]
     def ser_builtins_float(self, value: float, out: list[str], level: int) -> None:
@@ -63,19 +65,36 @@ def restore_bytes(value: Any) -> Any:
     return {key: restore_bytes(item) for key, item in value.items()}
 
 
-def without_classes(value: Any) -> Any:
-    """Return parsed data with its bytes, and with a dict of its fields for each instance."""
+def without_classes(value: Any, notes: Notes | None = None) -> Any:
+    """Return parsed data with its bytes, and with a dict of its fields for each instance.
+
+    ``notes`` gets the names of the classes, and the unset fields of pydantic's models.
+    """
     kind = type(value)
     if kind is list or kind is tuple:
-        return kind(map(without_classes, value))
+        return kind(without_classes(item, notes) for item in value)
     if kind is not dict:
         return value
     if value.keys() == {"data", "encoding"}:
         return restore_bytes(value)
-    if (name := value.get("__class__")) == "float":
+    name = value.get("__class__")
+    if name == "float":
         return float(value["value"])
     if name == "collections.OrderedDict":
-        return dict(without_classes(value["items"]))
-    if "__pydantic_fields_set__" in value:
-        value = value["__dict__"]
-    return {key: without_classes(item) for key, item in value.items()}
+        return dict(without_classes(value["items"], notes))
+    if "_secret_value" in value and value.keys() <= {"_secret_value", "__class__"}:  # pydantic's SecretStr
+        return without_classes(value["_secret_value"], notes)
+
+    is_model = "__pydantic_fields_set__" in value
+    fields = value["__dict__"] | (value.get("__pydantic_extra__") or {}) if is_model else value
+    data = {key: without_classes(item, notes) for key, item in fields.items()}
+    if notes is not None and (is_model or isinstance(name, str)):
+        notes.add_class_name(data, _without_module(name) if isinstance(name, str) else NAMELESS)
+    if notes is not None and is_model:
+        notes.add_unset(data, value["__dict__"].keys() - set(value["__pydantic_fields_set__"]))
+    return data
+
+
+def _without_module(class_name: str) -> str:
+    name, bracket, arguments = class_name.partition("[")  # those of a generic model may have dots too
+    return name.rpartition(".")[2] + bracket + arguments

@@ -9,68 +9,74 @@ import inspect
 import json
 import typing
 from collections import abc
-from collections.abc import AsyncIterator, Awaitable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Mapping, Sequence
 from inspect import Parameter
-from itertools import chain, repeat
 from typing import Any
 
 from Pyro5.callcontext import current_context
 
 from .._errors import PyroError
 from ._hints import SCALARS, Hint
-from ._typed_records import mark_unset, unset_fields
+from ._notes import Notes
+from ._parameters import Parameters, Unsendable, as_list, is_decorated, watching
+from ._shapes._generics import bindings_by_base, substitute, type_parameters
+from ._values import SERPENT
 
 _UNSET = "PCUS"
+_TEXTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
 _ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
 _NEVER = (typing.NoReturn, getattr(typing, "Never", typing.NoReturn))
 _UNREADABLE = "the call ran, but its result cannot be read"
-_ANY = Hint(Any, "argument")
+_PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # its name travels as the first argument
 
 
 class Signature:
     """The parameters and the result of a method, or of reading or setting a property."""
 
-    def __init__(self, name: str, parameters: Sequence[Parameter], hints: Mapping[str, Any], accessor: Any = None):
+    def __init__(
+        self,
+        name: str,
+        parameters: Sequence[Parameter],
+        hints: Mapping[str, Any],
+        accessor: Any = None,
+        is_decorated: bool = False,
+    ) -> None:
         self._name, self._accessor = name, accessor
-        self._positional = [_ANY] if accessor else []  # the name of the property
-        self._named: dict[str, Hint] = {}
-        self._more_positional = self._more_named = _ANY
-        for parameter in parameters:
-            hint = Hint(_as_list(hints.get(parameter.name, Any), (abc.Iterable,)), parameter.name)
-            if parameter.kind is Parameter.VAR_POSITIONAL:
-                self._more_positional = hint
-            elif parameter.kind is Parameter.VAR_KEYWORD:
-                self._more_named = hint
-            if parameter.kind in (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD):
-                self._positional.append(hint)
-            if parameter.kind in (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD):
-                self._named[parameter.name] = hint
-        arguments = [*self._positional, *self._named.values(), self._more_positional, self._more_named]
-        self._takes_models = any(hint.records.has_models for hint in arguments)
-        self._scalars = [hint.scalar for hint in self._positional]
+        self._parameters = Parameters(parameters, hints, is_decorated)
+        self._sends_scalars_as_they_are = all(
+            hint.sends_scalars_as_they_are for hint in self._parameters.by_name.values()
+        )
+
         result = hints.get("return", Any)
         if typing.get_origin(result) in (abc.Awaitable, abc.Coroutine):
             result = typing.get_args(result)[-1]
-        listed = _as_list(result, _ITERATORS)
+        listed = as_list(result, _ITERATORS)
         self._result = Hint(None if result in _NEVER else listed, "result")
         self._item = self._result if listed is result else Hint(typing.get_args(listed)[0], "item")
 
-    def _paired(self, args: Sequence[Any]) -> Iterator[tuple[Any, Hint]]:
-        return zip(args, chain(self._positional, repeat(self._more_positional)), strict=False)
-
     def dump_arguments(
-        self, args: Sequence[Any], kwargs: Mapping[str, Any], serializer_id: int, annotations: dict[str, bytes]
+        self,
+        args: Sequence[Any],
+        kwargs: Mapping[str, Any],
+        serializer_id: int,
+        annotations: dict[str, bytes],
+        may_pack: bool,
     ) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
-        if not kwargs and SCALARS.issuperset(map(type, args)):
+        """Return the arguments as plain data, or if ``may_pack`` perhaps as Packed, and add their annotations."""
+        if not kwargs and self._sends_scalars_as_they_are and SCALARS.issuperset(map(type, args)):
             return tuple(args), kwargs
-        named, other = self._named, self._more_named
-        dumped = (
-            tuple([hint.dump(value, serializer_id) for value, hint in self._paired(args)]),
-            kwargs and {key: named.get(key, other).dump(value, serializer_id) for key, value in kwargs.items()},
-        )
-        if self._takes_models and (unset := unset_fields([args, kwargs])):
-            annotations[_UNSET] = json.dumps(unset, separators=(",", ":")).encode()
-        return dumped
+        supplied = self._parameters.likely_supplied(len(args), kwargs)[0]
+        hints = self._parameters.hints(len(args), kwargs, supplied)
+        may_pack = may_pack and serializer_id == SERPENT
+
+        dumped, unset = [], {}
+        for place, (value, hint) in enumerate(zip((*args, *kwargs.values()), hints, strict=True)):
+            dumped.append((may_pack and hint.pack(value)) or hint.dump(value, serializer_id))
+            if found := hint.unset_fields(value):
+                unset[place] = found
+        if unset:
+            annotations[_UNSET] = _encode_unset(unset, len(args), list(kwargs))
+        return _split(dumped, kwargs)
 
     def load_result(self, data: object) -> Any:
         return data if type(data) is self._result.scalar else self._result.read(data, _UNREADABLE)
@@ -78,25 +84,34 @@ class Signature:
     def load_item(self, data: object) -> Any:
         return self._item.read(data, _UNREADABLE)
 
-    def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
-        """Run the member with converted arguments. The result is, awaits or yields plain data."""
-        has_hinted_scalars = not kwargs and list(map(type, args)) == self._scalars
-        if not has_hinted_scalars:
-            args, kwargs = self._load_arguments(args, kwargs)
+    def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
+        """Run the member with converted arguments. The result is, awaits or yields plain data, or is Packed."""
         serializer_id = current_context.serializer_id
-        result = self._accessor(obj, *args) if self._accessor else getattr(obj, self._name)(*args, **kwargs)
-        return result if type(result) in SCALARS else self._outcome(result, serializer_id)
+        member = functools.partial(self._accessor, obj) if self._accessor else getattr(obj, self._name)
+        has_hinted_scalars = not kwargs and list(map(type, args)) == self._parameters.scalars
+        result = member(*args) if has_hinted_scalars else self._call(member, args, kwargs, notes or Notes())
+        if type(result) in SCALARS and self._result.sends_scalars_as_they_are:
+            return result
+        return self._outcome(result, serializer_id)
 
-    def _load_arguments(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[list[Any], Mapping[str, Any]]:
-        try:
-            args = [hint.load(value) for value, hint in self._paired(args)]
-            if kwargs:
-                kwargs = {key: self._named.get(key, self._more_named).load(value) for key, value in kwargs.items()}
-        except TypeError as error:
-            raise TypeError(f"{self._name}() argument {error}") from None
-        if unset := current_context.annotations.pop(_UNSET, None):
-            mark_unset([args, kwargs], json.loads(bytes(unset)))
-        return args, kwargs
+    def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
+        request = _Request(self._name, args, kwargs, notes)
+        pairings = self._parameters.likely_supplied(len(args), kwargs)
+        watched = None
+        if len(pairings) > 1:
+            watched = watching(member, lambda name, value: request.correct(self._parameters.by_name.get(name), value))
+
+        # A less likely pairing is tried only if the stand-in will see whether it was the true one.
+        errors = []
+        for supplied in pairings if watched else pairings[:1]:
+            try:
+                args, kwargs = request.load(self._parameters.hints(len(args), kwargs, supplied))
+                break
+            except TypeError as error:
+                errors.append(error)
+        else:
+            raise errors[0]
+        return (watched or member)(*args, **kwargs)
 
     def _outcome(self, result: Any, serializer_id: int) -> Any:
         kind = type(result)
@@ -106,7 +121,8 @@ class Signature:
             return self._async_items(result, serializer_id)
         if hasattr(kind, "__next__"):
             return (self._dump(self._item, item, serializer_id) for item in result)
-        return self._dump(self._result, result, serializer_id)
+        packed = self._result.pack(result) if serializer_id == SERPENT else None
+        return packed or self._dump(self._result, result, serializer_id)
 
     async def _awaited(self, result: Awaitable[Any], serializer_id: int) -> Any:
         return self._outcome(await result, serializer_id)
@@ -130,15 +146,73 @@ class Signature:
 
     def _dump(self, hint: Hint, value: object, serializer_id: int) -> Any:
         try:
-            return hint.dump(value, serializer_id)
+            return hint.dump(value, serializer_id, is_result=True)
         except TypeError as error:  # to the caller, that would mean a wrong argument
             raise PyroError(f"{self._name} ran, but cannot return its {error}") from None
+        except Exception as error:  # such as from the lazy attribute of a row whose session has ended
+            raise PyroError(f"{self._name} ran, but reading its result raised {error!r}") from error
 
 
-def _as_list(hint: Any, origins: tuple[type, ...]) -> Any:
-    if (typing.get_origin(hint) or hint) not in origins:
-        return hint
-    return list.__class_getitem__((typing.get_args(hint) or [Any])[0])
+class _Request:
+    """The arguments of one call as they came, the positional ones first."""
+
+    def __init__(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> None:
+        self._method, self._kwargs, self._notes = method, kwargs, notes
+        self._data = [*args, *kwargs.values()]
+        self._loaded: list[tuple[Hint, Any]] = []
+        self._unset: dict[int, Any] = {}
+        self._texts: set[int] = set()
+
+        annotations = current_context.annotations
+        if unset := annotations.pop(_UNSET, None):
+            self._unset = _decode_unset(bytes(unset), len(args), list(kwargs))
+        if texts := annotations.pop(_TEXTS, None):
+            names = json.loads(bytes(texts))
+            self._texts = {place for place, name in enumerate(kwargs, len(args)) if name in names}
+
+    def load(self, hints: Sequence[Hint]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
+        values = [self._load(place, hint) for place, hint in enumerate(hints)]
+        self._loaded = list(zip(hints, values, strict=True))
+        return _split(values, self._kwargs)
+
+    def _load(self, place: int, hint: Hint) -> Any:
+        data = self._data[place]
+        if place in self._texts:
+            data = hint.from_parameter(data, self._notes)
+        if place in self._unset:
+            hint.note_unset(data, self._unset[place], self._notes)
+        try:
+            return hint.load(data, self._notes)
+        except TypeError as error:
+            raise TypeError(f"{self._method}() argument {error}") from None
+
+    def correct(self, hint: Hint | None, value: object) -> Any:
+        """Load an argument anew if it has reached another parameter than the one whose hint has loaded it."""
+        places = [place for place, (_, loaded) in enumerate(self._loaded) if loaded is value]
+        is_supplied = not places or (value is None and isinstance(hint, Unsendable))
+        if hint is None or is_supplied or any(self._loaded[place][0] is hint for place in places):
+            return value
+        return self._load(places[0], hint)
+
+
+def _split(values: list[Any], names: Mapping[str, Any]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
+    count = len(values) - len(names)
+    return tuple(values[:count]), names and dict(zip(names, values[count:], strict=True))
+
+
+def _encode_unset(by_place: Mapping[int, Any], count: int, names: Sequence[str]) -> bytes:
+    """Return the annotation, which has the form of Hint.unset_fields() for the pair of args and kwargs."""
+    of_args = {str(place): unset for place, unset in by_place.items() if place < count}
+    of_kwargs = {names[place - count]: unset for place, unset in by_place.items() if place >= count}
+    below = {key: [[], found] for key, found in (("0", of_args), ("1", of_kwargs)) if found}
+    return json.dumps([[], below], separators=(",", ":")).encode()
+
+
+def _decode_unset(annotation: bytes, count: int, names: Sequence[str]) -> dict[int, Any]:
+    _, below = json.loads(annotation)
+    (_, of_args), (_, of_kwargs) = below.get("0", ([], {})), below.get("1", ([], {}))
+    by_place = {int(index): unset for index, unset in of_args.items()}
+    return by_place | {place: of_kwargs[name] for place, name in enumerate(names, count) if name in of_kwargs}
 
 
 def signatures_of(
@@ -149,12 +223,14 @@ def signatures_of(
     for name in *methods, *properties:
         try:
             if name in methods:
-                found[name, name] = Signature(name, *_describe_method(cls, name))
+                found[name, name] = Signature(
+                    name, *_describe_method(cls, name), None, is_decorated(getattr(cls, name))
+                )
                 continue
             hint, assigned = _describe_property(cls, name)
-            found["__getattr__", name] = Signature(name, [], {"return": hint}, getattr)
+            found["__getattr__", name] = Signature(name, [_PROPERTY], {"return": hint}, getattr)
             value = Parameter("value", Parameter.POSITIONAL_ONLY)
-            found["__setattr__", name] = Signature(name, [value], {"value": assigned}, setattr)
+            found["__setattr__", name] = Signature(name, [_PROPERTY, value], {"value": assigned}, setattr)
         except NameError as error:
             raise NameError(f"{cls.__qualname__}.{name}: its type hints must exist at run time: {error}") from None
         except (TypeError, ValueError) as error:
@@ -166,12 +242,12 @@ def _describe_property(cls: type, name: str) -> tuple[Any, Any]:
     """Return the hints for reading and for setting. Each comes from the nearest class that has one."""
     read, assigned = [], []
     for base in cls.__mro__:
-        member, bound = vars(base).get(name), _type_arguments(cls, base, {})
+        member = vars(base).get(name)
         getter = member.func if isinstance(member, functools.cached_property) else getattr(member, "fget", None)
-        if getter and "return" in (hints := _hints(cls, getter)):
-            read.append(_substitute(hints["return"], bound))
+        if getter and "return" in (hints := _hints(cls, base, getter)):
+            read.append(hints["return"])
         if setter := getattr(member, "fset", None):
-            assigned += [_substitute(hint, bound) for key, hint in _hints(cls, setter).items() if key != "return"][-1:]
+            assigned += [hint for key, hint in _hints(cls, base, setter).items() if key != "return"][-1:]
         if read:
             break
     return [*read, Any][0], [*assigned, *read, Any][0]
@@ -198,32 +274,18 @@ def _describe_method(cls: type, name: str) -> tuple[list[Parameter], dict[str, A
     hints: dict[str, Any] = {}
     for base in cls.__mro__:
         if name in vars(base) and callable(version := getattr(base, name)):
-            bound = _type_arguments(cls, base, {})
-            own = _hints(cls, version)
+            own = _hints(cls, base, version)
             renamed = _renames(version, method) if own else {}
-            hints = {renamed.get(key, key): _substitute(hint, bound) for key, hint in own.items()} | hints
+            hints = {renamed.get(key, key): hint for key, hint in own.items()} | hints
             if "return" in hints and all(parameter.name in hints for parameter in parameters):
                 break
     return parameters, hints
 
 
-def _type_arguments(cls: type, base: type, bound: dict[Any, Any]) -> dict[Any, Any]:
-    """Return what the type variables of a generic base stand for, given those of the class."""
-    for parent in vars(cls).get("__orig_bases__", cls.__bases__) if cls is not base else ():
-        origin = typing.get_origin(parent) or parent
-        if base in getattr(origin, "__mro__", ()):
-            pairs = zip(getattr(origin, "__parameters__", ()), typing.get_args(parent), strict=False)
-            return _type_arguments(origin, base, {variable: _substitute(hint, bound) for variable, hint in pairs})
-    return bound
-
-
-def _substitute(hint: Any, bound: dict[Any, Any]) -> Any:
-    if isinstance(hint, typing.TypeVar):
-        return bound.get(hint, hint)
-    variables = getattr(hint, "__parameters__", ())
-    return hint[tuple(bound.get(each, each) for each in variables)] if bound.keys() & variables else hint
-
-
-def _hints(cls: type, function: Any) -> dict[str, Any]:
+def _hints(cls: type, owner: type, function: Any) -> dict[str, Any]:
+    """Return the hints of a function of a base, with the type arguments that the class has given that base."""
     nested = {name: each for base in cls.__mro__[::-1] for name, each in vars(base).items() if isinstance(each, type)}
-    return typing.get_type_hints(function, localns=nested, include_extras=True)
+    names = nested | type_parameters(owner, inspect.unwrap(function))
+    bound = bindings_by_base(cls).get(owner, {})
+    hints = typing.get_type_hints(function, localns=names, include_extras=True)
+    return {name: substitute(hint, bound) for name, hint in hints.items()}

@@ -9,6 +9,7 @@ from typing import Any
 from Pyro5 import config, errors
 
 from . import _msgpack, _packed, _serpent
+from ._notes import Noted, Notes
 
 Serializer = Any  # Pyro5 has no type annotations
 
@@ -47,16 +48,23 @@ def parse(serializer_id: int, payload: bytes, offsets: bytes = b"", aware: bool 
     raise errors.SerializeError(f"want one of Pyro5's own serializers, got number {serializer_id}")
 
 
-def load_plain(serializer_id: int, payload: bytes, offsets: bytes = b"") -> Any:
-    """Return the data for a receiver whose type hints choose the classes."""
-    return _serpent.without_classes(parse(serializer_id, payload, offsets, aware=True))
+def load_plain(serializer_id: int, payload: bytes, offsets: bytes = b"", notes: Notes | None = None) -> Any:
+    """Return the data for a receiver whose type hints choose the classes. ``notes`` gets what else the payload says."""
+    if serializer_id == JSON and notes is not None:
+        return _serpent.without_classes(json.loads(bytes(payload), parse_float=notes.parse_float), notes)
+    return _serpent.without_classes(parse(serializer_id, payload, offsets, aware=True), notes)
 
 
 def load(serializer: Serializer, payload: bytes, context: str, typed: bool = False, offsets: bytes = b"") -> Any:
-    """Return the value in a payload, or raise a SerializeError whose message begins with ``context``."""
+    """Return the value in a payload, or raise a SerializeError whose message begins with ``context``.
+
+    If ``typed``, the result is for Hint.read().
+    """
     try:
         if typed:
-            return load_plain(serializer.serializer_id, payload, offsets)
+            notes = Notes()
+            data = load_plain(serializer.serializer_id, payload, offsets, notes)
+            return data if data is None else Noted(data, notes)
         if serializer.serializer_id == MSGPACK:
             return _msgpack.parse(payload, offsets, classes=True)
         if serializer.serializer_id != SERPENT:

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from Pyro5.callcontext import current_context
 
+from .._codec._notes import Notes
 from ._outbox import CallEvents
 from ._stats import UNKNOWN
 
@@ -39,6 +40,7 @@ class CallInfo:
         "_identity",
         "_may_hand_back",
         "_member",
+        "_notes",
         "_permitted",
         "_reads",
         "_suffix",
@@ -54,6 +56,7 @@ class CallInfo:
         self._member: str | None = UNKNOWN  # under which it is counted
         self._permitted = self._reads = self._may_hand_back = self._has_ended = False
         self._events: CallEvents | None = None  # set when a replicated object runs the call
+        self._notes: Notes | None = None  # what the request has said beside the plain data of its arguments
 
     def __repr__(self) -> str:
         return f"CallInfo(id={self.id!r}, caller={self.caller!r}, time_left={self.time_left!r})"

@@ -13,10 +13,10 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from Pyro5 import client, config, core, errors, protocol, serializers
+from Pyro5 import client, config, core, errors, protocol
 from Pyro5.callcontext import current_context
 
-from .._codec import _remote_exceptions
+from .._codec import _packed, _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
@@ -141,6 +141,7 @@ class Dispatcher:
             else:
                 target, method, args, kwargs = serializer.loadsCall(request.data)  # Go seeks this line in tracebacks
                 request.data = None  # it may be large, and the call long
+                call._notes = serializer.notes
             if target not in self._builtins:
                 raise errors.DaemonError("unknown object")  # clients know it by its traceback of one frame
             oneway, batch = flags & protocol.FLAGS_ONEWAY, flags & protocol.FLAGS_BATCH
@@ -195,7 +196,7 @@ class Dispatcher:
             return builtin(*args, **kwargs)
         if target != self.name:
             raise AttributeError(f"{target} has no attribute {method!r}")
-        member, operation = self._interface.operation(method, args, kwargs)
+        member, operation = self._interface.operation(method, args, kwargs, call._notes)
         call._member, call._reads = member, method in self._reads
         if self.guard:
             self.guard.check(call._identity, member)
@@ -238,12 +239,13 @@ class Dispatcher:
 
     def _intercept(self, member: str, args: Any, kwargs: Any, run: Callable[[], Any]) -> Any:
         annotations = {key: bytes(value) for key, value in current_context.annotations.items()}
-        invocation = Invocation(self.name, member, tuple(args), kwargs, annotations)
+        invocation = Invocation(self.name, member, *_packed.expand_arguments(args, kwargs), annotations)
         return contain(lambda each: run_intercepted(each, invocation, run), self._interceptors)
 
     def _subcall(self, parent: CallInfo, suffix: str, size: int, *request: Any) -> Any:
         """Run and count a call that has no reply of its own."""
         call = CallInfo(parent._identity, time.monotonic(), parent._deadline, parent._id, suffix)
+        call._notes = parent._notes
         context, outcome = contextvars.Context(), OK
         context.run(CURRENT.set, call)
         try:
@@ -276,15 +278,13 @@ class Dispatcher:
             for i, (method, args, kwargs) in enumerate(calls):
                 share = request.size // len(calls)
                 call = target, method, args, kwargs, is_lost, reply_codec, i > 0
-                results.append(self._subcall(batch, f"-{i}", share, *call))
+                results.append(_packed.expand(self._subcall(batch, f"-{i}", share, *call)))
         except Exception as error:
             if isinstance(error, Overloaded) and not results:
                 raise
             # Earlier calls have run, so a refusal must not have the code that says "not executed".
             reported = TimeoutError(str(error)) if isinstance(error, Overloaded) else error
-            encoded = serializers.SerializerBase.class_to_dict(with_traceback(reported))
-            if attributes := encoded.get("attributes"):
-                encoded["attributes"] = _remote_exceptions.sendable(serializer_of(request), attributes)
+            encoded = _remote_exceptions.describe_for_batch(serializer_of(request), with_traceback(reported))
             del reported  # a cycle through the traceback would keep the method's locals alive
             results.append({"__class__": "Pyro5.core._ExceptionWrapper", "exception": encoded})
         return results

@@ -13,6 +13,7 @@ from typing import Any, TypeAlias, TypeVar
 import Pyro5.errors
 import Pyro5.server
 
+from .._codec._notes import Notes
 from .._codec._signature import Signature, signatures_of
 from ._atomic import atomic_requests
 
@@ -94,11 +95,11 @@ class Interface:
     def oneway(self) -> set[str]:
         return {name for name, method in self.methods.items() if getattr(method, "_pyroOneway", False)}
 
-    def operation(self, method: str, args: Any, kwargs: Any) -> tuple[str, Operation]:
+    def operation(self, method: str, args: Any, kwargs: Any, notes: Notes | None = None) -> tuple[str, Operation]:
         """Return the member that a request names, and what to do with it."""
         name = args[0] if method in ("__getattr__", "__setattr__") else method
         if self.signatures and (signature := self.signatures.get((method, name))):
-            return name, lambda obj: signature.serve(obj, args, kwargs)
+            return name, lambda obj: signature.serve(obj, args, kwargs, notes)
         if method == "__getattr__" and name in self.properties:
             return name, lambda obj: getattr(obj, name)
         if method == "__setattr__" and name in self.properties:

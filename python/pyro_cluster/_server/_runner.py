@@ -15,11 +15,12 @@ import Pyro5.errors
 import Pyro5.server
 from Pyro5.callcontext import current_context
 
+from .._codec._packed import Packed
 from ._abandonment import WATCH
 from ._context import task_factory, with_pyro_context
 from ._expose import Operation
 
-_DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict})
+_DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict, Packed})
 _LOSS_CHECK = 0.1  # seconds
 _CLEANUP_WAIT = 5.0  # seconds for which an async generator is awaited when it is left; its cleanup then goes on alone
 

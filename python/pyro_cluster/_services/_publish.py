@@ -42,10 +42,10 @@ def encode_event(topic: str, data: object, id: str, key: str, hint: object) -> t
     serializer = serializers.serializers[Pyro5.config.SERIALIZER]
     if hint is not None:
         expected = Hint.of(hint, "data")
-        if expected.records.is_foreign(data):
+        if expected.is_foreign(data):
             raise TypeError(f"data is a {type(data).__qualname__}: want {hint!r}")
         data = expected.dump(data, serializer.serializer_id)
-        expected.load(_serpent.restore_bytes(data))  # a subscriber could not tell the publisher
+        expected.load(_serpent.restore_bytes(data), is_argument=False)  # a subscriber could not tell the publisher
     return bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
 
 

@@ -1,0 +1,86 @@
+"""Tells data from foreign objects, such as the request in an exception of an HTTP client.
+
+Serializers write such an object with all its attributes, which may have the server's credentials, although no caller
+can make an object of that again.
+"""
+
+from __future__ import annotations
+
+import array
+import collections
+import datetime
+import decimal
+import enum
+import numbers
+import uuid
+from collections.abc import Iterable
+from typing import Any
+
+import serpent
+from Pyro5 import client, core, serializers
+
+from ._shapes._plain import BYTES, TEXTS, is_record_class, is_subclass
+
+_VALUES = (
+    *BYTES,
+    *TEXTS,
+    type(None),
+    str,
+    numbers.Number,
+    decimal.Decimal,
+    uuid.UUID,
+    datetime.date,
+    datetime.time,
+    datetime.timedelta,
+    enum.Enum,
+    array.array,
+    core.URI,
+    client.Proxy,
+)
+_SEQUENCES = (list, tuple, set, frozenset, collections.deque)
+
+
+def has_foreign_objects(value: object) -> bool:
+    """Report whether a value has anything but data, records, exceptions and classes that are registered with Pyro."""
+    seen: dict[int, object] = {}  # it keeps the objects, so that their identities stay theirs
+    pending = [value]
+    while pending:
+        item = pending.pop()
+        if isinstance(item, _VALUES) or id(item) in seen or _is_registered(type(item)):
+            continue
+        seen[id(item)] = item
+        contents = _contents(item)
+        if contents is None:
+            return True
+        pending += contents
+    return False
+
+
+def _contents(value: Any) -> Iterable[object] | None:
+    """Return what a serializer would write of a value, or None for a foreign object."""
+    cls = type(value)
+    if isinstance(value, dict):
+        return [*value.keys(), *value.values()]
+    if isinstance(value, _SEQUENCES):
+        return value
+    if isinstance(value, BaseException):
+        return [*value.args, *vars(value).values()]
+    if is_subclass(cls, "numpy", "ndarray") or is_subclass(cls, "numpy", "generic"):
+        return ()
+    if not is_record_class(cls):
+        return None
+    slots = [name for base in cls.__mro__ for name in vars(base).get("__slots__", ()) if name != "__weakref__"]
+    return [*getattr(value, "__dict__", {}).values(), *(getattr(value, name, None) for name in slots)]
+
+
+def _is_registered(cls: type) -> bool:
+    """Report whether the application has told Pyro or serpent how to write a class, or how to load it."""
+    registries = vars(serializers.SerializerBase)
+    written = (
+        *getattr(serpent, "_special_classes_registry", ()),
+        *registries.get("_SerializerBase__custom_class_to_dict_registry", ()),
+    )
+    # serpent has registered some containers itself, whose items may be foreign.
+    own = [each for each in written if each.__module__ not in ("builtins", "collections", "collections.abc")]
+    loaded = registries.get("_SerializerBase__custom_dict_to_class_registry", ())
+    return issubclass(cls, tuple(own)) or f"{cls.__module__}.{cls.__name__}" in loaded

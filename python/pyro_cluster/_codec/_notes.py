@@ -1,0 +1,62 @@
+"""What a message says about its plain data, beyond the data itself."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, NamedTuple
+
+NAMELESS = "?"
+"""The class name of a model whose serializer has written its state without that name."""
+
+
+class Notes:
+    """Facts about dicts and floats within parsed data. They stand beside the data, so that it stays plain.
+
+    Each is kept by the identity of its object, and holds the object so that no other can get that identity.
+    """
+
+    __slots__ = ("_class_names", "_digits", "_unset")
+
+    def __init__(self) -> None:
+        self._class_names: dict[int, tuple[object, str]] = {}
+        self._unset: dict[int, tuple[object, frozenset[str]]] = {}
+        self._digits: dict[int, tuple[object, str]] = {}
+
+    @property
+    def has_records(self) -> bool:
+        return bool(self._class_names or self._unset)
+
+    @property
+    def has_digits(self) -> bool:
+        return bool(self._digits)
+
+    def add_class_name(self, data: object, name: str) -> None:
+        self._class_names[id(data)] = data, name
+
+    def class_name(self, data: object) -> str:
+        """Return the name of the class whose instance a sender without hints has written as this dict, or ""."""
+        return self._class_names.get(id(data), (data, ""))[1]
+
+    def add_unset(self, data: object, names: Iterable[str]) -> None:
+        self._unset[id(data)] = data, frozenset(names)
+
+    def unset(self, data: object) -> frozenset[str] | None:
+        """Return the fields that were unset in the model that this dict stands for, if the sender has said so."""
+        return self._unset.get(id(data), (data, None))[1]
+
+    def parse_float(self, text: str) -> float:
+        """Read a number of JSON, and keep its text for a Decimal unless the float has the same digits."""
+        number = float(text)
+        if repr(number) != text:
+            self._digits[id(number)] = number, text
+        return number
+
+    def digits(self, data: object) -> str:
+        return self._digits.get(id(data), (data, ""))[1]
+
+
+class Noted(NamedTuple):
+    """A result or an event for a receiver with hints."""
+
+    data: Any
+    notes: Notes

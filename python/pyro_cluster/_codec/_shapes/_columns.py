@@ -1,0 +1,70 @@
+"""Checks that let a long list skip the shapes. Each looks at all values of one place at a time, so its loops run in C."""
+
+from __future__ import annotations
+
+import itertools
+import operator
+from collections.abc import Callable, Collection
+from typing import Any
+
+from ._containers import Entries, Items
+from ._records import Record
+from ._shape import Shape, Wrapper
+from ._unions import Union
+
+
+def are_exact(shape: Shape, values: Collection[Any]) -> bool:
+    """Report whether each record and container within the values has exactly its hinted class."""
+    if not values or not (shape.children or shape.is_record):
+        return True
+    if isinstance(shape, Union):
+        return len(shape.alternatives) == 1 and are_exact(shape.alternatives[0], _without_none(values))
+    if isinstance(shape, Record):
+        nested = [field for field in shape.fields if field.shape.children or field.shape.is_record]
+        columns = ((field.shape, list(map(operator.attrgetter(field.name), values))) for field in nested)
+        return _are_of(shape.cls, values) and all(itertools.starmap(are_exact, columns))
+    return _holds_for_items(are_exact, shape, values)
+
+
+def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape], bool] = lambda shape: False) -> bool:
+    """Report whether each record within the data has just the keys that a sender with the same class writes."""
+
+    def check(shape: Shape, data: Collection[Any]) -> bool:
+        if not data or not (shape.has_records or shape.needs_rehearsal):
+            return True
+        if needs_care(shape):
+            return False
+        if isinstance(shape, Wrapper):
+            return check(shape.inner, data)
+        if isinstance(shape, Union):
+            return len(shape.alternatives) == 1 and check(shape.alternatives[0], _without_none(data))
+        if not isinstance(shape, Record):
+            return _holds_for_items(check, shape, data)
+
+        keys = shape.usual_keys
+        have_keys = _are_of(dict, data) and {len(keys)}.issuperset(map(len, data)) and keys >= set().union(*data)
+        columns = ((field.shape, list(map(operator.itemgetter(field.key), data))) for field in shape.nested_fields)
+        return have_keys and all(itertools.starmap(check, columns))
+
+    return check(shape, data)
+
+
+def _holds_for_items(
+    check: Callable[[Shape, Collection[Any]], bool], shape: Shape, containers: Collection[Any]
+) -> bool:
+    if isinstance(shape, Items) and _are_of(list, containers):
+        groups: Any = containers
+    elif isinstance(shape, Entries) and _are_of(dict, containers):
+        groups = map(dict.values, containers)
+    else:
+        return False
+    has_parts = shape.item.children or shape.item.is_record
+    return not has_parts or check(shape.item, list(itertools.chain.from_iterable(groups)))
+
+
+def _are_of(cls: type, values: Collection[Any]) -> bool:
+    return {cls}.issuperset(map(type, values))
+
+
+def _without_none(values: Collection[Any]) -> list[Any]:
+    return [value for value in values if value is not None]

@@ -1,0 +1,161 @@
+"""The shapes of values that have no parts."""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import enum
+import sys
+import typing
+from collections.abc import Collection, Iterable
+from typing import Any
+
+import msgspec
+
+from ._plain import ARRAY_KINDS, BYTES, SCALARS, is_subclass
+from ._shape import Mismatch, Reading, Shape, Writing, unexpected
+
+_EXACT, _CONVERTED, _TOLERATED = 3, 2, 1  # how well data fits a leaf
+
+
+class Leaf(Shape):
+    """A class that msgspec checks and converts. ``hint`` is the class, perhaps with constraints."""
+
+    def __init__(self, cls: type, hint: Any = None) -> None:
+        self.cls = cls
+        self.hint = cls if hint is None else hint
+        self.wire = _wire_types(cls)
+        self.scalar = cls if cls in SCALARS and hint is None else None
+        """The type of the data that needs neither a check nor a conversion, if there is one."""
+
+    def load(self, data: Any, reading: Reading) -> Any:
+        if type(data) is self.scalar:
+            return data
+        try:
+            return self._convert(data)
+        except (msgspec.ValidationError, ArithmeticError, TypeError, ValueError) as error:
+            raise Mismatch(str(error)) from None
+
+    def _convert(self, data: Any) -> Any:
+        if self.cls is datetime.timedelta and type(data) in (int, float):
+            data = datetime.timedelta(seconds=data)
+        elif self.cls is int and type(data) is float and data.is_integer():
+            data = int(data)
+        return msgspec.convert(data, self.hint)
+
+    def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
+        if SCALARS.issuperset(map(type, values)):
+            return list(values)
+        return super().dump_all(values, writing)
+
+    def load_all(self, items: Collection[Any], reading: Reading) -> list[Any]:
+        if {self.scalar}.issuperset(map(type, items)):
+            return list(items)
+        return super().load_all(items, reading)
+
+    def holds(self, value: object) -> bool:
+        return isinstance(value, self.cls)
+
+    def fit(self, data: Any) -> int | None:
+        try:
+            self.load(data, Reading())
+        except Mismatch:
+            return None
+        if type(data) is self.cls:
+            return _EXACT
+        return _CONVERTED if type(data) in self.wire else _TOLERATED
+
+
+def _wire_types(cls: type) -> tuple[type, ...]:
+    if cls in SCALARS:
+        return (cls,)
+    if cls in BYTES:
+        return (bytes, str)  # JSON has them as text
+    if cls is datetime.timedelta:
+        return (float,)
+    if issubclass(cls, enum.Enum):
+        return tuple({type(member.value) for member in cls})
+    return (str,)
+
+
+class Text(Leaf):
+    """A class whose constructor takes the text that travels."""
+
+    def _convert(self, data: Any) -> Any:
+        is_number = self.cls is complex and type(data) in (int, float, complex)
+        if type(data) is not str and not is_number:
+            raise unexpected("str", data)
+        return self.cls(data)
+
+
+class Choice(Leaf):
+    """A ``Literal``. msgspec takes no members of enums in one, and its older versions neither mixed types."""
+
+    def __init__(self, values: Iterable[Any]) -> None:
+        self.values = list(values)
+        self.cls, self.hint, self.scalar = object, self.values, None
+        self._by_data = {_typed(_data_of(value)): value for value in self.values}
+        self.wire = tuple({kind for kind, _ in self._by_data})
+
+    def _convert(self, data: Any) -> Any:
+        if type(data) not in self.wire or _typed(data) not in self._by_data:
+            raise Mismatch(f"Invalid enum value {data!r:.80}")
+        return self._by_data[_typed(data)]
+
+    def holds(self, value: object) -> bool:
+        return any(type(value) is type(each) and value == each for each in self.values)
+
+
+def _data_of(value: object) -> object:
+    return value.value if isinstance(value, enum.Enum) else value
+
+
+def _typed(data: object) -> tuple[type, object]:
+    return type(data), data  # True and 1 are equal, but two literals
+
+
+class _RawArray(msgspec.Struct):
+    dtype: str
+    shape: list[int]
+    data: bytearray  # a copy, so that the array is writable
+
+
+class Array(Leaf):
+    """An array of numpy."""
+
+    def __init__(self, hint: Any) -> None:
+        self.cls, self.hint, self.scalar = sys.modules["numpy"].ndarray, hint, None
+        self.wire = (dict, list)
+        self._item_type = next((item for dtype in typing.get_args(hint)[1:] for item in typing.get_args(dtype)), None)
+
+    def _convert(self, data: Any) -> Any:
+        numpy, wanted = sys.modules["numpy"], self._item_type
+        is_listed = isinstance(data, list | tuple)  # by a caller without numpy
+        if is_listed:
+            array = numpy.array(data)
+        else:
+            raw = msgspec.convert(data, _RawArray)
+            array = numpy.frombuffer(raw.data, raw.dtype).reshape(raw.shape)
+        if array.dtype.kind not in ARRAY_KINDS:
+            raise TypeError(f"an array of {array.dtype} cannot be received")
+
+        takes_any_type = not is_subclass(wanted, "numpy", "generic")
+        if takes_any_type or numpy.issubdtype(array.dtype, typing.get_origin(wanted) or wanted):
+            return array
+        if is_listed and (
+            array.dtype.kind in "iu" or not array.size or numpy.can_cast(array.dtype, wanted, "same_kind")
+        ):
+            return numpy.array(data, wanted)
+        return array.astype(wanted, casting="safe")
+
+
+def is_leaf_of(shape: Shape, *classes: type) -> bool:
+    return isinstance(shape, Leaf) and shape.cls in classes
+
+
+def is_decimal(shape: Shape) -> bool:
+    return is_leaf_of(shape, decimal.Decimal)
+
+
+def is_duration(shape: Shape) -> bool:
+    return is_leaf_of(shape, datetime.timedelta)

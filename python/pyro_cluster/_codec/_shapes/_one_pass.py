@@ -1,0 +1,115 @@
+"""Lets msgspec go straight between records and bytes, for the hints where that gives what the shapes would.
+
+The sender does so if every record has exactly its hinted class, so that nothing is to be cut. It adds a fingerprint of
+the fields. A receiver with the same fingerprint knows that no field is missing or unknown, and need not look for one.
+"""
+
+from __future__ import annotations
+
+import datetime
+import decimal
+import enum
+import uuid
+import zlib
+from typing import Any
+
+import msgspec
+
+from .._packed import Packed
+from ._columns import are_exact, are_usual
+from ._containers import Entries, Items
+from ._leaves import Choice, Leaf, is_leaf_of
+from ._plain import BYTES, SCALARS, plain
+from ._records import Dataclass, Struct
+from ._shape import Shape
+from ._unions import Union
+
+_LEAVES: tuple[type, ...] = (
+    *SCALARS,
+    bytes,
+    decimal.Decimal,
+    uuid.UUID,
+    datetime.date,
+    datetime.time,
+    datetime.datetime,
+    enum.Enum,
+)
+
+_encode = msgspec.msgpack.Encoder().encode
+
+
+class _Unsuitable(Exception):
+    pass
+
+
+class OnePass:
+    def __init__(self, hint: Any, shape: Shape) -> None:
+        self._hint, self._shape = hint, shape
+        self._fingerprint = (zlib.crc32(_fields_text(shape, above=()).encode()) | 1).to_bytes(4, "big")
+        self._decode = msgspec.msgpack.Decoder(hint).decode
+        self._has_datetimes = any(is_leaf_of(each, datetime.datetime) for each in shape.reachable)
+
+    @classmethod
+    def of(cls, hint: Any, shape: Shape) -> OnePass | None:
+        try:
+            return cls(hint, shape) if shape.has_records else None
+        except (_Unsuitable, TypeError, NameError):  # the last two say that this version of msgspec lacks the hint
+            return None
+
+    def pack(self, value: object) -> Packed | None:
+        """Return None if the shapes must dump the value, or say what is wrong with it."""
+        try:
+            if not are_exact(self._shape, (value,)):
+                return None
+            if self._has_datetimes:  # msgspec would write an instant, without its offset
+                value = msgspec.to_builtins(value, builtin_types=BYTES)
+            return Packed(_encode(value), self._fingerprint)
+        except (AttributeError, OverflowError, TypeError, ValueError):
+            return None
+
+    def unpack(self, packed: Packed) -> Any:
+        """Return NODEFAULT if the shapes must load the value, or say what is wrong with it."""
+        if packed.fingerprint != self._fingerprint:
+            return msgspec.NODEFAULT
+        try:
+            return self._decode(packed.data)
+        except msgspec.ValidationError:
+            return msgspec.NODEFAULT
+
+    def dump(self, value: object) -> Any:
+        """Like pack, for the other encodings. It returns plain data."""
+        try:
+            return plain(value) if are_exact(self._shape, (value,)) else None
+        except (AttributeError, TypeError, ValueError):
+            return None
+
+    def load(self, data: object) -> Any:
+        """Like unpack, for plain data, whose keys take the place of the fingerprint."""
+        try:
+            return msgspec.convert(data, self._hint) if are_usual(self._shape, (data,)) else msgspec.NODEFAULT
+        except msgspec.ValidationError:
+            return msgspec.NODEFAULT
+
+
+def _fields_text(shape: Shape, above: tuple[Shape, ...]) -> str:
+    """Return the names of all fields below a shape, and raise _Unsuitable if msgspec would treat it otherwise."""
+    if shape in above or not _is_suitable(shape):  # a recursive hint may have a value with a cycle
+        raise _Unsuitable
+    keys = [field.key for field in getattr(shape, "fields", ())]
+    below = [_fields_text(child, (*above, shape)) for child in shape.children]
+    return f"{keys}({','.join(below)})"
+
+
+def _is_suitable(shape: Any) -> bool:
+    kind = type(shape)
+    if kind is Leaf:
+        return issubclass(shape.cls, _LEAVES)
+    if kind is Items:
+        return shape.make is list
+    if kind is Entries:
+        return shape.make is dict and is_leaf_of(shape.key, str, int)
+    if kind is Union:
+        return len(shape.alternatives) == 1
+    if kind is Dataclass:
+        return not shape.assigned_names
+    return kind is Struct or kind is Choice

@@ -1,0 +1,163 @@
+"""Values as plain data, by their own classes. Only the application imports pydantic and numpy."""
+
+from __future__ import annotations
+
+import base64
+import collections
+import datetime
+import ipaddress
+import json
+import pathlib
+import sys
+import typing
+from collections import abc
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+
+SCALARS: frozenset[type] = frozenset({int, float, str, bool, type(None)})
+BYTES = (bytes, bytearray, memoryview)
+
+TEXTS = (
+    pathlib.PurePath,
+    ipaddress.IPv4Address,
+    ipaddress.IPv6Address,
+    ipaddress.IPv4Network,
+    ipaddress.IPv6Network,
+    complex,
+)
+"""The classes that travel as the text that their constructors take."""
+
+ARRAY_KINDS = "biufcmMSU"
+"""Those of numpy's dtypes that can travel: not objects, whose buffer has pointers, and not records."""
+
+_EXACT_SECONDS = 2**33  # 272 years, below which a float tells microseconds apart
+_KEPT = (*BYTES, datetime.timedelta)  # their forms depend on the serializer
+
+
+def is_subclass(cls: Any, module: str, name: str) -> bool:
+    """Report whether a hint names a subclass of a class that the application may have imported."""
+    cls = typing.get_origin(cls) or cls
+    return isinstance(cls, type) and issubclass(cls, getattr(sys.modules.get(module), name, ()))
+
+
+def is_model_class(cls: Any) -> bool:
+    return is_subclass(cls, "pydantic", "BaseModel")
+
+
+def is_record_class(cls: type) -> bool:
+    marks = "__dataclass_fields__", "__attrs_attrs__", "__struct_fields__"
+    return is_model_class(cls) or any(hasattr(cls, mark) for mark in marks)
+
+
+def plain(value: object, for_json: bool = False) -> Any:
+    """Raise TypeError for what cannot be sent."""
+    if isinstance(value, collections.OrderedDict):
+        value = dict(value.items())  # msgspec would read it in the order of insertion
+    return msgspec.to_builtins(value, builtin_types=_KEPT, enc_hook=_convert_for_json if for_json else _convert)
+
+
+def plain_of_pydantic(dumped: object) -> Any:
+    """Convert what a serializer of pydantic has returned."""
+    return msgspec.to_builtins(dumped, builtin_types=_KEPT, enc_hook=_convert_within_pydantic)
+
+
+def _convert(value: Any) -> Any:
+    """Convert a value that msgspec does not know."""
+    cls = type(value)
+    if is_model_class(cls):
+        dumped = value.model_dump(by_alias=False, round_trip=True, warnings=False)
+        return in_lists_and_seconds(plain_of_pydantic(dumped))
+    if is_subclass(cls, "numpy", "generic"):
+        kind = value.dtype.kind
+        is_in_nanoseconds = kind in "mM" and type(value.item()) is int
+        return (value.astype(f"{kind}8[us]") if is_in_nanoseconds else value).item()
+    if is_subclass(cls, "numpy", "ndarray") and not is_subclass(cls, "numpy.ma", "MaskedArray"):
+        if value.dtype.kind not in ARRAY_KINDS:
+            raise TypeError(f"an array of {value.dtype} cannot be sent")
+        return {"dtype": value.dtype.str, "shape": list(value.shape), "data": value.tobytes()}
+    for base, convert in _CONVERSIONS:
+        if isinstance(value, base):
+            return convert(value)
+    raise TypeError(f"an instance of {cls.__qualname__} cannot be sent")
+
+
+def _date_text(value: datetime.date) -> str:
+    is_a_time = value == value  # noqa: PLR0124 (pandas' NaT is a datetime that equals nothing)
+    if not is_a_time:
+        raise TypeError(f"{value!r} cannot be sent: use None for a missing time")
+    return value.isoformat()
+
+
+_CONVERSIONS: list[tuple[Any, Callable[[Any], object]]] = [
+    (str, str.__str__),
+    (int, int),
+    (float, float),
+    (bytes, bytes),
+    (datetime.date, _date_text),
+    (datetime.timedelta, lambda value: datetime.timedelta(value.days, value.seconds, value.microseconds)),
+    (complex, lambda value: repr(complex(value)).strip("()")),
+    (TEXTS, str),
+    (abc.Mapping, dict),
+    ((abc.Sequence, abc.Set, abc.ValuesView), list),
+]
+
+
+def _convert_for_json(value: Any) -> Any:
+    data = _convert(value)
+    return mark_bytes(data) if is_model_class(type(value)) else data
+
+
+def _convert_within_pydantic(value: Any) -> Any:
+    if hasattr(value, "get_secret_value"):
+        return value.get_secret_value()  # pydantic would send asterisks
+    try:
+        return _convert(value)
+    except TypeError:
+        if isinstance(value, datetime.date):
+            raise
+        return sys.modules["pydantic_core"].to_jsonable_python(value)
+
+
+def in_lists_and_seconds(data: Any) -> Any:
+    """Replace each timedelta by its seconds, which is how serpent and Go write durations. Raise ValueError."""
+    if isinstance(data, dict):
+        return {key: in_lists_and_seconds(item) for key, item in data.items()}
+    if isinstance(data, list | tuple):
+        return [in_lists_and_seconds(item) for item in data]
+    if not isinstance(data, datetime.timedelta):
+        return data
+    seconds = data.total_seconds()
+    is_exact = abs(seconds) < _EXACT_SECONDS or not data.microseconds
+    if not is_exact:
+        raise ValueError(f"a duration of {data.days} days travels as a float of seconds, which has no microseconds")
+    return seconds
+
+
+def in_json_forms(data: Any) -> Any:
+    """Replace bytes by base64 text, and raise ValueError for keys that JSON would lose."""
+    if isinstance(data, list):
+        return [in_json_forms(item) for item in data]
+    if not isinstance(data, dict):
+        return base64.b64encode(data).decode() if isinstance(data, BYTES) else data
+    if any(isinstance(key, tuple) for key in data):
+        raise ValueError("the serializer json cannot send a tuple as a key")
+    converted = {in_json_forms(key): in_json_forms(item) for key, item in data.items()}
+    texts = {key if isinstance(key, str) else json.dumps(key) for key in converted}
+    if len(texts) != len(data):
+        raise ValueError("the serializer json would write two keys as the same text")
+    return converted
+
+
+def mark_bytes(data: Any) -> Any:
+    """Give bytes the form that they have in serpent, since pydantic would take base64 text for the bytes themselves."""
+    if isinstance(data, dict):
+        return {key: mark_bytes(item) for key, item in data.items()}
+    if isinstance(data, list | tuple):
+        return [mark_bytes(item) for item in data]
+    return serpent_form(data) if isinstance(data, BYTES) else data
+
+
+def serpent_form(data: bytes | bytearray | memoryview) -> dict[str, str]:
+    return {"data": base64.b64encode(data).decode(), "encoding": "base64"}

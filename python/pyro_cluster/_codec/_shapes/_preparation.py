@@ -1,0 +1,199 @@
+"""Prepares plain data for pydantic, and gives the models that come of it their unset fields back.
+
+pydantic does not validate a default, and counts every field in its input as set. So an unset field is left out of the
+input where that makes the same value. Where it does not, as for an id from a factory, the field is put right afterwards.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Any
+
+from ._columns import are_usual
+from ._containers import ARRAYS, Entries, Items, Row
+from ._leaves import Choice, Leaf, is_leaf_of
+from ._models import Model, ModelField, Root
+from ._plain import SCALARS, serpent_form
+from ._records import Dataclass, Record, Struct, empty_for_nil
+from ._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, unwrapped
+from ._unions import Union
+
+
+class Preparation:
+    """One attempt at validation. A thorough one converts all that it can, and leaves out every unset field."""
+
+    def __init__(self, reading: Reading, is_thorough: bool = False, converts_strict_models: bool = True) -> None:
+        self._reading, self._notes = reading, reading.notes
+        self._is_thorough = is_thorough
+        self._converts_strict_models = converts_strict_models
+        self._converts = is_thorough
+        self._is_in_strict_model = False
+        self._must_settle = False
+        self._left_out: dict[int, tuple[Model, list[ModelField]]] = {}  # by the identity of a model's data
+
+    def prepare(self, shape: Shape, data: Any, union: Union | None = None) -> Any:
+        """``union`` is the one of which the shape is an alternative, if pydantic has a choice there."""
+        if not (self._converts or shape.has_records or shape.needs_rehearsal):
+            return data
+        if isinstance(shape, Union):
+            return self._prepare_union(shape, data)
+        if isinstance(shape, Model):
+            return self._prepare_model(shape, data, union)
+        if self._needs_instance(shape):
+            return shape.load(data, self._reading)
+        if isinstance(shape, Root) and self._notes.unset(data) is not None:
+            data = data["root"]  # a sender without hints has written the instance
+        if isinstance(shape, Wrapper):
+            is_class_of_pydantic = isinstance(shape.inner, Instance) and shape.inner.cls is getattr(shape, "hint", None)
+            if is_class_of_pydantic and self._converts:
+                return self._loaded_if_possible(shape, data)
+            return self.prepare(shape.inner, data, union)
+        if isinstance(shape, Items) and self._is_usual(shape, data):
+            return data
+
+        if isinstance(shape, Record) and isinstance(data, dict) and data.keys() != shape.usual_keys:
+            shape.note_other_version(data, self._reading)
+        prepared = self._prepare_parts(shape, data)
+        return self._converted(shape, prepared) if self._converts else prepared
+
+    def _needs_instance(self, shape: Shape) -> bool:
+        """Report whether pydantic would refuse the plain data of a record, or lose a part of it."""
+        if isinstance(shape, Wrapper):
+            return shape.is_table
+        if type(shape) is Dataclass:
+            return self._is_in_strict_model or bool(shape.assigned_names)
+        return isinstance(shape, Dataclass | Struct)
+
+    def _is_usual(self, shape: Items, data: Any) -> bool:
+        """Report whether a list needs no preparation."""
+
+        def needs_care(part: Shape) -> bool:
+            return self._needs_instance(part) or (isinstance(part, Model) and part.is_strict)
+
+        return not self._converts and not self._notes.has_records and are_usual(shape, (data,), needs_care)
+
+    def _prepare_parts(self, shape: Shape, data: Any) -> Any:
+        def prepare(step: Step, part: Shape, item: Any) -> Any:
+            try:
+                return self.prepare(part, empty_for_nil(part) if item is None and self._is_thorough else item)
+            except Mismatch as error:
+                raise error.below(shape.spell(step)) from None
+
+        return shape.map(data, prepare)
+
+    def _prepare_union(self, union: Union, data: Any) -> Any:
+        if data is None:
+            return None
+        if len(union.alternatives) == 1:
+            return self.prepare(union.alternatives[0], data)
+        if union.has_lookalikes:
+            self._must_settle |= self._notes.has_records
+            if named := union.named(data, self._reading):
+                return named.load(data, self._reading)
+        candidates = union.candidates(data)
+        if not candidates:
+            return data
+
+        # Left to itself, pydantic would take the text of a Decimal for a float, and a date for a datetime.
+        converted_before = self._converts
+        self._converts |= not candidates[0].has_records
+        try:
+            return self.prepare(candidates[0], data, union)
+        finally:
+            self._converts = converted_before
+
+    def _prepare_model(self, model: Model, data: Any, union: Union | None) -> Any:
+        if isinstance(data, bytes) and "encoding" in model.by_key:
+            return serpent_form(data)  # the record looked like that, and was taken for bytes
+        if not isinstance(data, dict):
+            return data
+        if data.keys() != model.usual_keys and not model.has_own_form:
+            model.note_other_version(data, self._reading)
+
+        unwanted = {field.key for field in self._leave_out(model, data, union)}
+        if self._notes.class_name(data):
+            unwanted.add("__class__")
+        given = {key: item for key, item in data.items() if key not in unwanted} if unwanted else data
+
+        before = self._converts, self._is_in_strict_model
+        self._is_in_strict_model = model.is_strict and self._converts_strict_models
+        self._converts = self._is_thorough or self._is_in_strict_model
+        try:
+            return self._prepare_parts(model, given)
+        finally:
+            self._converts, self._is_in_strict_model = before
+
+    def _leave_out(self, model: Model, data: dict[str, Any], union: Union | None) -> list[ModelField]:
+        """Choose the fields that pydantic must not see, and note what settle() has to do about them."""
+        unset = self._notes.unset(data)
+        optional = [field for field in model.fields if not field.is_required and field.key in data]
+        if unset is not None:
+            wanted = [field for field in optional if field.name in unset and self._may_be_left_out(field, data)]
+        elif self._is_thorough and not self._reading.is_argument:
+            # A result does not say what was unset, but a default that fails validation must have been.
+            wanted = [field for field in optional if field.is_default(data[field.key])]
+        else:
+            return []
+
+        left_out = wanted if union is None else self._keeping_the_choice(wanted, data, union)
+        differing = [field for field in left_out if not field.is_default(data[field.key])]
+        if differing or (left_out and union is not None):
+            self._left_out[id(data)] = model, differing
+        some_count_as_set = unset is not None and len(left_out) < len(unset & data.keys())
+        self._must_settle |= some_count_as_set or bool(self._left_out)
+        return left_out
+
+    def _may_be_left_out(self, field: ModelField, data: dict[str, Any]) -> bool:
+        """Any other value stays in the input, so that what the model derives from it is what the sender has."""
+        return self._is_thorough or field.has_validators or field.is_default(data[field.key])
+
+    def _keeping_the_choice(self, wanted: list[ModelField], data: dict[str, Any], union: Union) -> list[ModelField]:
+        """Leave in the input what pydantic needs to choose the alternative."""
+        fields = [field for field in wanted if not isinstance(unwrapped(field.shape), Choice)]
+        keys = {field.key for field in fields}
+        rest = {key: item for key, item in data.items() if key not in keys}
+        return fields if self._is_thorough or len(union.matching(rest)) == 1 else []
+
+    def _converted(self, shape: Shape, data: Any) -> Any:
+        """Give data the class that its hint names, which strict validation wants."""
+        if isinstance(shape, Leaf):
+            stays = shape.cls in SCALARS or (is_leaf_of(shape, bytes, bytearray) and isinstance(data, str))
+            return data if stays else self._loaded_if_possible(shape, data)
+        if isinstance(shape, Items | Row) and isinstance(data, ARRAYS):
+            with contextlib.suppress(TypeError):  # a set of what is not hashable yet
+                return shape.make(list(data)) if isinstance(shape, Items) else tuple(data)
+        if isinstance(shape, Entries) and isinstance(data, bytes):
+            return serpent_form(data)
+        if isinstance(shape, Entries) and isinstance(data, dict):
+            with contextlib.suppress(Mismatch):
+                converted = {shape.load_key(key, self._reading): item for key, item in data.items()}
+                return shape.make(converted) if len(converted) == len(data) else data
+        return data
+
+    def _loaded_if_possible(self, shape: Shape, data: Any) -> Any:
+        with contextlib.suppress(Mismatch):  # pydantic will say what is wrong
+            return shape.load(data, self._reading)
+        return data
+
+    def settle(self, shape: Shape, value: Any, data: Any) -> None:
+        """Give each model in a validated value the unset fields that it had at the sender."""
+        if not self._must_settle or not shape.has_models:
+            return
+        if isinstance(shape, Model) and shape.holds(value):
+            self._settle_model(value, data)
+        sent = {shape.name_of(step): item for step, _, item in shape.data_parts(data)}
+        for step, part, item in shape.parts(value):
+            try:
+                if str(step) in sent:
+                    self.settle(part, item, sent[str(step)])
+            except Mismatch as error:
+                raise error.below(shape.spell(step)) from None
+
+    def _settle_model(self, value: Any, data: Any) -> None:
+        model, differing = self._left_out.get(id(data), (None, []))
+        if model is not None and not model.holds(value):
+            raise Mismatch(f"without its unset fields, a {model.cls.__name__} was taken for a {type(value).__name__}")
+        for field in differing:
+            vars(value)[field.name] = field.load_unvalidated(data[field.key], self._reading)
+        if unset := self._notes.unset(data):
+            value.__pydantic_fields_set__.difference_update(unset)

@@ -1,0 +1,261 @@
+"""What all shapes have in common."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, TypeAlias
+
+from .._notes import Notes
+from ._plain import SCALARS, plain
+
+Step: TypeAlias = Any
+"""The name of a field, an index or a key. It is None where a shape only passes its value on, as a union does."""
+
+Part: TypeAlias = "tuple[Step, Shape, Any]"
+Convert: TypeAlias = Callable[[Step, "Shape", Any], Any]
+
+_WIRE_NAMES = {dict: "object", list: "array", tuple: "array", set: "array", type(None): "null"}
+
+
+class Mismatch(Exception):
+    """A value does not fit its shape. Each shape above the place prepends its step to the path."""
+
+    def __init__(self, reason: str, path: str = "") -> None:
+        super().__init__(reason)
+        self.reason = reason
+        self.path = path
+
+    def below(self, step: str) -> Mismatch:
+        self.path = step + self.path
+        return self
+
+
+def unexpected(wanted: str, data: object) -> Mismatch:
+    """Return the error for data of the wrong type, in the words that msgspec uses for the leaves."""
+    return Mismatch(f"Expected `{wanted}`, got `{_WIRE_NAMES.get(type(data), type(data).__name__)}`")
+
+
+@dataclass(frozen=True)
+class Writing:
+    """How values are dumped."""
+
+    for_json: bool = False
+    cuts: bool = False
+    """Whether a dict or an object of another class is cut down to the fields of the hinted record."""
+    is_serialized: bool = False
+    """Whether pydantic has dumped the value already, so that its serializers must not run again."""
+
+
+@dataclass
+class Reading:
+    """How data is loaded."""
+
+    notes: Notes = field(default_factory=Notes)
+    is_argument: bool = True
+    """Only an argument says which fields are unset."""
+    is_rehearsal: bool = False
+    """Whether the sender is only trying how its value would arrive."""
+
+
+class Shape:
+    """The base class is the shape of ``Any``: its values are converted by the sender, and stay plain data."""
+
+    wire: tuple[type, ...] = (object,)
+    """The types of the plain data that it writes."""
+    is_record = False
+    is_model = False
+    is_validated = False
+    """Whether pydantic loads it."""
+    is_table = False
+    """Whether it is a table of SQLModel, which is not validated as a part of another value."""
+    is_opaque = False
+    """Whether a serializer of pydantic's or of the application's chooses its form on the wire."""
+    has_lookalikes = False
+    """Whether it is a union in which one alternative may take the data of another."""
+
+    @property
+    def children(self) -> Sequence[Shape]:
+        return ()
+
+    def dump(self, value: Any, writing: Writing) -> Any:
+        """Return the plain data of a value. Whether that is valid is for the receiver to say."""
+        if type(value) in SCALARS:
+            return value
+        try:
+            return plain(value, writing.for_json)
+        except (TypeError, ValueError) as error:
+            raise Mismatch(str(error)) from None
+
+    def load(self, data: Any, reading: Reading) -> Any:
+        return data
+
+    def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
+        """Dump the items of a sequence. A shape overrides this and load_all if it is faster with many at once."""
+        return _each(self.dump, values, writing)
+
+    def load_all(self, items: Collection[Any], reading: Reading) -> list[Any]:
+        return _each(self.load, items, reading)
+
+    def holds(self, value: object) -> bool:
+        """Report whether a value is of this shape. A union chooses its alternative by that."""
+        return True
+
+    def fit(self, data: Any) -> int | None:
+        """Return how well the data matches, more being better, or None if it cannot be of this shape."""
+        return 0
+
+    def parts(self, value: Any) -> Iterator[Part]:
+        """Yield what is directly within a value, or nothing if the value has another form."""
+        return iter(())
+
+    def map(self, data: Any, convert: Convert) -> Any:
+        """Convert what is directly within plain data. If nothing changes, the result is the same object."""
+        return data
+
+    def spell(self, step: Step) -> str:
+        """Return a step as the path of an error has it."""
+        return "" if step is None else f"[{step!r}]"
+
+    def name_of(self, step: Step) -> str:
+        """Return the text of the step of parts() that corresponds to a step of map()."""
+        return str(step)
+
+    def data_parts(self, data: Any) -> list[Part]:
+        found: list[Part] = []
+
+        def collect(step: Step, shape: Shape, item: Any) -> Any:
+            found.append((step, shape, item))
+            return item
+
+        self.map(data, collect)
+        return found
+
+    def _fit_of_parts(self, data: Any) -> int | None:
+        total = 1
+        for _, shape, item in self.data_parts(data):
+            fit = shape.fit(item)
+            if fit is None:
+                return None
+            total += fit
+        return total
+
+    def _dump_misfit(self, value: object, writing: Writing) -> Any:
+        """Dump a value of another form than the hinted one. It cannot be cut down, so a result must not have it."""
+        if writing.cuts and self.has_records and type(value) not in SCALARS:
+            raise Mismatch(f"a {type(value).__qualname__} does not have the form of its hint")
+        return Shape.dump(self, value, writing)
+
+    @functools.cached_property
+    def reachable(self) -> list[Shape]:
+        """This shape and all below it. Like the properties that follow, it needs the finished tree."""
+        found: dict[int, Shape] = {}
+        pending = [self]
+        while pending:
+            shape = pending.pop()
+            if id(shape) not in found:
+                found[id(shape)] = shape
+                pending += shape.children
+        return list(found.values())
+
+    @functools.cached_property
+    def has_records(self) -> bool:
+        return any(shape.is_record for shape in self.reachable)
+
+    @functools.cached_property
+    def has_models(self) -> bool:
+        return any(shape.is_model for shape in self.reachable)
+
+    @functools.cached_property
+    def may_have_unset_fields(self) -> bool:
+        models = [shape for shape in self.reachable if shape.is_model]
+        return any(not field.is_required for model in models for field in getattr(model, "fields", ()))
+
+    @functools.cached_property
+    def has_validated(self) -> bool:
+        return any(shape.is_validated for shape in self.reachable)
+
+    @functools.cached_property
+    def has_serializers(self) -> bool:
+        return any(shape.is_opaque for shape in self.reachable)
+
+    @functools.cached_property
+    def needs_rehearsal(self) -> bool:
+        return any(shape.has_lookalikes for shape in self.reachable)
+
+
+def _each(convert: Callable[[Any, Any], Any], items: Collection[Any], how: object) -> list[Any]:
+    converted: list[Any] = []
+    try:
+        for item in items:
+            converted.append(convert(item, how))
+    except Mismatch as error:
+        raise error.below(f"[{len(converted)}]") from None
+    return converted
+
+
+class Wrapper(Shape):
+    """Stands for another shape. By itself it serves a recursive alias, whose shape does not exist yet."""
+
+    inner: Shape = Shape()
+
+    @property
+    def wire(self) -> tuple[type, ...]:  # type: ignore[override]
+        return self.inner.wire
+
+    @property
+    def children(self) -> Sequence[Shape]:
+        return (self.inner,)
+
+    def dump(self, value: Any, writing: Writing) -> Any:
+        return self.inner.dump(value, writing)
+
+    def load(self, data: Any, reading: Reading) -> Any:
+        return self.inner.load(data, reading)
+
+    def holds(self, value: object) -> bool:
+        return self.inner.holds(value)
+
+    def fit(self, data: Any) -> int | None:
+        return self.inner.fit(data)
+
+    def parts(self, value: Any) -> Iterator[Part]:
+        yield None, self.inner, value
+
+    def map(self, data: Any, convert: Convert) -> Any:
+        return convert(None, self.inner, data)
+
+
+class Serialized(Wrapper):
+    """A field that a method of its model serializes. Only the model can dump it."""
+
+    is_opaque = True
+
+    def __init__(self, inner: Shape) -> None:
+        self.inner = inner
+
+    def dump(self, value: Any, writing: Writing) -> Any:
+        return Shape.dump(self, value, writing) if writing.is_serialized else self.inner.dump(value, writing)
+
+    def fit(self, data: Any) -> int | None:
+        return self.inner.fit(data) or 0
+
+
+class Instance(Shape):
+    """A class of which only pydantic knows more."""
+
+    def __init__(self, cls: Any) -> None:
+        self.cls = cls
+
+    def holds(self, value: object) -> bool:
+        try:
+            return isinstance(value, self.cls)
+        except TypeError:  # it is no class, or a Protocol
+            return False
+
+
+def unwrapped(shape: Shape) -> Shape:
+    while isinstance(shape, Wrapper):
+        shape = shape.inner
+    return shape

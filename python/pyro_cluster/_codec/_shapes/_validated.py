@@ -1,0 +1,176 @@
+"""The shape of a hint that pydantic validates."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib
+import inspect
+from collections.abc import Callable, Collection
+from typing import Any
+
+from ._containers import Entries, Items
+from ._leaves import Leaf, is_duration
+from ._models import DUMP_OPTIONS, Model, ModelField, serialize
+from ._plain import in_lists_and_seconds, is_model_class, mark_bytes
+from ._preparation import Preparation
+from ._shape import Mismatch, Reading, Shape, Wrapper, Writing
+from ._unions import Union
+
+# pydantic's names for the errors by which a strict field refuses plain data of another type.
+_STRICT_REFUSALS = frozenset({"bool_type", "bytes_type", "float_type", "int_type", "string_type"})
+
+
+class Validated(Wrapper):
+    """``inner`` is the hint without pydantic's marks. ``is_opaque`` says that pydantic chooses the form on the wire."""
+
+    is_validated = True
+
+    def __init__(self, hint: Any, inner: Shape, is_opaque: bool = False) -> None:
+        self.hint, self.inner, self.is_opaque = hint, inner, is_opaque
+        self.is_table = is_model_class(hint) and bool(hint.model_config.get("table"))
+
+    @property
+    def wire(self) -> tuple[type, ...]:  # type: ignore[override]
+        return (object,) if self.is_opaque else self.inner.wire
+
+    def fit(self, data: Any) -> int | None:
+        fit = self.inner.fit(data)
+        return (fit or 0) if self.is_opaque else fit
+
+    @functools.cached_property
+    def adapter(self) -> Any:
+        return _adapter(self.hint)
+
+    @functools.cached_property
+    def _list_adapter(self) -> Any:
+        return _adapter(list[self.hint])  # type: ignore[name-defined]
+
+    def dump(self, value: Any, writing: Writing) -> Any:
+        if not self.is_opaque:
+            return self._in_wire_forms(self.inner.dump(value, writing), writing)
+        if writing.is_serialized:
+            return Shape.dump(self, value, writing)
+        data = serialize(lambda: self.adapter.dump_python(value, warnings=False, **DUMP_OPTIONS))
+        return self._in_wire_forms(data, writing)
+
+    def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
+        if self.is_opaque:
+            return super().dump_all(values, writing)
+        return list(self._in_wire_forms(self.inner.dump_all(values, writing), writing))
+
+    def _in_wire_forms(self, data: Any, writing: Writing) -> Any:
+        try:
+            data = data if self._has_only_simple_forms else in_lists_and_seconds(data)
+        except ValueError as error:
+            raise Mismatch(str(error)) from None
+        return mark_bytes(data) if writing.for_json else data
+
+    @functools.cached_property
+    def _has_only_simple_forms(self) -> bool:
+        """Whether the data has neither tuples nor durations, which saves a walk through all of it."""
+
+        def is_simple(shape: Shape) -> bool:
+            if isinstance(shape, Items):
+                return shape.cls in (list, set, frozenset)
+            if isinstance(shape, Leaf):
+                return not is_duration(shape)
+            if isinstance(shape, Model):
+                return not shape.has_own_form and not shape.keeps_extra_fields
+            return isinstance(shape, Entries | Union | Wrapper) and not shape.is_opaque
+
+        return all(map(is_simple, self.reachable))
+
+    def load(self, data: Any, reading: Reading) -> Any:
+        return self._validate(self._validator, self.inner, data, reading)
+
+    def load_all(self, items: Collection[Any], reading: Reading) -> list[Any]:
+        if self.validates_itself:
+            return super().load_all(items, reading)
+        validate = functools.partial(self._list_adapter.validate_python, **self._name_options)
+        return list(self._validate(validate, Items(list, list, self.inner), list(items), reading))
+
+    @functools.cached_property
+    def validates_itself(self) -> bool:
+        """Whether it is a model that overrides ``model_validate``. A table of SQLModel validates nothing otherwise."""
+        if not is_model_class(self.hint):
+            return False
+        owner = next(base for base in self.hint.__mro__ if "model_validate" in vars(base))
+        return owner is not importlib.import_module("pydantic").BaseModel
+
+    @functools.cached_property
+    def _validator(self) -> Callable[..., Any]:
+        if not self.validates_itself:
+            return functools.partial(self.adapter.validate_python, **self._name_options)
+        if "by_name" in inspect.signature(self.hint.model_validate).parameters:
+            return functools.partial(self.hint.model_validate, **self._name_options)
+        has_aliases = any(field.aliases for field in self._model_fields)
+        if has_aliases and not self.is_table:
+            return functools.partial(self.adapter.validate_python, **self._name_options)
+        return functools.partial(self.hint.model_validate)
+
+    @property
+    def _model_fields(self) -> list[ModelField]:
+        return [field for shape in self.reachable if isinstance(shape, Model) for field in shape.fields]
+
+    @functools.cached_property
+    def _name_options(self) -> dict[str, bool]:
+        """Fields travel by their names. Their aliases are taken too, unless one is the name of another field."""
+        models = [shape for shape in self.reachable if isinstance(shape, Model)]
+        has_ambiguous_alias = any(
+            alias == other.name
+            for model in models
+            for field in model.fields
+            for alias in field.aliases
+            for other in model.fields
+        )
+        return {"by_name": True, "by_alias": not has_ambiguous_alias}
+
+    def _validate(self, validate: Callable[..., Any], shape: Shape, data: Any, reading: Reading) -> Any:
+        """Try the data nearly as it came, then with all forms of the wire converted, and then without strictness."""
+
+        def attempt(preparation: Preparation, **options: bool) -> Any:
+            value = validate(preparation.prepare(shape, data), **options)
+            preparation.settle(shape, value, data)
+            return value
+
+        try:
+            return attempt(Preparation(reading))
+        except Mismatch:
+            raise
+        except Exception as error:  # noqa: BLE001 - validators raise all kinds
+            first_error = error
+
+        try:
+            return attempt(Preparation(reading, is_thorough=True))
+        except Exception as error:  # noqa: BLE001
+            kinds = {each["type"] for each in _details(error)}
+
+        # Strictness about a class that has no shape, or a validator that wants text, is no fault of the sender's.
+        wants_instance = not kinds or any(kind.endswith("_type") or kind == "is_instance_of" for kind in kinds)
+        if wants_instance and not kinds & _STRICT_REFUSALS:
+            with contextlib.suppress(Exception):
+                return attempt(Preparation(reading, converts_strict_models=False), strict=False)
+        raise _explained(first_error)
+
+
+def _adapter(hint: Any) -> Any:
+    pydantic = importlib.import_module("pydantic")
+    try:
+        return pydantic.TypeAdapter(hint, config={"arbitrary_types_allowed": True})
+    except pydantic.PydanticUserError as error:
+        if error.code != "type-adapter-config-unused":
+            raise
+    return pydantic.TypeAdapter(hint)  # a class of records has a configuration of its own
+
+
+def _details(error: Exception) -> list[Any]:
+    is_refusal = isinstance(error, importlib.import_module("pydantic").ValidationError)
+    return error.errors(include_url=False) if is_refusal else []  # type: ignore[attr-defined]
+
+
+def _explained(error: Exception) -> Exception:
+    for first in _details(error):
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+        return Mismatch(first["msg"], path)
+    return Mismatch(str(error)) if isinstance(error, TypeError | ValueError) else error

@@ -1,0 +1,261 @@
+"""A generated value arrives equal and with its class, or somebody gets an error that names its path.
+
+PCLUSTER_TEST_HINTS sets the number of hints, and PCLUSTER_TEST_SEED their seed.
+"""
+
+import collections
+import dataclasses
+import datetime as dt
+import enum
+import itertools
+import os
+import types
+import uuid
+
+import attrs
+import generated_hints
+import hypothesis
+import numpy
+import pydantic
+import pyro_cluster as pc
+import pytest
+from generated_hints import VIOLATION
+from typed_service import TIMEOUT, service_class
+
+COUNT = int(os.environ.get("PCLUSTER_TEST_HINTS", "100"))
+SEED = int(os.environ.get("PCLUSTER_TEST_SEED", "1"))
+SECRET = "not-in-the-hint"
+
+
+def fields_of(value):
+    """Return the fields of a record by name, or None for another value."""
+    cls = type(value)
+    if isinstance(value, pydantic.BaseModel):
+        names = cls.model_fields
+    elif dataclasses.is_dataclass(cls):
+        names = [field.name for field in dataclasses.fields(cls)]
+    elif attrs.has(cls):
+        names = attrs.fields_dict(cls)
+    else:
+        names = getattr(cls, "__struct_fields__", None) or getattr(cls, "_fields", None)
+    return names and {name: getattr(value, name) for name in names}
+
+
+def spelling(value):
+    """Return what travels for a value that is no record, as docs/typed.md has it."""
+    match value:
+        case enum.Enum():
+            return value.value
+        case dt.timedelta():
+            return value.total_seconds()
+        case pydantic.SecretStr():
+            return spelling(value.get_secret_value())
+        case dict():
+            return {str(spelling(key)).lower(): spelling(item) for key, item in value.items()}
+        case list() | tuple() | set() | frozenset() | collections.deque():
+            return sorted(map(spelling, value), key=repr)
+        case dt.date() | dt.time():
+            return value.isoformat().replace("+00:00", "Z")
+        case None | bool() | int() | float() | bytes() | bytearray():
+            return value
+    return str(value).strip("()").replace("+00:00", "Z")
+
+
+@dataclasses.dataclass
+class Comparison:
+    with_unset: bool
+    has_union: bool
+
+    def same(self, sent, got):
+        if type(sent) is not type(got):
+            # The one conversion of a union: no record changes its class, and nothing is lost.
+            return self.has_union and not fields_of(sent) and (spelling(sent) == spelling(got) or sent == got)
+        if fields := fields_of(sent):
+            keeps_unset = getattr(sent, "model_fields_set", None) == getattr(got, "model_fields_set", None)
+            return self.same(fields, fields_of(got)) and (keeps_unset or not self.with_unset)
+        if isinstance(sent, dict):
+            return len(sent) == len(got) and all(any(self.same(a, b) for b in got.items()) for a in sent.items())
+        if isinstance(sent, list | tuple | collections.deque):
+            return len(sent) == len(got) and all(map(self.same, sent, got))
+        if isinstance(sent, set | frozenset):
+            return len(sent) == len(got) and all(any(self.same(a, b) for b in got) for a in sent)
+        if isinstance(sent, numpy.ndarray):
+            return sent.dtype == got.dtype and numpy.array_equal(sent, got)
+        return sent == got
+
+
+def widened(value):
+    """Replace each record by an object of another class that has a secret too, as a row of a database would."""
+    if type(value) in (list, tuple):
+        return type(value)(map(widened, value))
+    if type(value) is dict:
+        return {key: widened(item) for key, item in value.items()}
+    fields = None if isinstance(value, tuple) else fields_of(value)
+    if not fields:
+        return value
+    fields = {name: widened(item) for name, item in fields.items()} | {"password": SECRET}
+    if len(repr(value)) % 2:
+        return types.SimpleNamespace(**fields)
+    return dataclasses.make_dataclass("Row", fields)(**fields)
+
+
+def generate():
+    """Return COUNT different hints. Hypothesis goes on to vary its examples slightly, so each seed gives only a few."""
+    found = {}
+
+    def collect(case):
+        found.setdefault(case[0].text, case)
+
+    settings = hypothesis.settings(
+        max_examples=6, database=None, phases=[hypothesis.Phase.generate], suppress_health_check=hypothesis.HealthCheck
+    )
+    for seed in itertools.count(SEED * 1_000_000):
+        hypothesis.seed(seed)(settings(hypothesis.given(generated_hints.cases())(lambda case: collect(case))))()
+        if len(found) >= COUNT:
+            return list(found.values())
+
+
+class World:
+    """One server with a pair of methods for each generated hint, and the faults that were seen."""
+
+    def __init__(self):
+        self.slot, self.refused_hints, self.cases = [], [], []
+        methods = {}
+        for number, (kind, values) in enumerate(generate()):
+            try:
+                one = service_class(kind.hint, self.slot)
+            except TypeError as error:
+                is_allowed = kind.has_union and "differ on the wire" in str(error)
+                if not is_allowed:
+                    self.refused_hints.append(f"{kind.text}: {error}")
+                continue
+            methods |= {f"take{number}": one.take, f"give{number}": one.give}
+            self.cases += [(number, kind, value) for value in values]
+        self.cls = pc.typed(type("Generated", (), methods))
+        self.name = f"generated-{uuid.uuid4()}"
+
+    def check(self, send, path, with_unset=False, may_refuse=False):
+        """Send each value, and assert one of the two allowed outcomes."""
+        faults, delivered = [], 0
+        for number, kind, value in self.cases:
+            self.slot.clear()
+            violates = str(VIOLATION) in repr(value)
+            try:
+                got = send(number, kind, value)
+            except (TypeError, pc.PyroError) as error:
+                has_reason = violates or kind.has_union or may_refuse
+                fault = None if has_reason and path in str(error) and not self.slot else f"raised {error!r}"
+            else:
+                is_same = Comparison(with_unset, kind.has_union).same(value, got)
+                must_refuse = violates and not kind.has_union
+                fault = f"arrived as {got!r}" if must_refuse or not is_same else None
+                delivered += 1
+            if fault:
+                faults.append(f"{kind.text}: {value!r} {fault}")
+        assert_none(faults)
+        assert delivered > len(self.cases) // 4
+
+
+def assert_none(faults):
+    if faults:
+        shortest = "\n".join(sorted(faults, key=len)[:4])
+        raise AssertionError(f"{len(faults)} faults, of which the shortest are:\n{shortest}")
+
+
+@pytest.fixture(scope="module")
+def world(shared_cluster):
+    world = World()
+    with (
+        pc.connect(shared_cluster.address, timeout=TIMEOUT) as world.cluster,
+        pc.Server(world.name, world.cls(), cluster=world.cluster) as server,
+    ):
+        assert server.ready.wait(TIMEOUT)
+        yield world
+
+
+def hints_are_accepted(world):
+    assert_none(world.refused_hints)
+
+
+def arguments(world, serializer):
+    proxy = world.cluster.proxy(world.name, world.cls, serializer=serializer)
+
+    def send(number, kind, value):
+        getattr(proxy, f"take{number}")(value)
+        return world.slot.pop()
+
+    world.check(send, "value", with_unset=True)
+
+
+def results(world, serializer):
+    proxy = world.cluster.proxy(world.name, world.cls, serializer=serializer)
+
+    def send(number, kind, value):
+        world.slot.append(value)
+        return getattr(proxy, f"give{number}")()
+
+    world.check(send, "result")
+
+
+def arguments_without_a_class(world):
+    proxy = world.cluster.proxy(world.name)
+
+    def send(number, kind, value):
+        getattr(proxy, f"take{number}")(value)
+        return world.slot.pop()
+
+    # Such a proxy has no hints to convert by, so it cannot send everything.
+    world.check(send, "argument", with_unset=True, may_refuse=True)
+
+
+def plain_results_sent_back(world):
+    proxy = world.cluster.proxy(world.name)
+
+    def send(number, kind, value):
+        world.slot.append(value)
+        getattr(proxy, f"take{number}")(getattr(proxy, f"give{number}")())
+        return world.slot.pop()
+
+    world.check(send, "")
+
+
+def results_of_other_classes(world):
+    proxy, faults = world.cluster.proxy(world.name), []
+    for number, kind, value in world.cases:
+        if kind.has_union:
+            continue
+        world.slot[:] = [widened(value), value]
+        want = getattr(proxy, f"give{number}")()
+        try:
+            got = getattr(proxy, f"give{number}")()
+        except pc.PyroError as error:
+            got = error
+        if got != want:
+            faults.append(f"{kind.text}: {value!r} gave {got!r}")
+    assert_none(faults)
+
+
+def events(world):
+    def send(number, kind, value):
+        with world.cluster.subscribe(topic := f"{world.name}.{uuid.uuid4()}", type=kind.hint) as subscription:
+            world.cluster.publish(topic, value, type=kind.hint)
+            return subscription.get(TIMEOUT).data
+
+    world.check(send, "data")
+
+
+def test_generated_values(world):
+    """This is one test, so that the workers of pytest do not each generate the hints."""
+    checks = [(hints_are_accepted,), (arguments_without_a_class,), (plain_results_sent_back,)]
+    checks += [(results_of_other_classes,), (events,)]
+    for serializer in "serpent", "json", "msgpack", "marshal":
+        checks += [(arguments, serializer), (results, serializer)]
+
+    failures = []
+    for check, *options in checks:
+        try:
+            check(world, *options)
+        except AssertionError as error:
+            failures.append(f"{check.__name__}{options or ''}: {error}")
+    if failures:
+        pytest.fail("\n\n".join(failures), pytrace=False)

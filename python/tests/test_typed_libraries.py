@@ -1,0 +1,69 @@
+"""Typed calls with SQLModel and pandas, which take seconds to import."""
+
+import io
+import uuid
+from typing import Annotated
+
+import pyro_cluster as pc
+import pytest
+import typed_service
+
+pytestmark = pytest.mark.faults
+
+
+@pytest.fixture(scope="module")
+def service(shared_cluster):
+    with typed_service.serving(shared_cluster) as service:
+        yield service
+
+
+def test_a_table_of_sqlmodel(service, tmp_path):
+    import sqlmodel
+
+    class HeroOut(sqlmodel.SQLModel):
+        key: uuid.UUID = sqlmodel.Field(primary_key=True)
+        age: int = sqlmodel.Field(0, ge=0)
+
+    class Hero(HeroOut, table=True):
+        password: str = "hash"
+
+    class Team(sqlmodel.SQLModel):
+        heroes: list[Hero]
+
+    key = uuid.uuid4()
+    hero = service.argument(Hero, Hero(key=key))
+    assert (hero.key, hero.model_fields_set) == (key, {"key"})
+    assert service.argument(Team, Team(heroes=[hero])).heroes[0].key == key
+    pytest.raises(TypeError, service.argument, list[Hero], [Hero(key=key, age=-1)]).match(r"value\[0\]\.age")
+
+    engine = sqlmodel.create_engine(f"sqlite:///{tmp_path}/heroes", connect_args={"check_same_thread": False})
+    sqlmodel.SQLModel.metadata.create_all(engine)
+    with sqlmodel.Session(engine) as session:
+        session.add(hero)
+        session.commit()  # it expires the columns, which a dump then lacks
+        assert service.result(HeroOut, hero, with_class=False) == {"key": str(key), "age": 0}
+    engine.dispose()
+
+
+def test_the_data_frame_of_the_manual(service):
+    import pandas as pd
+    from pydantic import PlainSerializer, PlainValidator
+
+    Frame = Annotated[
+        pd.DataFrame,
+        PlainSerializer(lambda frame: frame.to_json(orient="table", double_precision=15)),
+        PlainValidator(lambda text: pd.read_json(io.StringIO(text), orient="table")),
+    ]
+
+    frame = pd.DataFrame({"city": ["Oslo", "Lima"], "rain": [0.1, 2.5], "days": [3, 4]})
+    assert service.argument(Frame, frame).equals(frame)
+    assert service.result(dict[str, Frame], {"a": frame})["a"].equals(frame)
+
+
+def test_times_of_pandas(service):
+    import datetime as dt
+
+    import pandas as pd
+
+    assert service.result(dt.timedelta, pd.Timedelta(seconds=90)) == dt.timedelta(seconds=90)
+    pytest.raises(pc.PyroError, service.result, list[dt.datetime], [pd.NaT], False).match(r"result\[0\]: NaT")

@@ -1,0 +1,235 @@
+"""pydantic validates what is its own, and its models keep their class and their unset fields."""
+
+import datetime as dt
+import logging
+import types
+import typing
+import uuid
+from dataclasses import dataclass
+from decimal import Decimal
+from typing import Annotated, Literal
+
+import pydantic
+import pyro_cluster as pc
+import pytest
+import typed_service
+from pydantic import BaseModel, Field
+
+
+@pytest.fixture(scope="module")
+def service(shared_cluster):
+    with typed_service.serving(shared_cluster) as service:
+        yield service
+
+
+class Patch(BaseModel):
+    name: str | None = None
+    nick: str = "anon"
+    token: str = Field(default_factory=lambda: uuid.uuid4().hex[:8] + "x")
+    tags: list[str] = []
+
+    @pydantic.field_validator("name", "nick", "token")
+    @classmethod
+    def shout(cls, value):
+        if value is None:
+            raise ValueError("it may be omitted, but not null")
+        return value.upper()
+
+
+@pytest.mark.parametrize("with_class", [True, False])
+def test_unset_fields_arrive_equal_unset_and_unvalidated(service, with_class):
+    patch = Patch()
+    patch.tags.append("changed in place")
+    [got] = service.argument(list[Patch], [patch], with_class)
+    assert (dict(got), got.model_fields_set) == (dict(patch), set())
+
+
+def test_a_null_that_was_given_is_validated(service):
+    pytest.raises(TypeError, service.argument, Patch, {"name": None}, False).match(r"value\.name: .* not null")
+
+
+def test_a_result_with_a_default_that_fails_validation_arrives(service):
+    assert service.result(Patch, Patch(nick="bo", token="t")).name is None
+
+
+class Session(BaseModel):
+    started: dt.datetime = Field(default_factory=dt.datetime.now)
+    _day_one: dt.datetime = pydantic.PrivateAttr()
+
+    def model_post_init(self, context):
+        self._day_one = self.started + dt.timedelta(days=1)
+
+
+def test_a_model_derives_from_the_senders_default(service):
+    session = Session()
+    got = service.argument(Session, session)
+    assert (got._day_one, got.model_fields_set) == (session._day_one, set())
+
+
+class Search(BaseModel):
+    since: dt.datetime = Field(default_factory=dt.datetime.now)
+    page: int = 1
+    cursor: str = ""
+
+    @pydantic.model_validator(mode="after")
+    def one_of(self):
+        if len(self.model_fields_set) > 1:
+            raise ValueError("give only one")
+        return self
+
+
+def test_a_validator_sees_which_fields_are_set(service):
+    search = Search(page=2)
+    assert service.argument(Search, search) == search
+
+
+class Credit(BaseModel):
+    amount: int
+
+
+class Debit(BaseModel):
+    amount: int
+
+
+class Batch(BaseModel):
+    entries: list[Credit | Debit] = []
+    rate: float | Decimal = 1.0
+    day: dt.datetime | dt.date | None = None
+    owner: str | uuid.UUID = ""
+
+
+def test_the_sender_refuses_a_record_that_would_change_its_class(service):
+    batch = Batch(entries=[Credit(amount=1), Debit(amount=30)])
+    pytest.raises(TypeError, service.argument, Batch, batch).match(r"value\.entries\[1\]: this Debit would arrive as")
+    pytest.raises(pc.PyroError, service.result, Batch, batch).match(r"result\.entries\[1\]")
+
+
+@pytest.mark.parametrize("serializer", ["serpent", "json", "msgpack"])
+def test_a_proxy_without_a_class_does_not_change_that_of_a_record(service, serializer):
+    batch = Batch(entries=[Credit(amount=1), Debit(amount=30)])
+    try:
+        assert service.argument(Batch, batch, with_class=False, serializer=serializer) == batch
+    except TypeError as error:  # only newer versions of serpent name the class of a model
+        assert "value.entries[0]: the model came without its class" in str(error)
+
+
+def test_alternatives_that_differ_on_the_wire_stay_what_they_are(service):
+    batch = Batch(rate=Decimal("1.123456789012345678"), day=dt.date(2026, 1, 31))
+    assert repr(service.argument(Batch, batch)) == repr(batch)
+
+
+def test_a_value_that_loses_nothing_may_arrive_as_its_text(service):
+    assert service.argument(Batch, Batch(owner=uuid.UUID(int=1))).owner == str(uuid.UUID(int=1))
+
+
+@dataclass
+class Leg:
+    lots: int
+
+
+class Order(BaseModel, strict=True):
+    lots: int = 1
+    confirmed: bool = False
+    legs: tuple[Leg, ...] = ()
+    sizes: frozenset[int] = frozenset()
+    key: uuid.UUID | None = None
+    due: dt.date | None = None
+
+    @pydantic.field_validator("due", mode="before")
+    @classmethod
+    def parse(cls, value):
+        return value and dt.date.fromisoformat(value)
+
+
+@pytest.mark.parametrize("wrong", [{"lots": True}, {"confirmed": "yes"}, {"legs": [{"lots": "1"}]}, {"sizes": ["1"]}])
+def test_a_strict_model_is_strict(service, wrong):
+    data = wrong | {"key": str(uuid.UUID(int=1))}
+    pytest.raises(TypeError, service.argument, Order, data, False).match(rf"value\.{next(iter(wrong))}")
+
+
+def test_a_strict_model_takes_the_forms_of_the_wire(service):
+    order = Order(legs=(Leg(1),), sizes=frozenset([2]), key=uuid.UUID(int=1), due="2026-01-31")
+    assert service.argument(Order, order) == order
+
+
+class Account(BaseModel):
+    card: str = Field(alias="cardNumber")
+    note: str | None = "none"
+
+    @pydantic.field_serializer("card")
+    def mask(self, card):
+        return card[-4:]
+
+
+class StoredAccount(BaseModel):
+    card: str
+    note: str | None
+    password: str = "hash"
+
+    def model_dump(self, **options):
+        return super().model_dump(**options, exclude_none=True)
+
+
+class Open(BaseModel, extra="allow"):
+    card: str
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "want"),
+    [
+        (Account, types.SimpleNamespace(card="12345678", password="hash"), {"card": "5678"}),
+        (Account, {"cardNumber": "5678", "password": "hash"}, {"cardNumber": "5678"}),
+        (Account | None, StoredAccount(card="5678", note=None), {"card": "5678", "note": None}),
+        (Credit | Open, {"amount": 1, "password": "hash"}, {"amount": 1}),
+        (Open, {"card": "1", "more": 2}, {"card": "1", "more": 2}),
+        (typing.Any, Credit(amount=1), {"amount": 1}),
+    ],
+)
+def test_a_result_is_cut_down(service, hint, value, want):
+    assert service.result(hint, value, with_class=False) == want
+
+
+@pytest.mark.parametrize("value", [[Credit(amount=1)], [{"password": "hash"}], StoredAccount(card="1", note="")])
+def test_a_result_without_a_required_field_is_refused(service, value):
+    pytest.raises(pc.PyroError, service.result, list[Account], value, False).match("ran, but cannot return its result")
+
+
+class Temperature:
+    def __init__(self, kelvin):
+        self.kelvin = kelvin
+
+
+Celsius = Annotated[
+    Temperature,
+    pydantic.PlainSerializer(lambda value: value.kelvin - 273),
+    pydantic.PlainValidator(lambda data: Temperature(data + 273)),
+]
+
+
+@dataclass
+class Reading:
+    value: Celsius
+    kind: Literal["air"] = "air"
+
+
+def test_an_own_class_travels_by_its_serializer(service):
+    assert service.argument(list[Reading], [Reading(Temperature(300))])[0].value.kelvin == 300
+    assert service.result(Reading, Reading(Temperature(300)), with_class=False) == {"value": 27, "kind": "air"}
+
+
+@pytest.mark.parametrize("declare", ["dataclass", "model"])
+def test_a_record_of_another_version_is_logged_once(service, caplog, declare):
+    def define(**fields):
+        bases = (BaseModel,) if declare == "model" else ()
+        cls = type("Customer", bases, {"__annotations__": dict.fromkeys(fields, bool), **fields})
+        return cls if bases else dataclass(cls)
+
+    old, new = define(active=True), define(active=True, blocked=False)
+    with caplog.at_level(logging.WARNING, "pyro_cluster.typed"):
+        for _ in range(2):
+            service.result(list[new], [new(blocked=True)], client_hint=list[old])
+            service.argument(list[new], [old()], client_hint=list[old])
+            service.argument(list[new], [new()])
+    dropped, reset = [record.getMessage() for record in caplog.records if record.name == "pyro_cluster.typed"]
+    assert "with the field 'blocked'" in dropped
+    assert "without the field 'blocked'" in reset
