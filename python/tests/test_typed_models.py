@@ -233,3 +233,18 @@ def test_a_record_of_another_version_is_logged_once(service, caplog, declare):
     dropped, reset = [record.getMessage() for record in caplog.records if record.name == "pyro_cluster.typed"]
     assert "with the field 'blocked'" in dropped
     assert "without the field 'blocked'" in reset
+
+
+class Holder(BaseModel, arbitrary_types_allowed=True):
+    readings: list[Temperature]
+
+
+def test_the_error_names_the_field_that_cannot_be_sent(service):
+    holder = Holder(readings=[Temperature(1)])
+    pytest.raises(TypeError, service.argument, Holder, holder).match(r"value\.readings\[0\]: .*PlainSerializer")
+
+
+def test_a_type_variable_for_any_model_sends_it_whole(service):
+    hint = typing.TypeVar("hint", bound=BaseModel)
+    assert service.result(hint, Credit(amount=1), with_class=False) == {"amount": 1}
+    pytest.raises(TypeError, service.argument, hint, Credit(amount=1)).match("which model")

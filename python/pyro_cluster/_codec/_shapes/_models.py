@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator
 from typing import Any
 
 from ._containers import Items
-from ._plain import SCALARS, is_model_class, is_record_class, plain_of_pydantic
+from ._plain import SCALARS, is_model_class, is_record_class, path_of_unsendable, plain_of_pydantic
 from ._records import MISSING, Field, Record, is_dict, may_have_fields
 from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, unwrapped
 
@@ -125,6 +125,13 @@ class Model(Record):
         return instance
 
 
+class AnyModel(Shape):
+    """``BaseModel`` itself, as the bound of a type variable. A model is sent whole, for a receiver that knows more."""
+
+    def load(self, data: Any, reading: Reading) -> Any:
+        raise Mismatch("the hint BaseModel does not say which model to make")
+
+
 def _overrides_dump(cls: Any) -> bool:
     return is_model_class(cls) and cls.model_dump is not sys.modules["pydantic"].BaseModel.model_dump
 
@@ -139,11 +146,14 @@ def serialized(cls: Any, value: Any, **options: Any) -> Any:
 def serialize(dump: abc.Callable[[], object]) -> Any:
     """Run a serializer of pydantic in its mode for Python, which keeps bytes and secrets as they are."""
     try:
-        return plain_of_pydantic(dump())
+        dumped = dump()
     except (TypeError, ValueError) as error:
-        raise Mismatch(
-            f"{error}. To send a class of your own, give its hint a pydantic.PlainSerializer without when_used"
-        ) from None
+        raise Mismatch(str(error)) from None
+    try:
+        return plain_of_pydantic(dumped)
+    except (TypeError, ValueError) as error:
+        advice = "To send a class of your own, give its hint a pydantic.PlainSerializer without when_used"
+        raise Mismatch(f"{error}. {advice}", path_of_unsendable(dumped, plain_of_pydantic)) from None
 
 
 class Root(Wrapper):

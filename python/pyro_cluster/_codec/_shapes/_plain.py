@@ -63,6 +63,17 @@ def plain_of_pydantic(dumped: object) -> Any:
     return msgspec.to_builtins(dumped, builtin_types=_KEPT, enc_hook=_convert_within_pydantic)
 
 
+def path_of_unsendable(value: object, convert: Callable[[object], object]) -> str:
+    """Return the place within dicts and lists at which a conversion has failed, since msgspec does not say."""
+    items = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ()
+    for step, item in items:
+        try:
+            convert(item)
+        except (TypeError, ValueError):
+            return (f".{step}" if isinstance(step, str) else f"[{step!r}]") + path_of_unsendable(item, convert)
+    return ""
+
+
 def _convert(value: Any) -> Any:
     """Convert a value that msgspec does not know."""
     cls = type(value)

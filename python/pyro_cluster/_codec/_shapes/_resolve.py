@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import enum
 import importlib
+import sys
 import types
 import typing
 from collections import abc
@@ -17,7 +18,7 @@ from . import _fields
 from ._containers import Entries, Items, Limited, Row
 from ._generics import alias_value, annotated, is_alias
 from ._leaves import Array, Choice, Leaf, Text, is_duration
-from ._models import Model, Root
+from ._models import AnyModel, Model, Root
 from ._plain import TEXTS, is_model_class, is_subclass
 from ._records import Record
 from ._shape import Instance, Shape, Wrapper
@@ -65,7 +66,7 @@ class _Resolver:
         """Within what pydantic validates, it decides which hints are supported."""
         try:
             return self._resolve(hint, within_pydantic)
-        except TypeError:
+        except (TypeError, NameError):  # pydantic also finds the names of the function that defines a class
             if not within_pydantic or is_model_class(hint):
                 raise
         return Validated(hint, Instance(get_origin(hint) or hint), is_opaque=True)
@@ -103,7 +104,7 @@ class _Resolver:
         self._begun.append((hint, within_pydantic, shape))
         try:
             complete()
-        except TypeError:
+        except (TypeError, NameError):
             del self._begun[known:]
             raise
         return shape
@@ -141,6 +142,8 @@ class _Resolver:
         return Row([self.resolve(each, within_pydantic) for each in arguments if each != ()])
 
     def _class(self, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
+        if cls is getattr(sys.modules.get("pydantic"), "BaseModel", None):
+            return AnyModel()
         if is_model_class(cls) or "__pydantic_validator__" in vars(cls):
             return self._model(hint, cls, within_pydantic)
         if record := _fields.empty_record(cls):

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from .._notes import Notes
-from ._plain import SCALARS, plain
+from ._plain import SCALARS, path_of_unsendable, plain
 
 Step: TypeAlias = Any
 """The name of a field, an index or a key. It is None where a shape only passes its value on, as a union does."""
@@ -86,7 +86,7 @@ class Shape:
         try:
             return plain(value, writing.for_json)
         except (TypeError, ValueError) as error:
-            raise Mismatch(str(error)) from None
+            raise Mismatch(str(error), path_of_unsendable(value, plain)) from None
 
     def load(self, data: Any, reading: Reading) -> Any:
         return data
