@@ -336,6 +336,24 @@ def test_set_that_is_saved_as_a_list_may_change_its_order(mapping):
         upgraded(state, mapping, "FEE = 1" + SHUFFLED_SET)
 
 
+PRICE_BESIDE_A_LOCK = """
+import threading
+class Account:
+    def __init__(self, tags):
+        self.tags, self.guarded = set(tags), {"price": 1, "lock": threading.Lock()}
+    def __getstate__(self):
+        return {"tags": list(self.tags), "price": self.guarded["price"]}
+    def __setstate__(self, state):
+        self.tags, self.guarded = set(state["tags"]), {"price": state["price"] + FEE, "lock": threading.Lock()}
+"""
+
+
+def test_value_beside_a_lock_is_compared(mapping):
+    state = stored("FEE = 0" + PRICE_BESIDE_A_LOCK, mapping, [{"tags": {"a"}}])
+    with pytest.raises(ValueError, match="changes each time that it is loaded"):
+        upgraded(state, mapping, "FEE = 1" + PRICE_BESIDE_A_LOCK)
+
+
 def test_old_records_keep_their_value_when_a_constant_of_the_migration_changes(mapping):
     migrating = DATACLASS.format("owner") + (
         "    currency: str = ''\n"

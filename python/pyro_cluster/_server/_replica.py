@@ -165,7 +165,7 @@ class Replica:
                 return False
             if self._was_offered_state:
                 raise ValueError(  # the nodes take a TypeError for a getter without arguments
-                    "this server could not load the object's state, which another one may still have: "
+                    "this server has not loaded the object's state, which another one may still have: "
                     "start a server that has it, or restart this one to begin with its initial object"
                 )
         state = self._state.dump()

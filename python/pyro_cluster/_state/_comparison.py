@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import collections
-import contextlib
 import copyreg
 import functools
 import inspect
@@ -72,11 +71,10 @@ class Comparison:
         if own.keys() != other.keys():
             return False
         seen: dict[int, object] = {id(record): record}  # it counts only if all is equal
-        for name, value in own.items():
-            comparison = Comparison([value], collections.ChainMap(seen, self._seen), self._is_apart, self._contents)
-            with contextlib.suppress(TypeError):  # it cannot be saved, as with a lock
-                if comparison.difference([other[name]]):
-                    return False
+        contents = functools.partial(_contents_if_savable, self._contents)
+        comparison = Comparison(own, collections.ChainMap(seen, self._seen), self._is_apart, contents)
+        if comparison.difference(other):
+            return False
         self._seen.update(seen)
         return True
 
@@ -141,6 +139,14 @@ def _contents(value: Any) -> list[Any]:
     if is_record_class(cls) and examine(cls).may_drop_attributes:
         contents.append({name: each for name, each in held_values(value).items() if not _is_cached(cls, name)})
     return contents
+
+
+def _contents_if_savable(contents: _Contents, value: Any) -> list[Any]:
+    """Return nothing for what cannot be saved, such as a lock, so that the values beside it are still compared."""
+    try:
+        return contents(value)
+    except TypeError:
+        return []
 
 
 def _is_cached(cls: type, name: str) -> bool:
