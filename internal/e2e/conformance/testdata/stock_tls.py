@@ -2,7 +2,7 @@
 
 import os
 
-from Pyro5 import config
+from Pyro5 import config, socketutil
 
 
 def configure():
@@ -12,3 +12,7 @@ def configure():
     config.SSL_CACERTS = os.environ["PCLUSTER_TLS_CA"]
     config.SSL_CLIENTCERT = config.SSL_SERVERCERT = os.environ["PCLUSTER_TLS_CERT"]
     config.SSL_CLIENTKEY = config.SSL_SERVERKEY = os.environ["PCLUSTER_TLS_KEY"]
+    # Pyro5 shares its context before it has loaded the certificate, so concurrent first calls would present none.
+    socketutil.get_ssl_context(
+        clientcert=config.SSL_CLIENTCERT, clientkey=config.SSL_CLIENTKEY, cacerts=config.SSL_CACERTS
+    )
