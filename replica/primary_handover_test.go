@@ -28,7 +28,7 @@ func TestPrimaryFinishesItsCallsAtEachLossOfRole(t *testing.T) {
 				if stops {
 					retiring.Go(func() { p.a.retire(t.Context(), calls.Wait) })
 				}
-				p.chosen = "b"
+				p.chosen.Store("b")
 				began := time.Now()
 				if got, calls := p.b.accounts(t); got["slow"] != 8000 || calls != 2 {
 					t.Errorf("got %v after %d calls", got, calls)
@@ -72,7 +72,7 @@ func TestBacklogOutlastsHandover(t *testing.T) {
 			calls.Go(func() { p.a.post(t.Context(), "deposit", "slow", 1000) })
 		}
 		time.Sleep(time.Second)
-		p.chosen = "b"
+		p.chosen.Store("b")
 		if _, calls := p.b.accounts(t); calls == 40 {
 			t.Error("the successor has waited beyond the timeout")
 		}
@@ -93,7 +93,7 @@ func TestSlowBacklogYieldsToSuccessor(t *testing.T) {
 				go p.a.post(t.Context(), "deposit", "slow", millis)
 			}
 			time.Sleep(time.Second)
-			p.chosen = "b"
+			p.chosen.Store("b")
 			p.b.deposit(t, "joe", 1)
 			for range 50 {
 				time.Sleep(time.Second)
@@ -112,7 +112,7 @@ func TestHandoverWaitsForSlowSave(t *testing.T) {
 		p := newPair(t, time.Hour)
 		p.a.deposit(t, "joe", 10)
 		p.a.bank.onSnapshot = func() { time.Sleep(2 * leaveTimeout) }
-		p.chosen = "b"
+		p.chosen.Store("b")
 		p.b.wantBalance(t, 10)
 	})
 }
@@ -133,7 +133,7 @@ func TestHolderThatHangsOrHasDiedIsReplaced(t *testing.T) {
 			if err := p.b.post(t.Context(), "deposit", "joe", 1); !errors.Is(err, errStandby) {
 				t.Errorf("a replica that is not chosen: got %v, want that it fences nobody", err)
 			}
-			p.chosen = "b"
+			p.chosen.Store("b")
 			eventually := within(t, 20*time.Second)
 			for {
 				got, err := p.b.call(within(t, 200*time.Millisecond), "balance", "joe")
@@ -192,7 +192,7 @@ func TestStandbyThatCannotTakeOverStops(t *testing.T) {
 		p := newPair(t, 0)
 		p.b.engine.(*primary).state.object = &incompatible{}
 		p.a.deposit(t, "joe", 10)
-		p.chosen = "b"
+		p.chosen.Store("b")
 		if _, err := p.b.call(t.Context(), "balance", "joe"); err != errStopping {
 			t.Errorf("got %v, want that the caller fails over", err)
 		}

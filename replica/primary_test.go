@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,11 +18,12 @@ import (
 type pair struct {
 	*world
 	a, b   *site
-	chosen string // whom the name server has chosen
+	chosen atomic.Value // whom the name server has chosen
 }
 
 func newPair(t *testing.T, saveEvery time.Duration) *pair {
-	p := &pair{world: newWorld(t), chosen: "a"}
+	p := &pair{world: newWorld(t)}
+	p.chosen.Store("a")
 	p.a, p.b = p.start("a", saveEvery), p.start("b", saveEvery)
 	return p
 }
@@ -30,7 +32,7 @@ func (p *pair) start(name string, saveEvery time.Duration) *site {
 	return p.serve(&bank{}, func(s *state) engine {
 		e := newPrimary(s, p.config(p.log))
 		e.saveEvery = saveEvery
-		e.isChosen = func(context.Context) (bool, error) { return p.chosen == name, nil }
+		e.isChosen = func(context.Context) (bool, error) { return p.chosen.Load() == name, nil }
 		return e
 	})
 }
@@ -56,7 +58,7 @@ func TestStandby(t *testing.T) {
 		if p.b.bank.Calls != 0 {
 			t.Errorf("the one that stands by ran %d calls", p.b.bank.Calls)
 		}
-		p.chosen = "b" // it does not matter whether a is dead
+		p.chosen.Store("b") // it does not matter whether a is dead
 		if got, err := p.b.numbered(t.Context(), n, "deposit", "irmen", 10); got != int64(10) || err != nil {
 			t.Errorf("the call sent again: got %v, %v, want the first result, 10", got, err)
 		}
@@ -64,7 +66,7 @@ func TestStandby(t *testing.T) {
 			t.Errorf("the next call: got %v, %v, want 11", got, err)
 		}
 		mustRefuse(p.a)
-		p.chosen = "a"
+		p.chosen.Store("a")
 		if got, calls := p.a.accounts(t); got["irmen"] != 11 || calls != 2 {
 			t.Errorf("got %v after %d calls, want 11 after 2", got, calls)
 		}
@@ -80,14 +82,14 @@ func TestReplacedReplicaIsFenced(t *testing.T) {
 		log := &pausedLog{eventLog: p.log}
 		p.a = p.serve(&bank{}, func(s *state) engine {
 			e := newPrimary(s, p.config(log))
-			e.isChosen = func(context.Context) (bool, error) { return p.chosen == "a", nil }
+			e.isChosen = func(context.Context) (bool, error) { return p.chosen.Load() == "a", nil }
 			return e
 		})
 		if _, err := p.a.call(t.Context(), "deposit", "irmen", 10); err != nil {
 			t.Fatal(err)
 		}
 		resume := log.pause()
-		p.chosen = "b"
+		p.chosen.Store("b")
 		p.b.engine.(*primary).patienceWith = func(context.Context, string) time.Duration { return 0 } // a is listed as dead
 		if _, err := p.b.call(t.Context(), "deposit", "irmen", 1); err != nil {
 			t.Fatal(err)
@@ -99,7 +101,7 @@ func TestReplacedReplicaIsFenced(t *testing.T) {
 			t.Fatalf("the replica that was replaced has %v: it heard of that, and the test says nothing", p.a.bank.Accounts)
 		}
 		resume()
-		p.chosen = "a"
+		p.chosen.Store("a")
 		if got, _ := p.a.accounts(t); got["irmen"] != 11 {
 			t.Errorf("got %v, want 11", got)
 		}
@@ -116,7 +118,7 @@ func TestReplacedReplicaHearsOfIt(t *testing.T) {
 		}
 		p.a.bank.onSnapshot = func() {
 			p.a.bank.onSnapshot = nil
-			p.chosen = "b"
+			p.chosen.Store("b")
 			if _, err := p.b.call(t.Context(), "deposit", "irmen", 1); err != nil {
 				t.Error(err)
 			}
@@ -128,7 +130,7 @@ func TestReplacedReplicaHearsOfIt(t *testing.T) {
 		if got, _ := p.b.accounts(t); got["irmen"] != 11 {
 			t.Errorf("got %v, want 11", got)
 		}
-		p.chosen = "c"
+		p.chosen.Store("c")
 		if got, _ := p.start("c", 0).accounts(t); got["irmen"] != 11 {
 			t.Errorf("a new replica: got %v, want 11", got)
 		}
@@ -197,7 +199,7 @@ func TestSaveEvery(t *testing.T) {
 			t.Fatal(err)
 		}
 		p.a.stop()
-		p.chosen = "b"
+		p.chosen.Store("b")
 		if got, _ := p.b.accounts(t); got["irmen"] != 101 {
 			t.Errorf("after an orderly end: got %v, want 101", got)
 		}
@@ -222,7 +224,7 @@ func TestLargeStates(t *testing.T) {
 		if n := p.log.count(nil); n > 20 {
 			t.Errorf("the log has %d events, want 20 at most", n)
 		}
-		p.chosen = "c"
+		p.chosen.Store("c")
 		c := p.start("c", 0)
 		if got, calls := c.accounts(t); len(got) != 5 || calls != 20 {
 			t.Errorf("got %d accounts after %d calls, want 5 after 20", len(got), calls)
@@ -259,7 +261,7 @@ func TestSaveEveryLosesOnlyUnsavableCall(t *testing.T) {
 			p.a.deposit(t, account, 10)
 		}
 		time.Sleep(2 * time.Second)
-		p.chosen = "b"
+		p.chosen.Store("b")
 		p.b.wantBalance(t, 20)
 	})
 }
