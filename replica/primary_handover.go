@@ -61,7 +61,7 @@ func (p *primary) retire(ctx context.Context, finish func()) error {
 
 // handOver gives up the role, if this replica has it.  finish waits for the accepted calls.
 func (p *primary) handOver(ctx context.Context, finish func()) error {
-	stopHeartbeats := sync.OnceFunc(p.sendHeartbeats(ctx))
+	stopHeartbeats := p.sendHeartbeats(ctx)
 	defer stopHeartbeats()
 	began := time.Now()
 	finish()
@@ -111,6 +111,7 @@ func (p *primary) release(ctx context.Context) error {
 }
 
 // sendHeartbeats makes a successor wait until stop is called, or this replica has lost the role.
+// Several goroutines may call stop, and more than once.
 func (p *primary) sendHeartbeats(ctx context.Context) (stop func()) {
 	if p.heldEpoch() == 0 {
 		return func() {}
