@@ -286,6 +286,10 @@ bench-rpc:
 	go build -o bin/bench ./loadtest/bench
 	bin/bench $(BENCHRPC)
 
+.PHONY: bench-models
+bench-models: build venv ## the CPU time of pydantic models in typed calls, against pydantic's own JSON
+	PCLUSTER_PROGRAM=$$PWD/bin/pyro-cluster .venv/bin/python python/bench/models.py
+
 .PHONY: bench-peers
 bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, grpcio, Ice, etcd, NATS and Restate, which it installs (PEERS=-h)
 	scripts/bench-peers.sh $(PEERS)

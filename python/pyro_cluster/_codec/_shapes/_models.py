@@ -60,6 +60,10 @@ class Model(Record):
         self.has_own_form = bool(cls.__pydantic_decorators__.model_serializers)
         self.origin = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
 
+    @functools.cached_property
+    def may_have_unset_fields_below(self) -> bool:
+        return any(child.may_have_unset_fields for child in self.children)
+
     def dump(self, value: Any, writing: Writing) -> Any:
         if type(value) is not self.cls and is_dict(value):
             return Shape.dump(self, value, writing) if self.has_own_form else self._dump_dict(value, writing)
@@ -187,11 +191,13 @@ def unset_fields(shape: Shape, value: Any) -> Any:
     """Return the unset fields of the models in a value: ``[names, {step: the same}]``, or None."""
     if not shape.may_have_unset_fields:
         return None
-    if isinstance(shape, Items) and _have_all_fields_set(unwrapped(shape.item), value):
+    if isinstance(shape, Items) and _have_all_fields_set(shape.item, value):
         return None
     names: list[str] = []
-    if shape.is_model and is_model_class(type(value)):
+    if isinstance(shape, Model) and hasattr(value, "__pydantic_fields_set__"):
         names = sorted(type(value).__pydantic_fields__.keys() - value.__pydantic_fields_set__)
+        if not shape.may_have_unset_fields_below:
+            return [names, {}] if names else None
     below = {}
     for step, part, item in shape.parts(value):
         found = unset_fields(part, item)
@@ -202,14 +208,18 @@ def unset_fields(shape: Shape, value: Any) -> Any:
     return [names, below] if names or below else None
 
 
-def _have_all_fields_set(item: Shape, values: Any) -> bool:
+def _have_all_fields_set(shape: Shape, values: Any) -> bool:
     """Report at the speed of C that a long list has nothing to say."""
-    if not isinstance(item, Model) or type(values) is not list or not is_model_class(item.cls):
+    model = unwrapped(shape)
+    if not isinstance(model, Model) or not is_model_class(model.cls) or model.keeps_extra_fields:
         return False
-    if item.keeps_extra_fields or any(child.may_have_unset_fields for child in item.children):
+    if type(values) is not list or not {model.cls}.issuperset(map(type, values)):
         return False
     sizes = map(len, map(operator.attrgetter("__pydantic_fields_set__"), values))
-    return {item.cls}.issuperset(map(type, values)) and {len(item.fields)}.issuperset(sizes)
+    if not {len(model.fields)}.issuperset(sizes):
+        return False
+    nested = [field for field in model.fields if field.shape.may_have_unset_fields]
+    return all(_have_all_fields_set(each.shape, list(map(operator.attrgetter(each.name), values))) for each in nested)
 
 
 def note_unset(shape: Shape, data: Any, unset: Any, add: abc.Callable[[object, list[str]], None]) -> None:

@@ -115,6 +115,9 @@ class Preparation:
             unwanted.add("__class__")
         given = {key: item for key, item in data.items() if key not in unwanted} if unwanted else data
 
+        if not (model.nested_fields or model.is_strict or self._is_thorough):
+            return given
+
         before = self._converts, self._is_in_strict_model
         self._is_in_strict_model = model.is_strict and self._converts_strict_models
         self._converts = self._is_thorough or self._is_in_strict_model
