@@ -2,10 +2,12 @@
 
 import builtins
 import dataclasses
+import io
 import pathlib
 import pickle
 import sys
 import traceback
+import urllib.error
 import uuid
 from decimal import Decimal
 
@@ -19,10 +21,18 @@ class Request:
     def __init__(self):
         self.headers = {"Authorization": "the server's key"}
 
+    def __repr__(self):
+        return f"Request({self.headers})"
+
 
 @dataclasses.dataclass
 class Line:
     sku: str
+
+
+class Refusal(ConnectionError):
+    def __str__(self):
+        return self.args[0]
 
 
 class Overdrawn(Exception):
@@ -77,10 +87,13 @@ class Failing:
     def open(self):
         pathlib.Path("no such file").read_text()
 
-    def request(self):
+    def fetch(self):
+        raise urllib.error.HTTPError("http://localhost/", 404, "Not Found", None, io.BytesIO())
+
+    def request(self, built_in=False):
         cause = ValueError("nested")
         cause.request = Request()
-        error = ConnectionError("refused", Request())
+        error = ConnectionError("refused") if built_in else Refusal("refused", Request())
         error.request, error.history, error.reason = Request(), [{"first": Request()}], cause
         error.status, error.line = 502, Line("tea")
         raise error
@@ -124,6 +137,7 @@ def test_an_attribute_that_cannot_be_sent_is_left_out(cluster, server, serialize
     [
         ("overdraw", Overdrawn, "1.50 are missing"),
         ("refuse", Invalid, "is taken"),
+        ("fetch", urllib.error.HTTPError, "HTTP Error 404: Not Found"),
         ("open", FileNotFoundError, "[Errno 2] No such file or directory: 'no such file'"),
     ],
 )
@@ -148,7 +162,7 @@ def test_a_batch_leaves_out_such_an_attribute_too(shared_cluster):
         batch = Pyro5.api.BatchProxy(proxy)
         batch.holding()
         assert pytest.raises(ValueError, next, batch()).value.args == ("no",)
-        batch.request()
+        batch.request(True)
         assert "the server's key" not in repr(vars(pytest.raises(ConnectionError, next, batch()).value))
 
 

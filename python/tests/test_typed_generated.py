@@ -7,8 +7,10 @@ import collections
 import dataclasses
 import datetime as dt
 import enum
+import functools
 import itertools
 import os
+import random
 import types
 import uuid
 
@@ -84,19 +86,79 @@ class Comparison:
         return sent == got
 
 
-def widened(value):
+def widened(value, choose):
     """Replace each record by an object of another class that has a secret too, as a row of a database would."""
     if type(value) in (list, tuple):
-        return type(value)(map(widened, value))
+        return type(value)(widened(item, choose) for item in value)
     if type(value) is dict:
-        return {key: widened(item) for key, item in value.items()}
+        return {key: widened(item, choose) for key, item in value.items()}
     fields = None if isinstance(value, tuple) else fields_of(value)
     if not fields:
         return value
-    fields = {name: widened(item) for name, item in fields.items()} | {"password": SECRET}
-    if len(repr(value)) % 2:
-        return types.SimpleNamespace(**fields)
+    fields = {name: widened(item, choose) for name, item in fields.items()} | {"password": SECRET}
+    return choose([as_object, as_dataclass, as_table])(fields, type(value))
+
+
+def as_object(fields, hinted):
+    """It has a field under its alias, and something else under its name."""
+    aliases = {name: field.alias for name, field in getattr(hinted, "model_fields", {}).items() if field.alias}
+    decoys = dict.fromkeys(aliases, SECRET)
+    return types.SimpleNamespace(**{aliases.get(name, name): item for name, item in fields.items()}, **decoys)
+
+
+def as_dataclass(fields, hinted):
     return dataclasses.make_dataclass("Row", fields)(**fields)
+
+
+class Table(pydantic.BaseModel):
+    password: str
+
+
+def as_table(fields, hinted):
+    """It holds values that are not its fields, as SQLModel does with the relationships that it has loaded."""
+    row = Table(password=SECRET)
+    vars(row).update(fields)
+    return row
+
+
+def supplying(method):
+    def run(self, args):
+        return method(self, "tenant", *args)
+
+    @functools.wraps(method)
+    def wrapper(self, *args):
+        return run(self, args)
+
+    return wrapper
+
+
+class Checking:
+    """A decorator that is a proxy of its function, as those of wrapt are. It notes that it has run."""
+
+    def __init__(self, function, slot):
+        vars(self).update(__wrapped__=function, slot=slot)
+
+    __class__ = property(lambda self: self.__wrapped__.__class__)
+
+    def __getattr__(self, name):
+        return getattr(self.__wrapped__, name)
+
+    def __get__(self, instance, owner):
+        return Checking(self.__wrapped__.__get__(instance, owner), self.slot)
+
+    def __call__(self, *args):
+        self.__wrapped__(*args)
+        self.slot[:] = [("checked", *self.slot)]
+
+
+def decorated_methods(hint, slot):
+    def supplied(self, tenant: str, value: hint, note: str = "") -> None:
+        slot.append(value)
+
+    def checked(self, value: hint, note: str = "") -> None:
+        slot.append(value)
+
+    return {"supplied": supplying(supplied), "checked": Checking(checked, slot)}
 
 
 def generate():
@@ -130,6 +192,7 @@ class World:
                     self.refused_hints.append(f"{kind.text}: {error}")
                 continue
             methods |= {f"take{number}": one.take, f"give{number}": one.give}
+            methods |= {f"{name}{number}": each for name, each in decorated_methods(kind.hint, self.slot).items()}
             self.cases += [(number, kind, value) for value in values]
         self.cls = pc.typed(type("Generated", (), methods))
         self.name = f"generated-{uuid.uuid4()}"
@@ -187,6 +250,23 @@ def arguments(world, serializer):
     world.check(send, "value", with_unset=True)
 
 
+def arguments_under_decorators(world):
+    proxy = world.cluster.proxy(world.name, world.cls)
+
+    def send_past_a_supplied_one(number, kind, value):
+        getattr(proxy, f"supplied{number}")(value)
+        return world.slot.pop()
+
+    def send_past_a_check(number, kind, value):
+        getattr(proxy, f"checked{number}")(value)
+        mark, got = world.slot.pop()
+        assert mark == "checked"
+        return got
+
+    world.check(send_past_a_supplied_one, "", with_unset=True)
+    world.check(send_past_a_check, "value", with_unset=True)
+
+
 def results(world, serializer):
     proxy = world.cluster.proxy(world.name, world.cls, serializer=serializer)
 
@@ -220,11 +300,11 @@ def plain_results_sent_back(world):
 
 
 def results_of_other_classes(world):
-    proxy, faults = world.cluster.proxy(world.name), []
+    proxy, faults, choose = world.cluster.proxy(world.name), [], random.Random(SEED).choice
     for number, kind, value in world.cases:
         if kind.has_union:
             continue
-        world.slot[:] = [widened(value), value]
+        world.slot[:] = [widened(value, choose), value]
         want = getattr(proxy, f"give{number}")()
         try:
             got = getattr(proxy, f"give{number}")()
@@ -247,7 +327,7 @@ def events(world):
 def test_generated_values(world):
     """This is one test, so that the workers of pytest do not each generate the hints."""
     checks = [(hints_are_accepted,), (arguments_without_a_class,), (plain_results_sent_back,)]
-    checks += [(results_of_other_classes,), (events,)]
+    checks += [(arguments_under_decorators,), (results_of_other_classes,), (events,)]
     for serializer in "serpent", "json", "msgpack", "marshal":
         checks += [(arguments, serializer), (results, serializer)]
 
@@ -255,7 +335,7 @@ def test_generated_values(world):
     for check, *options in checks:
         try:
             check(world, *options)
-        except AssertionError as error:
+        except (AssertionError, TypeError, ValueError) as error:
             failures.append(f"{check.__name__}{options or ''}: {error}")
     if failures:
         pytest.fail("\n\n".join(failures), pytrace=False)

@@ -47,17 +47,24 @@ def test_a_table_of_sqlmodel(service, tmp_path):
 
 def test_the_data_frame_of_the_manual(service):
     import pandas as pd
-    from pydantic import PlainSerializer, PlainValidator
+    from pydantic import BaseModel, PlainSerializer, PlainValidator
+
+    def to_frame(value):
+        return value if isinstance(value, pd.DataFrame) else pd.read_json(io.StringIO(value), orient="table")
 
     Frame = Annotated[
         pd.DataFrame,
+        PlainValidator(to_frame),
         PlainSerializer(lambda frame: frame.to_json(orient="table", double_precision=15)),
-        PlainValidator(lambda text: pd.read_json(io.StringIO(text), orient="table")),
     ]
+
+    class Report(BaseModel):
+        cities: Frame
 
     frame = pd.DataFrame({"city": ["Oslo", "Lima"], "rain": [0.1, 2.5], "days": [3, 4]})
     assert service.argument(Frame, frame).equals(frame)
     assert service.result(dict[str, Frame], {"a": frame})["a"].equals(frame)
+    assert service.argument(Report, Report(cities=frame)).cities.equals(frame)
 
 
 def test_times_of_pandas(service):

@@ -9,11 +9,14 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Annotated, Literal
 
+import msgspec
 import pydantic
 import pyro_cluster as pc
 import pytest
 import typed_service
 from pydantic import BaseModel, Field
+
+T = typing.TypeVar("T")
 
 
 @pytest.fixture(scope="module")
@@ -133,6 +136,7 @@ class Order(BaseModel, strict=True):
     legs: tuple[Leg, ...] = ()
     sizes: frozenset[int] = frozenset()
     key: uuid.UUID | None = None
+    sent: dt.date | None = None
     due: dt.date | None = None
 
     @pydantic.field_validator("due", mode="before")
@@ -141,7 +145,9 @@ class Order(BaseModel, strict=True):
         return value and dt.date.fromisoformat(value)
 
 
-@pytest.mark.parametrize("wrong", [{"lots": True}, {"confirmed": "yes"}, {"legs": [{"lots": "1"}]}, {"sizes": ["1"]}])
+@pytest.mark.parametrize(
+    "wrong", [{"lots": True}, {"confirmed": "yes"}, {"legs": [{"lots": "1"}]}, {"sizes": ["1"]}, {"sent": 0}]
+)
 def test_a_strict_model_is_strict(service, wrong):
     data = wrong | {"key": str(uuid.UUID(int=1))}
     pytest.raises(TypeError, service.argument, Order, data, False).match(rf"value\.{next(iter(wrong))}")
@@ -174,11 +180,26 @@ class Open(BaseModel, extra="allow"):
     card: str
 
 
+class Member(BaseModel):
+    team: str = Field(validation_alias=pydantic.AliasPath("team", "card"))
+    friends: list[Annotated[str, pydantic.BeforeValidator(lambda friend: getattr(friend, "card", friend))]]
+
+
+class Page(BaseModel, typing.Generic[T]):
+    rows: list[T]
+
+
+STORED = StoredAccount(card="5678", note=None)
+
+
 @pytest.mark.parametrize(
     ("hint", "value", "want"),
     [
-        (Account, types.SimpleNamespace(card="12345678", password="hash"), {"card": "5678"}),
-        (Account, {"cardNumber": "5678", "password": "hash"}, {"cardNumber": "5678"}),
+        (Account, types.SimpleNamespace(card="12345678", password="hash"), {"card": "5678", "note": "none"}),
+        (Account, {"cardNumber": "12345678", "password": "hash"}, {"card": "5678", "note": "none"}),
+        (Account, Open(card="12345678"), {"card": "5678", "note": "none"}),
+        (Member, types.SimpleNamespace(team=STORED, friends=[STORED]), {"team": "5678", "friends": ["5678"]}),
+        (Page[Open | None], Page(rows=[types.SimpleNamespace(card="1")]), {"rows": [{"card": "1"}]}),
         (Account | None, StoredAccount(card="5678", note=None), {"card": "5678", "note": None}),
         (Credit | Open, {"amount": 1, "password": "hash"}, {"amount": 1}),
         (Open, {"card": "1", "more": 2}, {"card": "1", "more": 2}),
@@ -201,8 +222,8 @@ class Temperature:
 
 Celsius = Annotated[
     Temperature,
-    pydantic.PlainSerializer(lambda value: value.kelvin - 273),
     pydantic.PlainValidator(lambda data: Temperature(data + 273)),
+    pydantic.PlainSerializer(lambda value: value.kelvin - 273),
 ]
 
 
@@ -248,3 +269,47 @@ def test_a_type_variable_for_any_model_sends_it_whole(service):
     hint = typing.TypeVar("hint", bound=BaseModel)
     assert service.result(hint, Credit(amount=1), with_class=False) == {"amount": 1}
     pytest.raises(TypeError, service.argument, hint, Credit(amount=1)).match("which model")
+
+
+@pytest.mark.parametrize("hint", [None, str, list[str], int | str])
+def test_a_record_is_not_sent_for_a_hint_without_fields(service, hint):
+    pytest.raises(pc.PyroError, service.result, hint, [STORED], False).match("does not have the form of its hint")
+
+
+class Line(BaseModel):
+    number: int
+    key: pydantic.UUID4 = Field(default_factory=uuid.uuid4)
+    note: str = ""
+
+
+def test_unset_fields_follow_their_model_when_a_validator_sorts(service):
+    hint = Annotated[list[Line], pydantic.AfterValidator(lambda lines: sorted(lines, key=lambda line: line.number))]
+    lines = [Line(number=2, note="last"), Line(number=1)]
+    got = service.argument(hint, lines)
+    assert [(each, each.model_fields_set) for each in got] == [(each, each.model_fields_set) for each in lines[::-1]]
+
+
+@dataclass
+class Photo:
+    raw: pydantic.Base64Bytes
+
+
+def test_a_field_of_a_dataclass_keeps_the_form_of_its_type(service):
+    assert service.result(Photo, Photo(b"\xff"), with_class=False) == {"raw": b"\xff"}
+    assert service.argument(Photo, Photo(b"\xff")) == Photo(b"\xff")
+
+
+class Index(BaseModel):
+    sizes: dict[bytes, int]
+
+
+def test_json_refuses_bytes_as_keys_within_a_model(service):
+    pytest.raises(TypeError, service.argument, Index, Index(sizes={b"a": 1}), serializer="json").match("bytes as a key")
+
+
+class Renamed(msgspec.Struct, rename="camel"):
+    first_name: str = ""
+
+
+def test_a_proxy_without_a_class_sends_a_renamed_struct(service):
+    assert service.argument(Renamed, Renamed("ann"), with_class=False) == Renamed("ann")

@@ -31,6 +31,22 @@ def supplying(*first, **named):
     return decorate
 
 
+def checking_token(method):
+    @functools.wraps(method)
+    def wrapper(self, token, *args):
+        return method(self, *args)
+
+    return wrapper
+
+
+def capped(method):
+    @functools.wraps(method)
+    def wrapper(self, amount):
+        return method(self, "joe", min(amount, 100))
+
+    return wrapper
+
+
 calls = collections.Counter()
 
 
@@ -81,6 +97,14 @@ class Bank(Pages[Decimal]):
     async def twice(self, session, user, account: str, amount: Decimal = Decimal(1), note: str = "") -> str:
         return repr([account, amount])
 
+    @checking_token
+    def guarded(self, account: str, amount: Decimal = Decimal(1)) -> str:
+        return repr([account, amount])
+
+    @capped
+    def withdraw(self, user: str, amount: Decimal) -> str:
+        return repr(amount)
+
     @counted
     def passed_on(self, amount: Decimal, note: str = "") -> str:
         return repr(amount)
@@ -116,6 +140,20 @@ def test_a_decorator_sees_converted_arguments_and_its_own_function(proxy):
     calls.clear()
     assert proxy.passed_on(Decimal(1)) == proxy.passed_on(Decimal(1), "") == "Decimal('1')"
     assert calls == {(Bank.passed_on.__wrapped__, "passed_on", Decimal): 2}
+
+
+def test_a_wrong_argument_does_not_reach_the_decorator(proxy):
+    calls.clear()
+    pytest.raises(TypeError, proxy.passed_on, "much").match("argument amount")
+    assert not calls
+
+
+def test_a_decorator_keeps_an_argument_for_itself(proxy):
+    assert proxy.guarded("token", "007") == "['007', Decimal('1')]"
+
+
+def test_a_wrapper_that_names_its_parameters_gets_their_hints(proxy):
+    assert proxy.withdraw(Decimal(5)) == "Decimal('5')"
 
 
 def test_a_generic_model_in_a_generic_base_gets_its_argument(proxy):

@@ -15,8 +15,9 @@ from ._packed import Packed, expand
 from ._shapes import _http, _models, _plain, _unions
 from ._shapes._leaves import Leaf, is_duration
 from ._shapes._one_pass import OnePass
+from ._shapes._records import Record
 from ._shapes._resolve import shape_of
-from ._shapes._shape import Mismatch, Reading, Writing
+from ._shapes._shape import Mismatch, Reading, Shape, Writing
 from ._values import JSON, SERPENT
 
 SCALARS = _plain.SCALARS
@@ -126,6 +127,10 @@ class Hint:
         if self._shape.has_models:
             _models.note_unset(self._shape, data, unset, notes.add_unset)
 
+    def describes(self, value: object) -> bool:
+        """Report whether the hint says something about a value, and would not cut it down."""
+        return type(self._shape) is not Shape and self._shape.holds(value) and not _is_cut(self._shape, value)
+
     def is_foreign(self, value: object) -> bool:
         """Report whether the value is a record, and of none of the hint's classes."""
         is_for_records = any(shape.is_record and shape.wire == (dict,) for shape in self._shape.reachable)
@@ -133,6 +138,12 @@ class Hint:
 
     def _explain(self, error: Mismatch) -> TypeError:
         return TypeError(f"{self._name}{error.path}: {error.reason}")
+
+
+def _is_cut(shape: Shape, value: object) -> bool:
+    if isinstance(shape, Record) and type(value) not in (shape.cls, shape.origin, dict):
+        return True
+    return any(_is_cut(part, item) for _, part, item in shape.parts(value) if part.has_records)
 
 
 _cached = functools.lru_cache(maxsize=256)(Hint)

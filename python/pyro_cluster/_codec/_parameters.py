@@ -22,12 +22,22 @@ _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 
 
+class Pairing(typing.NamedTuple):
+    oddities: int
+    """How many hinted parameters get no argument although they need one, or one although they cannot be sent."""
+    hints: list[Hint]
+    """Those of the arguments."""
+
+
 class Unsendable(Hint):
     """The unsupported hint of a parameter that a decorator may supply. It refuses an argument of the caller's."""
 
     def __init__(self, error: TypeError) -> None:
         super().__init__(Any, "argument")
         self._message = str(error)
+
+    def describes(self, value: object) -> bool:
+        return False
 
     def load(self, *args: Any, **options: Any) -> Any:
         raise TypeError(self._message)
@@ -69,28 +79,39 @@ class Parameters:
         found += [self._more_positional] * (count - len(found))
         return found + [self._named.get(name, self._more_named) for name in names] if names else found
 
-    def likely_supplied(self, count: int, names: abc.Collection[str]) -> list[int]:
-        """Return how many leading parameters a decorator may have supplied in a call, the likeliest number first."""
+    def pairings(self, count: int, names: abc.Collection[str]) -> list[Pairing]:
+        """Return the ways in which a call's arguments may reach the parameters, the likeliest first."""
         if not self.is_decorated or not count:
-            return [0]
+            return [Pairing(0, self.hints(count, names))]
         open_positions = len(self._positional) - (0 if self._takes_more_positional else count)
-        numbers = range(max(open_positions, 0) + 1)
-        possible = [each for each in numbers if not any(name in names for name in self._positional[: each + count])]
-
-        def oddities(supplied: int) -> int:
-            """Count the parameters that get no argument although they could, and those that cannot but do."""
+        found = []
+        for supplied in range(max(open_positions, 0) + 1):
+            if supplied and any(name in names for name in self._positional[: supplied + count]):
+                break
             given = {*self._positional[supplied : supplied + count], *names}
-            found = 0
-            for each in self._parameters:
-                is_sendable = not isinstance(self.by_name[each.name], Unsendable)
-                is_required = each.default is Parameter.empty and each.kind in (*_POSITIONAL, *_NAMED)
-                if each.name in given:
-                    found += not is_sendable
-                else:
-                    found += is_required and is_sendable and each.name in self._hinted
-            return found
+            found.append(Pairing(self._oddities(given), self.hints(count, names, supplied)))
+        return sorted(found, key=lambda pairing: pairing.oddities)
 
-        return sorted(possible, key=oddities) or [0]
+    def _oddities(self, given: set[str]) -> int:
+        found = 0
+        for each in self._parameters:
+            is_sendable = not isinstance(self.by_name[each.name], Unsendable)
+            is_required = each.default is Parameter.empty and each.kind in (*_POSITIONAL, *_NAMED)
+            if each.name in given:
+                found += not is_sendable
+            else:
+                found += is_required and is_sendable and each.name in self._hinted
+        return found
+
+    def hints_of_values(self, args: Sequence[Any], names: abc.Collection[str]) -> list[Hint]:
+        """Return the hints for a sender, which cannot watch the decorator, but has the classes of its values."""
+        if not self.is_decorated:
+            return self.hints(len(args), names)
+
+        def matches(pairing: Pairing) -> int:
+            return sum(hint.describes(value) for hint, value in zip(pairing.hints, args, strict=False))
+
+        return max(self.pairings(len(args), names), key=matches).hints
 
 
 def is_decorated(method: Any) -> bool:
@@ -98,37 +119,63 @@ def is_decorated(method: Any) -> bool:
     return hasattr(method, "__wrapped__") and not hasattr(method, "__signature__")
 
 
+def parameters_of_wrapper(method: Any, parameters: Sequence[Parameter]) -> list[Parameter]:
+    """Return the parameters that callers see, if the wrapper lists them under the names that the method has."""
+    if type(method) is not types.FunctionType:
+        return []
+    own = list(inspect.signature(method, follow_wrapped=False).parameters.values())[1:]
+    takes_any = any(each.kind in (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD) for each in own)
+    are_the_methods = {each.name for each in own} < {each.name for each in parameters}
+    return own if are_the_methods and not takes_any else []
+
+
 def watching(method: Any, convert: Callable[[str, Any], Any]) -> Any:
     """Return a copy of a decorated method whose innermost function passes each argument through ``convert``.
 
     The result is None if a decorator keeps its function elsewhere than in a closure, as a class does.
     """
-    if isinstance(method, types.MethodType):
+    # The classes must be exact. A proxy, such as wrapt's, passes for its function, and a copy of that would skip it.
+    if type(method) is types.MethodType:
         function = watching(method.__func__, convert)
         return function and types.MethodType(function, method.__self__)
-    if not isinstance(method, types.FunctionType):
+    if type(method) is not types.FunctionType:
         return None
     wrapped = getattr(method, "__wrapped__", None)
     if wrapped is None:
         return lambda *args, **kwargs: _call_converted(method, convert, args, kwargs)
+    inner = watching(wrapped, convert)
+    return inner and _with_stand_in(method, wrapped, _StandIn(wrapped, inner), above=())
 
-    cells = method.__closure__ or ()
-    holding = [_holds(cell, wrapped) for cell in cells]
-    inner = watching(wrapped, convert) if any(holding) else None
-    if inner is None:
+
+def _with_stand_in(function: Any, wrapped: object, stand_in: _StandIn, above: tuple[object, ...]) -> Any:
+    """Return a copy of a function whose closure has the stand-in, perhaps in a helper, or None if it has no use for it."""
+    if function is wrapped:
+        return stand_in
+    if type(function) is not types.FunctionType or function in above:
         return None
-    stand_in = types.CellType(_StandIn(wrapped, inner))
-    closure = tuple(stand_in if holds else cell for cell, holds in zip(cells, holding, strict=True))
-    copy = types.FunctionType(method.__code__, method.__globals__, method.__name__, method.__defaults__, closure)
-    copy.__kwdefaults__ = method.__kwdefaults__
+    cells = function.__closure__ or ()
+    replaced = [_with_stand_in(_contents(cell), wrapped, stand_in, (*above, function)) for cell in cells]
+    if all(each is None for each in replaced):
+        return None
+    closure = tuple(cell if new is None else types.CellType(new) for cell, new in zip(cells, replaced, strict=True))
+    copy = types.FunctionType(
+        function.__code__, function.__globals__, function.__name__, function.__defaults__, closure
+    )
+    copy.__kwdefaults__, copy.__dict__ = function.__kwdefaults__, function.__dict__
     return copy
 
 
-def _holds(cell: types.CellType, function: object) -> bool:
+def _contents(cell: types.CellType) -> object:
     try:
-        return cell.cell_contents is function
+        return cell.cell_contents
     except ValueError:  # the variable has no value yet
-        return False
+        return None
+
+
+def names_own_arguments(method: Any) -> bool:
+    """Report whether a wrapper takes arguments by name, which it may keep for itself, such as a token."""
+    code = getattr(getattr(method, "__func__", method), "__code__", None)
+    return code is not None and code.co_argcount > 1
 
 
 def _call_converted(function: Any, convert: Callable[[str, Any], Any], args: Any, kwargs: Any) -> Any:

@@ -47,15 +47,24 @@ def describe_for_batch(serializer: Serializer, error: BaseException) -> dict[str
     """Return Pyro's own dict for an exception, since only stock clients send batches."""
     data: dict[str, Any] = serializers.SerializerBase.class_to_dict(error)
     if data.get("__exception__"):
-        data |= _own_parts(data, functools.partial(_sendable, serializer))
+        data |= _own_parts(error, data, functools.partial(_sendable, serializer))
     return data
 
 
-def _own_parts(data: dict[str, Any], select: Callable[[dict[str, Any]], dict[str, Any]]) -> dict[str, Any]:
-    """Return the arguments and attributes without foreign objects. The message needs a text in place of an argument."""
+def _own_parts(
+    error: BaseException, data: dict[str, Any], select: Callable[[dict[str, Any]], dict[str, Any]]
+) -> dict[str, Any]:
+    """Return the arguments and attributes without foreign objects."""
     attributes = {name: value for name, value in data.get("attributes", {}).items() if not has_foreign_objects(value)}
-    args = tuple(repr(each) if has_foreign_objects(each) else each for each in data.get("args", ()))
+    args = tuple(_text_for(each, error) if has_foreign_objects(each) else each for each in data.get("args", ()))
     return {"args": args, "attributes": select(attributes)}
+
+
+def _text_for(argument: object, error: BaseException) -> str:
+    """Return the message if that is the text of a foreign argument. Any other text of it may have credentials."""
+    message = _printed(error)
+    is_the_message = message is not None and len(error.args) == 1 and message == _printed(argument)
+    return message if message is not None and is_the_message else f"<{type(argument).__name__}>"
 
 
 def _sendable(serializer: Serializer, attributes: dict[str, Any], typed: bool = False) -> dict[str, Any]:
@@ -89,7 +98,7 @@ def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str,
     if not data.get("__exception__"):
         return error
     cls = type(error)
-    data |= _own_parts(data, select)
+    data |= _own_parts(error, data, select)
     if isinstance(error, _GROUP):
         data["args"] = (error.message, [_describe(each, select) for each in error.exceptions])
     elif cls.__module__.startswith("pydantic") and not error.args:
@@ -107,7 +116,7 @@ def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str,
     return data
 
 
-def _printed(error: BaseException) -> str | None:
+def _printed(error: object) -> str | None:
     with contextlib.suppress(Exception):  # its __str__ may need an attribute that it lacks
         return str(error)
     return None
@@ -178,13 +187,21 @@ def _fill(error: Exception, data: dict[str, Any], prefix: str = "") -> Exception
     """Give an exception its attributes. If it would not print the server's message, return one that does."""
     vars(error).update(data["attributes"])
     _with_slots(error, data)
-    if "message" not in data or _printed(error) == prefix + data["message"]:
+    if "message" not in data or (_printed(error) == prefix + data["message"] and _can_be_logged(error)):
         return error
-    with contextlib.suppress(TypeError):  # a class of a C library may allow no subclass
+    with contextlib.suppress(Exception):  # a class may allow no subclass, or none of the same name
         printing = _printing(type(error), error.args)
         vars(printing).update(vars(error), **{_MESSAGE: prefix + data["message"]})
         return _with_slots(printing, data)
     return error
+
+
+def _can_be_logged(error: Exception) -> bool:
+    """The module traceback asks for notes. urllib's HTTPError passes that on to a file, which it now lacks."""
+    with contextlib.suppress(Exception):
+        getattr(error, "__notes__", None)
+        return True
+    return False
 
 
 def _with_slots(error: E, data: dict[str, Any]) -> E:
@@ -208,14 +225,18 @@ def _printing_subclass(cls: Any) -> type[Exception]:
     def representation(error: Exception) -> str:
         return f"{cls.__name__}({text(error)!r})"
 
+    def missing_attribute(error: Exception, name: str) -> object:
+        with contextlib.suppress(Exception):
+            return cls.__getattr__(error, name)
+        raise AttributeError(f"the remote {cls.__name__} has arrived without the attribute {name!r}")
+
     def reduce(error: Exception) -> object:
         is_stand_in = len(cls.__bases__) == 2 and cls.__bases__[0] is RemoteError  # it has no name to be pickled by
         return cls.__reduce__(error) if is_stand_in else (_printing, (cls, error.args), vars(error))
 
     names = {"__module__": cls.__module__, "__qualname__": cls.__qualname__}
-    subclass: type[Exception] = type(cls)(
-        cls.__name__, (cls,), {**names, "__str__": text, "__repr__": representation, "__reduce__": reduce}
-    )
+    methods = {"__str__": text, "__repr__": representation, "__getattr__": missing_attribute, "__reduce__": reduce}
+    subclass: type[Exception] = type(cls)(cls.__name__, (cls,), {**names, **methods})
     return subclass
 
 

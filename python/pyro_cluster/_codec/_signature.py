@@ -18,7 +18,15 @@ from Pyro5.callcontext import current_context
 from .._errors import PyroError
 from ._hints import SCALARS, Hint
 from ._notes import Notes
-from ._parameters import Parameters, Unsendable, as_list, is_decorated, watching
+from ._parameters import (
+    Parameters,
+    Unsendable,
+    as_list,
+    is_decorated,
+    names_own_arguments,
+    parameters_of_wrapper,
+    watching,
+)
 from ._shapes._generics import bindings_by_base, substitute, type_parameters
 from ._values import SERPENT
 
@@ -65,8 +73,7 @@ class Signature:
         """Return the arguments as plain data, or if ``may_pack`` perhaps as Packed, and add their annotations."""
         if not kwargs and self._sends_scalars_as_they_are and SCALARS.issuperset(map(type, args)):
             return tuple(args), kwargs
-        supplied = self._parameters.likely_supplied(len(args), kwargs)[0]
-        hints = self._parameters.hints(len(args), kwargs, supplied)
+        hints = self._parameters.hints_of_values(args, kwargs)
         may_pack = may_pack and serializer_id == SERPENT
 
         dumped, unset = [], {}
@@ -96,21 +103,24 @@ class Signature:
 
     def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
         request = _Request(self._name, args, kwargs, notes)
-        pairings = self._parameters.likely_supplied(len(args), kwargs)
+        pairings = self._parameters.pairings(len(args), kwargs)
         watched = None
-        if len(pairings) > 1:
+        if self._parameters.is_decorated and (len(pairings) > 1 or names_own_arguments(member)):
             watched = watching(member, lambda name, value: request.correct(self._parameters.by_name.get(name), value))
 
-        # A less likely pairing is tried only if the stand-in will see whether it was the true one.
+        # Only a pairing that is as likely as the first is tried, and only if the stand-in will see the true one.
+        # With any other, a wrong argument would get as far as the decorator.
+        likely = [each for each in pairings if each.oddities == pairings[0].oddities] if watched else pairings[:1]
         errors = []
-        for supplied in pairings if watched else pairings[:1]:
+        for pairing in likely:
             try:
-                args, kwargs = request.load(self._parameters.hints(len(args), kwargs, supplied))
+                args, kwargs = request.load(pairing.hints)
                 break
             except TypeError as error:
                 errors.append(error)
         else:
-            raise errors[0]
+            advice = " (if a decorator supplies that parameter, pass the arguments by keyword)" * (len(pairings) > 1)
+            raise TypeError(f"{errors[0]}{advice}") from None
         return (watched or member)(*args, **kwargs)
 
     def _outcome(self, result: Any, serializer_id: int) -> Any:
@@ -223,9 +233,7 @@ def signatures_of(
     for name in *methods, *properties:
         try:
             if name in methods:
-                found[name, name] = Signature(
-                    name, *_describe_method(cls, name), None, is_decorated(getattr(cls, name))
-                )
+                found[name, name] = _method_signature(cls, name)
                 continue
             hint, assigned = _describe_property(cls, name)
             found["__getattr__", name] = Signature(name, [_PROPERTY], {"return": hint}, getattr)
@@ -236,6 +244,16 @@ def signatures_of(
         except (TypeError, ValueError) as error:
             raise TypeError(f"{cls.__qualname__}.{name}: {error}") from None
     return found
+
+
+def _method_signature(cls: type, name: str) -> Signature:
+    method = getattr(cls, name)
+    parameters, hints = _describe_method(cls, name)
+    if not is_decorated(method):
+        return Signature(name, parameters, hints)
+    is_static = isinstance(inspect.getattr_static(cls, name), staticmethod)
+    named_by_wrapper = [] if is_static else parameters_of_wrapper(method, parameters)
+    return Signature(name, named_by_wrapper or parameters, hints, is_decorated=not named_by_wrapper)
 
 
 def _describe_property(cls: type, name: str) -> tuple[Any, Any]:

@@ -18,6 +18,9 @@ from ._shape import Serialized, Shape
 
 Resolve = Callable[[Any], Shape]
 
+EARLY_VALIDATORS = frozenset({"BeforeValidator", "PlainValidator", "WrapValidator"})
+"""The marks of pydantic's that get the input as it came."""
+
 
 def empty_record(cls: Any) -> Record | None:
     """Return the shape for a class of records, without its fields, or None for another class."""
@@ -144,6 +147,8 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
     bound = bindings_by_base(hint)[cls] if cls is not hint else {}
     decorators = cls.__pydantic_decorators__
     validated = _decorated_names(decorators.field_validators, decorators.validators)
+    early = {key: each for key, each in decorators.field_validators.items() if each.info.mode != "after"}
+    read_first = _decorated_names(early)
     serialized = _decorated_names(decorators.field_serializers)
 
     fields = []
@@ -163,6 +168,7 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
             factory=info.default_factory,
             travels=not info.exclude,
             has_validators=bool(info.metadata or {name, "*"} & validated),
+            reads_input=bool({name, "*"} & read_first) or _reads_input(info),
             has_serializer=has_serializer,
         )
         fields.append(field)
@@ -171,6 +177,17 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
 
 def _decorated_names(*tables: Any) -> set[str]:
     return {name for table in tables for decorator in table.values() for name in decorator.info.fields}
+
+
+def _reads_input(info: Any) -> bool:
+    aliases = getattr(info.validation_alias, "choices", [info.validation_alias])
+    has_path = any(len(getattr(each, "path", ())) > 1 for each in aliases)
+    return has_path or _has_early_validator(annotated(info.annotation, info.metadata))
+
+
+def _has_early_validator(hint: Any) -> bool:
+    is_one = type(hint).__name__ in EARLY_VALIDATORS
+    return is_one or any(map(_has_early_validator, typing.get_args(hint)))
 
 
 def _aliases(alias: Any) -> list[str]:

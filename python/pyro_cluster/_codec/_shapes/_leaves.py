@@ -43,6 +43,13 @@ class Leaf(Shape):
             data = int(data)
         return msgspec.convert(data, self.hint)
 
+    def dump(self, value: Any, writing: Writing) -> Any:
+        if type(value) in SCALARS or self.holds(value):
+            return super().dump(value, writing)
+        if writing.is_serialized and isinstance(value, dict) and dict not in self.wire:  # it has been a record
+            raise unexpected(self.cls.__name__, value)
+        return self._dump_misfit(value, writing)
+
     def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
         if SCALARS.issuperset(map(type, values)):
             return list(values)

@@ -24,6 +24,8 @@ _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, 
 @dataclasses.dataclass
 class ModelField(Field):
     has_validators: bool = False
+    reads_input: bool = False
+    """Whether a validator or an AliasPath gets at the input before pydantic checks its type."""
     has_serializer: bool = False
     """Whether a method of the model serializes it."""
 
@@ -64,17 +66,34 @@ class Model(Record):
     def may_have_unset_fields_below(self) -> bool:
         return any(child.may_have_unset_fields for child in self.children)
 
+    @functools.cached_property
+    def _has_own_conversions(self) -> bool:
+        """Whether code of the model finds its fields in the input, or changes them in the output."""
+        if getattr(self.cls, "model_config", {}).get("table"):  # SQLModel runs none for a table
+            return False
+        reads_input = any(
+            each.info.mode != "after" for each in self.cls.__pydantic_decorators__.model_validators.values()
+        )
+        return reads_input or self.has_own_form or any(each.reads_input or each.has_serializer for each in self.fields)
+
     def dump(self, value: Any, writing: Writing) -> Any:
-        if type(value) is not self.cls and is_dict(value):
-            return Shape.dump(self, value, writing) if self.has_own_form else self._dump_dict(value, writing)
-        if not (self.holds(value) or (writing.cuts and may_have_fields(value))):
-            return self._dump_misfit(value, writing)
         if type(value) is self.cls and (data := self._dump_at_once(self.cls.__pydantic_serializer__, value)):
             return data
-        if self.has_own_form:
-            return serialized(self.cls, value if self.holds(value) else self._imitate(value))
-        if hasattr(type(value), "__pydantic_serializer__"):
+        if self.holds(value):
+            return serialized(self.cls, value) if self.has_own_form else self._dump_other_model(value, writing)
+        if is_dict(value):
+            if self._has_own_conversions and writing.cuts and not writing.is_serialized:
+                return self._dump_converted(value, writing)
+            return Shape.dump(self, value, writing) if self.has_own_form else self._dump_dict(value, writing)
+        if not (writing.cuts and may_have_fields(value)):
+            return self._dump_misfit(value, writing)
+
+        # It is an object of another class.
+        is_model = hasattr(type(value), "__pydantic_serializer__")
+        if is_model and (self.keeps_extra_fields or self._hides_or_masks(value)):
             return self._dump_other_model(value, writing)
+        if self._has_own_conversions:
+            return self._dump_converted(value, writing)
         if self.keeps_extra_fields and is_record_class(type(value)):
             return Shape.dump(self, value, writing)
         return self._dump_attributes(value, writing)
@@ -97,36 +116,98 @@ class Model(Record):
         except (TypeError, ValueError):
             return None
 
+    def _dump_converted(self, value: object, writing: Writing) -> Any:
+        """Let pydantic make the hinted model of a result, since only the model knows what it takes from that."""
+        has_crossed_aliases = any(alias in self.usual_keys for field in self.fields for alias in field.aliases)
+        by_alias = not (has_crossed_aliases and is_dict(value))  # the dict may be a dump
+        validate = self.cls.__pydantic_validator__.validate_python
+        try:
+            instance = validate(
+                value, strict=False, from_attributes=True, by_name=True, by_alias=by_alias, **self._ignoring
+            )
+        except ValueError as error:
+            raise explained(error) from None
+        return self.dump(instance, writing)
+
+    @property
+    def _ignoring(self) -> dict[str, str]:
+        """The option that drops the unhinted keys of a dict, although the model forbids them. 2.11 lacks it."""
+        forbids = getattr(self.cls, "model_config", {}).get("extra") == "forbid"
+        return {"extra": "ignore"} if forbids and not sys.modules["pydantic"].VERSION.startswith("2.11.") else {}
+
+    def _hides_or_masks(self, model: Any) -> bool:
+        """Report whether a model of another class would dump a hinted field otherwise than its attribute has it."""
+        cls = type(model)
+        is_from_sqlmodel = _overrides_dump(cls) and cls.model_dump.__module__.startswith("sqlmodel")
+        if cls.__pydantic_decorators__.model_serializers or (_overrides_dump(cls) and not is_from_sqlmodel):
+            return True
+        return any(_has_own_dump(cls, field.name) for field in self.fields)
+
     def _dump_other_model(self, value: Any, writing: Writing) -> Any:
         """Let a model dump itself, since it may hide or mask a field, and keep the hinted part of that."""
-        data = serialized(type(value), value)
-        if not isinstance(data, dict):
-            return data
-        stored = set(getattr(value, "__dict__", ()))
-        for field in self.absent_fields(data):
-            # A property or an expired column is not in a dump, and an override of model_dump may leave None out.
+        cls = type(value)
+        own_dump = serialized(cls, value, **self._without_nested(cls))
+        if not isinstance(own_dump, dict):
+            return own_dump
+        dumps_itself = _overrides_dump(cls) or bool(cls.__pydantic_decorators__.model_serializers)
+        stored = cls.__pydantic_fields__.keys() & getattr(value, "__dict__", {}).keys()
+
+        # A property, a relationship or an expired column is not in a dump, and an override may leave None out.
+        attributes = {}
+        for field in self.absent_fields(own_dump):
             item = getattr(value, field.name, MISSING)
-            is_not_hidden = item is None or field.name not in stored
-            if item is not MISSING and is_not_hidden:
-                data[field.key] = self._dump_field(field, item, writing)
-        return self._dump_dict(data, _SERIALIZED, type(value))
+            is_hidden = field.name in stored and item is not None and (dumps_itself or _has_own_dump(cls, field.name))
+            if item is not MISSING and not is_hidden:
+                attributes[field.key] = self._dump_field(field, item, dataclasses.replace(writing, cuts=True))
+        data = self._cut_dict(own_dump, _SERIALIZED) | attributes
+        self._check_required(data, cls)
+        return {key: data[key] for key in (*self.usual_order, *data) if key in data}
 
-    def _dump_attributes(self, value: object, writing: Writing) -> Any:
-        data = super()._dump_attributes(value, writing)
-        if names := {field.name for field in self.fields if field.has_serializer} & data.keys():
-            data |= serialized(self.cls, self._imitate(value), include=names)
-        return data
+    def _without_nested(self, cls: Any) -> dict[str, Any]:
+        """Return the option that leaves nested records out of a dump, so that their own hints read them."""
+        if _overrides_dump(cls) or cls.__pydantic_decorators__.model_serializers:
+            return {}
+        nested = {field.name for field in self.fields if field.shape.has_records and not field.has_serializer}
+        unhinted = () if self.keeps_extra_fields else cls.__pydantic_fields__.keys() - self.usual_keys
+        return {"exclude": {*unhinted, *(name for name in nested if not _has_own_dump(cls, name))}}
 
-    def _imitate(self, value: object) -> object:
-        """Return an instance with the attributes of another object, on which the model's serializers can run."""
-        found = {field.name: getattr(value, field.name) for field in self.fields if hasattr(value, field.name)}
-        self._check_required(found, type(value))
-        if is_model_class(self.cls):
-            return self.cls.model_construct(**found)
-        instance = object.__new__(self.cls)
-        for name, item in found.items():
-            object.__setattr__(instance, name, item)
-        return instance
+    @property
+    def usual_order(self) -> list[str]:
+        return [field.key for field in self.fields]
+
+    def attribute(self, value: object, field: Field) -> Any:
+        """As in pydantic, an attribute with the name of the field's alias comes first."""
+        is_model = is_model_class(type(value))  # it has its fields by name, which may be the alias of another
+        aliases = [alias for alias in field.aliases if not (is_model and alias in self.usual_keys)]
+        for name in (*aliases, field.name):
+            if (item := getattr(value, name, MISSING)) is not MISSING:
+                return item
+        return MISSING
+
+
+def _has_own_dump(cls: Any, name: str) -> bool:
+    """Report whether a model excludes a field, or has a serializer for it."""
+    field = cls.__pydantic_fields__.get(name)
+    if field is None:
+        return False
+    decorated = {
+        each for decorator in cls.__pydantic_decorators__.field_serializers.values() for each in decorator.info.fields
+    }
+    has_mark = any(type(mark).__name__.endswith("Serializer") for mark in field.metadata)
+    return bool(field.exclude or getattr(field, "exclude_if", None) or has_mark or {name, "*"} & decorated)
+
+
+def explained(error: Exception) -> Exception:
+    """Return the first complaint of pydantic's as a Mismatch."""
+    for first in details(error):
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
+        return Mismatch(first["msg"], path)
+    return Mismatch(str(error)) if isinstance(error, TypeError | ValueError) else error
+
+
+def details(error: Exception) -> list[Any]:
+    is_refusal = isinstance(error, sys.modules["pydantic"].ValidationError)
+    return error.errors(include_url=False) if is_refusal else []  # type: ignore[attr-defined]
 
 
 class AnyModel(Shape):
@@ -156,7 +237,7 @@ def serialize(dump: abc.Callable[[], object]) -> Any:
     try:
         return plain_of_pydantic(dumped)
     except (TypeError, ValueError) as error:
-        advice = "To send a class of your own, give its hint a pydantic.PlainSerializer without when_used"
+        advice = "To send a class of your own, end its hint with a pydantic.PlainSerializer without when_used"
         raise Mismatch(f"{error}. {advice}", path_of_unsendable(dumped, plain_of_pydantic)) from None
 
 

@@ -51,6 +51,15 @@ def is_record_class(cls: type) -> bool:
     return is_model_class(cls) or any(hasattr(cls, mark) for mark in marks)
 
 
+def record_classes(value: Any) -> list[type]:
+    """Return the class of a record, or those of the records in a container."""
+    if is_record_class(type(value)) or hasattr(value, "_fields"):
+        return [type(value)]
+    items = value.values() if isinstance(value, abc.Mapping) else value
+    is_container = isinstance(items, abc.Sequence | abc.Set | abc.ValuesView) and not isinstance(items, (str, *BYTES))
+    return [cls for item in items for cls in record_classes(item)] if is_container else []
+
+
 def plain(value: object, for_json: bool = False) -> Any:
     """Raise TypeError for what cannot be sent."""
     if isinstance(value, collections.OrderedDict):
@@ -164,6 +173,8 @@ def in_json_forms(data: Any) -> Any:
 def mark_bytes(data: Any) -> Any:
     """Give bytes the form that they have in serpent, since pydantic would take base64 text for the bytes themselves."""
     if isinstance(data, dict):
+        if any(isinstance(key, BYTES) for key in data):
+            raise ValueError("the serializer json cannot send bytes as a key within a model")
         return {key: mark_bytes(item) for key, item in data.items()}
     if isinstance(data, list | tuple):
         return [mark_bytes(item) for item in data]

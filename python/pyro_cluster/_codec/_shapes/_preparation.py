@@ -6,7 +6,9 @@ input where that makes the same value. Where it does not, as for an id from a fa
 
 from __future__ import annotations
 
+import collections
 import contextlib
+from collections import abc
 from typing import Any
 
 from ._columns import are_usual
@@ -184,6 +186,8 @@ class Preparation:
             return
         if isinstance(shape, Model) and shape.holds(value):
             self._settle_model(value, data)
+        if isinstance(shape, Items):
+            data = _in_order_of(value, unwrapped(shape.item), data)
         sent = {shape.name_of(step): item for step, _, item in shape.data_parts(data)}
         for step, part, item in shape.parts(value):
             try:
@@ -200,3 +204,21 @@ class Preparation:
             vars(value)[field.name] = field.load_unvalidated(data[field.key], self._reading)
         if unset := self._notes.unset(data):
             value.__pydantic_fields_set__.difference_update(unset)
+
+
+def _in_order_of(values: Any, item: Shape, data: Any) -> Any:
+    """Return the data of a list of records in the order of their values, which a validator may have sorted or filtered.
+
+    Records are known by their required scalars. Those that have the same ones are taken to have kept their order.
+    """
+    fields = [field for field in item.fields if field.is_required and field.scalar] if isinstance(item, Record) else []
+    if not fields or not isinstance(data, list) or not isinstance(values, abc.Sequence):
+        return data
+    by_scalars = collections.defaultdict(list)
+    for each in reversed(data):
+        if isinstance(each, dict):
+            by_scalars[repr([each.get(field.key) for field in fields])].append(each)
+    try:
+        return [by_scalars[repr([getattr(each, field.name) for field in fields])].pop() for each in values]
+    except (AttributeError, IndexError):  # a validator has changed the scalars themselves
+        return data

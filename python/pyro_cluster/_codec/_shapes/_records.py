@@ -125,7 +125,7 @@ class Record(Shape):
             writing = dataclasses.replace(writing, is_serialized=False)
         data: dict[str, Any] = dict([self.tag]) if self.tag else {}
         for field in self.fields:
-            item = getattr(value, field.name, MISSING) if field.travels else MISSING
+            item = self.attribute(value, field) if field.travels else MISSING
             if type(item) is field.scalar:
                 data[field.key] = item
             elif item is not MISSING:
@@ -134,7 +134,16 @@ class Record(Shape):
             self._check_required(data, type(value))
         return data
 
-    def _dump_dict(self, value: abc.Mapping[Any, Any], writing: Writing, of: type = dict) -> dict[Any, Any]:
+    def attribute(self, value: object, field: Field) -> Any:
+        return getattr(value, field.name, MISSING)
+
+    def _dump_dict(self, value: abc.Mapping[Any, Any], writing: Writing) -> dict[Any, Any]:
+        data = self._cut_dict(value, writing)
+        if writing.cuts:
+            self._check_required(data, type(value))
+        return data
+
+    def _cut_dict(self, value: abc.Mapping[Any, Any], writing: Writing) -> dict[Any, Any]:
         data = {}
         for key, item in value.items():
             field = self.by_key.get(key)
@@ -142,8 +151,6 @@ class Record(Shape):
                 data[key] = self._dump_field(field, item, writing)
             elif not writing.cuts or key in self.usual_keys or (self.keeps_extra_fields and field is None):
                 data[key] = Shape.dump(self, item, writing)
-        if writing.cuts:
-            self._check_required(data, of)
         return data
 
     def _dump_field(self, field: Field, item: object, writing: Writing) -> Any:
@@ -332,6 +339,12 @@ class Struct(Record):
             if item is field.default or is_empty_default:
                 data.pop(field.key, None)
         return data
+
+    def load(self, data: Any, reading: Reading) -> Any:
+        if reading.notes.class_name(data):  # a sender without hints has written the attributes, and not their keys
+            keys = {field.name: field.key for field in self.fields}
+            data = {keys.get(name, name): item for name, item in data.items()}
+        return super().load(data, reading)
 
     def note_other_version(self, data: dict[Any, Any], reading: Reading) -> None:
         unknown = data.keys() - self.usual_keys - {"__class__"}

@@ -46,6 +46,7 @@ _DICTS: dict[Any, Callable[[dict[Any, Any]], Any]] = {
 _CONSTRAINTS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
 # These marks of pydantic's have a schema of their own, but do not change what a value is written as.
 _KEEP_THE_FORM = frozenset({"AfterValidator", "BeforeValidator", "WrapValidator", "Discriminator", "Tag"})
+_SERIALIZERS = frozenset({"PlainSerializer", "WrapSerializer", "EncodedBytes", "EncodedStr", "Json"})
 
 
 def shape_of(hint: Any) -> Shape:
@@ -61,6 +62,7 @@ class _Resolver:
         self.checks: list[Callable[[], object]] = []
         """These run at the end, since the shapes of a recursive hint are incomplete until then."""
         self._begun: list[tuple[Any, bool, Shape]] = []  # a list, since not every hint can be hashed
+        self._records_above = 0
 
     def resolve(self, hint: Any, within_pydantic: bool) -> Shape:
         """Within what pydantic validates, it decides which hints are supported."""
@@ -163,7 +165,11 @@ class _Resolver:
 
     def _record(self, hint: Any, record: Record, within_pydantic: bool) -> Shape:
         def complete() -> None:
-            record.fields = _fields.of_record(hint, record, lambda each: self.resolve(each, within_pydantic))
+            self._records_above += 1
+            try:
+                record.fields = _fields.of_record(hint, record, lambda each: self.resolve(each, within_pydantic))
+            finally:
+                self._records_above -= 1
 
         return self._begin(hint, within_pydantic, record, complete)
 
@@ -190,6 +196,9 @@ class _Resolver:
 
     def _annotated(self, hint: Any, within_pydantic: bool) -> Shape:
         bare, *marks = get_args(hint)
+        if self._records_above and not within_pydantic:
+            marks = self._without_needless_serializers(bare, marks)
+            hint = annotated(bare, marks)
         of_pydantic = [mark for mark in marks if _is_mark_of_pydantic(mark)]
         limits = [mark for mark in marks if _is_limit(mark)]
         if not of_pydantic:
@@ -201,6 +210,13 @@ class _Resolver:
         if isinstance(inner, Union) and any(map(_is_discriminator, of_pydantic)):
             inner.is_discriminated = True
         return self._validated(hint, inner, within_pydantic, is_opaque=any(map(_changes_the_form, of_pydantic)))
+
+    def _without_needless_serializers(self, bare: Any, marks: list[Any]) -> list[Any]:
+        """Release 0.4 sends such a field of a plain record by its type, and stored events have that form too."""
+        has_serializer = any(type(mark).__name__ in _SERIALIZERS for mark in marks)
+        if not has_serializer or _needs_serializer(self.resolve(bare, within_pydantic=True)):
+            return marks
+        return [mark for mark in marks if type(mark).__name__ not in _SERIALIZERS | _fields.EARLY_VALIDATORS]
 
     def _union(self, hints: Sequence[Any], within_pydantic: bool) -> Shape:
         is_optional = type(None) in hints
@@ -216,6 +232,12 @@ class _Resolver:
         return Union(
             alternatives, is_optional, is_lax=within_pydantic or any(each.is_validated for each in alternatives)
         )
+
+
+def _needs_serializer(shape: Shape, above: tuple[Shape, ...] = ()) -> bool:
+    """Report whether a shape has a class that only pydantic knows. Its tree may be incomplete yet."""
+    below = [each for each in shape.children if each not in above]
+    return isinstance(shape, Instance) or any(_needs_serializer(each, (*above, shape)) for each in below)
 
 
 def _upper_bound(variable: Any) -> Any:

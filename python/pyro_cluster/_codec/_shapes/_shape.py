@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
 from .._notes import Notes
-from ._plain import SCALARS, path_of_unsendable, plain
+from ._plain import SCALARS, path_of_unsendable, plain, record_classes
 
 Step: TypeAlias = Any
 """The name of a field, an index or a key. It is None where a shape only passes its value on, as a union does."""
@@ -143,7 +143,7 @@ class Shape:
 
     def _dump_misfit(self, value: object, writing: Writing) -> Any:
         """Dump a value of another form than the hinted one. It cannot be cut down, so a result must not have it."""
-        if writing.cuts and self.has_records and type(value) not in SCALARS:
+        if writing.cuts and (record_classes(value) or (self.has_records and type(value) not in SCALARS)):
             raise Mismatch(f"a {type(value).__qualname__} does not have the form of its hint")
         return Shape.dump(self, value, writing)
 

@@ -13,7 +13,7 @@ from typing import Any
 from .._notes import NAMELESS
 from ._containers import ARRAYS, Entries
 from ._leaves import Choice, Leaf, is_duration
-from ._plain import SCALARS, is_record_class, plain_of_pydantic
+from ._plain import SCALARS, is_record_class, plain_of_pydantic, record_classes
 from ._records import Record
 from ._shape import Convert, Mismatch, Part, Reading, Shape, Writing, unexpected, unwrapped
 
@@ -97,7 +97,7 @@ class Union(Shape):
             return self._dump_as_nearest(value, writing)
         if self.has_lookalikes and is_record_class(type(value)):
             raise Mismatch(f"a {type(value).__qualname__} is none of the classes of the union")
-        return super().dump(value, writing)
+        return self._dump_misfit(value, writing)
 
     def _dump_as_nearest(self, value: object, writing: Writing) -> Any:
         """Cut a value that no alternative holds down to the one that keeps the most of it."""
@@ -199,7 +199,7 @@ def _paired(shape: Shape, sent: Any, arrived: Any) -> Iterator[tuple[Part, Part]
 
 def _check_nothing_is_lost(sent: Any, arrived: Any) -> None:
     """Let a value change its class if it is no record, and is equal or is written the same, as a UUID and its text."""
-    if _record_classes(sent) == _record_classes(arrived):
+    if record_classes(sent) == record_classes(arrived):
         with contextlib.suppress(TypeError, ValueError):  # numpy's arrays have no plain equality
             if _comparable(sent) == _comparable(arrived) or sent == arrived:
                 return
@@ -207,14 +207,6 @@ def _check_nothing_is_lost(sent: Any, arrived: Any) -> None:
         f"this {type(sent).__qualname__} would arrive as another alternative of its union, as {arrived!r:.80}: "
         "give models a field with a discriminator, or use a hint whose alternatives differ on the wire"
     )
-
-
-def _record_classes(value: Any) -> list[type]:
-    if is_record_class(type(value)) or hasattr(value, "_fields"):
-        return [type(value)]
-    items = value.values() if isinstance(value, abc.Mapping) else value
-    is_container = isinstance(items, abc.Collection) and not isinstance(items, str | bytes | bytearray)
-    return [cls for item in items for cls in _record_classes(item)] if is_container else []
 
 
 def _comparable(value: Any) -> Any:

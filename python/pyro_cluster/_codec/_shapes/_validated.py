@@ -11,7 +11,7 @@ from typing import Any
 
 from ._containers import Entries, Items
 from ._leaves import Leaf, is_duration
-from ._models import DUMP_OPTIONS, Model, ModelField, serialize
+from ._models import DUMP_OPTIONS, Model, ModelField, details, explained, serialize
 from ._plain import in_lists_and_seconds, is_model_class, mark_bytes
 from ._preparation import Preparation
 from ._shape import Mismatch, Reading, Shape, Wrapper, Writing
@@ -62,9 +62,9 @@ class Validated(Wrapper):
     def _in_wire_forms(self, data: Any, writing: Writing) -> Any:
         try:
             data = data if self._has_only_simple_forms else in_lists_and_seconds(data)
+            return mark_bytes(data) if writing.for_json else data
         except ValueError as error:
             raise Mismatch(str(error)) from None
-        return mark_bytes(data) if writing.for_json else data
 
     @functools.cached_property
     def _has_only_simple_forms(self) -> bool:
@@ -144,14 +144,16 @@ class Validated(Wrapper):
         try:
             return attempt(Preparation(reading, is_thorough=True))
         except Exception as error:  # noqa: BLE001
-            kinds = {each["type"] for each in _details(error)}
+            kinds = {each["type"] for each in details(error)}
+            has_wrong_number = any(isinstance(each["input"], int | float) for each in details(error))
 
         # Strictness about a class that has no shape, or a validator that wants text, is no fault of the sender's.
         wants_instance = not kinds or any(kind.endswith("_type") or kind == "is_instance_of" for kind in kinds)
-        if wants_instance and not kinds & _STRICT_REFUSALS:
+        is_senders_fault = bool(kinds & _STRICT_REFUSALS) or (has_wrong_number and not self.has_serializers)
+        if wants_instance and not is_senders_fault:
             with contextlib.suppress(Exception):
                 return attempt(Preparation(reading, converts_strict_models=False), strict=False)
-        raise _explained(first_error)
+        raise explained(first_error)
 
 
 def _adapter(hint: Any) -> Any:
@@ -162,15 +164,3 @@ def _adapter(hint: Any) -> Any:
         if error.code != "type-adapter-config-unused":
             raise
     return pydantic.TypeAdapter(hint)  # a class of records has a configuration of its own
-
-
-def _details(error: Exception) -> list[Any]:
-    is_refusal = isinstance(error, importlib.import_module("pydantic").ValidationError)
-    return error.errors(include_url=False) if is_refusal else []  # type: ignore[attr-defined]
-
-
-def _explained(error: Exception) -> Exception:
-    for first in _details(error):
-        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
-        return Mismatch(first["msg"], path)
-    return Mismatch(str(error)) if isinstance(error, TypeError | ValueError) else error
