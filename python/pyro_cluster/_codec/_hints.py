@@ -12,7 +12,7 @@ from .._errors import SerializeError
 from . import _values
 from ._notes import Noted, Notes
 from ._packed import Packed, expand
-from ._shapes import _http, _models, _plain, _unions
+from ._shapes import _http, _plain, _unions, _unset
 from ._shapes._leaves import Leaf, is_duration
 from ._shapes._one_pass import OnePass
 from ._shapes._records import Record
@@ -120,12 +120,12 @@ class Hint:
         return _http.from_parameter(self._shape, given, notes)
 
     def unset_fields(self, value: object) -> Any:
-        return _models.unset_fields(self._shape, value)
+        return _unset.unset_fields(self._shape, value)
 
     def note_unset(self, data: object, unset: Any, notes: Notes) -> None:
         """Take in what unset_fields() has returned at the sender."""
         if self._shape.has_models:
-            _models.note_unset(self._shape, data, unset, notes.add_unset)
+            _unset.note_unset(self._shape, data, unset, notes.add_unset)
 
     def describes(self, value: object) -> bool:
         """Report whether the hint says something about a value, and would not cut it down."""

@@ -6,7 +6,6 @@ import asyncio
 import contextlib
 import functools
 import inspect
-import json
 import typing
 from collections import abc
 from collections.abc import AsyncIterator, Awaitable, Mapping, Sequence
@@ -16,11 +15,11 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._errors import PyroError
+from ._arguments import UNSET, Arguments, encode_unset, split
 from ._hints import SCALARS, Hint
 from ._notes import Notes
 from ._parameters import (
     Parameters,
-    Unsendable,
     as_list,
     is_decorated,
     names_own_arguments,
@@ -30,8 +29,6 @@ from ._parameters import (
 from ._shapes._generics import bindings_by_base, substitute, type_parameters
 from ._values import SERPENT
 
-_UNSET = "PCUS"
-_TEXTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
 _ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
 _NEVER = (typing.NoReturn, getattr(typing, "Never", typing.NoReturn))
 _UNREADABLE = "the call ran, but its result cannot be read"
@@ -82,8 +79,8 @@ class Signature:
             if found := hint.unset_fields(value):
                 unset[place] = found
         if unset:
-            annotations[_UNSET] = _encode_unset(unset, len(args), list(kwargs))
-        return _split(dumped, kwargs)
+            annotations[UNSET] = encode_unset(unset, len(args), list(kwargs))
+        return split(dumped, kwargs)
 
     def load_result(self, data: object) -> Any:
         return data if type(data) is self._result.scalar else self._result.read(data, _UNREADABLE)
@@ -102,11 +99,11 @@ class Signature:
         return self._outcome(result, serializer_id)
 
     def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
-        request = _Request(self._name, args, kwargs, notes)
+        arguments = Arguments(self._name, args, kwargs, notes)
         pairings = self._parameters.pairings(len(args), kwargs)
         watched = None
         if self._parameters.is_decorated and (len(pairings) > 1 or names_own_arguments(member)):
-            watched = watching(member, lambda name, value: request.correct(self._parameters.by_name.get(name), value))
+            watched = watching(member, lambda name, value: arguments.correct(self._parameters.by_name.get(name), value))
 
         # Only a pairing that is as likely as the first is tried, and only if the stand-in will see the true one.
         # With any other, a wrong argument would get as far as the decorator.
@@ -114,13 +111,14 @@ class Signature:
         errors = []
         for pairing in likely:
             try:
-                args, kwargs = request.load(pairing.hints)
+                args, kwargs = arguments.load(pairing.hints)
                 break
             except TypeError as error:
                 errors.append(error)
         else:
-            advice = " (if a decorator supplies that parameter, pass the arguments by keyword)" * (len(pairings) > 1)
-            raise TypeError(f"{errors[0]}{advice}") from None
+            if len(pairings) == 1:
+                raise errors[0]
+            raise TypeError(f"{errors[0]} (if a decorator supplies that parameter, pass the arguments by keyword)")
         return (watched or member)(*args, **kwargs)
 
     def _outcome(self, result: Any, serializer_id: int) -> Any:
@@ -161,68 +159,6 @@ class Signature:
             raise PyroError(f"{self._name} ran, but cannot return its {error}") from None
         except Exception as error:  # such as from the lazy attribute of a row whose session has ended
             raise PyroError(f"{self._name} ran, but reading its result raised {error!r}") from error
-
-
-class _Request:
-    """The arguments of one call as they came, the positional ones first."""
-
-    def __init__(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> None:
-        self._method, self._kwargs, self._notes = method, kwargs, notes
-        self._data = [*args, *kwargs.values()]
-        self._loaded: list[tuple[Hint, Any]] = []
-        self._unset: dict[int, Any] = {}
-        self._texts: set[int] = set()
-
-        annotations = current_context.annotations
-        if unset := annotations.pop(_UNSET, None):
-            self._unset = _decode_unset(bytes(unset), len(args), list(kwargs))
-        if texts := annotations.pop(_TEXTS, None):
-            names = json.loads(bytes(texts))
-            self._texts = {place for place, name in enumerate(kwargs, len(args)) if name in names}
-
-    def load(self, hints: Sequence[Hint]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
-        values = [self._load(place, hint) for place, hint in enumerate(hints)]
-        self._loaded = list(zip(hints, values, strict=True))
-        return _split(values, self._kwargs)
-
-    def _load(self, place: int, hint: Hint) -> Any:
-        data = self._data[place]
-        if place in self._texts:
-            data = hint.from_parameter(data, self._notes)
-        if place in self._unset:
-            hint.note_unset(data, self._unset[place], self._notes)
-        try:
-            return hint.load(data, self._notes)
-        except TypeError as error:
-            raise TypeError(f"{self._method}() argument {error}") from None
-
-    def correct(self, hint: Hint | None, value: object) -> Any:
-        """Load an argument anew if it has reached another parameter than the one whose hint has loaded it."""
-        places = [place for place, (_, loaded) in enumerate(self._loaded) if loaded is value]
-        is_supplied = not places or (value is None and isinstance(hint, Unsendable))
-        if hint is None or is_supplied or any(self._loaded[place][0] is hint for place in places):
-            return value
-        return self._load(places[0], hint)
-
-
-def _split(values: list[Any], names: Mapping[str, Any]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
-    count = len(values) - len(names)
-    return tuple(values[:count]), names and dict(zip(names, values[count:], strict=True))
-
-
-def _encode_unset(by_place: Mapping[int, Any], count: int, names: Sequence[str]) -> bytes:
-    """Return the annotation, which has the form of Hint.unset_fields() for the pair of args and kwargs."""
-    of_args = {str(place): unset for place, unset in by_place.items() if place < count}
-    of_kwargs = {names[place - count]: unset for place, unset in by_place.items() if place >= count}
-    below = {key: [[], found] for key, found in (("0", of_args), ("1", of_kwargs)) if found}
-    return json.dumps([[], below], separators=(",", ":")).encode()
-
-
-def _decode_unset(annotation: bytes, count: int, names: Sequence[str]) -> dict[int, Any]:
-    _, below = json.loads(annotation)
-    (_, of_args), (_, of_kwargs) = below.get("0", ([], {})), below.get("1", ([], {}))
-    by_place = {int(index): unset for index, unset in of_args.items()}
-    return by_place | {place: of_kwargs[name] for place, name in enumerate(names, count) if name in of_kwargs}
 
 
 def signatures_of(

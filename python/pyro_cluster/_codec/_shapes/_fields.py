@@ -13,7 +13,8 @@ import msgspec
 
 from ._generics import annotated, bindings_by_base, substitute
 from ._models import Model, ModelField
-from ._records import MISSING, ArrayStruct, AttrsClass, Dataclass, Field, Positional, Record, Struct, TypedDict
+from ._record_kinds import ArrayStruct, AttrsClass, Dataclass, Positional, Struct, TypedDict
+from ._records import MISSING, Field, Record
 from ._shape import Serialized, Shape
 
 Resolve = Callable[[Any], Shape]

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 import dataclasses
 import functools
-import operator
 import sys
 from collections import abc
 from collections.abc import Collection, Iterator
 from typing import Any
 
-from ._containers import Items
 from ._plain import SCALARS, is_model_class, is_record_class, path_of_unsendable, plain_of_pydantic
 from ._records import MISSING, Field, Record, is_dict, may_have_fields
-from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, unwrapped
+from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 
 DUMP_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True}
 
@@ -55,7 +53,7 @@ class Model(Record):
 
     def __init__(self, cls: Any) -> None:
         super().__init__(cls)
-        config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
+        self._config = config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
         self.is_strict = bool(config.get("strict"))
         self.keeps_extra_fields = config.get("extra") == "allow"
         self.validates_by_name = bool(config.get("validate_by_name") or config.get("populate_by_name"))
@@ -69,7 +67,7 @@ class Model(Record):
     @functools.cached_property
     def _has_own_conversions(self) -> bool:
         """Whether code of the model finds its fields in the input, or changes them in the output."""
-        if getattr(self.cls, "model_config", {}).get("table"):  # SQLModel runs none for a table
+        if self._config.get("table"):  # SQLModel runs none for a table
             return False
         reads_input = any(
             each.info.mode != "after" for each in self.cls.__pydantic_decorators__.model_validators.values()
@@ -120,20 +118,15 @@ class Model(Record):
         """Let pydantic make the hinted model of a result, since only the model knows what it takes from that."""
         has_crossed_aliases = any(alias in self.usual_keys for field in self.fields for alias in field.aliases)
         by_alias = not (has_crossed_aliases and is_dict(value))  # the dict may be a dump
-        validate = self.cls.__pydantic_validator__.validate_python
+        options: dict[str, object] = {"strict": False, "from_attributes": True, "by_name": True, "by_alias": by_alias}
+        can_ignore_keys = not sys.modules["pydantic"].VERSION.startswith("2.11.")
+        if self._config.get("extra") == "forbid" and can_ignore_keys:
+            options["extra"] = "ignore"  # the unhinted keys of a dict are to be dropped, not refused
         try:
-            instance = validate(
-                value, strict=False, from_attributes=True, by_name=True, by_alias=by_alias, **self._ignoring
-            )
+            instance = self.cls.__pydantic_validator__.validate_python(value, **options)
         except ValueError as error:
             raise explained(error) from None
         return self.dump(instance, writing)
-
-    @property
-    def _ignoring(self) -> dict[str, str]:
-        """The option that drops the unhinted keys of a dict, although the model forbids them. 2.11 lacks it."""
-        forbids = getattr(self.cls, "model_config", {}).get("extra") == "forbid"
-        return {"extra": "ignore"} if forbids and not sys.modules["pydantic"].VERSION.startswith("2.11.") else {}
 
     def _hides_or_masks(self, model: Any) -> bool:
         """Report whether a model of another class would dump a hinted field otherwise than its attribute has it."""
@@ -161,7 +154,8 @@ class Model(Record):
                 attributes[field.key] = self._dump_field(field, item, dataclasses.replace(writing, cuts=True))
         data = self._cut_dict(own_dump, _SERIALIZED) | attributes
         self._check_required(data, cls)
-        return {key: data[key] for key in (*self.usual_order, *data) if key in data}
+        in_order = [field.key for field in self.fields if field.key in data]
+        return dict.fromkeys(in_order) | data
 
     def _without_nested(self, cls: Any) -> dict[str, Any]:
         """Return the option that leaves nested records out of a dump, so that their own hints read them."""
@@ -170,10 +164,6 @@ class Model(Record):
         nested = {field.name for field in self.fields if field.shape.has_records and not field.has_serializer}
         unhinted = () if self.keeps_extra_fields else cls.__pydantic_fields__.keys() - self.usual_keys
         return {"exclude": {*unhinted, *(name for name in nested if not _has_own_dump(cls, name))}}
-
-    @property
-    def usual_order(self) -> list[str]:
-        return [field.key for field in self.fields]
 
     def attribute(self, value: object, field: Field) -> Any:
         """As in pydantic, an attribute with the name of the field's alias comes first."""
@@ -266,49 +256,3 @@ class Root(Wrapper):
 
     def spell(self, step: Step) -> str:
         return ""
-
-
-def unset_fields(shape: Shape, value: Any) -> Any:
-    """Return the unset fields of the models in a value: ``[names, {step: the same}]``, or None."""
-    if not shape.may_have_unset_fields:
-        return None
-    if isinstance(shape, Items) and _have_all_fields_set(shape.item, value):
-        return None
-    names: list[str] = []
-    if isinstance(shape, Model) and hasattr(value, "__pydantic_fields_set__"):
-        names = sorted(type(value).__pydantic_fields__.keys() - value.__pydantic_fields_set__)
-        if not shape.may_have_unset_fields_below:
-            return [names, {}] if names else None
-    below = {}
-    for step, part, item in shape.parts(value):
-        found = unset_fields(part, item)
-        if step is None:
-            return found
-        if found:
-            below[str(step)] = found
-    return [names, below] if names or below else None
-
-
-def _have_all_fields_set(shape: Shape, values: Any) -> bool:
-    """Report at the speed of C that a long list has nothing to say."""
-    model = unwrapped(shape)
-    if not isinstance(model, Model) or not is_model_class(model.cls) or model.keeps_extra_fields:
-        return False
-    if type(values) is not list or not {model.cls}.issuperset(map(type, values)):
-        return False
-    sizes = map(len, map(operator.attrgetter("__pydantic_fields_set__"), values))
-    if not {len(model.fields)}.issuperset(sizes):
-        return False
-    nested = [field for field in model.fields if field.shape.may_have_unset_fields]
-    return all(_have_all_fields_set(each.shape, list(map(operator.attrgetter(each.name), values))) for each in nested)
-
-
-def note_unset(shape: Shape, data: Any, unset: Any, add: abc.Callable[[object, list[str]], None]) -> None:
-    """Find the dicts that a result of unset_fields() is about, and pass each to ``add`` with its names."""
-    names, below = unset
-    if shape.is_model and names:
-        add(data, names)
-    for step, part, item in shape.data_parts(data) if below or not shape.is_record else ():
-        found = unset if step is None else below.get(shape.name_of(step))
-        if found:
-            note_unset(part, item, found, add)

@@ -20,7 +20,7 @@ from ._columns import are_exact, are_usual
 from ._containers import Entries, Items
 from ._leaves import Choice, Leaf, is_leaf_of
 from ._plain import BYTES, SCALARS, plain
-from ._records import Dataclass, Struct
+from ._record_kinds import Dataclass, Struct
 from ._shape import Shape
 from ._unions import Union
 

@@ -16,7 +16,8 @@ from ._containers import ARRAYS, Entries, Items, Row
 from ._leaves import Choice, Leaf, is_leaf_of
 from ._models import Model, ModelField, Root
 from ._plain import SCALARS, serpent_form
-from ._records import Dataclass, Record, Struct, empty_for_nil
+from ._record_kinds import Dataclass, Struct
+from ._records import Record, empty_for_nil
 from ._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, unwrapped
 from ._unions import Union
 

@@ -1,0 +1,80 @@
+"""The arguments of one typed call, with the annotations that say more about them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from Pyro5.callcontext import current_context
+
+from ._hints import Hint
+from ._notes import Notes
+from ._parameters import (
+    Unsendable,
+)
+
+UNSET = "PCUS"
+_TEXTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
+
+
+class Arguments:
+    """The arguments of one call as they came, the positional ones first."""
+
+    def __init__(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> None:
+        self._method, self._kwargs, self._notes = method, kwargs, notes
+        self._data = [*args, *kwargs.values()]
+        self._loaded: list[tuple[Hint, Any]] = []
+        self._unset: dict[int, Any] = {}
+        self._texts: set[int] = set()
+
+        annotations = current_context.annotations
+        if unset := annotations.pop(UNSET, None):
+            self._unset = _decode_unset(bytes(unset), len(args), list(kwargs))
+        if texts := annotations.pop(_TEXTS, None):
+            names = json.loads(bytes(texts))
+            self._texts = {place for place, name in enumerate(kwargs, len(args)) if name in names}
+
+    def load(self, hints: Sequence[Hint]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
+        values = [self._load(place, hint) for place, hint in enumerate(hints)]
+        self._loaded = list(zip(hints, values, strict=True))
+        return split(values, self._kwargs)
+
+    def _load(self, place: int, hint: Hint) -> Any:
+        data = self._data[place]
+        if place in self._texts:
+            data = hint.from_parameter(data, self._notes)
+        if place in self._unset:
+            hint.note_unset(data, self._unset[place], self._notes)
+        try:
+            return hint.load(data, self._notes)
+        except TypeError as error:
+            raise TypeError(f"{self._method}() argument {error}") from None
+
+    def correct(self, hint: Hint | None, value: object) -> Any:
+        """Load an argument anew if it has reached another parameter than the one whose hint has loaded it."""
+        places = [place for place, (_, loaded) in enumerate(self._loaded) if loaded is value]
+        is_supplied = not places or (value is None and isinstance(hint, Unsendable))
+        if hint is None or is_supplied or any(self._loaded[place][0] is hint for place in places):
+            return value
+        return self._load(places[0], hint)
+
+
+def split(values: list[Any], names: Mapping[str, Any]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
+    count = len(values) - len(names)
+    return tuple(values[:count]), names and dict(zip(names, values[count:], strict=True))
+
+
+def encode_unset(by_place: Mapping[int, Any], count: int, names: Sequence[str]) -> bytes:
+    """Return the annotation, which has the form of Hint.unset_fields() for the pair of args and kwargs."""
+    of_args = {str(place): unset for place, unset in by_place.items() if place < count}
+    of_kwargs = {names[place - count]: unset for place, unset in by_place.items() if place >= count}
+    below = {key: [[], found] for key, found in (("0", of_args), ("1", of_kwargs)) if found}
+    return json.dumps([[], below], separators=(",", ":")).encode()
+
+
+def _decode_unset(annotation: bytes, count: int, names: Sequence[str]) -> dict[int, Any]:
+    _, below = json.loads(annotation)
+    (_, of_args), (_, of_kwargs) = below.get("0", ([], {})), below.get("1", ([], {}))
+    by_place = {int(index): unset for index, unset in of_args.items()}
+    return by_place | {place: of_kwargs[name] for place, name in enumerate(names, count) if name in of_kwargs}
