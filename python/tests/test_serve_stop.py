@@ -139,3 +139,54 @@ def test_restart_of_the_only_member_loses_no_routed_oneway_calls(shared_cluster,
         finally:
             restarted.set()
     assert "cut off" not in caplog.text
+
+
+def test_close_in_a_signal_handler_waits_for_the_close_that_it_interrupts(shared_cluster):
+    class Interrupting:
+        async def work(self):
+            began.set()
+            while server.ready.is_set():
+                await asyncio.sleep(0.01)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+            await asyncio.sleep(1)
+            order.append("call")
+
+    def handler(*_):
+        server.close()
+        order.append("close")
+
+    began, order = threading.Event(), []
+    previous = signal.signal(signal.SIGUSR1, handler)
+    try:
+        with pc.connect(shared_cluster.address, timeout=60) as cluster, ThreadPoolExecutor() as pool:
+            with pc.Server("stop.nested", Interrupting(), cluster=cluster) as server:
+                call = pool.submit(cluster.proxy("stop.nested").work)
+                assert began.wait(60)
+            call.result(60)
+    finally:
+        signal.signal(signal.SIGUSR1, previous)
+    assert order == ["call", "close"]
+
+
+class Stoppable:
+    server = None
+
+    def stop(self):
+        Stoppable.server.close()
+        return "stopping"
+
+    async def stop_async(self):
+        return self.stop()
+
+
+@pytest.mark.parametrize(("method", "replicated"), [("stop", False), ("stop_async", False), ("stop", True)])
+def test_close_in_a_method_does_not_wait_for_that_method(shared_cluster, caplog, monkeypatch, method, replicated):
+    name = f"stop.itself.{method}.{replicated}"
+    with (
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+        pc.Server(name, Stoppable(), cluster=cluster, replicated=replicated, drain_timeout=8) as server,
+    ):
+        monkeypatch.setattr(Stoppable, "server", server)
+        assert getattr(cluster.proxy(name), method)() == "stopping"
+        eventually(lambda: not server.ready.is_set())
+    assert "cut off" not in caplog.text

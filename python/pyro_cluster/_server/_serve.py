@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import logging
 import os
 import ssl
@@ -34,10 +35,13 @@ from ._registration import GroupMember, Membership, ReplicaMember, Role, new_con
 from ._replica import Replica
 from ._reporter import Reporter
 from ._runner import Runner
+from ._shutdown import Shutdown
 from ._signals import Sigterm
 from ._tls import choose_tls
 
 log = logging.getLogger("pyro_cluster.serve")
+
+_SERVING = contextvars.ContextVar["Server"]("pyro_cluster.server")  # each call has a context of its own
 
 
 def serve(
@@ -230,15 +234,13 @@ class Server:
         self._new_contract = new_contract_by_variable() or new_contract
         if max_concurrency != 1 and not replicated:
             _warn_of_multiplex(name)
-        self._running: contextlib.ExitStack | None = None
-        self._pid = 0  # of the process that started the server
-        self._closing = threading.RLock()  # a signal handler may call close while its thread is in it
+        self._shutdown: Shutdown | None = None
 
     def start(self) -> None:
         """Listen and join. Raises the reason if that fails; from then on the server rejoins by itself."""
         from ._probes import Probes  # programs that only call need not load prometheus_client
 
-        if self._running is not None:
+        if self._shutdown is not None:
             raise RuntimeError("a server can be started only once")
         with contextlib.ExitStack() as stack:
             stack.callback(self._runner.close)
@@ -287,18 +289,20 @@ class Server:
             daemon.start()
             membership.start()
             stack.callback(self._drain, membership, daemon)
-            self._pid, self._running = os.getpid(), stack.pop_all()
+            running = contextlib.ExitStack()
+            shutdown = Shutdown(self.name, running.close)  # if its thread cannot start, the stack still unwinds
+            running.push(stack.pop_all())
+            self._shutdown = shutdown
         log.info("%s: serving at %s", self.name, self.uri)
 
     def close(self) -> None:
         """Leave, let the calls in progress end, and stop. In a forked child, this does nothing.
 
-        A second call does not cut the first one short. In another thread, it waits for it.
+        Every call returns only when the server has stopped, also in a signal handler that interrupts another.
+        The exception is a call from one of the server's own methods, which returns at once so that the method can end.
         """
-        if self._running is None or self._pid != os.getpid():
-            return
-        with self._closing:
-            self._running.pop_all().close()
+        if self._shutdown is not None:
+            self._shutdown.request(wait=_SERVING.get(None) is not self)
 
     def __enter__(self) -> Server:  # noqa: PYI034 (typing.Self needs Python 3.11)
         self.start()
@@ -312,16 +316,25 @@ class Server:
         return Dispatcher(
             self.name,
             self._interface,
-            replica.run if replica else self._run,
+            self._as_own_method(replica.run if replica else self._run),
             {"pc_get_state": replica.get_state, "pc_set_state": replica.set_state} if replica else None,
             self._capacity,
             self._max_oneway,
             self._interceptors,
             guard,
-            replica.run_atomic if replica else None,
+            self._as_own_method(replica.run_atomic) if replica else None,
             cancel_abandoned=self._cancel_abandoned,
             replicated=replica is not None,
         )
+
+    def _as_own_method(self, run: Callable[..., Any]) -> Callable[..., Any]:
+        """Let ``close`` know that it is called within ``run``, or by the coroutine or iterator that this returns."""
+
+        def marked(*args: Any) -> Any:
+            _SERVING.set(self)
+            return run(*args)
+
+        return marked
 
     def _run(self, operation: Operation) -> Any:
         return self._runner.run(operation, self._object)
