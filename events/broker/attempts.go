@@ -152,6 +152,21 @@ func (m *member) retainLocked(holds []protocol.Hold, now time.Time) (retained []
 	return retained
 }
 
+// withdraw frees events that the subscriber's program has not begun, and takes back the attempts that
+// their receipts have counted. An attempt that is committed as a failure stays one.
+func (m *member) withdraw(ranges []fsm.Range) {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	for x := range m.pending.heldBy(m, ranges...) {
+		if x.received && x.attempts > x.saved {
+			x.received = false
+			x.attempts--
+		}
+		x.free(time.Now())
+		m.freed.Wake()
+	}
+}
+
 // commitFailures stores failed attempts. Any node can call it. It does nothing while the cluster has
 // nodes of earlier releases, so there the counts end with the leadership.
 func (cs *cursors) commitFailures(ctx context.Context, id cursorID, failures []fsm.Failure) error {

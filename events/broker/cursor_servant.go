@@ -30,7 +30,7 @@ func (cs *cursors) methods() []expose.Method {
 			Contract: expose.Idempotent, Func: cs.callSubscribe},
 		{Name: "open_subscription", Params: params("topic", "name", "options", "held"), Func: cs.callOpen},
 		{Name: "next_events", Params: append(params("subscriber", "most", "kept", "wait"), optional("received", []byte{})), Direct: cs.callNext},
-		{Name: "confirm_receipt", Params: params("subscriber", "received"), Contract: expose.Idempotent, Func: cs.callReceipt},
+		{Name: "confirm_receipt", Params: append(params("subscriber", "received"), optional("withdrawn", []byte{})), Contract: expose.Idempotent, Func: cs.callReceipt},
 		{Name: "subscription_problems", Contract: expose.ReadOnly, Func: cs.callProblems},
 		{Name: "leave_subscription", Params: params("subscriber"), Contract: expose.Idempotent, Func: cs.callLeave},
 		{Name: "ack_events", Params: params("topic", "name", "events"), Contract: expose.Idempotent, Func: cs.callAck},
@@ -264,8 +264,17 @@ func (cs *cursors) callReceipt(_ context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, valueError(err)
 	}
+	encoded, ok := args[2].([]byte)
+	if !ok {
+		return nil, python.TypeError.New("withdrawn: want the bytes of ranges")
+	}
+	withdrawn, err := protocol.ParseRanges(encoded)
+	if err != nil {
+		return nil, valueError(err)
+	}
 	if m := cs.member(key); m != nil {
 		m.receive(received...)
+		m.withdraw(withdrawn)
 	}
 	return nil, nil
 }

@@ -164,6 +164,71 @@ def test_the_end_of_a_loop_releases_only_its_own_jobs(cluster, topic):
 
 
 @blocking_only
+@pytest.mark.parametrize("busy", [False, True])
+def test_a_job_whose_block_was_never_entered_costs_no_attempt(cluster, topic, busy):
+    publish(cluster, topic, "begun", "queued", "queued last")
+    with worker(cluster, topic, max_attempts=1) as other, contextlib.ExitStack() as block:
+        with worker(cluster, topic, max_attempts=1) as jobs:
+            block.enter_context(jobs.get(BOUND))
+            if not busy:
+                block.close()
+            for job in jobs:
+                if job.data == "queued last":
+                    jobs.close()
+        returned = [other.get(10), other.get(10)]
+        assert [(each.data, each.attempt) for each in returned] == [("queued", 1), ("queued last", 1)]
+        with pytest.raises(TimeoutError, match="subscription ended"), job:
+            pytest.fail("the job runs at two workers")
+
+
+@blocking_only
+def test_a_job_costs_an_attempt_in_a_program_without_blocks(cluster, topic):
+    publish(cluster, topic, "poison")
+    with worker(cluster, topic) as jobs, worker(cluster, topic) as other:
+        for _ in jobs:
+            jobs.close()
+        assert other.get(BOUND).attempt == 2
+
+
+@blocking_only
+def test_a_job_costs_an_attempt_if_the_loop_raises_before_its_block(cluster, topic):
+    publish(cluster, topic, "good", "poison")
+    with pytest.raises(KeyError), worker(cluster, topic) as jobs:
+        for job in jobs:
+            if job.data == "poison":
+                jobs.close()
+                raise KeyError
+            with job:
+                pass
+    with worker(cluster, topic) as other:
+        assert other.get(BOUND).attempt == 2
+
+
+@blocking_only
+@pytest.mark.parametrize("moment", ["before the receipt", "after the receipt", "in the buffer"])
+def test_close_takes_back_an_attempt_that_was_counted_in_advance(cluster, topic, monkeypatch, moment):
+    def close_after(method):
+        async def wrapper(self, *args):
+            if moment == "before the receipt":
+                await self.close()
+            await method(self, *args)
+            await self.close()
+
+        return wrapper
+
+    publish(cluster, topic, "job")
+    with monkeypatch.context() as patch, worker(cluster, topic, max_attempts=1) as jobs:
+        patch.setattr(_worker.Durable, "_buffer", lambda self, _: self.close())  # while the job is in flight
+        assert list(jobs) == []
+    step = "_buffer" if moment == "in the buffer" else "_confirm"
+    with worker(cluster, topic, max_attempts=1) as jobs, monkeypatch.context() as patch:
+        patch.setattr(_worker.Durable, step, close_after(getattr(_worker.Durable, step)))
+        assert list(jobs) == []
+    with worker(cluster, topic, max_attempts=1) as jobs:
+        assert jobs.get(10).attempt == 1
+
+
+@blocking_only
 @pytest.mark.parametrize("stop", ["close", "exit"])
 def test_a_signal_during_a_poll_costs_no_job(cluster, topic, stop):
     def handler(*_):

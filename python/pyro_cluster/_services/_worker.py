@@ -62,6 +62,9 @@ class Durable(Subscriber[V]):
         self._ack_wait = options["ack_wait"]
         self._jobs: dict[int, Job] = {}  # by offset: those that are prefetched, and those that the program has
         self._received: set[int] = set()  # offsets of which the node does not know yet that the program has them
+        # Offsets whose receipts are to be withdrawn unless they are still prefetched, since the jobs have not begun.
+        self._not_begun: set[int] = set()
+        self._uses_blocks = False  # the program has entered the block of a job
         self._extending: dict[Event, Job] = {}  # the calls of extend() that wait for the leader
         self._refusal: Exception | None = None  # why the last claim has failed, unless that was an outage
         self._takes_receipts = False  # nodes of earlier releases do not
@@ -74,6 +77,7 @@ class Durable(Subscriber[V]):
     def after_fork(self) -> None:
         super().after_fork()
         self._jobs, self._received, self._extending, self._claiming = {}, set(), {}, False
+        self._not_begun = set()
 
     # What the program calls.
 
@@ -86,6 +90,7 @@ class Durable(Subscriber[V]):
             if job.end is not None:  # a new leader has given it to another worker
                 continue
             now = time.monotonic()
+            self._not_begun.discard(job.offset)
             self._received.add(job.offset)
             job.taker, job.until = _current_taker(), now + self._ack_wait
             job.taken = now
@@ -144,6 +149,7 @@ class Durable(Subscriber[V]):
             job.end = End.RELEASED
             job.check_held()
         job.in_block, job.settled = True, False
+        self._uses_blocks = True
         try:
             # A job that has waited, as in the queue of a thread pool, may be running elsewhere by now.
             if self._is_due(job) or self._jobs.get(job.offset) is not job:
@@ -182,7 +188,15 @@ class Durable(Subscriber[V]):
     async def end_iteration(self) -> None:
         # Other threads and tasks may iterate too, and still be at work.
         taker = _current_taker()
-        await self._release(job for job in self._running() if job.taker == taker)
+        jobs = [job for job in self._running() if job.taker == taker]
+        if self._uses_blocks:
+            # The body of the loop has survived these jobs, so those outside a block wait for one, as in a thread pool.
+            for job in jobs:
+                if not job.settled and not job.is_pinned and job.reserve("release"):
+                    job.end = End.RELEASED
+                    self._not_begun.add(job.offset)
+                    self._forget(job)
+        await self._release(job for job in jobs if job.end is None)
 
     async def release(self) -> None:
         await self.close()
@@ -192,6 +206,8 @@ class Durable(Subscriber[V]):
         released = [job for job in jobs if not job.is_pinned and job.reserve("release")]
         for job in released:
             job.end = End.RELEASED
+        if self._not_begun:
+            await self._return_not_begun()
         if all(job.end is End.RELEASED for job in self._jobs.copy().values()):
             await super().close()
             self._jobs.clear()
@@ -202,6 +218,13 @@ class Durable(Subscriber[V]):
         if numbered := [job.hold() for job in released if job.attempt]:
             with contextlib.suppress(CommunicationError, ValueError):  # then ack_wait releases them
                 await self._write("retry_events", holds(numbered), 0.0, timeout=REPLY_TIMEOUT)
+
+    async def _return_not_begun(self) -> None:
+        """Withdraw receipts without waiting for the next claim, because the process may be about to exit."""
+        with self._turn.ticket() as ticket, contextlib.suppress(CommunicationError):
+            if await self._turn.acquire(ticket, time.monotonic() + REPLY_TIMEOUT):
+                self._drop_buffered()
+                await self._withdraw_receipts()
 
     @contextlib.contextmanager
     def _settle(self, job: Job, end: End) -> Iterator[None]:
@@ -263,7 +286,11 @@ class Durable(Subscriber[V]):
                 self._forget(_job_of(self.items.popleft()))
 
     def _is_over(self) -> bool:
-        return self.closed and not self._jobs
+        return self.closed and not self._jobs and not self._not_begun
+
+    def _disconnect(self) -> None:
+        self._not_begun = set()  # only the connection that has a job can withdraw its receipt
+        super()._disconnect()
 
     def _disconnect_if_over(self) -> None:
         if self._is_over():
@@ -273,7 +300,7 @@ class Durable(Subscriber[V]):
 
     async def _claim(self) -> bool:
         """Follow the leader while the program works on events, so that no other worker gets them."""
-        if not self._running() and not self._buffered():
+        if not self._running() and not self._buffered() and not self._not_begun:
             return False
         self._claiming = True
         try:
@@ -339,6 +366,19 @@ class Durable(Subscriber[V]):
         if offsets and self._takes_receipts:
             await self._call("confirm_receipt", self._key, ranges(offsets))
 
+    async def _withdraw_receipts(self) -> None:
+        """Give back the jobs that have not begun, so that they cost no attempt."""
+        buffered = self._buffered()  # first, so that a job which take() gets meanwhile is not given back
+        offsets = self._not_begun.copy() - buffered
+        if not offsets:
+            return
+        self._received -= offsets
+        try:
+            await self._call("confirm_receipt", self._key, b"", ranges(offsets))
+        finally:
+            self._not_begun -= offsets
+        self._disconnect_if_over()
+
     async def _leave(self) -> None:
         await self._confirm(self._received.copy())
         await self._call("leave_subscription", self._key)
@@ -366,6 +406,7 @@ class Durable(Subscriber[V]):
 
     async def _next(self, most: int, wait: float, timeout: float) -> Reader | None:
         """Send extensions and receipts, and ask for events. Return None if another node leads."""
+        await self._withdraw_receipts()
         if not await self._send_extensions():
             self._disconnect()
             return None
@@ -406,6 +447,8 @@ class Durable(Subscriber[V]):
         record = Reader(answer.take(size))
         offset, nanoseconds, id, key = record.fixed(8), record.fixed(8), record.text(), record.text()
         if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
+            if attempt:  # nodes of earlier releases cannot take it back
+                self._not_begun.add(offset)
             await self._confirm({offset})
         if lost:
             log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
