@@ -35,6 +35,7 @@ type serverConn struct {
 	native         bool                                      // the client claims to be a program of this project
 	handsBack      bool                                      // the client was offered to have calls handed back
 	backlog        *onewayBacklog                            // nil before the first oneway call; unused if multiplexed
+	forwardsOneway atomic.Bool                               // a oneway call has gone to forwarder
 	called         bool                                      // the client has made a call; unused if multiplexed
 	streams        streamOwner                               // owner of the streams that the client reads
 	wantsMux       bool                                      // the connection is multiplexed

@@ -47,6 +47,7 @@ type Daemon struct {
 	latest     atomic.Pointer[serverConn] // see serverConn.isAlone
 	streams    streamTable
 	replyCache *replycache.Store
+	losses     forwardedLosses
 
 	panics     paniclog.Log
 	plainHosts hostSet // see observePlain
@@ -60,6 +61,7 @@ type Daemon struct {
 	evictions   []*time.Timer // see evictQueuesBefore
 	conns       map[*serverConn]struct{}
 	refusing    int
+	cancelCalls context.CancelCauseFunc // ends the contexts of the calls, but closes nothing; nil before Serve
 }
 
 // Listen listens on a TCP address ("localhost:0", ":9090") and returns a daemon for it.  For a host
@@ -160,7 +162,12 @@ func (d *Daemon) serve(ctx context.Context) error {
 	house, leave := context.WithCancel(calls)
 	d.startHousekeeping(house)
 	d.running.Go(func() { d.replyCache.Run(house) })
-	err := d.accept(calls)
+	accepted, cancelCalls := context.WithCancelCause(calls)
+	defer cancelCalls(ErrClosed)
+	d.mu.Lock()
+	d.cancelCalls = cancelCalls
+	d.mu.Unlock()
+	err := d.accept(accepted)
 	leave()
 	if err != nil {
 		d.Close()
@@ -292,7 +299,8 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 // executed, with a ConnectionClosedError that makes clients fail over.  A stock client that has
 // connected but not yet called may make one call, and the oneway calls of other clients still run.
 // Item streams go on for up to StreamLinger, while their clients ask for an item every 5 s.
-// If ctx ends first, Shutdown closes everything and returns ctx's cause.
+// If ctx ends first, Shutdown closes everything and returns ctx's cause.  After a deadline, a daemon
+// that forwards calls takes up to twice DrainTimeout more, to tell in the error how many it has cut off.
 //
 // A method or hook of the daemon may call Shutdown too.  Shutdown then returns at once, since it
 // would otherwise wait for its own caller.  The method's reply is sent, and Serve returns when all
@@ -332,6 +340,9 @@ func (d *Daemon) Shutdown(ctx context.Context) error {
 	case <-ended:
 		return errors.Join(err, d.Close())
 	case <-ctx.Done():
+		if d.opts.Forward != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			err = errors.Join(err, d.cutOffForwarded(ended))
+		}
 		return errors.Join(context.Cause(ctx), err, d.Close())
 	}
 }

@@ -137,6 +137,9 @@ func (c *serverConn) join(v *Visitor) {
 	v.pipe.Store(p)
 	c.sendNotice.Store(new(p.Tell))
 	p.Run(c.wait)
+	if c.daemon.losses.isCutOff.Load() {
+		c.daemon.losses.calls.Add(p.Pending())
+	}
 }
 
 // Contracts returns the contracts of the object's methods, as the latest connected server declares
@@ -360,6 +363,14 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 		dp.replyError(call, m, s, python.ConnectionClosedError.New(errcode.ReasonDraining), notExecuted)
 		return false
 	}
+	if call.oneway {
+		dp.conn.forwardsOneway.Store(true)
+	}
+	losses := &dp.conn.daemon.losses
+	if losses.isCutOff.Load() {
+		call.observation.ends(CallNotExecuted)
+		return dp.conn.loseForwarded(call)
+	}
 	if m.HasAnnotation(callid.Annotation) || m.HasAnnotation(wire.AnnotationHandBack) {
 		m.Annotations = relay.Without(m.Annotations, callid.Annotation, wire.AnnotationHandBack)
 	}
@@ -384,13 +395,23 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 	err = dp.conn.forwarder.Forward(ctx, r)
 	dp.out = r.reply
 	switch {
+	case err != nil && losses.isCutOff.Load():
+		dp.out = dp.out[:0]
+		call.observation.ends(CallException)
+		return dp.conn.loseForwarded(call)
 	case err != nil:
 		dp.out = dp.out[:0]
 		var a Annotations
 		if OutcomeOf(err) == CallNotExecuted {
 			a = notExecuted
 		}
-		return dp.replyError(call, m, s, err, a) // no server has answered
+		goesOn = dp.replyError(call, m, s, err, a) // no server has answered
+		if !goesOn && call.oneway && dp.conn.daemon.draining.Load() {
+			// Closing would drop the calls behind this one without a trace.
+			dp.conn.turnSenderAway()
+			return true
+		}
+		return goesOn
 	case r.IsOneway():
 		return true
 	case r.raised:

@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/core/python/re"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/gatewayhook"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -30,6 +31,7 @@ type Gateway struct {
 
 	mu       sync.Mutex // guards what follows
 	inflight int        // number of requests in flight
+	cutOff   int        // requests that were in flight when Shutdown gave up
 	stopping bool
 	drained  chan struct{} // closed when the gateway is shutting down and no request is in flight
 }
@@ -69,9 +71,21 @@ func (g *Gateway) Shutdown(ctx context.Context) error {
 	case <-g.drained:
 	case <-ctx.Done():
 		err = ctx.Err()
+		g.mu.Lock()
+		g.cutOff = g.inflight
+		g.mu.Unlock()
 	}
 	g.objects.close()
 	return err
+}
+
+func init() {
+	gatewayhook.CutOff = func(gateway any) int {
+		g := gateway.(*Gateway)
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		return g.cutOff
+	}
 }
 
 // enter admits a request, unless the gateway is overloaded or shutting down.

@@ -11,12 +11,17 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/gatewayhook"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
 
+// The steps of a shutdown have limits of their own, and share stopTimeout.  That leaves a margin to the
+// 30 s after which service managers kill a process.
 const (
-	drainTimeout    = 10 * time.Second       // for the calls in progress at shutdown
+	stopTimeout     = 25 * time.Second       // for the whole shutdown
+	drainTimeout    = 20 * time.Second       // for the calls that the node has accepted, as in a server
+	transferReserve = 2 * time.Second        // of stopTimeout, which no call may take from the leadership transfer
 	redirectGrace   = 500 * time.Millisecond // for clients that a lookup has just sent to this node
 	handOverTimeout = 5 * time.Second        // for the leadership transfer
 )
@@ -163,19 +168,26 @@ func (n *Node) shutdown(group *services) error {
 		group.cancel(nil)
 		return nil
 	}
-	draining, stop := context.WithTimeout(n.aborted, drainTimeout)
+	stopEnds := time.Now().Add(stopTimeout)
+	stopping, cancelStop := context.WithDeadline(n.aborted, stopEnds)
+	defer cancelStop()
+	draining, stop := context.WithTimeout(stopping, drainTimeout)
 	defer stop()
 	n.drain(draining)
 	// A leader also runs the calls that other nodes have accepted for replicated objects. They have a time
 	// limit of their own, since one may have begun at the end of the drain.
-	if resume, err := n.conductor.HandOver(n.aborted); err == nil {
+	finishing, cancelFinish := context.WithDeadline(stopping, stopEnds.Add(-transferReserve))
+	defer cancelFinish()
+	if resume, err := n.conductor.HandOver(finishing); err == nil {
 		defer resume()
+	} else if n.aborted.Err() == nil {
+		n.log.Warn("calls of replicated objects are still running; the next leader may run them again")
 	}
 	// The prober writes to the store, so it stops before Raft.
 	group.cancel(nil)
 
 	// Transferring leadership spares the cluster an election timeout.
-	ctx, cancel := context.WithTimeout(n.aborted, handOverTimeout)
+	ctx, cancel := context.WithTimeout(stopping, handOverTimeout)
 	defer cancel()
 	if err := n.raft.Load().Shutdown(ctx); err != nil && n.aborted.Err() == nil {
 		return fmt.Errorf("stop raft: %w", err)
@@ -200,14 +212,19 @@ func (n *Node) drain(ctx context.Context) {
 	n.conductor.Drain()
 
 	// Calls in progress get their replies.  Later ones are told that they were not executed.
+	// The gateway stops at the same time, or it would accept calls for which no time is left.
+	var byHTTP sync.WaitGroup
+	if g := n.gateway.Load(); g != nil {
+		byHTTP.Go(func() {
+			if err := g.Shutdown(ctx); err != nil {
+				n.log.Warn("calls by HTTP were cut off", "requests", gatewayhook.CutOff(g), "error", err)
+			}
+		})
+	}
 	if err := n.daemon.Shutdown(ctx); err != nil {
 		n.log.Warn("calls were cut off", "error", err)
 	}
-	if g := n.gateway.Load(); g != nil {
-		if err := g.Shutdown(ctx); err != nil {
-			n.log.Warn("calls by HTTP were cut off", "error", err)
-		}
-	}
+	byHTTP.Wait()
 	n.names.Flush()
 }
 

@@ -140,3 +140,13 @@ func TestQuiesceWithNestedCalls(t *testing.T) {
 		})
 	}
 }
+
+func TestStoppingNodeFollowsAChangeOfLeader(t *testing.T) {
+	inBothModes(t, "p", func(w *shop) {
+		p := w.proxy("b", "shop")
+		w.nodes["b"].service.Drain()
+		defer time.AfterFunc(5*time.Second, func() { w.elect("b") }).Stop()
+		w.check(p.Call(w.Context(), "work", nil, 8000))
+		w.wantTotal(1)
+	})
+}

@@ -164,8 +164,9 @@ func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, err
 			mayHaveRun = mayHaveRun || err != errFollower
 			answer, err = s.forwardToLeader(ctx, q, attempt)
 		}
-		if time.Since(began) > contactThreshold {
+		if err == nil || time.Since(began) > contactThreshold {
 			contact = time.Now()
+			s.noteContact()
 		}
 		switch {
 		case err == nil:
@@ -178,7 +179,7 @@ func (s *Service) callLeader(ctx context.Context, q *leaderRequest) ([]byte, err
 			return nil, errRetryShed
 		case !errors.Is(err, errNotLeading):
 			return nil, err
-		case time.Since(contact) > leaderTimeout && !q.oneway, s.retryCtx.Err() != nil:
+		case time.Since(contact) > leaderTimeout && !q.oneway, s.hasGivenUp():
 			return nil, python.ConnectionClosedError.New("no leader")
 		default:
 			if !deadline.Sleep(ctx, pollInterval) {

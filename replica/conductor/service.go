@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -95,6 +96,7 @@ type Service struct {
 
 	retryCtx    context.Context // ends the retries while there is no leader: when this node stops, all may be stopping
 	stopRetries context.CancelFunc
+	lastContact atomic.Pointer[time.Time] // with a leader, since Drain was called; nil before
 
 	mu          sync.Mutex                 // guards what follows
 	supervisors map[string]*supervisor     // by object; empty unless this node leads
@@ -230,9 +232,28 @@ var errFollower = fmt.Errorf("%w", errNotLeading)
 // drainTime is how long calls keep waiting for a leader during a graceful shutdown.
 const drainTime = time.Second
 
-// Drain begins a graceful shutdown: after a second, calls no longer wait for a leader to be
-// elected.
-func (s *Service) Drain() { time.AfterFunc(drainTime, s.stopRetries) }
+// Drain begins a graceful shutdown: calls stop waiting for a leader once there has been none for a
+// second.  They still follow a planned change of leader.
+func (s *Service) Drain() {
+	s.lastContact.Store(new(time.Now()))
+	time.AfterFunc(drainTime, s.stopRetries)
+}
+
+// noteContact records that a request has reached a leader.
+func (s *Service) noteContact() {
+	if s.lastContact.Load() != nil {
+		s.lastContact.Store(new(time.Now()))
+	}
+}
+
+// hasGivenUp reports whether this node is stopping, and waits for no leader any more.
+func (s *Service) hasGivenUp() bool {
+	if s.retryCtx.Err() == nil {
+		return false
+	}
+	last := s.lastContact.Load()
+	return last == nil || time.Since(*last) > drainTime
+}
 
 func (s *Service) isRunning() bool {
 	select {

@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
+	"github.com/pyro-cluster/pyro-cluster/internal/gatewayhook"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -103,8 +104,8 @@ It has the addresses of Pyro5's own gateway (pyro5-httpgateway).  See docs/gatew
 	return cmd
 }
 
-// shutdownTimeout bounds the draining of calls at shutdown.
-const shutdownTimeout = 10 * time.Second
+// shutdownTimeout bounds the draining of calls at shutdown, as in a node.
+const shutdownTimeout = 20 * time.Second
 
 // serve serves the gateway until the command's context ends.
 func (p Program) serve(cmd *cobra.Command, address string, opts gateway.Options) (err error) {
@@ -139,5 +140,8 @@ func (p Program) serve(cmd *cobra.Command, address string, opts gateway.Options)
 	}
 	late, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), shutdownTimeout)
 	defer cancel()
-	return errors.Join(err, g.Shutdown(late), server.Shutdown(late))
+	if cause := g.Shutdown(late); cause != nil {
+		err = errors.Join(err, fmt.Errorf("%d requests were cut off: %w", gatewayhook.CutOff(g), cause))
+	}
+	return errors.Join(err, server.Shutdown(late))
 }

@@ -42,9 +42,9 @@ spec:
         whenUnsatisfiable: ScheduleAnyway # two zones are still better than one
         labelSelector:
           matchLabels: {app.kubernetes.io/name: broker}
-      # 3 s of preStop, at most PCLUSTER_QUORUM_WAIT, 10 s until subscribers have moved and calls under way have ended, 8 s for replicated
-      # calls, and 5 s to hand leadership over; the rest is for closing files on a busy machine.
-      terminationGracePeriodSeconds: 630
+      # 3 s of preStop, at most PCLUSTER_QUORUM_WAIT, and 25 s to finish calls and to hand leadership over.
+      # The rest is for closing files on a busy machine.
+      terminationGracePeriodSeconds: 635
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
