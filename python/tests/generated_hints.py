@@ -39,6 +39,8 @@ class Kind:
     hint: object
     values: st.SearchStrategy
     has_union: bool = False
+    needs_class: bool = False
+    """Whether only a sender with the hint can write its values."""
 
 
 class Size(enum.Enum):
@@ -99,6 +101,13 @@ LEAVES = [
     _leaf(pydantic.AwareDatetime, _moments.filter(lambda moment: moment.tzinfo)),
     _leaf(pydantic.JsonValue, st.sampled_from([None, 1, "a", [1.5, {"b": True}]])),
 ]
+# It travels in other units, so its validator must get just what its serializer has written.
+_IN_CENTS = Annotated[
+    Decimal,
+    pydantic.BeforeValidator(lambda cents: Decimal(cents) / 100),
+    pydantic.PlainSerializer(lambda amount: int(amount * 100)),
+]
+LEAVES_OF_MODELS = [Kind("cents", _IN_CENTS, st.sampled_from(["1.5", "-20"]).map(Decimal), needs_class=True)]
 # pydantic itself does not know these.
 LEAVES_OUTSIDE_MODELS = [
     _leaf(Annotated[int, msgspec.Meta(gt=0)], _maybe_positive),
@@ -108,7 +117,7 @@ LEAVES_OUTSIDE_MODELS = [
 
 
 def _around(parts, text, hint, values):
-    return Kind(text, hint, values, any(part.has_union for part in parts))
+    return Kind(text, hint, values, any(part.has_union for part in parts), any(part.needs_class for part in parts))
 
 
 @st.composite
@@ -152,13 +161,17 @@ def _aliases(draw, items):
 def _unions(draw, items):
     first = draw(items)
     if draw(st.booleans()):
-        return _around([first], f"({first.text} | None)", typing.Optional[first.hint], first.values | st.none())  # noqa: UP045
+        hint = typing.Optional[first.hint]  # noqa: UP045 (not every hint has the operator)
+        optional = _around([first], f"({first.text} | None)", hint, first.values | st.none())
+        may_look_like_none = "root(" in first.text
+        return dataclasses.replace(optional, has_union=first.has_union or may_look_like_none)
     second = draw(items)
     assume(
         not any(re.fullmatch(r"[(alis]*(typing.Any|Any|JsonValue)\b.*", each.text) for each in (first, second))
     )  # it would take in the other
     hint = typing.Union[first.hint, second.hint]  # noqa: UP007 (not every hint has the operator)
-    return Kind(f"({first.text} | {second.text})", hint, first.values | second.values, has_union=True)
+    union = _around([first, second], f"({first.text} | {second.text})", hint, first.values | second.values)
+    return dataclasses.replace(union, has_union=True)
 
 
 def _define(form, annotations, default, generic, tag):
@@ -230,7 +243,15 @@ def _records(draw, depth, in_model):
     forms += ["pydantic dataclass"] if in_model else ["pydantic dataclass", "attrs", "struct"]
     form = draw(st.sampled_from(forms))
     fields = kinds(depth - 1, in_model or form in ("model", "strict model", "pydantic dataclass"))
-    return draw(_record(form, draw(fields), draw(fields)))
+    first = draw(fields | st.sampled_from(LEAVES_OF_MODELS)) if form.endswith("model") else draw(fields)
+    return draw(_record(form, first, draw(fields)))
+
+
+@st.composite
+def _roots(draw, depth):
+    item = draw(kinds(depth - 1, in_model=True))
+    cls = pydantic.RootModel[item.hint]
+    return _around([item], f"root({item.text})", cls, item.values.map(cls.model_construct))
 
 
 @st.composite
@@ -243,7 +264,7 @@ def _twins(draw, depth):
     if tagged:
         hint = Annotated[hint, pydantic.Field(discriminator="kind")]
         return _around([first], f"tagged twins of {first.text}", hint, values)
-    return Kind(f"twins of {first.text}", hint, values, has_union=True)
+    return dataclasses.replace(_around([first], f"twins of {first.text}", hint, values), has_union=True)
 
 
 def kinds(depth, in_model=False):
@@ -252,7 +273,7 @@ def kinds(depth, in_model=False):
         return leaves
     below = kinds(depth - 1, in_model)
     records = _records(depth, in_model)
-    return st.one_of(records, _containers(below), _unions(below), _twins(depth), _aliases(below), leaves)
+    return st.one_of(records, _containers(below), _unions(below), _twins(depth), _aliases(below), _roots(depth), leaves)
 
 
 @st.composite

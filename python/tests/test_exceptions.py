@@ -35,6 +35,11 @@ class Refusal(ConnectionError):
         return self.args[0]
 
 
+@dataclasses.dataclass(frozen=True)
+class Frozen(Exception):
+    code: int
+
+
 class Overdrawn(Exception):
     def __init__(self, missing):
         self.missing = missing
@@ -86,6 +91,10 @@ class Failing:
 
     def open(self):
         pathlib.Path("no such file").read_text()
+
+    def items(self):
+        yield 1
+        raise Frozen(7)
 
     def fetch(self):
         raise urllib.error.HTTPError("http://localhost/", 404, "Not Found", None, io.BytesIO())
@@ -152,6 +161,14 @@ def test_foreign_objects_stay_at_the_server(cluster, server, serializer):
     error = pytest.raises(ConnectionError, cluster.proxy(server.name, serializer=serializer).request).value
     assert "the server's key" not in repr((error.args, vars(error)))
     assert (error.args[0], error.status, error.line["sku"]) == ("refused", 502, "tea")
+
+
+def test_a_generator_raises_a_frozen_exception(shared_cluster):
+    with (
+        pc.Server(str(uuid.uuid4()), Failing(), cluster=shared_cluster.address) as server,
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+    ):
+        assert pytest.raises(Frozen, list, cluster.proxy(server.name).items()).value.code == 7
 
 
 def test_a_batch_leaves_out_such_an_attribute_too(shared_cluster):

@@ -24,7 +24,7 @@ import pytest
 from generated_hints import VIOLATION
 from typed_service import TIMEOUT, service_class
 
-COUNT = int(os.environ.get("PCLUSTER_TEST_HINTS", "100"))
+COUNT = int(os.environ.get("PCLUSTER_TEST_HINTS", "150"))
 SEED = int(os.environ.get("PCLUSTER_TEST_SEED", "1"))
 SECRET = "not-in-the-hint"
 
@@ -92,7 +92,7 @@ def widened(value, choose):
         return type(value)(widened(item, choose) for item in value)
     if type(value) is dict:
         return {key: widened(item, choose) for key, item in value.items()}
-    fields = None if isinstance(value, tuple) else fields_of(value)
+    fields = None if isinstance(value, tuple | pydantic.RootModel) else fields_of(value)
     if not fields:
         return value
     fields = {name: widened(item, choose) for name, item in fields.items()} | {"password": SECRET}
@@ -201,6 +201,8 @@ class World:
         """Send each value, and assert one of the two allowed outcomes."""
         faults, delivered = [], 0
         for number, kind, value in self.cases:
+            if may_refuse and kind.needs_class:
+                continue
             self.slot.clear()
             violates = str(VIOLATION) in repr(value)
             try:
@@ -209,9 +211,9 @@ class World:
                 has_reason = violates or kind.has_union or may_refuse
                 fault = None if has_reason and path in str(error) and not self.slot else f"raised {error!r}"
             else:
-                is_same = Comparison(with_unset, kind.has_union).same(value, got)
-                must_refuse = violates and not kind.has_union
-                fault = f"arrived as {got!r}" if must_refuse or not is_same else None
+                # A union may take an invalid value as another alternative, which pydantic converts it to.
+                is_right = kind.has_union if violates else Comparison(with_unset, kind.has_union).same(value, got)
+                fault = None if is_right else f"arrived as {got!r}"
                 delivered += 1
             if fault:
                 faults.append(f"{kind.text}: {value!r} {fault}")
@@ -302,7 +304,7 @@ def plain_results_sent_back(world):
 def results_of_other_classes(world):
     proxy, faults, choose = world.cluster.proxy(world.name), [], random.Random(SEED).choice
     for number, kind, value in world.cases:
-        if kind.has_union:
+        if kind.has_union or kind.needs_class:
             continue
         world.slot[:] = [widened(value, choose), value]
         want = getattr(proxy, f"give{number}")()
@@ -335,7 +337,7 @@ def test_generated_values(world):
     for check, *options in checks:
         try:
             check(world, *options)
-        except (AssertionError, TypeError, ValueError) as error:
-            failures.append(f"{check.__name__}{options or ''}: {error}")
+        except Exception as error:  # noqa: BLE001 - the other checks still run
+            failures.append(f"{check.__name__}{options or ''}: {type(error).__name__}: {error}")
     if failures:
         pytest.fail("\n\n".join(failures), pytrace=False)

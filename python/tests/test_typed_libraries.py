@@ -2,7 +2,7 @@
 
 import io
 import uuid
-from typing import Annotated
+from typing import Annotated, Any
 
 import pyro_cluster as pc
 import pytest
@@ -42,6 +42,11 @@ def test_a_table_of_sqlmodel(service, tmp_path):
         session.add(hero)
         session.commit()  # it expires the columns, which a dump then lacks
         assert service.result(HeroOut, hero, with_class=False) == {"key": str(key), "age": 0}
+        hero.age = Hero.age + 7
+        session.commit()
+        assert service.result(Team, Team(heroes=[hero])).heroes[0].age == 7
+        session.commit()
+        assert service.result(Any, hero)["age"] == 7
     engine.dispose()
 
 

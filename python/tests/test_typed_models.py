@@ -5,7 +5,7 @@ import logging
 import types
 import typing
 import uuid
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from decimal import Decimal
 from typing import Annotated, Literal
 
@@ -15,6 +15,7 @@ import pyro_cluster as pc
 import pytest
 import typed_service
 from pydantic import BaseModel, Field
+from pyro_cluster._codec._hints import Hint
 
 T = typing.TypeVar("T")
 
@@ -313,3 +314,123 @@ class Renamed(msgspec.Struct, rename="camel"):
 
 def test_a_proxy_without_a_class_sends_a_renamed_struct(service):
     assert service.argument(Renamed, Renamed("ann"), with_class=False) == Renamed("ann")
+
+
+Cents = Annotated[
+    Decimal,
+    pydantic.BeforeValidator(lambda cents: cents if isinstance(cents, Decimal) else Decimal(cents) / 100),
+    pydantic.PlainSerializer(lambda amount: int(amount * 100)),
+]
+
+
+class Fee(BaseModel):
+    amount: Cents = Field(ge=1)
+
+
+class StrictFee(BaseModel, strict=True):
+    key: uuid.UUID
+    amount: Cents
+    other: Cents | str
+
+
+def test_a_validator_gets_what_was_sent(service):
+    fee = StrictFee(key=uuid.UUID(int=1), amount=Decimal("1.5"), other=Decimal("2.5"))
+    assert service.argument(StrictFee, fee) == fee
+    pytest.raises(TypeError, service.argument, Fee, {"amount": 50}, False).match("greater than or equal to 1")
+    assert service.result(Fee, {"amount": 150}).amount == Decimal("1.5")
+
+
+class Upload(BaseModel):
+    id: pydantic.UUID4 = Field(default_factory=uuid.uuid4)
+    path: str = ""
+
+    @pydantic.model_validator(mode="after")
+    def locate(self):
+        self.path = f"/files/{self.id}"
+        return self
+
+
+def test_a_validator_derives_from_the_senders_default_that_has_a_constraint(service):
+    upload = Upload()
+    assert service.argument(Upload, upload) == upload
+
+
+class Team(BaseModel):
+    members: list[Credit]
+
+    @pydantic.field_serializer("members")
+    def by_amount(self, members):
+        return sorted(members, key=lambda member: member.amount)
+
+
+class SecretCredit(Credit):
+    password: str = "hash"
+
+
+class Picture(BaseModel):
+    url: str
+    title: str = ""
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def complete(cls, data):
+        return data | {"url": f"/cdn/{data['url']}", "title": data.pop("name", data.get("title", ""))}
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "want"),
+    [
+        (Team, Team(members=[SecretCredit(amount=1)]), {"members": [{"amount": 1}]}),
+        (list[dict], [SecretCredit(amount=1)], [{"amount": 1, "password": "hash"}]),
+        (list[Credit], pydantic.RootModel[list[SecretCredit]]([SecretCredit(amount=1)]), [{"amount": 1}]),
+        (Picture, {"url": "a"}, {"url": "a"}),  # nothing is to be cut, so only the receiver validates it
+        (Picture, {"url": "a", "name": "b"}, {"url": "/cdn/a", "title": "b"}),
+        (Picture, make_dataclass("Row", ["url", "name"])("a", "b"), {"url": "/cdn/a", "title": "b"}),
+    ],
+)
+def test_a_result_is_cut_past_the_code_of_its_model(service, hint, value, want):
+    before = repr(value)
+    assert service.result(hint, value, with_class=False) == want
+    assert repr(value) == before
+
+
+class Shift(BaseModel):
+    day: dt.date
+    early: bool = False
+    token: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+
+def test_unset_fields_follow_a_model_that_is_known_by_a_date(service):
+    hint = Annotated[
+        list[Shift | Credit], pydantic.AfterValidator(lambda shifts: sorted(shifts, key=lambda shift: shift.day))
+    ]
+    shifts = [Shift(day=dt.date(2026, 1, 2), early=True), Shift(day=dt.date(2026, 1, 1))]
+    assert [each.model_fields_set for each in service.argument(hint, shifts)] == [{"day"}, {"day", "early"}]
+
+
+class Change(typing.NamedTuple):
+    id: int
+    line: Line
+
+
+def test_the_unset_fields_in_a_named_tuple_are_named_as_by_release_04():
+    unset = Hint(Change, "change").unset_fields(Change(1, Line(number=1)))
+    assert unset == [[], {"1": [["key", "note"], {}]}]
+
+
+@dataclass
+class Several(typing.Generic[T]):
+    items: list[T]
+
+
+@dataclass
+class Legs(Several[Leg]):
+    pass
+
+
+class Route(BaseModel):
+    legs: Legs
+
+
+def test_a_dataclass_within_a_model_binds_its_generic_base(service):
+    assert service.argument(Route, Route(legs=Legs([Leg(1)]))).legs.items == [Leg(1)]

@@ -101,6 +101,10 @@ class Bank(Pages[Decimal]):
     def guarded(self, account: str, amount: Decimal = Decimal(1)) -> str:
         return repr([account, amount])
 
+    @supplying(Line(Decimal(1)))
+    def after_a_record(self, line: Line, account: str, amount: Decimal = Decimal(1)) -> str:
+        return repr([account, amount])
+
     @capped
     def withdraw(self, user: str, amount: Decimal) -> str:
         return repr(amount)
@@ -129,7 +133,7 @@ def proxy(bank, shared_cluster):
         yield cluster.proxy(bank.name, Bank)
 
 
-@pytest.mark.parametrize("method", ["unhinted", "hinted", "like_the_next", "by_keyword", "twice"])
+@pytest.mark.parametrize("method", ["unhinted", "hinted", "like_the_next", "by_keyword", "twice", "after_a_record"])
 def test_a_decorator_supplies_an_argument(proxy, method):
     call = getattr(proxy, method)
     assert call("10", Decimal(10)) == call("10", amount=Decimal(10)) == "['10', Decimal('10')]"

@@ -17,7 +17,7 @@ from ._shapes._leaves import Leaf, is_duration
 from ._shapes._one_pass import OnePass
 from ._shapes._records import Record
 from ._shapes._resolve import shape_of
-from ._shapes._shape import Mismatch, Reading, Shape, Writing
+from ._shapes._shape import Mismatch, Reading, Shape, Writing, unwrapped
 from ._values import JSON, SERPENT
 
 SCALARS = _plain.SCALARS
@@ -126,6 +126,9 @@ class Hint:
         """Take in what unset_fields() has returned at the sender."""
         if self._shape.has_models:
             _unset.note_unset(self._shape, data, unset, notes.add_unset)
+
+    def wants_a_record(self) -> bool:
+        return unwrapped(self._shape).is_record
 
     def describes(self, value: object) -> bool:
         """Report whether the hint says something about a value, and would not cut it down."""

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
 from typing import Any
 
-from ._hints import Hint
+from ._hints import SCALARS, Hint
 
 ANY = Hint(Any, "argument")
 
@@ -102,6 +102,17 @@ class Parameters:
             else:
                 found += is_required and is_sendable and each.name in self._hinted
         return found
+
+    def likely(self, pairings: list[Pairing], args: Sequence[Any]) -> list[Pairing]:
+        """Return the pairings to try. With any other, a wrong argument would get as far as the decorator."""
+
+        def gives_a_scalar_to_a_record(pairing: Pairing) -> bool:
+            return any(
+                hint.wants_a_record() and type(data) in SCALARS for hint, data in zip(pairing.hints, args, strict=False)
+            )
+
+        possible = [each for each in pairings if not gives_a_scalar_to_a_record(each)] or pairings
+        return [each for each in possible if each.oddities == possible[0].oddities]
 
     def hints_of_values(self, args: Sequence[Any], names: abc.Collection[str]) -> list[Hint]:
         """Return the hints for a sender, which cannot watch the decorator, but has the classes of its values."""

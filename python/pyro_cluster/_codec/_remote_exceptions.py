@@ -200,6 +200,7 @@ def _can_be_logged(error: Exception) -> bool:
     """The module traceback asks for notes. urllib's HTTPError passes that on to a file, which it now lacks."""
     with contextlib.suppress(Exception):
         getattr(error, "__notes__", None)
+        repr(error)
         return True
     return False
 

@@ -105,9 +105,8 @@ class Signature:
         if self._parameters.is_decorated and (len(pairings) > 1 or names_own_arguments(member)):
             watched = watching(member, lambda name, value: arguments.correct(self._parameters.by_name.get(name), value))
 
-        # Only a pairing that is as likely as the first is tried, and only if the stand-in will see the true one.
-        # With any other, a wrong argument would get as far as the decorator.
-        likely = [each for each in pairings if each.oddities == pairings[0].oddities] if watched else pairings[:1]
+        # Another pairing than the first is tried only if the stand-in will see the true one.
+        likely = self._parameters.likely(pairings, args) if watched else pairings[:1]
         errors = []
         for pairing in likely:
             try:

@@ -32,14 +32,20 @@ class _Open:
     lingers_until: float = math.inf
 
 
-@contextlib.contextmanager
-def _resumed(call: CallInfo) -> Iterator[None]:
-    """Let the code of an iterator find its call, although that has had its reply."""
-    had_ended, call._has_ended = call._has_ended, False
-    try:
-        yield
-    finally:
-        call._has_ended = had_ended
+class _Resumed:
+    """Lets the code of an iterator find its call, although that has had its reply.
+
+    It is a class, since ``contextlib.contextmanager`` assigns to an exception, which a frozen one refuses.
+    """
+
+    def __init__(self, call: CallInfo) -> None:
+        self._call, self._had_ended = call, call._has_ended
+
+    def __enter__(self) -> None:
+        self._call._has_ended = False
+
+    def __exit__(self, *exc_info: object) -> None:
+        self._call._has_ended = self._had_ended
 
 
 class Iterators:
@@ -67,7 +73,7 @@ class Iterators:
         try:
             if self._guard:
                 self._guard.check(step._identity, str(call._member))
-            with _resumed(call):
+            with _Resumed(call):
                 return entry.context.run(contain, next, entry.items)
         except Exception as error:
             if not isinstance(error, StopIteration | ReaderGone):
@@ -79,7 +85,7 @@ class Iterators:
     def close(self, streamId: str) -> None:
         """Drop the iterator. That runs the cleanup code of a generator, which may block."""
         if entry := self._open.pop(streamId, None):
-            with _resumed(entry.context[CURRENT]), contextlib.suppress(RuntimeError):  # a step is in progress
+            with _Resumed(entry.context[CURRENT]), contextlib.suppress(RuntimeError):  # a step is in progress
                 entry.context.run(setattr, entry, "items", iter(()))
 
     def close_all(self) -> None:

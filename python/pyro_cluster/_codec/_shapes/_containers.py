@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import json
 import operator
 from collections import abc
@@ -12,7 +13,7 @@ from typing import Any
 import msgspec
 
 from ._generics import annotated
-from ._plain import BYTES, serpent_form
+from ._plain import BYTES, is_record_class, serpent_form
 from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, unexpected
 
 ARRAYS = (list, tuple, set, frozenset)
@@ -149,6 +150,9 @@ class Entries(Shape):
         return self.key, self.item
 
     def dump(self, value: Any, writing: Writing) -> Any:
+        if is_record_class(type(value)) and not getattr(type(value), "__pydantic_root_model__", False):
+            # A dict has no fields to cut the record down to, but its items may have.
+            value, writing = Shape.dump(self, value, writing), dataclasses.replace(writing, is_serialized=True)
         if not isinstance(value, abc.Mapping):
             return self._dump_misfit(value, writing)
         return self._convert(value, self.key.dump, self.item.dump, writing)

@@ -171,9 +171,19 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
             has_validators=bool(info.metadata or {name, "*"} & validated),
             reads_input=bool({name, "*"} & read_first) or _reads_input(info),
             has_serializer=has_serializer,
+            is_sent_whole=any(type(mark).__name__ == "SerializeAsAny" for mark in marks),
         )
         fields.append(field)
     return fields
+
+
+def reads_whole_input(cls: Any) -> bool:
+    """Report whether code of a model gets the data of the whole model before pydantic does."""
+    decorators = cls.__pydantic_decorators__
+    validators = [*decorators.model_validators.values(), *decorators.root_validators.values()]
+    if getattr(cls, "__pydantic_root_model__", False):
+        validators += decorators.field_validators.values()
+    return any(each.info.mode != "after" for each in validators)
 
 
 def _decorated_names(*tables: Any) -> set[str]:

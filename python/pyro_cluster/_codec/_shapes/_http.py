@@ -9,8 +9,8 @@ from typing import Any
 from .._notes import Notes
 from ._containers import Items, Row
 from ._leaves import is_decimal, is_leaf_of
-from ._shape import Shape, Step, unwrapped
-from ._unions import Union
+from ._shape import Shape, Step
+from ._unions import leaves_of_union
 
 _BOOLEANS = dict.fromkeys(["true", "1", "yes", "on"], True) | dict.fromkeys(["false", "0", "no", "off"], False)
 
@@ -22,19 +22,12 @@ def with_digits(shape: Shape, data: Any, notes: Notes) -> Any:
         return with_digits(part, item, notes)
 
     if type(data) is float:
-        alternatives = _alternatives(shape)
+        alternatives = leaves_of_union(shape)
         is_for_decimal = any(map(is_decimal, alternatives)) and not any(
             is_leaf_of(each, float) for each in alternatives
         )
         return (is_for_decimal and notes.digits(data)) or data
     return shape.map(data, convert)
-
-
-def _alternatives(shape: Shape) -> list[Shape]:
-    shape = unwrapped(shape)
-    return (
-        [each for below in shape.alternatives for each in _alternatives(below)] if isinstance(shape, Union) else [shape]
-    )
 
 
 def from_parameter(shape: Shape, given: Any, notes: Notes) -> Any:
@@ -44,7 +37,7 @@ def from_parameter(shape: Shape, given: Any, notes: Notes) -> Any:
     """
     if shape.fit(given) is not None:
         return given
-    readings = [reading for each in _alternatives(shape) for reading in _readings(each, given, notes)]
+    readings = [reading for each in leaves_of_union(shape) for reading in _readings(each, given, notes)]
     fitting = [reading for reading in readings if shape.fit(reading) is not None]
     return [*fitting, *readings, given][0]
 

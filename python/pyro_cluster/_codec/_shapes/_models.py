@@ -3,29 +3,40 @@
 from __future__ import annotations
 
 import dataclasses
+import datetime
+import enum
 import functools
 import sys
+import uuid
 from collections import abc
 from collections.abc import Collection, Iterator
+from decimal import Decimal
 from typing import Any
 
-from ._plain import SCALARS, is_model_class, is_record_class, path_of_unsendable, plain_of_pydantic
+from ._plain import BYTES, SCALARS, TEXTS, is_model_class, is_record_class, path_of_unsendable, plain_of_pydantic
 from ._records import MISSING, Field, Record, is_dict, may_have_fields
 from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 
 DUMP_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True}
 
 _SERIALIZED = Writing(cuts=True, is_serialized=True)
+_FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedelta, Decimal, enum.Enum, uuid.UUID)
 _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
 
 
-@dataclasses.dataclass
+@dataclasses.dataclass(eq=False)
 class ModelField(Field):
     has_validators: bool = False
     reads_input: bool = False
     """Whether a validator or an AliasPath gets at the input before pydantic checks its type."""
     has_serializer: bool = False
     """Whether a method of the model serializes it."""
+    is_sent_whole: bool = False
+
+    @functools.cached_property
+    def may_pass_records_on(self) -> bool:
+        """Whether a serializer of the application's gets records, of which pydantic then cuts none down."""
+        return self.shape.is_opaque and self.shape.has_records and not self.is_sent_whole
 
     @functools.cached_property
     def _default_data(self) -> Any:
@@ -65,14 +76,40 @@ class Model(Record):
         return any(child.may_have_unset_fields for child in self.children)
 
     @functools.cached_property
-    def _has_own_conversions(self) -> bool:
-        """Whether code of the model finds its fields in the input, or changes them in the output."""
-        if self._config.get("table"):  # SQLModel runs none for a table
-            return False
-        reads_input = any(
-            each.info.mode != "after" for each in self.cls.__pydantic_decorators__.model_validators.values()
+    def sees_all_fields(self) -> bool:
+        """Whether code of the model runs on the whole instance when that is made."""
+        cls = self.cls
+        has_hook = getattr(cls, "__pydantic_post_init__", None) or getattr(cls, "__pydantic_custom_init__", False)
+        decorators = cls.__pydantic_decorators__
+        return bool(
+            has_hook or hasattr(cls, "__post_init__") or decorators.model_validators or decorators.root_validators
         )
-        return reads_input or self.has_own_form or any(each.reads_input or each.has_serializer for each in self.fields)
+
+    @functools.cached_property
+    def _can_dump_at_once(self) -> bool:
+        """pydantic leaves out the columns that a row has not loaded, and cuts nothing that a serializer returns."""
+        models = [each for each in self.reachable if isinstance(each, Model)]
+        needs_care = (each._config.get("table") or any(f.may_pass_records_on for f in each.fields) for each in models)
+        return not _overrides_dump(self.cls) and not any(needs_care)
+
+    def _needs_conversion(self, value: Any) -> bool:
+        """Report whether only the model's own code can make its fields of a result that has another class.
+
+        Otherwise the fields are sent as they are, so that the model's validators run only once, at the receiver.
+        """
+        if self._config.get("table"):  # SQLModel runs none of that code for a table
+            return False
+        if self.has_own_form or any(field.has_serializer for field in self.fields):
+            return True
+        given = _as_dict(value)
+        if any(each.info.mode != "after" for each in self.cls.__pydantic_decorators__.model_validators.values()):
+            return given is None or not given.keys() <= self.by_key.keys()
+        for field in (field for field in self.fields if field.reads_input):
+            names = (*field.aliases, field.name)
+            items = [given.get(name) if given is not None else getattr(value, name, None) for name in names]
+            if not all(map(_is_flat, items)):
+                return True
+        return False
 
     def dump(self, value: Any, writing: Writing) -> Any:
         if type(value) is self.cls and (data := self._dump_at_once(self.cls.__pydantic_serializer__, value)):
@@ -80,7 +117,7 @@ class Model(Record):
         if self.holds(value):
             return serialized(self.cls, value) if self.has_own_form else self._dump_other_model(value, writing)
         if is_dict(value):
-            if self._has_own_conversions and writing.cuts and not writing.is_serialized:
+            if writing.cuts and not writing.is_serialized and self._needs_conversion(value):
                 return self._dump_converted(value, writing)
             return Shape.dump(self, value, writing) if self.has_own_form else self._dump_dict(value, writing)
         if not (writing.cuts and may_have_fields(value)):
@@ -90,7 +127,7 @@ class Model(Record):
         is_model = hasattr(type(value), "__pydantic_serializer__")
         if is_model and (self.keeps_extra_fields or self._hides_or_masks(value)):
             return self._dump_other_model(value, writing)
-        if self._has_own_conversions:
+        if self._needs_conversion(value):
             return self._dump_converted(value, writing)
         if self.keeps_extra_fields and is_record_class(type(value)):
             return Shape.dump(self, value, writing)
@@ -107,7 +144,7 @@ class Model(Record):
 
     def _dump_at_once(self, serializer: Any, value: object) -> Any:
         """Return None unless all within the value has its declared class, so that nothing is left to cut."""
-        if _overrides_dump(self.cls):
+        if not self._can_dump_at_once:
             return None
         try:
             return plain_of_pydantic(serializer.to_python(value, warnings="error", **DUMP_OPTIONS))
@@ -122,6 +159,14 @@ class Model(Record):
         can_ignore_keys = not sys.modules["pydantic"].VERSION.startswith("2.11.")
         if self._config.get("extra") == "forbid" and can_ignore_keys:
             options["extra"] = "ignore"  # the unhinted keys of a dict are to be dropped, not refused
+        given = _as_dict(value)
+        if given is not None:  # a validator expects a dict, and may change it
+            properties = {
+                name: getattr(value, name)
+                for name in self.by_key.keys() - given.keys()
+                if not is_dict(value) and hasattr(value, name)
+            }
+            value = _copied(given | properties)
         try:
             instance = self.cls.__pydantic_validator__.validate_python(value, **options)
         except ValueError as error:
@@ -131,8 +176,7 @@ class Model(Record):
     def _hides_or_masks(self, model: Any) -> bool:
         """Report whether a model of another class would dump a hinted field otherwise than its attribute has it."""
         cls = type(model)
-        is_from_sqlmodel = _overrides_dump(cls) and cls.model_dump.__module__.startswith("sqlmodel")
-        if cls.__pydantic_decorators__.model_serializers or (_overrides_dump(cls) and not is_from_sqlmodel):
+        if cls.__pydantic_decorators__.model_serializers or _overrides_dump(cls):
             return True
         return any(_has_own_dump(cls, field.name) for field in self.fields)
 
@@ -153,6 +197,10 @@ class Model(Record):
             if item is not MISSING and not is_hidden:
                 attributes[field.key] = self._dump_field(field, item, dataclasses.replace(writing, cuts=True))
         data = self._cut_dict(own_dump, _SERIALIZED) | attributes
+        for field in self.fields:
+            if field.may_pass_records_on and field.key in data:
+                unhinted = _unhinted_names(field.shape, getattr(value, field.name, None))
+                data[field.key] = _without_keys(data[field.key], unhinted) if unhinted else data[field.key]
         self._check_required(data, cls)
         in_order = [field.key for field in self.fields if field.key in data]
         return dict.fromkeys(in_order) | data
@@ -161,7 +209,7 @@ class Model(Record):
         """Return the option that leaves nested records out of a dump, so that their own hints read them."""
         if _overrides_dump(cls) or cls.__pydantic_decorators__.model_serializers:
             return {}
-        nested = {field.name for field in self.fields if field.shape.has_records and not field.has_serializer}
+        nested = {field.name for field in self.fields if field.shape.has_records and not field.shape.is_opaque}
         unhinted = () if self.keeps_extra_fields else cls.__pydantic_fields__.keys() - self.usual_keys
         return {"exclude": {*unhinted, *(name for name in nested if not _has_own_dump(cls, name))}}
 
@@ -173,6 +221,49 @@ class Model(Record):
             if (item := getattr(value, name, MISSING)) is not MISSING:
                 return item
         return MISSING
+
+
+def _field_names(cls: type) -> set[str]:
+    return {*getattr(cls, "__pydantic_fields__", ()), *getattr(cls, "__dataclass_fields__", ())}
+
+
+def _as_dict(value: Any) -> dict[Any, Any] | None:
+    """Return the fields of a dict, a dataclass or a model, or None for another object, such as a row of a database."""
+    if is_dict(value):
+        return dict(value)
+    names = () if getattr(value, "model_config", {}).get("table") else _field_names(type(value))
+    return {name: getattr(value, name) for name in names if hasattr(value, name)} if names else None
+
+
+def _copied(data: Any) -> Any:
+    if type(data) is dict:
+        return {key: _copied(item) for key, item in data.items()}
+    return [_copied(item) for item in data] if type(data) is list else data
+
+
+def _is_flat(value: object) -> bool:
+    """Report whether a value has no fields or keys, of which some might not be meant to travel."""
+    if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):
+        return all(map(_is_flat, value))
+    return isinstance(value, _FLAT)
+
+
+def _unhinted_names(shape: Shape, value: object) -> set[str]:
+    """Return the fields that only the subclasses within a value have, and none of the hinted classes."""
+
+    def find(shape: Shape, value: object) -> set[str]:
+        is_cut = isinstance(shape, Record) and not shape.keeps_extra_fields
+        below = [find(part, item) for _, part, item in shape.parts(value) if part.has_records]
+        return (_field_names(type(value)) if is_cut else set()).union(*below)
+
+    hinted = [each.usual_keys for each in shape.reachable if isinstance(each, Record)]
+    return find(shape, value).difference(*hinted)
+
+
+def _without_keys(data: Any, keys: set[str]) -> Any:
+    if isinstance(data, dict):
+        return {key: _without_keys(item, keys) for key, item in data.items() if key not in keys}
+    return [_without_keys(item, keys) for item in data] if isinstance(data, list | tuple) else data
 
 
 def _has_own_dump(cls: Any, name: str) -> bool:
@@ -208,7 +299,12 @@ class AnyModel(Shape):
 
 
 def _overrides_dump(cls: Any) -> bool:
-    return is_model_class(cls) and cls.model_dump is not sys.modules["pydantic"].BaseModel.model_dump
+    """Report whether the application has its own model_dump. That of SQLModel only passes the call on."""
+    return is_model_class(cls) and cls.model_dump.__module__ not in (
+        "pydantic.main",
+        "pydantic.root_model",
+        "sqlmodel.main",
+    )
 
 
 def serialized(cls: Any, value: Any, **options: Any) -> Any:

@@ -87,6 +87,8 @@ def _convert(value: Any) -> Any:
     """Convert a value that msgspec does not know."""
     cls = type(value)
     if is_model_class(cls):
+        for name in cls.model_fields if cls.model_config.get("table") else ():
+            getattr(value, name)  # SQLModel loads an expired column only now, and would leave it out of the dump
         dumped = value.model_dump(by_alias=False, round_trip=True, warnings=False)
         return in_lists_and_seconds(plain_of_pydantic(dumped))
     if is_subclass(cls, "numpy", "generic"):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import collections
 import contextlib
 from collections import abc
+from collections.abc import Iterator
 from typing import Any
 
 from ._columns import are_usual
@@ -17,22 +18,39 @@ from ._leaves import Choice, Leaf, is_leaf_of
 from ._models import Model, ModelField, Root
 from ._plain import SCALARS, serpent_form
 from ._record_kinds import Dataclass, Struct
-from ._records import Record, empty_for_nil
-from ._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, unwrapped
-from ._unions import Union
+from ._records import Field, Record, empty_for_nil
+from ._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, Writing, unwrapped
+from ._unions import Union, leaves_of_union
 
 
 class Preparation:
     """One attempt at validation. A thorough one converts all that it can, and leaves out every unset field."""
 
-    def __init__(self, reading: Reading, is_thorough: bool = False, converts_strict_models: bool = True) -> None:
-        self._reading, self._notes = reading, reading.notes
+    def __init__(
+        self, root: Shape, reading: Reading, is_thorough: bool = False, converts_strict_models: bool = True
+    ) -> None:
+        self._root, self._reading, self._notes = root, reading, reading.notes
         self._is_thorough = is_thorough
         self._converts_strict_models = converts_strict_models
-        self._converts = is_thorough
+        self._wants_conversions = is_thorough
         self._is_in_strict_model = False
+        self._is_below_validator = False
         self._must_settle = False
-        self._left_out: dict[int, tuple[Model, list[ModelField]]] = {}  # by the identity of a model's data
+        self._restored: dict[int, tuple[Model, list[ModelField]]] = {}  # by the identity of a model's data
+
+    @property
+    def _converts(self) -> bool:
+        """A validator that reads the input must get what was sent. It may take a number for cents, and a Decimal not."""
+        return self._wants_conversions and not self._is_below_validator
+
+    @contextlib.contextmanager
+    def _below_validator(self, is_below: bool) -> Iterator[None]:
+        before = self._is_below_validator
+        self._is_below_validator |= is_below
+        try:
+            yield
+        finally:
+            self._is_below_validator = before
 
     def prepare(self, shape: Shape, data: Any, union: Union | None = None) -> Any:
         """``union`` is the one of which the shape is an alternative, if pydantic has a choice there."""
@@ -44,13 +62,8 @@ class Preparation:
             return self._prepare_model(shape, data, union)
         if self._needs_instance(shape):
             return shape.load(data, self._reading)
-        if isinstance(shape, Root) and self._notes.unset(data) is not None:
-            data = data["root"]  # a sender without hints has written the instance
         if isinstance(shape, Wrapper):
-            is_class_of_pydantic = isinstance(shape.inner, Instance) and shape.inner.cls is getattr(shape, "hint", None)
-            if is_class_of_pydantic and self._converts:
-                return self._loaded_if_possible(shape, data)
-            return self.prepare(shape.inner, data, union)
+            return self._prepare_wrapper(shape, data, union)
         if isinstance(shape, Items) and self._is_usual(shape, data):
             return data
 
@@ -59,12 +72,28 @@ class Preparation:
         prepared = self._prepare_parts(shape, data)
         return self._converted(shape, prepared) if self._converts else prepared
 
+    def _prepare_wrapper(self, shape: Wrapper, data: Any, union: Union | None) -> Any:
+        if shape.reads_input:
+            with self._below_validator(True):
+                return self.prepare(shape.inner, data, union)
+        if isinstance(shape, Root):
+            data = self._root_of(data)
+        is_class_of_pydantic = isinstance(shape.inner, Instance) and shape.inner.cls is getattr(shape, "hint", None)
+        if is_class_of_pydantic and self._converts:
+            return self._loaded_if_possible(shape, data)
+        return self.prepare(shape.inner, data, union)
+
+    def _root_of(self, data: Any) -> Any:
+        """A sender without hints writes a RootModel as an instance with one field."""
+        return data["root"] if self._notes.class_name(data) and data.keys() == {"root"} else data
+
     def _needs_instance(self, shape: Shape) -> bool:
         """Report whether pydantic would refuse the plain data of a record, or lose a part of it."""
         if isinstance(shape, Wrapper):
             return shape.is_table
         if type(shape) is Dataclass:
-            return self._is_in_strict_model or bool(shape.assigned_names)
+            is_strict = self._is_in_strict_model and self._converts
+            return is_strict or bool(shape.assigned_names) or shape.binds_a_generic_base
         return isinstance(shape, Dataclass | Struct)
 
     def _is_usual(self, shape: Items, data: Any) -> bool:
@@ -76,8 +105,13 @@ class Preparation:
         return not self._converts and not self._notes.has_records and are_usual(shape, (data,), needs_care)
 
     def _prepare_parts(self, shape: Shape, data: Any) -> Any:
+        read_first = {field.name for field in shape.fields if field.reads_input} if isinstance(shape, Model) else ()
+
         def prepare(step: Step, part: Shape, item: Any) -> Any:
             try:
+                if step in read_first:
+                    with self._below_validator(True):
+                        return self.prepare(part, item)
                 return self.prepare(part, empty_for_nil(part) if item is None and self._is_thorough else item)
             except Mismatch as error:
                 raise error.below(shape.spell(step)) from None
@@ -88,7 +122,9 @@ class Preparation:
         if data is None:
             return None
         if len(union.alternatives) == 1:
-            return self.prepare(union.alternatives[0], data)
+            [only] = union.alternatives
+            could_become_none = union.has_lookalikes and self._notes.class_name(data)
+            return only.load(data, self._reading) if could_become_none else self.prepare(only, data)
         if union.has_lookalikes:
             self._must_settle |= self._notes.has_records
             if named := union.named(data, self._reading):
@@ -98,12 +134,13 @@ class Preparation:
             return data
 
         # Left to itself, pydantic would take the text of a Decimal for a float, and a date for a datetime.
-        converted_before = self._converts
-        self._converts |= not candidates[0].has_records
+        wanted_before = self._wants_conversions
+        self._wants_conversions |= not candidates[0].has_records
         try:
-            return self.prepare(candidates[0], data, union)
+            with self._below_validator(any(each.reads_input for each in union.reachable if not each.has_records)):
+                return self.prepare(candidates[0], data, union)
         finally:
-            self._converts = converted_before
+            self._wants_conversions = wanted_before
 
     def _prepare_model(self, model: Model, data: Any, union: Union | None) -> Any:
         if isinstance(data, bytes) and "encoding" in model.by_key:
@@ -121,13 +158,13 @@ class Preparation:
         if not (model.nested_fields or model.is_strict or self._is_thorough):
             return given
 
-        before = self._converts, self._is_in_strict_model
+        before = self._wants_conversions, self._is_in_strict_model
         self._is_in_strict_model = model.is_strict and self._converts_strict_models
-        self._converts = self._is_thorough or self._is_in_strict_model
+        self._wants_conversions = self._is_thorough or self._is_in_strict_model
         try:
             return self._prepare_parts(model, given)
         finally:
-            self._converts, self._is_in_strict_model = before
+            self._wants_conversions, self._is_in_strict_model = before
 
     def _leave_out(self, model: Model, data: dict[str, Any], union: Union | None) -> list[ModelField]:
         """Choose the fields that pydantic must not see, and note what settle() has to do about them."""
@@ -142,16 +179,24 @@ class Preparation:
             return []
 
         left_out = wanted if union is None else self._keeping_the_choice(wanted, data, union)
-        differing = [field for field in left_out if not field.is_default(data[field.key])]
+        at_risk = [
+            field for field in optional if field in left_out or (field.has_validators and field.name in (unset or ()))
+        ]
+        differing = [field for field in at_risk if field not in left_out or not field.is_default(data[field.key])]
         if differing or (left_out and union is not None):
-            self._left_out[id(data)] = model, differing
+            self._restored[id(data)] = model, differing
         some_count_as_set = unset is not None and len(left_out) < len(unset & data.keys())
-        self._must_settle |= some_count_as_set or bool(self._left_out)
+        self._must_settle |= some_count_as_set or bool(self._restored)
         return left_out
 
     def _may_be_left_out(self, field: ModelField, data: dict[str, Any]) -> bool:
-        """Any other value stays in the input, so that what the model derives from it is what the sender has."""
-        return self._is_thorough or field.has_validators or field.is_default(data[field.key])
+        """A value that pydantic would make anew stays in the input if any code could derive another from it."""
+        if self._is_thorough or field.is_default(data[field.key]):
+            return True
+        models = [each for each in self._root.reachable if isinstance(each, Model)] if field.has_validators else []
+        others = (other for model in models for other in model.fields if other is not field)
+        has_other_code = any(model.sees_all_fields for model in models) or any(other.has_validators for other in others)
+        return field.has_validators and not has_other_code
 
     def _keeping_the_choice(self, wanted: list[ModelField], data: dict[str, Any], union: Union) -> list[ModelField]:
         """Leave in the input what pydantic needs to choose the alternative."""
@@ -187,8 +232,10 @@ class Preparation:
             return
         if isinstance(shape, Model) and shape.holds(value):
             self._settle_model(value, data)
+        if isinstance(shape, Root):
+            data = self._root_of(data)
         if isinstance(shape, Items):
-            data = _in_order_of(value, unwrapped(shape.item), data)
+            data = _in_order_of(value, shape.item, data)
         sent = {shape.name_of(step): item for step, _, item in shape.data_parts(data)}
         for step, part, item in shape.parts(value):
             try:
@@ -198,7 +245,7 @@ class Preparation:
                 raise error.below(shape.spell(step)) from None
 
     def _settle_model(self, value: Any, data: Any) -> None:
-        model, differing = self._left_out.get(id(data), (None, []))
+        model, differing = self._restored.get(id(data), (None, []))
         if model is not None and not model.holds(value):
             raise Mismatch(f"without its unset fields, a {model.cls.__name__} was taken for a {type(value).__name__}")
         for field in differing:
@@ -210,16 +257,21 @@ class Preparation:
 def _in_order_of(values: Any, item: Shape, data: Any) -> Any:
     """Return the data of a list of records in the order of their values, which a validator may have sorted or filtered.
 
-    Records are known by their required scalars. Those that have the same ones are taken to have kept their order.
+    Records are known by the values of their fields. Those that have the same ones are taken to have kept their order.
     """
-    fields = [field for field in item.fields if field.is_required and field.scalar] if isinstance(item, Record) else []
-    if not fields or not isinstance(data, list) or not isinstance(values, abc.Sequence):
+    if not isinstance(data, list) or not isinstance(values, abc.Sequence):
         return data
-    by_scalars = collections.defaultdict(list)
-    for each in reversed(data):
-        if isinstance(each, dict):
-            by_scalars[repr([each.get(field.key) for field in fields])].append(each)
-    try:
-        return [by_scalars[repr([getattr(each, field.name) for field in fields])].pop() for each in values]
-    except (AttributeError, IndexError):  # a validator has changed the scalars themselves
-        return data
+    records = [each for each in leaves_of_union(item) if isinstance(each, Record)]
+    flat = [field for record in records for field in record.fields if field.travels and not field.shape.has_records]
+    for fields in ([each for each in flat if not each.factory], [each for each in flat if each.is_required]):
+        by_fields = collections.defaultdict(list)
+        for each in reversed(data):
+            by_fields[repr([each.get(field.key) if isinstance(each, dict) else None for field in fields])].append(each)
+        with contextlib.suppress(IndexError, Mismatch):  # a validator has changed those fields
+            return [by_fields[repr([_dump_of(field, each) for field in fields])].pop() for each in values]
+    return data
+
+
+def _dump_of(field: Field, record: object) -> Any:
+    value = getattr(record, field.name, None)
+    return None if value is None else field.shape.dump(value, Writing())

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import dataclasses
 import functools
 import sys
+import typing
 from typing import Any
 
 from ._containers import as_dict, changed_items, like
 from ._records import MISSING, Record, may_have_fields
-from ._shape import Convert, Mismatch, Reading, Shape, Writing, unexpected
+from ._shape import Convert, Mismatch, Reading, Shape, Step, Writing, unexpected
 
 
 class Dataclass(Record):
@@ -33,6 +35,12 @@ class Dataclass(Record):
     @functools.cached_property
     def assigned_names(self) -> frozenset[str]:
         return frozenset(field.name for field in self.fields if not field.is_in_init)
+
+    @functools.cached_property
+    def binds_a_generic_base(self) -> bool:
+        """Whether it is like ``class Items(Page[Item])``, whose type arguments pydantic overlooks."""
+        bases = [base for cls in self.cls.__mro__ for base in vars(cls).get("__orig_bases__", ())]
+        return any(dataclasses.is_dataclass(typing.get_origin(base)) for base in bases)
 
     def _begin(self, record: Any) -> None:
         pass
@@ -118,6 +126,9 @@ class Positional(Record):
             value = value[: self._start + len(self.fields)]
         known = self.map(value, lambda name, shape, item: shape.dump(item, writing))
         return Shape.dump(self, known, writing)
+
+    def key_of(self, step: Step) -> Step:
+        return self.cls._fields.index(step) if issubclass(self.cls, tuple) else step
 
     def _in_order(self, data: dict[str, Any]) -> list[Any]:
         """Only fields at the end can be left out."""

@@ -23,7 +23,7 @@ MISSING: Any = msgspec.UNSET
 _warned: set[tuple[type, str]] = set()
 
 
-@dataclasses.dataclass
+@dataclasses.dataclass(eq=False)
 class Field:
     name: str
     shape: Shape

@@ -176,7 +176,7 @@ class _Resolver:
     def _model(self, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
         _fields.check_model(cls)
         model = Root(cls) if getattr(cls, "__pydantic_root_model__", False) else Model(cls)
-        shape = Validated(hint, model)
+        shape = Validated(hint, model, reads_input=_fields.reads_whole_input(cls))
 
         def complete() -> None:
             fields = _fields.of_model(hint, lambda each: self.resolve(each, within_pydantic=True))
@@ -189,7 +189,8 @@ class _Resolver:
         return self._begin(hint, within_pydantic, shape, complete)
 
     def _validated(self, hint: Any, inner: Shape, within_pydantic: bool, is_opaque: bool) -> Shape:
-        shape = Validated(hint, inner, is_opaque)
+        reads_input = any(type(mark).__name__ in _fields.EARLY_VALIDATORS for mark in getattr(hint, "__metadata__", ()))
+        shape = Validated(hint, inner, is_opaque, reads_input)
         if not within_pydantic:
             self.checks.append(lambda: _check_adapter(shape))
         return shape

@@ -70,6 +70,8 @@ class Shape:
     """Whether pydantic loads it."""
     is_table = False
     """Whether it is a table of SQLModel, which is not validated as a part of another value."""
+    reads_input = False
+    """Whether a validator of the application's gets its data before pydantic does."""
     is_opaque = False
     """Whether a serializer of pydantic's or of the application's chooses its form on the wire."""
     has_lookalikes = False
@@ -122,6 +124,10 @@ class Shape:
         """Return the text of the step of parts() that corresponds to a step of map()."""
         return str(step)
 
+    def key_of(self, step: Step) -> Step:
+        """Return what stands for a step in the annotation of unset fields."""
+        return step
+
     def data_parts(self, data: Any) -> list[Part]:
         found: list[Part] = []
 
@@ -143,6 +149,8 @@ class Shape:
 
     def _dump_misfit(self, value: object, writing: Writing) -> Any:
         """Dump a value of another form than the hinted one. It cannot be cut down, so a result must not have it."""
+        if getattr(type(value), "__pydantic_root_model__", False):
+            return self.dump(getattr(value, "root", None), writing)
         if writing.cuts and (record_classes(value) or (self.has_records and type(value) not in SCALARS)):
             raise Mismatch(f"a {type(value).__qualname__} does not have the form of its hint")
         return Shape.dump(self, value, writing)

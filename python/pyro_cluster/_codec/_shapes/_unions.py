@@ -13,7 +13,7 @@ from typing import Any
 from .._notes import NAMELESS
 from ._containers import ARRAYS, Entries
 from ._leaves import Choice, Leaf, is_duration
-from ._plain import SCALARS, is_record_class, plain_of_pydantic, record_classes
+from ._plain import SCALARS, is_model_class, is_record_class, plain_of_pydantic, record_classes
 from ._records import Record
 from ._shape import Convert, Mismatch, Part, Reading, Shape, Writing, unexpected, unwrapped
 
@@ -38,6 +38,8 @@ class Union(Shape):
 
     @functools.cached_property
     def has_lookalikes(self) -> bool:  # type: ignore[override]
+        if self.is_optional and any(_is_root_of_none(each) for each in self.alternatives):
+            return True
         if self.is_discriminated:
             return False
         return any(self._may_confuse(*pair) for pair in itertools.combinations(self.alternatives, 2))
@@ -93,7 +95,7 @@ class Union(Shape):
             return value
         if alternative := self.alternative_of(value):
             return alternative.dump(value, writing)
-        if writing.cuts and self.has_records:
+        if writing.cuts and (self.has_records or record_classes(value)):
             return self._dump_as_nearest(value, writing)
         if self.has_lookalikes and is_record_class(type(value)):
             raise Mismatch(f"a {type(value).__qualname__} is none of the classes of the union")
@@ -107,7 +109,9 @@ class Union(Shape):
                 data = each.dump(value, writing)
                 dumps.append((each.fit(data) or 0, data))
         if not dumps:
-            raise Mismatch(f"a {type(value).__qualname__} has the required fields of no class of the union")
+            raise Mismatch(
+                f"a {type(value).__qualname__} does not have the form of its hint, or lacks a required field"
+            )
         best = max(fit for fit, _ in dumps)
         nearest = [data for fit, data in dumps if fit == best]
         if len(nearest) > 1 and not isinstance(value, abc.Mapping) and not writing.is_serialized:
@@ -146,6 +150,19 @@ class Union(Shape):
         return convert(None, candidates[0], data) if candidates else data
 
 
+def _is_root_of_none(shape: Shape) -> bool:
+    """Report whether a shape is a RootModel that can travel as None."""
+    return is_model_class(getattr(shape, "hint", None)) and shape.fit(None) is not None
+
+
+def leaves_of_union(shape: Shape) -> list[Shape]:
+    """Return the alternatives of a union without their wrappers, or for another shape that alone."""
+    shape = unwrapped(shape)
+    if not isinstance(shape, Union):
+        return [shape]
+    return [leaf for each in shape.alternatives for leaf in leaves_of_union(each)]
+
+
 def look_alike(first: Shape, second: Shape) -> bool:
     """Report whether two shapes write data of the same type, without a tag that tells them apart."""
     tags = [getattr(unwrapped(each), "tag", None) for each in (first, second)]
@@ -173,7 +190,8 @@ def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:
         return
     if isinstance(shape, Union) and shape.has_lookalikes:
         alternative = shape.alternative_of(sent)
-        if alternative is not None and alternative is not shape.alternative_of(arrived):
+        has_vanished = arrived is None and sent is not None
+        if has_vanished or (alternative is not None and alternative is not shape.alternative_of(arrived)):
             _check_nothing_is_lost(sent, arrived)
             return
     if isinstance(sent, abc.Set):  # its items cannot be paired by their order

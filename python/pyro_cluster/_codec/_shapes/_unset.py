@@ -29,7 +29,7 @@ def unset_fields(shape: Shape, value: Any) -> Any:
         if step is None:
             return found
         if found:
-            below[str(step)] = found
+            below[str(shape.key_of(step))] = found
     return [names, below] if names or below else None
 
 
@@ -53,6 +53,6 @@ def note_unset(shape: Shape, data: Any, unset: Any, add: abc.Callable[[object, l
     if shape.is_model and names:
         add(data, names)
     for step, part, item in shape.data_parts(data) if below or not shape.is_record else ():
-        found = unset if step is None else below.get(shape.name_of(step))
+        found = unset if step is None else below.get(shape.name_of(shape.key_of(step)))
         if found:
             note_unset(part, item, found, add)

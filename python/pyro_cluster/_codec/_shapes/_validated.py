@@ -12,7 +12,7 @@ from typing import Any
 from ._containers import Entries, Items
 from ._leaves import Leaf, is_duration
 from ._models import DUMP_OPTIONS, Model, ModelField, details, explained, serialize
-from ._plain import in_lists_and_seconds, is_model_class, mark_bytes
+from ._plain import SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
 from ._preparation import Preparation
 from ._shape import Mismatch, Reading, Shape, Wrapper, Writing
 from ._unions import Union
@@ -26,8 +26,9 @@ class Validated(Wrapper):
 
     is_validated = True
 
-    def __init__(self, hint: Any, inner: Shape, is_opaque: bool = False) -> None:
+    def __init__(self, hint: Any, inner: Shape, is_opaque: bool = False, reads_input: bool = False) -> None:
         self.hint, self.inner, self.is_opaque = hint, inner, is_opaque
+        self.reads_input = reads_input
         self.is_table = is_model_class(hint) and bool(hint.model_config.get("table"))
 
     @property
@@ -49,7 +50,8 @@ class Validated(Wrapper):
     def dump(self, value: Any, writing: Writing) -> Any:
         if not self.is_opaque:
             return self._in_wire_forms(self.inner.dump(value, writing), writing)
-        if writing.is_serialized:
+        is_plain_already = type(value) in (*SCALARS, dict, list) and not self.inner.holds(value)
+        if writing.is_serialized or is_plain_already:
             return Shape.dump(self, value, writing)
         data = serialize(lambda: self.adapter.dump_python(value, warnings=False, **DUMP_OPTIONS))
         return self._in_wire_forms(data, writing)
@@ -135,14 +137,14 @@ class Validated(Wrapper):
             return value
 
         try:
-            return attempt(Preparation(reading))
+            return attempt(Preparation(shape, reading))
         except Mismatch:
             raise
         except Exception as error:  # noqa: BLE001 - validators raise all kinds
             first_error = error
 
         try:
-            return attempt(Preparation(reading, is_thorough=True))
+            return attempt(Preparation(shape, reading, is_thorough=True))
         except Exception as error:  # noqa: BLE001
             kinds = {each["type"] for each in details(error)}
             has_wrong_number = any(isinstance(each["input"], int | float) for each in details(error))
@@ -152,7 +154,7 @@ class Validated(Wrapper):
         is_senders_fault = bool(kinds & _STRICT_REFUSALS) or (has_wrong_number and not self.has_serializers)
         if wants_instance and not is_senders_fault:
             with contextlib.suppress(Exception):
-                return attempt(Preparation(reading, converts_strict_models=False), strict=False)
+                return attempt(Preparation(shape, reading, converts_strict_models=False), strict=False)
         raise explained(first_error)
 
 
