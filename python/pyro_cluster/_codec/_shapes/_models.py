@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 import dataclasses
-import datetime
-import enum
 import functools
 import sys
-import uuid
 from collections import abc
 from collections.abc import Collection, Iterator
-from decimal import Decimal
 from typing import Any
 
-from ._plain import BYTES, SCALARS, TEXTS, is_model_class, is_record_class, path_of_unsendable, plain_of_pydantic
+from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
+from ._plain import SCALARS, is_model_class, is_record_class, path_of_unsendable, plain_of_pydantic
 from ._records import MISSING, Field, Record, is_dict, may_have_fields
 from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 
 DUMP_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True}
 
 _SERIALIZED = Writing(cuts=True, is_serialized=True)
-_FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedelta, Decimal, enum.Enum, uuid.UUID)
 _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
 
 
@@ -101,13 +97,13 @@ class Model(Record):
             return False
         if self.has_own_form or any(field.has_serializer for field in self.fields):
             return True
-        given = _as_dict(value)
+        given = fields_as_dict(value)
         if any(each.info.mode != "after" for each in self.cls.__pydantic_decorators__.model_validators.values()):
             return given is None or not given.keys() <= self.by_key.keys()
         for field in (field for field in self.fields if field.reads_input):
             names = (*field.aliases, field.name)
             items = [given.get(name) if given is not None else getattr(value, name, None) for name in names]
-            if not all(map(_is_flat, items)):
+            if not all(map(is_flat, items)):
                 return True
         return False
 
@@ -159,14 +155,11 @@ class Model(Record):
         can_ignore_keys = not sys.modules["pydantic"].VERSION.startswith("2.11.")
         if self._config.get("extra") == "forbid" and can_ignore_keys:
             options["extra"] = "ignore"  # the unhinted keys of a dict are to be dropped, not refused
-        given = _as_dict(value)
+        given = fields_as_dict(value)
         if given is not None:  # a validator expects a dict, and may change it
-            properties = {
-                name: getattr(value, name)
-                for name in self.by_key.keys() - given.keys()
-                if not is_dict(value) and hasattr(value, name)
-            }
-            value = _copied(given | properties)
+            properties = () if is_dict(value) else self.by_key.keys() - given.keys()
+            given |= {name: getattr(value, name) for name in properties if hasattr(value, name)}
+            value = copied(given)
         try:
             instance = self.cls.__pydantic_validator__.validate_python(value, **options)
         except ValueError as error:
@@ -199,8 +192,8 @@ class Model(Record):
         data = self._cut_dict(own_dump, _SERIALIZED) | attributes
         for field in self.fields:
             if field.may_pass_records_on and field.key in data:
-                unhinted = _unhinted_names(field.shape, getattr(value, field.name, None))
-                data[field.key] = _without_keys(data[field.key], unhinted) if unhinted else data[field.key]
+                unhinted = unhinted_names(field.shape, getattr(value, field.name, None))
+                data[field.key] = without_keys(data[field.key], unhinted) if unhinted else data[field.key]
         self._check_required(data, cls)
         in_order = [field.key for field in self.fields if field.key in data]
         return dict.fromkeys(in_order) | data
@@ -221,49 +214,6 @@ class Model(Record):
             if (item := getattr(value, name, MISSING)) is not MISSING:
                 return item
         return MISSING
-
-
-def _field_names(cls: type) -> set[str]:
-    return {*getattr(cls, "__pydantic_fields__", ()), *getattr(cls, "__dataclass_fields__", ())}
-
-
-def _as_dict(value: Any) -> dict[Any, Any] | None:
-    """Return the fields of a dict, a dataclass or a model, or None for another object, such as a row of a database."""
-    if is_dict(value):
-        return dict(value)
-    names = () if getattr(value, "model_config", {}).get("table") else _field_names(type(value))
-    return {name: getattr(value, name) for name in names if hasattr(value, name)} if names else None
-
-
-def _copied(data: Any) -> Any:
-    if type(data) is dict:
-        return {key: _copied(item) for key, item in data.items()}
-    return [_copied(item) for item in data] if type(data) is list else data
-
-
-def _is_flat(value: object) -> bool:
-    """Report whether a value has no fields or keys, of which some might not be meant to travel."""
-    if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):
-        return all(map(_is_flat, value))
-    return isinstance(value, _FLAT)
-
-
-def _unhinted_names(shape: Shape, value: object) -> set[str]:
-    """Return the fields that only the subclasses within a value have, and none of the hinted classes."""
-
-    def find(shape: Shape, value: object) -> set[str]:
-        is_cut = isinstance(shape, Record) and not shape.keeps_extra_fields
-        below = [find(part, item) for _, part, item in shape.parts(value) if part.has_records]
-        return (_field_names(type(value)) if is_cut else set()).union(*below)
-
-    hinted = [each.usual_keys for each in shape.reachable if isinstance(each, Record)]
-    return find(shape, value).difference(*hinted)
-
-
-def _without_keys(data: Any, keys: set[str]) -> Any:
-    if isinstance(data, dict):
-        return {key: _without_keys(item, keys) for key, item in data.items() if key not in keys}
-    return [_without_keys(item, keys) for item in data] if isinstance(data, list | tuple) else data
 
 
 def _has_own_dump(cls: Any, name: str) -> bool:

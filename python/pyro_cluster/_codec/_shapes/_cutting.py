@@ -1,0 +1,58 @@
+"""Looks into a result that has another class than its hint, to find what must not travel."""
+
+from __future__ import annotations
+
+import datetime
+import enum
+import uuid
+from decimal import Decimal
+from typing import Any
+
+from ._plain import BYTES, SCALARS, TEXTS
+from ._records import Record, is_dict
+from ._shape import Shape
+
+_FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedelta, Decimal, enum.Enum, uuid.UUID)
+
+
+def _field_names(cls: type) -> set[str]:
+    return {*getattr(cls, "__pydantic_fields__", ()), *getattr(cls, "__dataclass_fields__", ())}
+
+
+def fields_as_dict(value: Any) -> dict[Any, Any] | None:
+    """Return the fields of a dict, a dataclass or a model, or None for another object, such as a row of a database."""
+    if is_dict(value):
+        return dict(value)
+    names = () if getattr(value, "model_config", {}).get("table") else _field_names(type(value))
+    return {name: getattr(value, name) for name in names if hasattr(value, name)} if names else None
+
+
+def copied(data: Any) -> Any:
+    if type(data) is dict:
+        return {key: copied(item) for key, item in data.items()}
+    return [copied(item) for item in data] if type(data) is list else data
+
+
+def is_flat(value: object) -> bool:
+    """Report whether a value has no fields or keys, of which some might not be meant to travel."""
+    if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):
+        return all(map(is_flat, value))
+    return isinstance(value, _FLAT)
+
+
+def unhinted_names(shape: Shape, value: object) -> set[str]:
+    """Return the fields that only the subclasses within a value have, and none of the hinted classes."""
+
+    def find(shape: Shape, value: object) -> set[str]:
+        is_cut = isinstance(shape, Record) and not shape.keeps_extra_fields
+        below = [find(part, item) for _, part, item in shape.parts(value) if part.has_records]
+        return (_field_names(type(value)) if is_cut else set()).union(*below)
+
+    hinted = [each.usual_keys for each in shape.reachable if isinstance(each, Record)]
+    return find(shape, value).difference(*hinted)
+
+
+def without_keys(data: Any, keys: set[str]) -> Any:
+    if isinstance(data, dict):
+        return {key: without_keys(item, keys) for key, item in data.items() if key not in keys}
+    return [without_keys(item, keys) for item in data] if isinstance(data, list | tuple) else data
