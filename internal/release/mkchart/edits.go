@@ -34,7 +34,7 @@ apiVersion: apps/v1
 		"value: 16MiB}":        "value: {{ .Values.maxMessageSize | default \"16MiB\" | quote }} }",
 		"value: 64MiB}":        "value: {{ .Values.maxMemoryPerClient | default \"64MiB\" | quote }} }",
 		"value: 600s}":         "value: {{ int (.Values.quorumWaitSeconds | default 600) }}s}",
-		"Seconds: 630":         "Seconds: {{ add (.Values.quorumWaitSeconds | default 600) 30 }}",
+		"Seconds: 635":         "Seconds: {{ add (.Values.quorumWaitSeconds | default 600) 35 }}",
 		"        - --insecure": `        {{- include "pyro-cluster.args" . | indent 8 }}`,
 		"        ports:": `        {{- include "pyro-cluster.env" . | indent 8 }}
         ports:`,
