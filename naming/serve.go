@@ -42,7 +42,8 @@ type ServeOptions struct {
 	Client ClientOptions
 	// Ready is called with the URIs of the objects, by name, once they are registered.
 	Ready func(uris map[string]python.URI)
-	// ShutdownTimeout bounds the graceful shutdown after ctx has ended.  Zero means 10 s.
+	// ShutdownTimeout bounds the graceful shutdown after ctx has ended.  Zero means 10 s.  Then the
+	// remaining calls are cut off and their contexts end, but Serve returns only when their methods have.
 	ShutdownTimeout time.Duration
 }
 
@@ -114,7 +115,11 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	case <-withdrawn:
 	case <-time.After(min(leaveTimeout, timeout/2)):
 	}
-	err = errors.Join(err, d.Shutdown(late), <-served)
+	cutOff := d.Shutdown(late)
+	if errors.Is(cutOff, context.DeadlineExceeded) {
+		opts.Client.withDefaults().Logger.Warn("calls were cut off: waiting until their methods heed their contexts", slog.Duration("timeout", timeout))
+	}
+	err = errors.Join(err, cutOff, <-served)
 	giveUp()
 	if <-withdrawn; errors.Is(left, context.Canceled) {
 		opts.Client.withDefaults().Logger.Warn("no node answers: the members stay listed until they expire", slog.Any("error", left))
