@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -42,7 +43,8 @@ type Lock struct {
 	owned bool // the lease is for this lock alone
 
 	// These are for a lease that is shared.
-	claim    string // id by which the nodes tell this call from others; empty if they are too old
+	claim    string              // id by which the nodes tell this call from others; empty if they are too old
+	requests *leaderwrite.Series // keeps a delayed request from claiming the lock after its release
 	turn     *lockTurn
 	release  sync.Once
 	released *lockRelease
@@ -147,8 +149,7 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, dead
 				nodes, poll = c.client.writes, 0
 			}
 		}
-		// The idempotency key keeps a delayed request from claiming the lock after Unlock.
-		calling, end := c.client.session.Number(ctx)
+		calling, end := l.number(ctx)
 		var fence *uint64
 		err := withSentinel(nodes.Call(calling, "lock", &fence, l.withClaim(l.name, l.lease.id, opts.Value, poll.Seconds(), true)...))
 		end()
@@ -167,6 +168,15 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, dead
 			return ErrLocked
 		}
 	}
+}
+
+// number gives an idempotency key to a request for the lock.  A lock with a lease of its own needs no
+// order among its requests, because one that arrives after the release finds the lease revoked.
+func (l *Lock) number(ctx context.Context) (numbered context.Context, end func()) {
+	if l.owned {
+		return l.lease.client.session.Number(ctx)
+	}
+	return l.requests.Number(ctx)
 }
 
 // Lost returns a channel that is closed when the lock is lost; see [Lease.Lost].

@@ -17,6 +17,10 @@ import (
 // A lease has one claim of a lock at most.  The calls of this program take turns at it, which works
 // with nodes of any release.  Each call also gives its claim an id, by which newer nodes tell it from
 // that of another program with the same lease.
+//
+// A call that gives up sends its release while its request for the lock may still be on its way.  If
+// that request were applied afterwards, nobody would ever release the lock.  So all requests of one
+// call form a [leaderwrite.Series], in which the release makes the nodes reject the earlier ones.
 
 // lockShared is Lock with opts.Lease.
 func (c *Coordinator) lockShared(ctx context.Context, name string, opts LockOptions, until time.Time) (*Lock, error) {
@@ -24,6 +28,7 @@ func (c *Coordinator) lockShared(ctx context.Context, name string, opts LockOpti
 	if err := l.takeTurn(ctx, opts.Wait != 0, until); err != nil {
 		return nil, err
 	}
+	l.requests = l.lease.client.session.BeginSeries()
 	if err := c.claim(ctx, l, opts, until); err != nil {
 		awaitWithdrawal(l.releaseLater(ctx).done, err)
 		return nil, err
@@ -100,6 +105,7 @@ func (l *Lock) releaseLater(ctx context.Context) *lockRelease {
 		go func() {
 			defer close(l.released.done)
 			defer l.lease.turns.leave(l.turn)
+			defer l.lease.client.session.EndSeries(l.requests)
 			l.released.err = l.releaseWhileLeased(context.WithoutCancel(ctx))
 		}()
 	})
@@ -113,12 +119,22 @@ const releaseRetryDelay = 200 * time.Millisecond
 // claim, so it would otherwise block the lock for as long as the lease is renewed.
 func (l *Lock) releaseWhileLeased(ctx context.Context) error {
 	for {
-		err := l.lease.client.write(ctx, "unlock", nil, l.withClaim(l.name, l.lease.id)...)
+		err := l.sendRelease(ctx)
 		_, isUnanswered := errors.AsType[*failover.CallError](err)
 		if !isUnanswered || !deadline.Sleep(l.lease.life, releaseRetryDelay) {
 			return err
 		}
 	}
+}
+
+// sendRelease makes one attempt to release the claim.
+func (l *Lock) sendRelease(ctx context.Context) error {
+	client := l.lease.client
+	ctx, end := l.requests.Number(ctx)
+	defer end()
+	return client.session.Follow(ctx, func(ctx context.Context) error {
+		return client.call(ctx, client.writes, "unlock", nil, l.withClaim(l.name, l.lease.id)...)
+	})
 }
 
 // lockTurns has the turns of the locks that are claimed with a lease.  The zero value is ready.

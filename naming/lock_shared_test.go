@@ -23,6 +23,7 @@ type lockRig struct {
 	t       *testing.T
 	network *simnet.Network
 	store   *namingtest.Store
+	slow    slowStore // store, as the node sees it
 	servant *expose.Servant
 	daemon  *core.Daemon
 	client  *Client
@@ -36,7 +37,8 @@ func withLockRig(t *testing.T, format uint8, f func(t *testing.T, r *lockRig)) {
 		t.Cleanup(func() { time.Sleep(time.Minute) })
 		r := &lockRig{t: t, network: simnet.New(1, time.Millisecond), store: newFakeStore()}
 		r.store.Do(t, fsm.Command{Kind: fsm.KindSetFormat, Format: max(format, 1)})
-		r.servant = nameserver.NewServer(r.store, nameserver.ServerOptions{}).Servant()
+		r.slow.Store = r.store
+		r.servant = nameserver.NewServer(&r.slow, nameserver.ServerOptions{}).Servant()
 		for i, m := range r.servant.Methods {
 			if format == 0 && (m.Name == "lock" || m.Name == "unlock") {
 				r.servant.Methods[i].Params = m.Params[:len(m.Params)-1]

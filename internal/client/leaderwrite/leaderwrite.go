@@ -25,6 +25,7 @@ const leaderAnnotation = "PCLD"
 type Client struct {
 	leader  atomic.Pointer[address] // from the last hint; nil if unknown
 	numbers failover.Numbers
+	idle    idleSeries
 }
 
 type address struct {

@@ -1,0 +1,49 @@
+package leaderwrite
+
+import (
+	"context"
+	"sync"
+
+	"github.com/pyro-cluster/pyro-cluster/failover"
+)
+
+// Series gives idempotency keys to calls that are made one after the other, and must never be applied
+// in another order.  Once a call is applied, the nodes reject the earlier ones that are still on their
+// way.  The keys of [Client.Number] do not promise that, since any older call that is in flight keeps
+// the floor of their session down.  So a series has a session to itself.
+type Series struct {
+	numbers failover.Numbers
+}
+
+// Number returns a context whose call has an idempotency key.  Call end before the next call.
+func (s *Series) Number(ctx context.Context) (numbered context.Context, end func()) {
+	number, end := s.numbers.Next()
+	return number.Context(ctx), end
+}
+
+// idleSeries has the series that nobody uses.  They are used again because the nodes keep each session
+// for an hour, and evict those of other clients when there are too many.
+type idleSeries struct {
+	mu   sync.Mutex // guards list
+	list []*Series
+}
+
+// BeginSeries returns a series that is the caller's alone until it calls [Client.EndSeries].
+func (c *Client) BeginSeries() *Series {
+	c.idle.mu.Lock()
+	defer c.idle.mu.Unlock()
+	if len(c.idle.list) == 0 {
+		return new(Series)
+	}
+	last := len(c.idle.list) - 1
+	s := c.idle.list[last]
+	c.idle.list = c.idle.list[:last]
+	return s
+}
+
+// EndSeries takes back a series whose calls have all ended.
+func (c *Client) EndSeries(s *Series) {
+	c.idle.mu.Lock()
+	defer c.idle.mu.Unlock()
+	c.idle.list = append(c.idle.list, s)
+}
