@@ -115,7 +115,10 @@ func TestCallsThatShareALeaseExcludeEachOther(t *testing.T) {
 
 				r.contend()
 				r.expectHolder(0)
-				if n := len(r.shared.Lease.turns.byName); n != 0 {
+				turns := &r.shared.Lease.turns
+				turns.mu.Lock()
+				defer turns.mu.Unlock()
+				if n := len(turns.byName); n != 0 {
 					t.Errorf("%d turns are left", n)
 				}
 			})
