@@ -289,10 +289,7 @@ class Server:
             daemon.start()
             membership.start()
             stack.callback(self._drain, membership, daemon)
-            running = contextlib.ExitStack()
-            shutdown = Shutdown(self.name, running.close)  # if its thread cannot start, the stack still unwinds
-            running.push(stack.pop_all())
-            self._shutdown = shutdown
+            self._shutdown = Shutdown(self.name, stack.pop_all().close)
         log.info("%s: serving at %s", self.name, self.uri)
 
     def close(self) -> None:

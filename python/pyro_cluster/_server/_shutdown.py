@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import queue
 import threading
 import time
 from collections.abc import Callable
@@ -14,22 +13,24 @@ _POLL_INTERVAL = 0.01
 class Shutdown:
     """Runs ``stop`` in a thread of its own, so that a signal handler which waits for it cannot have interrupted it.
 
-    A handler may interrupt any line here, so no lock is used. The thread starts now, since none can start at exit.
+    A handler may interrupt any line here, so no lock is used. Each request starts a thread, and the first to run stops.
     """
 
     def __init__(self, name: str, stop: Callable[[], object]) -> None:
+        self._name, self._stop = name, stop
         self._pid = os.getpid()
-        self._requests = queue.SimpleQueue[None]()  # its put is reentrant
+        self._stopper: dict[str, threading.Thread] = {}  # its setdefault is atomic
         self._has_ended = False
         self._error: BaseException | None = None
-        threading.Thread(target=self._run, args=[stop], name=f"pyro-cluster shutdown of {name}", daemon=True).start()
 
     def request(self, *, wait: bool) -> None:
         """Begin to stop. One of the callers that wait gets the exception of ``stop``. A forked child does nothing."""
         if self._pid != os.getpid():
             return
-        self._requests.put(None)
-        if not wait:
+        if not self._stopper:
+            self._begin()
+        has_interrupted_the_stop = self._stopper.get("thread") is threading.current_thread() and not self._has_ended
+        if not wait or has_interrupted_the_stop:
             return
         while not self._has_ended:
             time.sleep(_POLL_INTERVAL)
@@ -37,10 +38,18 @@ class Shutdown:
         if error is not None:
             raise error
 
-    def _run(self, stop: Callable[[], object]) -> None:
-        self._requests.get()
+    def _begin(self) -> None:
         try:
-            stop()
+            threading.Thread(target=self._run, name=f"pyro-cluster shutdown of {self._name}", daemon=True).start()
+        except RuntimeError:  # no thread can start while the interpreter exits
+            self._run()
+
+    def _run(self) -> None:
+        this_thread = threading.current_thread()
+        if self._stopper.setdefault("thread", this_thread) is not this_thread:
+            return
+        try:
+            self._stop()
         except BaseException as error:  # noqa: BLE001 (request raises it)
             self._error = error
         finally:
