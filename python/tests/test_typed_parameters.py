@@ -12,6 +12,8 @@ from decimal import Decimal
 import pydantic
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._codec._hints import Hint
+from pyro_cluster._codec._notes import Notes
 
 T = typing.TypeVar("T")
 
@@ -185,3 +187,7 @@ def test_the_gateway_converts_parameters_by_their_hints(ask):
     query = 'find?page={}&open=yes&ids=1&ids=2&names=7&either=7&line={{"price":0.10}}'
     assert ask(query.format(3)) == repr([3, True, [1, 2], ["7"], "7", Line(Decimal("0.10"))])
     assert "argument page: Expected `int`" in ask(query.format("many"))["args"][0]
+
+
+def test_a_parameter_that_is_an_integer_does_not_become_a_float():
+    assert repr(Hint(float | int, "id").from_parameter("9007199254740993", Notes())) == "9007199254740993"

@@ -39,6 +39,7 @@ def from_parameter(shape: Shape, given: Any, notes: Notes) -> Any:
         return given
     readings = [reading for each in leaves_of_union(shape) for reading in _readings(each, given, notes)]
     fitting = [reading for reading in readings if shape.fit(reading) is not None]
+    fitting.sort(key=lambda reading: type(reading) is float)  # a float would round a long integer
     return [*fitting, *readings, given][0]
 
 
@@ -47,7 +48,7 @@ def _readings(shape: Shape, given: Any, notes: Notes) -> list[Any]:
     if isinstance(given, str):
         if bool in shape.wire and given.lower() in _BOOLEANS:
             readings.append(_BOOLEANS[given.lower()])
-        for kind in {int, float} & {*shape.wire}:
+        for kind in (each for each in (int, float) if each in shape.wire):
             with contextlib.suppress(ValueError):
                 readings.append(kind(given))
         if {dict, list} & {*shape.wire} and given.startswith(("[", "{")):
