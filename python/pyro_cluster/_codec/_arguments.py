@@ -10,9 +10,7 @@ from Pyro5.callcontext import current_context
 
 from ._hints import Hint
 from ._notes import Notes
-from ._parameters import (
-    Unsendable,
-)
+from ._parameters import Unsendable
 
 UNSET = "PCUS"
 _TEXTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form

@@ -57,7 +57,7 @@ class OnePass:
             return None
 
     def pack(self, value: object) -> Packed | None:
-        """Return None if the shapes must dump the value, or say what is wrong with it."""
+        """Return None for a value that needs the shapes. They then dump it, or name its fault."""
         try:
             if not are_exact(self._shape, (value,)):
                 return None
@@ -68,7 +68,7 @@ class OnePass:
             return None
 
     def unpack(self, packed: Packed) -> Any:
-        """Return NODEFAULT if the shapes must load the value, or say what is wrong with it."""
+        """Return NODEFAULT for a value that needs the shapes. They then load it, or name its fault."""
         if packed.fingerprint != self._fingerprint:
             return msgspec.NODEFAULT
         try:

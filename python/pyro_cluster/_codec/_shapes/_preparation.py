@@ -40,7 +40,7 @@ class Preparation:
 
     @property
     def _converts(self) -> bool:
-        """A validator that reads the input must get what was sent. It may take a number for cents, and a Decimal not."""
+        """A validator that reads the input must get it unconverted: it may read 150 as cents, but Decimal(150) as euros."""
         return self._wants_conversions and not self._is_below_validator
 
     @contextlib.contextmanager
