@@ -48,7 +48,7 @@ def _readings(shape: Shape, given: Any, notes: Notes) -> list[Any]:
     if isinstance(given, str):
         if bool in shape.wire and given.lower() in _BOOLEANS:
             readings.append(_BOOLEANS[given.lower()])
-        for kind in (each for each in (int, float) if each in shape.wire):
+        for kind in {int, float} & {*shape.wire}:
             with contextlib.suppress(ValueError):
                 readings.append(kind(given))
         if {dict, list} & {*shape.wire} and given.startswith(("[", "{")):
