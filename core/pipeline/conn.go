@@ -163,13 +163,13 @@ func (c *Conn) Send(requests ...*Request) error {
 			out = out[:0]
 		}
 	}
+	if len(out) > 0 {
+		if _, err := c.wire.Write(out); err != nil {
+			return fmt.Errorf("pipeline: send: %w", err)
+		}
+	}
+	// A large buffer goes to a pool, where another connection overwrites it.  So this comes last.
 	c.wire.Out = bufpool.KeepLarge(out)
-	if len(out) == 0 {
-		return nil
-	}
-	if _, err := c.wire.Write(out); err != nil {
-		return fmt.Errorf("pipeline: send: %w", err)
-	}
 	return nil
 }
 

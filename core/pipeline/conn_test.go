@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"net"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -112,4 +114,32 @@ func TestKeyedRequestRunsAgain(t *testing.T) {
 	if got, _ := r.Annotation(once.Annotation); !bytes.Equal(got, key) {
 		t.Errorf("the request has the key %x, want %x", got, key)
 	}
+}
+
+// busyNeighbours is a socket whose writes are slow: meanwhile other connections fill every pooled
+// buffer with their own messages.
+type busyNeighbours struct{ net.Conn }
+
+func (c busyNeighbours) Write(b []byte) (int, error) {
+	for buffer := bufpool.GetLarge(0); buffer != nil; buffer = bufpool.GetLarge(0) {
+		clear(buffer[:cap(buffer)])
+	}
+	return c.Conn.Write(b)
+}
+
+// A large request makes the buffer large, and the small one behind it is written from that buffer.
+func TestSendKeepsItsBufferUntilWritten(t *testing.T) {
+	t.Parallel()
+	c := dialCounter(t)
+	c.wire.Socket = busyNeighbours{c.wire.Socket}
+	large := strings.Repeat("x", 3*wire.FlushBytes)
+	var requests []*Request
+	for _, text := range []string{large, "small"} {
+		request, err := NewRequest("echo", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		requests = append(requests, request)
+	}
+	wantResults(t, c, requests, large, "small")
 }

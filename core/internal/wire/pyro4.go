@@ -323,8 +323,9 @@ func (p *Pyro4) Translate(b []byte, start int) ([]byte, error) {
 	}
 	binary.BigEndian.PutUint16(head[18:], uint16(n))
 	binary.BigEndian.PutUint16(head[22:], sum48(head))
+	b = slices.Replace(b, start, start+body, head...)
 	p.head = bufpool.KeepLarge(head)
-	return slices.Replace(b, start, start+body, head...), nil
+	return b, nil
 }
 
 // chunks returns the annotations that a message of protocol 502 is to have in this one.
