@@ -67,7 +67,7 @@ func TestRulesUnknown(t *testing.T) {
 	s := newSubjectWith(ServerOptions{URI: ownURI, Guard: &namingtest.GuardWithoutRules{}})
 	s.store.Latest(t)
 	for method, args := range map[string][]any{
-		"list": {}, "yplookup": {[]any{"a"}}, "changes": {0}, "list_at": {1}, "groups": {}, "locks": {},
+		"list": {}, "yplookup": {[]any{"a"}}, "changes": {0}, "list_at": {1}, "groups": {}, "locks": {}, "rules": {},
 	} {
 		if got, err := s.call(t, method, args...); !errors.Is(err, python.ConnectionClosedError) {
 			t.Errorf("%s: got %v, %v; want that another node is asked", method, got, err)

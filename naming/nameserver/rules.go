@@ -22,6 +22,11 @@ func (s *Server) rulesMethods() []expose.Method {
 
 // rules returns the ACL's text and revision, and the Unix time and author of its last change.
 func (s *Server) rules(ctx context.Context, _ []any) (any, error) {
+	// Allowed fails until a starting node has the ACL.  Before that the store may have none, and a
+	// server that follows this answer would allow every call.
+	if _, err := s.guard.Allowed(ctx, lookupAction); err != nil {
+		return nil, err
+	}
 	v, err := s.read(ctx)
 	if err != nil {
 		return nil, err
