@@ -3,11 +3,12 @@ package acl
 import (
 	"context"
 	"net"
-	"net/netip"
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/peeraddr"
 )
 
 // Caller is the client that requests an action.
@@ -21,7 +22,7 @@ type Caller struct {
 	// Stranger marks a caller that lacks the required authentication.  All its actions are denied.
 	Stranger bool
 
-	peer net.Addr // for computing Local when a rule needs it
+	peer, dialed net.Addr // the ends of its connection, for computing Local when a rule needs it
 }
 
 // String returns the name, the address, or both.
@@ -84,7 +85,7 @@ func CallerFrom(ctx context.Context) (Caller, bool) {
 	case Caller: // the client of a gateway
 		return c, true
 	}
-	c := Caller{Name: info.Principal, peer: info.Peer}
+	c := Caller{Name: info.Principal, peer: info.Peer, dialed: corehook.DialedAddr(ctx)}
 	if c.Name == "" {
 		c.Name = auth.NameOf(info.PeerCertificate())
 	}
@@ -95,26 +96,11 @@ func CallerFrom(ctx context.Context) (Caller, bool) {
 }
 
 // IsLocal reports whether the caller runs on this machine: its address is one of the machine's own.
+// An address of the loopback interface does not count if it has dialed another interface, as the
+// sidecar of a service mesh does for the clients on other machines.
 func (c Caller) IsLocal() bool {
 	if c.Local || c.peer == nil {
 		return c.Local
 	}
-	if c.peer.Network() == "unix" {
-		return true
-	}
-	peer, err := netip.ParseAddrPort(c.peer.String())
-	if err != nil {
-		return false
-	}
-	address := peer.Addr().Unmap().WithZone("")
-	if address.IsLoopback() {
-		return true
-	}
-	own, _ := net.InterfaceAddrs()
-	for _, a := range own {
-		if prefix, err := netip.ParsePrefix(a.String()); err == nil && prefix.Addr().Unmap() == address {
-			return true
-		}
-	}
-	return false
+	return peeraddr.IsLocal(c.peer, c.dialed)
 }

@@ -17,7 +17,8 @@
 //
 // A caller is identified by the common name of its certificate, or by the name of the secret or
 // token that it presented ([Caller]).  In "who" a star matches any text, "anyone" matches all
-// callers, anonymous ones included, and "local" matches programs on the node's own machine.
+// callers, anonymous ones included, and "local" matches programs on the node's own machine
+// ([Caller.IsLocal]).
 //
 // # What
 //

@@ -1,11 +1,13 @@
 package acl
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/servedname"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -14,7 +16,8 @@ const followEvery = time.Second
 
 // Follow returns a guard with the ACL of a cluster, for a server of objects that clients call
 // directly.  The guard polls for new rules every second until ctx ends.  While no node answers, the
-// last rules stay in force.
+// last rules stay in force.  Follow waits for a starting node to learn the rules, and fails if the
+// client's timeout ends first.
 //
 // Callers must be authenticated: give the server's [core.DaemonOptions] a ValidateHandshake from
 // [Guard.Authenticate], or from package auth.
@@ -56,13 +59,15 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 }
 
 // Intercept returns a function for [expose.Options].Intercept that refuses the calls that the ACL
-// denies.  object is the object's name in the rules.
+// denies.  object is the object's name in the rules.  If [naming.Serve] serves several objects, they
+// share the function, and it judges each of them under the name that it is served by.
 func (g *Guard) Intercept(object string) func(ctx context.Context, member string, run func(context.Context) error) error {
 	return func(ctx context.Context, member string, run func(context.Context) error) error {
 		if g == nil {
 			return run(ctx)
 		}
-		if err := g.CheckCall(g.clients.Load().withClient(ctx), object, member); err != nil {
+		called := cmp.Or(servedname.From(ctx), object)
+		if err := g.CheckCall(g.clients.Load().withClient(ctx), called, member); err != nil {
 			return err
 		}
 		return run(ctx)

@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/http"
 	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/peeraddr"
 )
 
 // signPage is the sign-in form.
@@ -28,7 +30,7 @@ func (p *Page) askSecret(w http.ResponseWriter, r *http.Request, status int, nex
 	f := p.frame(r, "Sign in", "")
 	f.Here = localPath(next) // for the link "Sign in", which is on this page, too
 	f.Refresh, f.Page = 0, &signPage{
-		Next: localPath(next), Ticket: r.URL.Query().Get("ticket"), Plain: r.TLS == nil && !isLoopback(r.RemoteAddr), Failed: failed,
+		Next: localPath(next), Ticket: r.URL.Query().Get("ticket"), Plain: r.TLS == nil && !overLoopback(r), Failed: failed,
 	}
 	p.show(w, status, "sign-in.html", f)
 }
@@ -62,8 +64,7 @@ func localPath(next string) string {
 	return next
 }
 
-func isLoopback(address string) bool {
-	host, _, _ := net.SplitHostPort(address)
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
+func overLoopback(r *http.Request) bool {
+	dialed, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	return peeraddr.OverLoopback(r.RemoteAddr, dialed)
 }

@@ -5,6 +5,7 @@ import "github.com/pyro-cluster/pyro-cluster/internal/corehook"
 func init() {
 	corehook.WithStableID = withStableID
 	corehook.IsOneway = isOneway
+	corehook.DialedAddr = dialedAddr
 	corehook.WithHandBack = withHandBack
 	corehook.OffersHandBack = func(p any) bool { return p.(*Proxy).offersHandBack() }
 	corehook.HasStreams = func(p any) bool { return p.(*Proxy).hasStreams() }

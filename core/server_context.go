@@ -167,6 +167,15 @@ func isOneway(ctx context.Context) bool {
 	return ok && call.oneway
 }
 
+// dialedAddr implements corehook.DialedAddr.
+func dialedAddr(ctx context.Context) net.Addr {
+	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
+	if !ok || call.conn == nil {
+		return nil
+	}
+	return call.conn.raw.LocalAddr()
+}
+
 // annotatedKey finds the context of a method, without making a CallInfo.
 type annotatedKey struct{}
 

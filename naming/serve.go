@@ -23,7 +23,8 @@ type ServeOptions struct {
 	Address string // address to listen on; empty means localhost:0
 	Daemon  core.DaemonOptions
 	// Object has the options of all objects.  Its Params, Oneway, Contracts and Docs apply to the
-	// objects that have the method.
+	// objects that have the method.  An ACL guard in Intercept judges each of several objects under its
+	// own name.
 	Object expose.Options
 	// Group, if not nil, makes each object a member of the group with its name until Serve returns.
 	// Its contract must match the group's ([ErrDisagreement]), unless NewContract or the environment
@@ -70,6 +71,7 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	if err != nil {
 		return err
 	}
+	nameCalledObjects(options)
 	stats := newMeters(objects, opts.Daemon.Observer)
 	if opts.Group != nil {
 		opts.Daemon.Observer = stats

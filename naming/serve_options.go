@@ -1,11 +1,13 @@
 package naming
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/servedname"
 )
 
 // optionsByObject returns the options of each object.  What they say about a method applies to the
@@ -38,6 +40,24 @@ func optionsByObject(objects map[string]any, opts expose.Options) (map[string]ex
 		return nil, fmt.Errorf("naming: serve: the options name the method %q, which none of the objects has", named[0])
 	}
 	return all, nil
+}
+
+// nameCalledObjects makes the interceptor that several objects share learn which of them is called.
+// An ACL guard would otherwise judge all of them by the rules of one.
+func nameCalledObjects(options map[string]expose.Options) {
+	if len(options) < 2 {
+		return
+	}
+	for name, opts := range options {
+		shared := opts.Intercept
+		if shared == nil {
+			continue
+		}
+		opts.Intercept = func(ctx context.Context, member string, run func(context.Context) error) error {
+			return shared(servedname.With(ctx, name), member, run)
+		}
+		options[name] = opts
+	}
 }
 
 // only returns the entries whose keys pass, or nil if none does.

@@ -24,6 +24,16 @@ func (n *Node) rules() (text string, revision uint64) {
 	return "", 0
 }
 
+// isKnownToBeOpen reports whether the cluster has neither credentials nor an ACL.  A starting node
+// cannot tell, since it has no ACL until it has caught up.
+func (n *Node) isKnownToBeOpen(ctx context.Context) bool {
+	if n.policy.Closed() || n.aclKnown.Check(ctx) != nil {
+		return false
+	}
+	rules, _ := n.rules()
+	return rules == ""
+}
+
 // catchUp returns once the node has been up to date with a leader at any time since its start.
 func (n *Node) catchUp(ctx context.Context) error {
 	raft := n.raft.Load()

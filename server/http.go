@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/netip"
 	"os"
 	"slices"
 	"time"
@@ -110,12 +109,11 @@ func (n *Node) authorizeProfile(next http.Handler) http.Handler {
 	checkAdmin := n.aclKnown.CheckAdmin(n.guard)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := n.gatewayOptions().CheckHost(r)
-		if rules, _ := n.rules(); err == nil && (n.policy.Closed() || rules != "") {
+		if err == nil && !n.isKnownToBeOpen(r.Context()) {
 			// HTTP callers are not local elsewhere, because a browser may act for another site.
 			// Here such a site can change nothing, and cannot read the response.
 			c, _ := acl.CallerFrom(r.Context())
-			peer, _ := netip.ParseAddrPort(r.RemoteAddr) // the zero value is not loopback
-			c.Local = c.Local || peer.Addr().Unmap().IsLoopback()
+			c.Local = c.Local || webauth.OverLoopback(r)
 			err = checkAdmin(acl.WithCaller(r.Context(), c))
 		}
 		if err != nil {

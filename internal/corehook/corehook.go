@@ -4,6 +4,7 @@ package corehook
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
@@ -20,6 +21,9 @@ var IsConnected func(proxy any) bool
 
 // IsOneway reports whether ctx is that of a method whose caller gets no reply.
 var IsOneway func(ctx context.Context) bool
+
+// DialedAddr returns the address at which the client of a served call has reached the daemon, or nil.
+var DialedAddr func(ctx context.Context) net.Addr
 
 // OwnsStream reports whether a *core.Forwarded is about an item stream that began at a *core.Proxy.
 var OwnsStream func(proxy, request any) bool

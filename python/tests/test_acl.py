@@ -3,6 +3,7 @@ import json
 import os
 import subprocess
 import time
+import types
 import urllib.error
 import urllib.request
 
@@ -10,6 +11,8 @@ import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._server._context import Identity
+from pyro_cluster._server._guard import Guard
 from pyro_cluster._settings._token import server_token
 from pyro_cluster.testing import LocalCluster
 
@@ -225,3 +228,26 @@ def test_only_operators_of_a_group_see_its_errors(nodes):
                 assert ann.member_stats(server.name)[0]["total"]["error"].startswith("fail: PermissionError")
                 assert joe.member_stats(server.name)[0]["total"]["error"] == ""
                 assert joe.member_stats(server.name)[0]["total"]["calls"] == 1  # without the denied one
+
+
+@pytest.mark.parametrize(
+    ("source", "dialed", "local"),
+    [
+        ("127.0.0.1", "127.0.1.1", True),
+        ("::1", "::1", True),
+        ("::ffff:127.0.0.1", "::ffff:127.0.1.1", True),
+        ("198.51.100.1", "198.51.100.1", True),
+        ("198.51.100.2", "198.51.100.1", False),
+        ("127.0.0.6", "198.51.100.1", False),  # the sidecar of a service mesh
+        ("::ffff:127.0.0.6", "::ffff:198.51.100.1", False),
+    ],
+)
+def test_who_is_local(source, dialed, local):
+    connection = types.SimpleNamespace(
+        peer=(source, 40000),
+        sock=types.SimpleNamespace(getsockname=lambda: (dialed, 7000)),
+        getpeercert=dict,
+        identity=Identity(None),
+    )
+    guard = Guard.__new__(Guard)  # a client without a token needs no node
+    assert guard.authenticate(connection, "shop", b"").local is local

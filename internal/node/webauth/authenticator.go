@@ -9,13 +9,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
+	"github.com/pyro-cluster/pyro-cluster/internal/peeraddr"
 )
 
 // Options configure an [Authenticator].
@@ -142,7 +143,7 @@ func credentials(r *http.Request) (secret string, given bool) {
 // authenticate applies the policy to the certificate of a request, and to a secret if one is given.
 func (a *Authenticator) authenticate(r *http.Request, secret string, given bool) (caller, error) {
 	switch {
-	case given && a.opts.TLS != nil && r.TLS == nil && !isLoopback(r.RemoteAddr):
+	case given && a.opts.TLS != nil && r.TLS == nil && !OverLoopback(r):
 		return caller{}, errPlain
 	case given && a.opts.Policy.Secret == nil:
 		return caller{}, errDenied
@@ -155,9 +156,11 @@ func (a *Authenticator) authenticate(r *http.Request, secret string, given bool)
 	return caller{acl.Caller{Name: id.Name, Address: r.RemoteAddr}, id}, err
 }
 
-func isLoopback(address string) bool {
-	a, err := netip.ParseAddrPort(address)
-	return err == nil && a.Addr().Unmap().IsLoopback()
+// OverLoopback reports whether a request has come from a loopback address to a loopback address, and
+// so from a program on this machine.
+func OverLoopback(r *http.Request) bool {
+	dialed, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	return peeraddr.OverLoopback(r.RemoteAddr, dialed)
 }
 
 // Who returns the name of the signed-in user, or "".

@@ -290,3 +290,24 @@ func TestRefusal(t *testing.T) {
 		t.Errorf("%d refusals were reported, want 3", refused)
 	}
 }
+
+// A service mesh's sidecar forwards other machines' requests from a loopback address.
+func TestPlainSecretsNeedLoopbackAtBothEnds(t *testing.T) {
+	t.Parallel()
+	secret, err := auth.Secret("joe:0123456789")
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := New(Options{TLS: &tls.Config{}, Policy: authn.Policy{Secret: secret}, Logger: slog.New(slog.DiscardHandler)})
+	for dialed, want := range map[string]int{"127.0.0.1": http.StatusOK, "198.51.100.1": http.StatusUnauthorized} {
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.ParseIP(dialed), Port: 9093})
+		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/", nil)
+		r.RemoteAddr = "127.0.0.6:40000"
+		r.SetBasicAuth("joe", "0123456789")
+		w := httptest.NewRecorder()
+		a.Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+		if w.Code != want {
+			t.Errorf("to %s: got status %d, want %d", dialed, w.Code, want)
+		}
+	}
+}

@@ -89,8 +89,7 @@ class Guard:
     def authenticate(self, connection: Connection, target: str, annotation: bytes) -> Identity:
         """Identify a new client. One without credentials may connect, as health checks do."""
         certificate = connection.getpeercert() or {}
-        peer = connection.peer[0]
-        local = peer == connection.sock.getsockname()[0] or ipaddress.ip_address(peer).is_loopback
+        local = _is_local(connection.peer[0], connection.sock.getsockname()[0])
         name = connection.identity.name or _alternative_name(certificate)
         if not annotation:
             return Identity(name, local, certificate=bool(certificate))
@@ -134,6 +133,22 @@ class Guard:
             self._outage = True
         if not self._closed:
             REACTOR.call_later(_POLL_INTERVAL, self._poll)
+
+
+def _is_local(source: str, dialed: str) -> bool:
+    """Report whether a connection comes from a program on this machine.
+
+    A loopback source is not enough: a service mesh's sidecar forwards other machines' clients from
+    one, to the address that they dialed.
+    """
+    return source == dialed or (_is_loopback(source) and _is_loopback(dialed))
+
+
+def _is_loopback(host: str) -> bool:
+    # Older versions of Python do not count an IPv4-mapped address as loopback.
+    address = ipaddress.ip_address(host)
+    mapped = address.ipv4_mapped if isinstance(address, ipaddress.IPv6Address) else None
+    return (mapped or address).is_loopback
 
 
 def _alternative_name(certificate: dict[str, Any]) -> str | None:
