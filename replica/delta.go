@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/objectlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
@@ -14,7 +15,7 @@ import (
 // deltaFormat begins a delta.  Releases up to 0.4 read past one, but refuse to take over from it,
 // because they would lack replies and run retried calls again.  See [rollCall] for how they get a
 // whole state.
-const deltaFormat = 2
+const deltaFormat = objectlog.DeltaFormat
 
 // minDeltaSaving is how many bytes a delta must save.  Below that a whole state costs little more,
 // and every release can read it.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/objectlog"
 )
 
 // eventLog is an ordered log that is stored on a quorum of the nodes.
@@ -60,7 +61,7 @@ var errConflict = errors.New("replica: another replica has appended an event")
 const maxEventBytes = events.MaxDurableBytes - 16
 
 // eventKey is the key of the events that replicas write.
-const eventKey = "replica"
+const eventKey = objectlog.EventKey
 
 // topicLog is an eventLog in a durable topic.
 type topicLog struct {

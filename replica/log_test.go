@@ -50,7 +50,7 @@ func openLogs(t *testing.T) (log, snapshots topicLog) {
 
 func TestTopicLog(t *testing.T) {
 	t.Parallel()
-	log, _ := openLogs(t)
+	log, snapshots := openLogs(t)
 	ctx := t.Context()
 	large := bytes.Repeat([]byte("x"), maxEventBytes)
 	if err := log.append(ctx, 0, []byte("one")); err != nil {
@@ -73,6 +73,9 @@ func TestTopicLog(t *testing.T) {
 			}
 			next++
 		}
+	}
+	if err := writeSnapshot(ctx, snapshots, 1, []byte("covers the first event")); err != nil {
+		t.Fatal(err)
 	}
 	if err := log.purge(ctx, 2); err != nil {
 		t.Fatal(err)

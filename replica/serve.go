@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/objectlog"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -90,7 +89,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 	if c.log, err = openTopic(ctx, client, topicOf(name)); err != nil {
 		return err
 	}
-	if c.snapshots, err = openTopic(ctx, client, topicOf(name)+".snapshots"); err != nil {
+	if c.snapshots, err = openTopic(ctx, client, topicOf(name)+objectlog.SnapshotsSuffix); err != nil {
 		return err
 	}
 	state := newState(object, mutatingMethods(servant), logger)
@@ -182,16 +181,5 @@ func addressesOf(nodes []naming.NodeInfo) (addresses []string) {
 	return addresses
 }
 
-// topicOf returns the topic of an object's log.  It escapes upper case, since names are
-// case-sensitive and topics are not.
-func topicOf(name string) string {
-	var topic strings.Builder
-	topic.WriteString("replica.")
-	for _, r := range name {
-		if unicode.IsUpper(r) || r == '^' {
-			topic.WriteByte('^')
-		}
-		topic.WriteRune(r)
-	}
-	return topic.String()
-}
+// topicOf returns the topic of an object's log.
+func topicOf(name string) string { return objectlog.Topic(name) }

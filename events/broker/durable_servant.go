@@ -51,12 +51,18 @@ func (d *durable) callCreate(ctx context.Context, args []any) (any, error) {
 	if !ok || len(settings) > maxSettingsBytes {
 		return nil, python.ValueError.New("settings: want a string of at most %d bytes", maxSettingsBytes)
 	}
+	if err := d.checkRetention(ctx, topic, limits, settings); err != nil {
+		return nil, err
+	}
 	return nil, d.create(ctx, topic, limits, settings)
 }
 
 func (d *durable) callRemove(ctx context.Context, args []any) (any, error) {
 	topic, err := d.auth.topicFor(ctx, removeAction, args[0])
 	if err != nil {
+		return nil, err
+	}
+	if err := d.checkRemoval(ctx, topic); err != nil {
 		return nil, err
 	}
 	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{topic}})
@@ -73,6 +79,9 @@ func (d *durable) callPurge(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	if err := d.checkBounds(ctx, topic, before, true); err != nil {
+		return nil, err
+	}
+	if err := d.checkPurge(ctx, topic, before); err != nil {
 		return nil, err
 	}
 	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topic, Number: before})

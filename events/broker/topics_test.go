@@ -166,7 +166,7 @@ func TestDurableRefused(t *testing.T) {
 			text string
 		}{
 			{"unknown topic", appendTo("none", events.NewEvent{}), events.ErrUnknownTopic, `events: topic "none": it was not created, or is removed`},
-			{"full disk", appendTo("full", events.NewEvent{}), events.ErrDiskFull, `events: topic "full": the disk of node n2 is full: free some of it, or purge topics`},
+			{"full disk", appendTo("full", events.NewEvent{}), events.ErrDiskFull, `events: topic "full": the disk of node n2 is full: free some of it; "pyro-cluster status" says how`},
 			{"no events", appendTo("full"), nil, "0 events: want 1 to 1000"},
 			{"large message", appendTo("full", events.NewEvent{Message: append(large, 1)}), nil, fmt.Sprint("want at most ", events.MaxDurableBytes)},
 			{"large call", appendTo("full", events.NewEvent{Message: large[:600_000]}, events.NewEvent{Message: large[:600_000]}), nil, fmt.Sprintf("want at most %d together", events.MaxAppendBytes)},

@@ -32,7 +32,7 @@ func Refusal(name string, r fsm.Result) error {
 	case fsm.ConditionFailed:
 		text = fmt.Sprintf("topic %s: its last event has the number %d", topic.Quote(name), r.Number)
 	case fsm.DiskFull:
-		text = fmt.Sprintf("topic %s: the disk of node %s is full: free some of it, or purge topics", topic.Quote(name), r.Text)
+		text = fmt.Sprintf("topic %s: the disk of node %s is full: free some of it; \"pyro-cluster status\" says how", topic.Quote(name), r.Text)
 	case fsm.UnknownCursor:
 		text = fmt.Sprintf("topic %s: unknown subscription", topic.Quote(name))
 	case fsm.Forgotten:

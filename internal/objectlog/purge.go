@@ -1,0 +1,87 @@
+package objectlog
+
+import (
+	"bytes"
+	"errors"
+	"iter"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+)
+
+// Records yields the offsets and the content of the events that replicas have written to a topic,
+// from an offset to the end.
+type Records func(from uint64) iter.Seq2[uint64, []byte]
+
+// MayPurgeLog reports whether a replica can start without the events of the log before an offset.  In
+// active mode a snapshot must cover them, and in primary mode a whole state must follow them.
+func MayPurgeLog(log, snapshots Records, before uint64) bool {
+	return before <= newestSnapshot(snapshots, 1)+1 || beginsState(log, before)
+}
+
+// MayPurgeSnapshots reports whether the snapshots before an offset are superseded by a later one.  One
+// that is still being written counts too, since its writer is about to purge the log.
+func MayPurgeSnapshots(snapshots Records, before uint64) bool {
+	kept := newestSnapshot(snapshots, before)
+	for offset, record := range snapshots(1) {
+		if offset >= before {
+			break
+		}
+		if p, ok := readPart(record); ok && p.place == 0 && p.of > kept {
+			return false
+		}
+	}
+	return true
+}
+
+// part is a piece of a snapshot or of a state, which may be larger than an event.
+type part struct {
+	of           uint64 // the last event of the log in a snapshot, or the epoch of a state
+	place, parts uint64
+	data         []byte
+}
+
+var errNoPart = errors.New("objectlog: not a part")
+
+// readPart returns false for the other records among the snapshots, such as heartbeats.
+func readPart(record []byte) (part, bool) {
+	r := varint.NewReader(record, errNoPart)
+	p := part{r.Uint(), r.Uint(), r.Uint(), r.Rest()}
+	return p, r.Err() == nil && p.place < p.parts
+}
+
+// newestSnapshot returns the last event of the log that a complete snapshot covers, or 0.  It looks
+// at the snapshots from an offset on, whose parts may be interleaved.
+func newestSnapshot(snapshots Records, from uint64) (covered uint64) {
+	nextPlace := map[uint64]uint64{}
+	for _, record := range snapshots(from) {
+		p, ok := readPart(record)
+		if !ok || p.place != nextPlace[p.of] {
+			continue
+		}
+		nextPlace[p.of]++
+		if p.place+1 == p.parts {
+			covered = max(covered, p.of)
+		}
+	}
+	return covered
+}
+
+// beginsState reports whether the log has all parts of a whole state from an offset on.
+func beginsState(log Records, first uint64) bool {
+	var place uint64
+	for offset, record := range log(first) {
+		body, isState := bytes.CutPrefix(record, []byte{KindState})
+		p, ok := readPart(body)
+		if !isState || !ok || p.place != place || offset != first+place {
+			return false
+		}
+		if place == 0 && bytes.HasPrefix(p.data, []byte{DeltaFormat}) {
+			return false
+		}
+		place++
+		if place == p.parts {
+			return true
+		}
+	}
+	return false
+}
