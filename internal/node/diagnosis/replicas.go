@@ -2,11 +2,10 @@ package diagnosis
 
 import (
 	"iter"
-	"strings"
-	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/objectlog"
 )
 
 // ReplicaTopics are the topics that store a replicated Go object.
@@ -15,34 +14,15 @@ type ReplicaTopics struct{ Log, Snapshots string }
 // ReplicatedGoObjects yields the names of the replicated Go objects.  It finds them by their
 // topics, because their group is deleted with its last member.
 func ReplicatedGoObjects(v *fsm.View) iter.Seq2[string, ReplicaTopics] {
-	const prefix, snapshots = "replica.", ".snapshots" // as in package replica
+	const snapshots = objectlog.SnapshotsSuffix
 	return func(yield func(string, ReplicaTopics) bool) {
-		for t := range v.Topics(prefix) {
+		for t := range v.Topics(objectlog.Prefix) {
 			if _, isLog := v.Topic(t.Name + snapshots); !isLog || t.Settings != events.ObjectLog {
 				continue
 			}
-			if !yield(unescapeCase(strings.TrimPrefix(t.Name, prefix)), ReplicaTopics{t.Name, t.Name + snapshots}) {
+			if !yield(objectlog.Object(t.Name), ReplicaTopics{t.Name, t.Name + snapshots}) {
 				return
 			}
 		}
 	}
-}
-
-// unescapeCase undoes how package replica spells a name in a topic, which has no upper case: "^b"
-// is "B", and "^^" is "^".
-func unescapeCase(topic string) string {
-	var name strings.Builder
-	escaped := false
-	for _, r := range topic {
-		switch {
-		case escaped:
-			name.WriteRune(unicode.ToUpper(r))
-			escaped = false
-		case r == '^':
-			escaped = true
-		default:
-			name.WriteRune(r)
-		}
-	}
-	return name.String()
 }

@@ -26,7 +26,7 @@ func (c *checker) checkTopics(v *fsm.View) {
 		full := naming.Condition{
 			Kind: diagnosis.TopicsFull,
 			What: fmt.Sprintf("Durable topics and replicated objects take no events or calls: the disk of %s is full", cmp.Or(node.Name, id)),
-			Do:   `Free disk space there, or drop events with "pyro-cluster events purge"`,
+			Do:   `Free disk space there, or enlarge the disk.  "pyro-cluster events purge TOPIC --before PLACE" drops old events of your own topics for good`,
 		}
 		if !v.HasTopics() {
 			full.What = fmt.Sprintf("The disk of %s is nearly full, and the node stops when it is full", cmp.Or(node.Name, id))
