@@ -179,6 +179,9 @@ func (f *serverFlags) followPorts(flags *pflag.FlagSet) {
 	}
 }
 
+// unitStopTimeout is TimeoutStopSec in deploy/linux/pyro-cluster.service.
+const unitStopTimeout = 30 * time.Second
+
 // runServer runs a node until the command's context ends, and reports its state to standard output
 // and to systemd.
 func runServer(cmd *cobra.Command, cfg server.Config, service sdnotify.Service) error {
@@ -208,6 +211,15 @@ func runServer(cmd *cobra.Command, cfg server.Config, service sdnotify.Service) 
 		if err != nil {
 			cfg.Logger.Warn("cannot notify the service manager", "error", err)
 		}
+	}
+	if cfg.QuorumWait > 0 {
+		// Without more time, systemd would kill the node while the others still need its vote.
+		cancel := context.AfterFunc(cmd.Context(), func() {
+			if err := service.ExtendTimeout(cfg.QuorumWait + unitStopTimeout); err != nil {
+				cfg.Logger.Warn("cannot notify the service manager", "error", err)
+			}
+		})
+		defer cancel()
 	}
 	n, err := server.New(cfg)
 	if err == nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,8 @@ func TestSystemd(t *testing.T) {
 	socket.SetDeadline(time.Now().Add(deadline))
 	env := environment{variables: map[string]string{"NOTIFY_SOCKET": socket.LocalAddr().String()}}
 	ctx, stop := context.WithCancel(t.Context())
-	args, stopped := oneNode(t.TempDir()), make(chan error, 1)
+	args := append(oneNode(t.TempDir()), "--quorum-wait", "10m")
+	stopped := make(chan error, 1)
 	go func() { stopped <- run(ctx, env, args, strings.NewReader(""), io.Discard, io.Discard) }()
 	defer func() {
 		stop()
@@ -42,11 +44,14 @@ func TestSystemd(t *testing.T) {
 		}
 	}
 	stop()
-	got := next()
-	for strings.HasPrefix(got, "STATUS=") { // on a busy machine readiness may come and go
-		got = next()
+	var got []string
+	for len(got) < 2 {
+		if state := next(); !strings.HasPrefix(state, "STATUS=") { // on a busy machine readiness may come and go
+			got = append(got, state)
+		}
 	}
-	if got != "STOPPING=1" {
-		t.Errorf("got %q, want STOPPING=1", got)
+	slices.Sort(got)
+	if want := []string{"EXTEND_TIMEOUT_USEC=630000000", "STOPPING=1"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/pyro-cluster/pyro-cluster/acl"
 )
 
@@ -141,6 +143,29 @@ func TestChartValues(t *testing.T) {
 		t.Fatalf("PodMonitor: got %v and %q, want one with the label", err, monitor)
 	}
 	checkPodMonitor(t, []byte(monitor), m)
+}
+
+func TestChartFitsPlatforms(t *testing.T) {
+	t.Parallel()
+	chart := chartOf(t)
+	m := install(t, chart, "names", "--set", "platformAssignsUser=true,priorityClassName=critical,restore.from=/backups")
+	for _, pod := range []corev1.PodSpec{*m.pod(), m.jobs[0].Spec.Template.Spec} {
+		security := pod.SecurityContext
+		hasIDs := security.RunAsUser != nil || security.RunAsGroup != nil || security.FSGroup != nil
+		if hasIDs || !*security.RunAsNonRoot || security.SeccompProfile == nil {
+			t.Errorf("got %+v, want the restrictions without the ids", security)
+		}
+		if pod.PriorityClassName != "critical" {
+			t.Errorf("the priority class is %q, want critical", pod.PriorityClassName)
+		}
+	}
+
+	values := "podMonitor.enabled=true,podMonitor.scheme=https,podMonitor.authorization.credentials.name=scraper"
+	monitor, err := helm(t, "template", "names", chart, "--set", values, "--show-only", "templates/podmonitor.yaml")
+	want := "\n    authorization:\n      credentials:\n        name: scraper\n    scheme: https\n"
+	if err != nil || !strings.Contains(monitor, want) {
+		t.Errorf("PodMonitor: got %v and %q, want an endpoint with %q", err, monitor, want)
+	}
 }
 
 func TestChartSecurityAndExtras(t *testing.T) {

@@ -7,7 +7,8 @@ image: localhost/pyro-cluster:devel
 imagePullSecrets: [] # such as [{name: registry}]
 
 # Each node keeps its data on a volume of its own. Choose fast disks: each write waits until a majority
-# of the nodes has synced it. These values cannot be changed later.
+# of the nodes has synced it. These values cannot be changed later. Allow five times the size of all tables of
+# replicated objects, beside the events that your topics retain.
 storage:
   size: 1Gi
   class: "" # the cluster's default StorageClass
@@ -63,6 +64,14 @@ restore:
 podMonitor:
   enabled: false
   labels: {} # what your Prometheus selects, such as {release: prometheus}
+  # In a closed cluster, a scrape without credentials gets pseudonyms in place of names. These three are
+  # as in an endpoint of a PodMonitor:
+  # authorization: {credentials: {name: prometheus, key: secret}}
+  # scheme: https
+  # tlsConfig: {serverName: broker, ca: {secret: {name: broker-client-tls, key: ca.crt}}}
+
+# Leaves out the ids of the pods' user and groups, for a platform that assigns its own, such as OpenShift.
+platformAssignsUser: false
 
 # More flags of "pyro-cluster server", such as [--profile=lan].
 args: []
@@ -74,4 +83,5 @@ extraVolumeMounts: []
 podAnnotations: {}
 affinity: {}
 nodeSelector: {}
+priorityClassName: ""
 tolerations: []

@@ -23,4 +23,5 @@ class Bank:
 
 if __name__ == "__main__":
     logging.basicConfig(level=logging.INFO)
-    pc.serve("bank", Bank(), replicated=True, http_port=8080)
+    # Tables live in memory. With this limit a call fails before the pod's limit of 256 MiB gets it killed.
+    pc.serve("bank", Bank(), replicated=True, http_port=8080, max_table_bytes=32 << 20)

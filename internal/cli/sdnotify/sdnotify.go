@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 )
 
 // Service is the path of systemd's socket.  A leading @ means the abstract namespace.  An empty Service
@@ -17,6 +18,11 @@ func (s Service) Ready(status string) error { return s.send("READY=1\n" + status
 
 // Stopping says that the service is about to end.
 func (s Service) Stopping() error { return s.send("STOPPING=1") }
+
+// ExtendTimeout asks systemd not to kill the service for that long, whatever its unit's timeout is.
+func (s Service) ExtendTimeout(d time.Duration) error {
+	return s.send(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", d.Microseconds()))
+}
 
 // Status sets the line that "systemctl status" shows.
 func (s Service) Status(text string) error { return s.send(statusLine(text)) }

@@ -7,6 +7,12 @@ var conditions = map[string]string{
 	"restore/job.yaml":   ".Values.restore.from",
 }
 
+// These surround the ids of the pod's user and groups.
+const (
+	fixedUser      = "        {{- if not .Values.platformAssignsUser }}\n"
+	endOfFixedUser = "        {{- end }}\n"
+)
+
 // manifests are files below deploy/k8s, with what the values of the chart change in them.  The named
 // templates are in deploy/k8s/chart/templates.
 var manifests = map[string]map[string]string{
@@ -30,6 +36,8 @@ apiVersion: apps/v1
 		`        prometheus.io/scrape: "true"
         prometheus.io/port: "9093"
         prometheus.io/path: /metrics`: `        {{- include "pyro-cluster.annotations" . | nindent 8 }}`,
+		"        runAsUser: 65532\n":                                  fixedUser + "        runAsUser: 65532\n",
+		"OnRootMismatch # no walk through all files at every start\n": "OnRootMismatch\n" + endOfFixedUser,
 		// The defaults are for "helm upgrade --reuse-values" from a chart without these values.
 		"value: 16MiB}":        "value: {{ .Values.maxMessageSize | default \"16MiB\" | quote }} }",
 		"value: 64MiB}":        "value: {{ .Values.maxMemoryPerClient | default \"64MiB\" | quote }} }",
@@ -56,6 +64,10 @@ apiVersion: apps/v1
 	},
 	"podmonitor.yaml": {
 		"  labels: {app.kubernetes.io/name: broker}": `  labels: {{ merge (dict "app.kubernetes.io/name" .Release.Name) .Values.podMonitor.labels | toJson }}`,
+		"    interval: 15s": `    interval: 15s
+    {{- with pick .Values.podMonitor "authorization" "scheme" "tlsConfig" }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}`,
 	},
 	"restore/claim.yaml": {
 		"metadata:": `metadata:
@@ -72,6 +84,8 @@ apiVersion: apps/v1
   annotations:
     helm.sh/hook: pre-install
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded`,
+		"        runAsUser: 65532\n":                   fixedUser + "        runAsUser: 65532\n",
+		"OnRootMismatch\n":                             "OnRootMismatch\n" + endOfFixedUser,
 		"localhost/pyro-cluster:devel":                 "{{ .Values.image | quote }}",
 		"/backups # the newest backup; or name a file": "{{ .Values.restore.from | quote }}",
 		"backups-broker-0":                             `{{ .Values.restore.claim | default (printf "backups-%s-0" .Release.Name) | quote }}`,

@@ -10,7 +10,7 @@
 {{- end }}
 
 {{- define "pyro-cluster.placement" }}
-{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "affinity" "tolerations" }}
+{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "affinity" "tolerations" "priorityClassName" }}
 {{- with $value }}
 {{ dict $key . | toYaml }}
 {{- end }}
