@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
@@ -141,7 +141,7 @@ func (n *Node) unenforced(ctx context.Context, args []any) (any, error) {
 	return found, nil
 }
 
-// enforces reports whether a server announces that it enforces the ACL.
+// enforces reports whether a server announces that it enforces the ACL, or refuses all direct calls.
 func (n *Node) enforces(ctx context.Context, member string) bool {
 	uri, err := python.ParseURI(member)
 	if err != nil {
@@ -149,14 +149,17 @@ func (n *Node) enforces(ctx context.Context, member string) bool {
 	}
 	opts := n.dial
 	opts.Serializer, opts.MaxMessageBytes = "serpent", 1<<20
+	var hasGuard atomic.Bool
 	opts.ValidateHandshake = func(greeting any) error {
-		if greeting != servertoken.Greeting {
-			return errors.New("no guard")
-		}
+		hasGuard.Store(greeting == servertoken.Greeting)
 		return nil
 	}
 	p := core.NewProxy(uri, opts)
 	defer p.Close()
-	_, err = p.Metadata(ctx)
-	return err == nil
+	offered, err := p.Metadata(ctx)
+	if err != nil {
+		return false
+	}
+	// A replicated object of the Python package takes calls only from the leader, which checks the ACL.
+	return hasGuard.Load() || slices.Contains(offered.Methods, "pc_set_state")
 }

@@ -196,6 +196,11 @@ def test_unguarded_groups_are_reported(nodes, group):
     assert any(not as_joe(nodes, "acl", "explain", "--do", "call:shop.who").stderr for _ in range(5))
 
 
+def test_replicated_objects_are_not_reported_as_unguarded(nodes, group):
+    with serving(nodes, "shop-replicated", acl=False, replicated=True):
+        assert "shop-replicated" not in as_joe(nodes, "cluster", "status").stdout
+
+
 @pytest.mark.faults
 def test_known_clients_reconnect_without_nodes(tmp_path):
     with closed_cluster(tmp_path, 1) as nodes, serving(nodes, "shop", drain_timeout=0) as server:
