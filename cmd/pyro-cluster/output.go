@@ -15,6 +15,7 @@ import (
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -111,7 +112,7 @@ func row(w io.Writer, cells ...any) {
 }
 
 func printable(r rune) rune {
-	if unicode.IsControl(r) { // some terminals obey those beyond ASCII, too
+	if unicode.IsControl(r) || errtext.Reorders(r) { // some terminals obey those beyond ASCII, too
 		return '\uFFFD'
 	}
 	return r

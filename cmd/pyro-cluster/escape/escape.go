@@ -13,6 +13,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 )
 
 // String returns s with control characters and invalid UTF-8 escaped.
@@ -24,6 +26,8 @@ func appendEscaped(out, text []byte) []byte {
 		switch {
 		case r == utf8.RuneError && size == 1: // some terminals obey the bytes 0x80 to 0x9f
 			out = fmt.Appendf(out, `\x%02x`, text[0])
+		case errtext.Reorders(r):
+			out = fmt.Appendf(out, `\u%04x`, r)
 		case !unicode.IsControl(r), r == '\t', r == '\n', r == '\r' && len(text) > 1 && text[1] == '\n':
 			out = append(out, text[:size]...)
 		default:

@@ -14,6 +14,7 @@ func TestString(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"naïve\t日本\r\n\uFFFD\n": "naïve\t日本\r\n\uFFFD\n",
+		"a\u202eb\u2028":        `a\u202eb\u2028`,
 		"\x1b[31m":              `\u001b[31m`,
 		"a\rb\a\x7f\u009b":      `a\u000db\u0007\u007f\u009b`,
 		"\x9b\xe2\x82":          `\x9b\xe2\x82`,
