@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -67,7 +68,7 @@ func (p *Page) showCluster(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		for _, cert := range n.Certificates {
-			soon := time.Until(cert.Expires) < certificateLeft || cert.Authority && time.Until(cert.Expires) < authorityLeft
+			soon := time.Until(cert.Expires) < diagnosis.CertificateWarning || cert.Authority && time.Until(cert.Expires) < diagnosis.AuthorityWarning
 			c.Certificates = append(c.Certificates, certificateRow{title(n), cert, soon})
 		}
 		if n.Backup != nil {

@@ -27,7 +27,7 @@ func TestConditions(t *testing.T) {
 		})
 		synctest.Wait()
 		got := textOf(get(p, "/").Body.String())
-		if !strings.Contains(got, "2 problems bank is down.") || strings.Contains(got, "salaries") {
+		if !strings.Contains(got, "Outage: 2 problems Outage bank is down. Start it. Warning An object") || strings.Contains(got, "salaries") {
 			t.Errorf("got %s, want two problems, and only bank named", got)
 		}
 	})

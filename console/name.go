@@ -20,6 +20,9 @@ const (
 
 // namePage is about one name.
 type namePage struct {
+	Verdict      naming.Condition // on the service as a whole; zero if there is none
+	VerdictLevel string
+
 	Name       string
 	Path       []link
 	Group      bool
@@ -76,6 +79,10 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	g, isGroup := v.Group(name)
 	t, isReplicated := v.Topic(naming.ReplicatedPrefix + name)
 	x.History = history(v, name)
+	if now := p.watch.clusterState.Load(); now != nil {
+		x.Verdict = now.verdictsByObject()[name]
+		x.VerdictLevel = verdicts[x.Verdict.Kind].Level
+	}
 	switch {
 	case isEntry:
 		x.URI, x.Tags, oldest = e.URI, e.Tags, e.Created

@@ -60,7 +60,7 @@ func TestCluster(t *testing.T) {
 			node: func(n *consoletest.Node) {
 				n.Change("n3", func(h *naming.NodeHealth) { h.Alive, h.Ready, h.Reason = false, false, "connection refused" })
 			},
-			want: []string{"1 problem node3 is unreachable: connection refused. Start it.", "node3 10.0.0.3:9090 unreachable – – – –"},
+			want: []string{"1 problem Warning node3 is unreachable: connection refused. Start it.", "node3 10.0.0.3:9090 unreachable – – – –"},
 		},
 		"no majority": {
 			node: func(n *consoletest.Node) {
@@ -558,7 +558,7 @@ func TestDrained(t *testing.T) {
 		if got := n.Done(); !slices.Equal(got, []string{"transfer n2"}) {
 			t.Errorf("got %v, want one transfer", got)
 		}
-		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "node1 was drained by joe. Undo that with pyro-cluster cluster undrain n1") || !strings.Contains(got, "All is well") {
+		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "node1 was drained by joe. Undo that with pyro-cluster cluster undrain node1") || !strings.Contains(got, "All is well") {
 			t.Errorf("got\n%s", got)
 		}
 	})

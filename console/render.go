@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"sync"
 	"time"
+	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
@@ -130,7 +131,22 @@ func (p *Page) show(w http.ResponseWriter, status int, file string, f *frame) {
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	w.Write(b.Bytes())
+	w.Write(withoutReordering(b.Bytes()))
+}
+
+// withoutReordering replaces the characters by which a name or an error could reverse or break the
+// text around it.  Attributes keep them, because a form must send back the name that it was given.
+func withoutReordering(page []byte) []byte {
+	inTag := false // the templates escape all other angle brackets
+	return bytes.Map(func(r rune) rune {
+		switch {
+		case r == '<', r == '>':
+			inTag = r == '<'
+		case !inTag && errtext.Reorders(r):
+			return unicode.ReplacementChar
+		}
+		return r
+	}, page)
 }
 
 // refuse renders an error page.

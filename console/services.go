@@ -38,8 +38,9 @@ type servicesPage struct {
 type service struct {
 	Name, Kind       string
 	Members, Healthy int
-	Unknown          bool // the leader has not reported on it
-	Impaired         bool // it has a problem beyond the health of its members
+	Unknown          bool   // the leader has not reported on it
+	Impaired         bool   // it has a problem beyond the health of its members
+	Verdict          health // of the service as a whole; zero if it has none
 	Reason           string
 }
 
@@ -52,12 +53,40 @@ func (s service) Health() health {
 	switch {
 	case s.Unknown:
 		return health{"unknown", "warn"}
+	case s.Verdict.Level == "bad":
+		return s.Verdict
 	case s.Healthy == 0:
 		return health{"down", "bad"}
 	case s.Healthy < s.Members || s.Impaired:
 		return health{"degraded", "warn"}
 	}
-	return healthy
+	return cmp.Or(s.Verdict, healthy)
+}
+
+// verdicts has the health of a service for each condition that judges it as a whole.
+var verdicts = map[string]health{
+	diagnosis.GroupMissing:      {"down", "bad"},
+	diagnosis.ServiceHung:       {"hung", "bad"},
+	diagnosis.ReplicatedStalled: {"hung", "bad"},
+	diagnosis.ServiceOverloaded: {"overloaded", "bad"},
+	diagnosis.ServiceRaising:    {"raising", "warn"},
+}
+
+// verdictsByObject returns the conditions that are in verdicts.  Where an object has several, the one
+// that was found last counts, which is the more specific.
+func (p *clusterState) verdictsByObject() map[string]naming.Condition {
+	found := map[string]naming.Condition{}
+	for _, n := range p.nodes {
+		if n.Facts == nil {
+			continue
+		}
+		for _, c := range n.Facts.Conditions {
+			if _, isVerdict := verdicts[c.Kind]; isVerdict && c.Object != "" {
+				found[c.Object] = c
+			}
+		}
+	}
+	return found
 }
 
 func (p *Page) showServices(w http.ResponseWriter, r *http.Request) {
@@ -122,13 +151,12 @@ func (p *Page) services(ctx context.Context, n Node, now *clusterState) map[stri
 		for name, s := range all {
 			all[name] = service{Name: name, Kind: s.Kind, Unknown: true, Reason: "the cluster has no leader"}
 		}
-	} else if leader.Facts != nil {
-		for _, c := range leader.Facts.Conditions {
-			if s, ok := all[c.Object]; ok && c.Kind == diagnosis.ReplicatedStalled {
-				s.Impaired, s.Reason = true, c.What
-				all[c.Object] = s
-			}
-		}
+		return all
+	}
+	for name, c := range now.verdictsByObject() {
+		s := cmp.Or(all[name], service{Name: name, Kind: "group"}) // a group that is missing has no row yet
+		s.Verdict, s.Reason = verdicts[c.Kind], c.What
+		all[name] = s
 	}
 	return all
 }

@@ -70,7 +70,7 @@ func TestServices(t *testing.T) {
 			"mail degraded h:2 is unreachable group 1 of 2 "+
 			"print down h:1 is unreachable group 0 of 1 "+
 			"shop degraded no state replicated (Python) 3 of 3 "+
-			"till degraded it hangs replicated (Python) 3 of 3 Services are")
+			"till hung it hangs replicated (Python) 3 of 3 Services are")
 		wantText(t, p, "/services?health=failing&q=CL", "All (1) Failing (0) No failing services match “CL”.")
 		wantText(t, p, "/services?health=failng", "There is no filter health=failng")
 		wantText(t, p, "/name?name=Ledger", "no replica is running")

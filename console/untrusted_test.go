@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -39,6 +40,22 @@ func TestCommandsAreQuoted(t *testing.T) {
 		}
 		if got, want := offered("/topic", url.Values{"name": {"a;b"}}), "pyro-cluster events sub 'a;b'"; got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	})
+}
+
+func TestNamesCannotReorderText(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		const name = "a\u202eb\u2028c"
+		n.Do(fsm.Command{Kind: fsm.KindRegister, Name: name, URI: "PYRO:x@h:1"})
+		p := n.Serve(console.Options{Who: func(*http.Request) string { return "joe" }})
+		synctest.Wait()
+		page := get(p, "/change?"+url.Values{"do": {"unregister"}, "name": {name}}.Encode()).Body.String()
+		if text := textOf(page); strings.Contains(text, "\u202e") || !strings.Contains(text, "a\ufffdb\ufffdc") {
+			t.Errorf("got the text %+q", text)
+		}
+		if !strings.Contains(page, `value="`+name+`"`) {
+			t.Errorf("the form has lost the name: %+q", page)
 		}
 	})
 }

@@ -75,7 +75,8 @@ func countNames(v *fsm.View) registry {
 // member is a node of the cluster.
 type member struct {
 	diagnosis.Node
-	*Facts // nil if the node does not answer, or its version has no web UI
+	*Facts        // nil if the node does not answer, or its version has no web UI
+	called string // its [diagnosis.Title]
 }
 
 // moment is a time that several goroutines may set.
@@ -175,8 +176,9 @@ func (p *Page) poll(ctx context.Context, before *clusterState) *clusterState {
 			views = append(views, naming.NodeView{ID: sees[i].ID, Nodes: now.withoutStale(r.Sees, sees[i].ID, self)})
 		}
 	}
-	for _, row := range diagnosis.Merge(views) {
-		now.nodes = append(now.nodes, member{row, facts[row.ID]})
+	rows := diagnosis.Merge(views)
+	for _, row := range rows {
+		now.nodes = append(now.nodes, member{row, facts[row.ID], diagnosis.Title(row.NodeInfo, diagnosis.Infos(rows))})
 	}
 	slices.SortStableFunc(now.nodes, func(a, b member) int { return cmp.Compare(title(&a), title(&b)) })
 	return now
@@ -207,7 +209,7 @@ func orNow(t time.Time) time.Time {
 }
 
 // title returns the display name of a node.
-func title(m *member) string { return cmp.Or(m.Name, m.PyroAddress, m.ID) }
+func title(m *member) string { return cmp.Or(m.called, m.Name, m.PyroAddress, m.ID) }
 
 // report is a node's reply to another node's poll.
 type report struct {

@@ -186,6 +186,13 @@ func (o *observation) discard() {
 	}
 }
 
+// callerGaveUp keeps the error of a canceled method out of the member's statistics.
+func (o *observation) callerGaveUp() {
+	if o != nil {
+		o.metered.Abandon(time.Since(o.start))
+	}
+}
+
 // meter starts measuring the call, if its object is the member of a group.
 func (o *observation) meter(call context.Context) {
 	if o == nil {

@@ -57,6 +57,9 @@ func (c *servedCall) watchCaller() (stop func()) {
 	}
 	return func() {
 		unwatch()
+		if c.abandoned.Load() {
+			c.observation.callerGaveUp()
+		}
 		c.takeCancel()()
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -114,16 +115,14 @@ func (n *Node) clients() []naming.ClientInfo {
 	return all
 }
 
-// idOf resolves the name of a node to its id.  Anything else is returned unchanged.
+// idOf resolves the name, host or address of a node to its id.  Anything else is returned unchanged.
 func (a admin) idOf(ctx context.Context, node string) string {
-	members, err := a.Members(ctx)
+	nodes, err := a.Nodes(ctx)
 	if err != nil {
 		return node // the operation itself will report the error
 	}
-	for _, m := range members {
-		if m.Name == node && node != "" {
-			return m.ID
-		}
+	if i := diagnosis.Find(nodes, node); i >= 0 {
+		return nodes[i].ID
 	}
 	return node
 }

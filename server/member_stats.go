@@ -118,6 +118,25 @@ func (n *Node) statsOf(only string) []naming.MemberStats {
 	return members
 }
 
+// verdicts judges each group by the members that get its calls.
+func (n *Node) verdicts() (all []memberstats.Verdict) {
+	for g := range n.raft.Load().LocalView().Groups("") {
+		members := g.Members
+		if active, hasStandbys := g.Primary(); hasStandbys {
+			members = []fsm.Member{active}
+		}
+		var uris []string
+		for _, m := range members {
+			if m.Health == fsm.Alive {
+				uris = append(uris, m.URI)
+			}
+		}
+		slices.Sort(uris)
+		all = append(all, n.members.table.Service(g.Name, slices.Compact(uris)))
+	}
+	return all
+}
+
 // statsAtLeader returns all statistics if this node leads, so that sums over the nodes are right.
 func (n *Node) statsAtLeader() []naming.MemberStats {
 	if raft := n.raft.Load(); raft == nil || !raft.IsLeader() {

@@ -97,7 +97,7 @@ func newClusterRemove(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a node from the cluster permanently",
-		Long: `remove removes a node, given by its id or name, from the cluster. If the node runs, it stops. Its id is never
+		Long: `remove removes a node, given by its host, name or id, from the cluster. If the node runs, it stops. Its id is never
 accepted again, so it needs an empty data directory to come back. A removal that would leave no quorum is refused.`,
 		Example: "  pyro-cluster cluster remove n-7e537397",
 		Args:    exactly("NODE"),

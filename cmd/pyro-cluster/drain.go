@@ -19,7 +19,7 @@ func newClusterDrain(g *globals) *cobra.Command {
 	return &cobra.Command{
 		Use:   "drain NODE",
 		Short: "Make a node report that it is not ready, before maintenance",
-		Long: `drain makes a node, given by its id or name, report that it is not ready, so that load balancers and broadcast lookups choose other
+		Long: `drain makes a node, given by its host, name or id, report that it is not ready, so that load balancers and broadcast lookups choose other
 nodes.  The node gives up leadership.  It still votes, and serves the clients that stay connected.
 
 This lasts until "pyro-cluster cluster undrain", or until the node restarts.  The last node that is ready cannot be drained.`,
@@ -47,7 +47,7 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 			return g.viewsError(err)
 		}
 		nodes := diagnosis.Merge(views)
-		i := slices.IndexFunc(nodes, func(n diagnosis.Node) bool { return node != "" && (n.ID == node || n.Name == node) })
+		i := diagnosis.Find(diagnosis.Infos(nodes), node)
 		if i < 0 {
 			return fmt.Errorf("%w: %q", naming.ErrUnknownNode, node)
 		}

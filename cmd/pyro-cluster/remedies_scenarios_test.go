@@ -35,6 +35,14 @@ var withoutRemedy = map[string]string{
 	diagnosis.TablesNearLimit:     "it needs a server of the Python package, and the remedy changes that program",
 	diagnosis.StateLarge:          "the remedy changes a Python program",
 	diagnosis.ReplicatedNote:      "the remedy changes a Python program",
+
+	diagnosis.GroupMissing:              "package monitor/truth starts a server, in simulated time",
+	diagnosis.ServiceHung:               "package monitor/truth ends what the calls wait for, in simulated time",
+	diagnosis.ServiceOverloaded:         "package monitor/truth lowers the load, in simulated time",
+	diagnosis.ServiceRaising:            "package monitor/truth ends the exceptions, in simulated time",
+	diagnosis.CertificateExpiring:       "package certs tests the renewal",
+	diagnosis.AuthorityExpiring:         "package certs tests the renewal",
+	diagnosis.MemberCertificateExpiring: "package certs tests the renewal",
 }
 
 // remedies returns the scenarios.  Those that wait for a minute come first.

@@ -56,10 +56,10 @@ func printStatus(w io.Writer, s *diagnosis.Status) {
 	if s.OK {
 		fmt.Fprintln(w, s.Summary)
 	}
-	for _, note := range s.Notes {
-		fmt.Fprintln(w, note+".")
-	}
-	for _, p := range s.Problems {
+	for _, p := range s.Causes() {
 		fmt.Fprintf(w, "%s.\n    %s.\n", oneLine(p.What), oneLine(p.Do))
+	}
+	for _, note := range s.Notes {
+		fmt.Fprintln(w, oneLine(note)+".")
 	}
 }

@@ -231,6 +231,46 @@ groups:
           summary: "no server answers for {{ $labels.object }} ({{ $labels.condition }})"
           description: 'Calls of the object fail. Start one of its servers; "pyro-cluster cluster status" says more.'
 
+      - alert: PyroServiceMissing
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="group_missing"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.object }} is gone, but clients still ask for it"
+          description: 'Its last server has shut down. After a deployment, read the log of the new version, or roll it back. If the service is retired, stop its clients.'
+
+      - alert: PyroServiceHung
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="service_hung"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.object }} answers nobody"
+          description: 'Find what its calls wait for, such as a database, a lock or another object. "pyro-cluster status" says more.'
+
+      - alert: PyroServiceOverloaded
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="service_overloaded"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.object }} refuses a fifth of its calls or more, or answers them too late"
+          description: 'Send it fewer calls, or find what has made them slower. Unless it is replicated, more servers help too.'
+
+      - alert: PyroServiceRaising
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="service_raising"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.object }} has begun to raise in nearly every call"
+          description: 'Read the logs of its servers. "pyro-cluster ns members OBJECT" shows the latest errors of a group.'
+
+      - alert: PyroMemberCertificateExpires
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="member_certificate_expiring"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the certificate of a member of {{ $labels.object }} expires within 14 days"
+          description: '"pyro-cluster status" names the member. Renew the certificate, or no client can connect to it from then on.'
+
       - alert: PyroReplicatedObjectStuck
         expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"replicated_stalled|replicated_error|events_waiting"}) > 0
         for: 1m
@@ -248,7 +288,10 @@ groups:
           description: 'Each change saves over 1 MiB, or its tables are near their limit. "pyro-cluster replicate status OBJECT" shows the sizes.'
 
       - alert: PyroMemberDegraded
-        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition=~"member_failing|member_hung|member_slow"}) > 0
+        # If the whole service suffers, its own alert fires instead.
+        expr: >-
+          max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition=~"member_failing|member_hung|member_slow"}) > 0
+          unless max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition=~"service_hung|service_overloaded"}) > 0
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -323,6 +323,67 @@ tests:
           - {labels: '{alertname="PyroClockWrong", severity="warning", pyro_cluster="bad"}', value: 1}
           - {labels: '{alertname="PyroNodeStalled", severity="critical", pyro_cluster="bad"}', value: 1}
 
+  - name: a deployment has failed
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="group_missing", object="shop"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="group_missing", object="shop"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroServiceMissing", severity="critical", pyro_cluster="bad"}', value: 1}
+
+  - name: all members hang, which is one alert
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="service_hung", object="shop"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="member_hung", object="shop"}', values: 2+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="service_hung", object="shop"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroServiceHung", severity="critical", pyro_cluster="bad"}', value: 1}
+
+  - name: a service is overloaded
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="service_overloaded", object="shop"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="service_overloaded", object="shop"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroServiceOverloaded", severity="critical", pyro_cluster="bad"}', value: 1}
+
+  - name: a service has begun to raise
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="service_raising", object="shop"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="service_raising", object="shop"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroServiceRaising", severity="warning", pyro_cluster="bad"}', value: 1}
+
+  - name: the certificate of a member expires
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="member_certificate_expiring", object="shop"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="member_certificate_expiring", object="shop"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroMemberCertificateExpires", severity="warning", pyro_cluster="bad"}', value: 1}
+
   - name: one member fails
     interval: 1m
     input_series:

@@ -20,23 +20,23 @@ const (
 	maxSilent  = 60 // seconds of a call without a deadline
 )
 
-// judge sets the problems of a group's members.  Exceptions that all raise alike are the application's.
+// judge sets the problems of a group's members.  What hits them all alike is left to [Table.Service].
 func judge(members []Member, evidence []counts) {
 	mark := func(problem, verb string, bad func(counts) float64) {
 		// The peers are those with ordinary shares, so that several bad members do not excuse each other.
 		var all, peers share
 		for _, c := range evidence {
-			all = share{all.bad + bad(c), all.calls + c.calls}
+			all = share{all.bad + bad(c), all.calls + c.attempts()}
 		}
 		for i, c := range evidence {
-			if members[i].Calls > 0 && bad(c)*all.calls <= all.bad*c.calls {
-				peers = share{peers.bad + bad(c), peers.calls + c.calls}
+			if members[i].Calls > 0 && bad(c)*all.calls <= all.bad*c.attempts() {
+				peers = share{peers.bad + bad(c), peers.calls + c.attempts()}
 			}
 		}
 		for i, c := range evidence {
-			if (share{bad(c), c.calls}).exceeds(peers, all) {
+			if (share{bad(c), c.attempts()}).exceeds(peers, all) {
 				members[i].Problem = problem
-				members[i].Evidence = fmt.Sprintf("%.0f of its last %.0f calls %s, and %.0f of %.0f at its peers", bad(c), c.calls, verb, peers.bad, peers.calls)
+				members[i].Evidence = fmt.Sprintf("%.0f of its last %.0f calls %s, and %.0f of %.0f at its peers", bad(c), c.attempts(), verb, peers.bad, peers.calls)
 			}
 		}
 	}
@@ -52,6 +52,7 @@ func judge(members []Member, evidence []counts) {
 			members[i].Problem, members[i].Evidence = "", ""
 		}
 	}
+	mark(Failing, "were refused or answered too late", counts.unanswered)
 	mark(Failing, "failed or were refused", func(c counts) float64 { return c.errors + c.refused })
 
 	peerIsQuick := slices.ContainsFunc(members, func(m Member) bool { return m.Calls > 0 && m.Mean < 1000 && m.Total.Oldest < maxOverdue })
@@ -63,7 +64,7 @@ func judge(members []Member, evidence []counts) {
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("a call still runs %.0f s after its caller's deadline", m.Total.Overdue)
 		case m.Calls > 0 && c.late+c.refused >= max(minBad, c.calls): // Go methods and queues give up at the deadline
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("none of its last %.0f calls was answered in time", c.calls)
-		case m.Total.Oldest >= maxSilent && m.Total.Running >= minPiledUp && m.Calls == 0 && peerIsQuick:
+		case m.Total.Oldest >= maxSilent && countsOf(&m.Total).open >= minPiledUp && m.Calls == 0 && peerIsQuick:
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("%d calls have run for up to %.0f s, and it answers none while its peers do", m.Total.Running, m.Total.Oldest)
 		}
 	}

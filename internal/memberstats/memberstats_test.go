@@ -102,7 +102,7 @@ func TestOrdinaryExceptionsAreNoProblem(t *testing.T) {
 					for range rate {
 						g.call(r.IntN(3), 1, 0, map[bool]error{true: errDatabase}[r.Float64() < share])
 					}
-					if got := g.report(t); strings.Join(got, "") != "" {
+					if got := g.report(t); strings.Join(got, "") != "" || g.Service("g", uris).Problem != "" {
 						t.Fatalf("share %v, rate %d, round %d: got %q", share, rate, round, got)
 					}
 				}
@@ -191,4 +191,73 @@ func TestLateReportIsNoRestart(t *testing.T) {
 			t.Errorf("got %q", got)
 		}
 	})
+}
+
+func TestAbandonedCalls(t *testing.T) {
+	for name, row := range map[string]struct {
+		timeout, took time.Duration
+		late          uint64
+	}{
+		"canceled early":                      {10 * time.Second, 2 * time.Second, 0},
+		"canceled just before the deadline":   {10 * time.Second, 9990 * time.Millisecond, 1},
+		"canceled at once without a deadline": {0, 50 * time.Millisecond, 0},
+		"a stock client has timed out":        {0, 5 * time.Second, 1},
+	} {
+		meter, now := NewMeter(), time.Now()
+		var deadline time.Time
+		if row.timeout > 0 {
+			deadline = now.Add(row.timeout)
+		}
+		c := meter.Begin(now, deadline)
+		c.Abandon(row.took)
+		c.End(row.took, false, errDatabase)
+		if r := meter.Report(); r.Errors != 0 || r.Running != 0 || r.Calls != row.late || r.Late != row.late {
+			t.Errorf("%s: got %+v, want %d late calls and nothing else", name, r, row.late)
+		}
+	}
+}
+
+// These resemble the faults of a service, or are hard to tell from them.
+func TestVerdicts(t *testing.T) {
+	begin := func(g *group) Call { return g.meters[0].Begin(time.Now(), time.Time{}) }
+	fourWait := func(usually time.Duration) func(*group, int) {
+		return func(g *group, round int) {
+			if round < 20 {
+				g.call(0, 5, usually, nil)
+			} else if round < 24 {
+				begin(g)
+			}
+		}
+	}
+	for name, row := range map[string]struct {
+		step func(g *group, round int)
+		want string // from round 70 on; if empty, always
+	}{
+		"callers without timeouts hang": {fourWait(time.Millisecond), Hung},
+		"long polls wait":               {fourWait(2 * time.Second), ""},
+		"one burst is refused": {func(g *group, round int) {
+			g.call(0, 5, 0, nil)
+			for i := 0; round == 20 && i < 1000; i++ {
+				c := begin(g)
+				c.End(0, true, errDatabase)
+			}
+		}, ""},
+		"a new version raises": {func(g *group, round int) {
+			if round == 20 {
+				g.meters = newGroup().meters
+			}
+			g.call(0, 5, 0, map[bool]error{true: errDatabase}[round >= 20])
+		}, Raising},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup()
+			for round := range 500 {
+				row.step(g, round)
+				g.report(t)
+				if got := g.Service("g", uris); got.Problem != row.want && (round >= 70 || row.want == "") {
+					t.Fatalf("%s, round %d: got %+v, want %q", name, round, got, row.want)
+				}
+			}
+		})
+	}
 }

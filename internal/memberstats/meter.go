@@ -61,10 +61,7 @@ func (c *Call) End(took time.Duration, refused bool, err error) {
 		s.counts.Late++
 	}
 	s.free, s.running[c.slot] = append(s.free, c.slot), running{}
-	s.counts.Calls++
-	if s.counts.Seconds += took.Seconds(); took > slowCall {
-		s.counts.Slow++
-	}
+	s.countLocked(took)
 	if refused {
 		s.counts.Refused++
 	} else if err != nil {
@@ -72,6 +69,35 @@ func (c *Call) End(took time.Duration, refused bool, err error) {
 	}
 	if err != nil {
 		s.counts.Error, s.failed = text, time.Now()
+	}
+}
+
+// Abandon ends a call whose caller has stopped waiting.  That is no exception of the member.  The call
+// counts as late if the caller has probably timed out.  Otherwise it does not count, because the
+// caller no longer needed it, as when a hedged call was answered elsewhere.
+func (c *Call) Abandon(took time.Duration) {
+	s := c.shard
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	patience := slowCall
+	if r := s.running[c.slot]; !r.deadline.IsZero() {
+		patience = time.Duration(timedOut * float64(r.deadline.Sub(r.start)))
+	}
+	if took >= patience {
+		s.countLocked(took)
+		s.counts.Late++
+	}
+	s.mu.Unlock()
+	c.Discard()
+}
+
+func (s *shard) countLocked(took time.Duration) {
+	s.counts.Calls++
+	s.counts.Seconds += took.Seconds()
+	if took > slowCall {
+		s.counts.Slow++
 	}
 }
 
@@ -102,7 +128,12 @@ func (m *Meter) Report() Report {
 				r.Running++
 				r.Oldest = max(r.Oldest, now.Sub(c.start).Seconds())
 			}
-			if !c.deadline.IsZero() {
+			switch {
+			case c.deadline.IsZero():
+			case now.Before(c.deadline):
+				r.RunningInTime++
+			default:
+				r.RunningLate++
 				r.Overdue = max(r.Overdue, now.Sub(c.deadline).Seconds())
 			}
 		}

@@ -9,7 +9,10 @@ const (
 	Interval = 2 * time.Second
 
 	slowCall = 500 * time.Millisecond // the Python package has the same
-	maxError = 200                    // characters
+	// timedOut is the share of its deadline after which a canceled call has timed out.  The caller's
+	// deadline is a little earlier than the server's.
+	timedOut = 0.9
+	maxError = 200 // characters
 )
 
 // Report is what a member says about itself.  The counts are those since its start.
@@ -18,7 +21,7 @@ type Report struct {
 	Calls   uint64  `pyro:"calls" json:"calls"` // that have ended, in whatever way
 	Errors  uint64  `pyro:"errors" json:"errors"`
 	Refused uint64  `pyro:"refused" json:"refused"` // not executed
-	Late    uint64  `pyro:"late" json:"late"`       // ended after their deadlines
+	Late    uint64  `pyro:"late" json:"late"`       // ended after their deadlines, or their callers timed out
 	Slow    uint64  `pyro:"slow" json:"slow"`       // took over half a second
 	Seconds float64 `pyro:"seconds" json:"seconds"` // that the calls took together
 
@@ -26,6 +29,9 @@ type Report struct {
 	Oldest  float64 `pyro:"oldest" json:"oldest_call_seconds"` // the age of the oldest running call
 	Overdue float64 `pyro:"overdue" json:"overdue_seconds"`    // the most by which one has passed its deadline
 	Blocked float64 `pyro:"blocked" json:"blocked_seconds"`    // the age of one behind which all others wait
+
+	RunningInTime uint64 `pyro:"running_in_time" json:"running_in_time"` // running calls whose deadlines are ahead
+	RunningLate   uint64 `pyro:"running_late" json:"running_late"`       // running calls whose deadlines have passed
 
 	Error    string  `pyro:"error" json:"latest_error"`
 	ErrorAge float64 `pyro:"error_age" json:"latest_error_age_seconds"`

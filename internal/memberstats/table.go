@@ -23,6 +23,7 @@ const (
 type Table struct {
 	mu      sync.Mutex
 	members map[key]*history
+	pasts   map[string]*past // by group
 }
 
 type key struct{ group, uri string }
@@ -32,17 +33,10 @@ type history struct {
 	received time.Time
 	active   float64  // the uptime at which the calls last grew
 	samples  []counts // the oldest first; never empty
-}
 
-// counts are those of a report, or their growth between two.
-type counts struct{ uptime, calls, errors, refused, late, slow, seconds float64 }
-
-func countsOf(r *Report) counts {
-	return counts{r.Uptime, float64(r.Calls), float64(r.Errors), float64(r.Refused), float64(r.Late), float64(r.Slow), r.Seconds}
-}
-
-func (c counts) since(o counts) counts {
-	return counts{c.uptime - o.uptime, c.calls - o.calls, c.errors - o.errors, c.refused - o.refused, c.late - o.late, c.slow - o.slow, c.seconds - o.seconds}
+	answered counts // when a call was last answered in time
+	// The uptimes between which attempts went unanswered, with no pause of maxIdle.
+	unansweredFrom, unansweredAt float64
 }
 
 // Put records a report, and bounds its text in place.
@@ -67,18 +61,37 @@ func (t *Table) Put(group, uri string, r *Report) error {
 			h.samples[0] = counts{}
 		}
 		if t.members == nil {
-			t.members = map[key]*history{}
+			t.members, t.pasts = map[key]*history{}, map[string]*past{}
 		}
 		t.members[key{group, uri}] = h
 	}
 	if r.Uptime-h.samples[len(h.samples)-1].uptime >= sampleEvery {
 		h.samples = append(slices.DeleteFunc(h.samples, func(c counts) bool { return r.Uptime-c.uptime > maxHistory }), now)
 	}
-	if r.Calls > h.latest.Calls {
-		h.active = r.Uptime
-	}
+	growth := now.since(countsOf(&h.latest))
+	h.record(now, growth)
 	h.latest, h.received = *r, time.Now()
+	if t.pasts[group] == nil {
+		t.pasts[group] = new(past)
+	}
+	t.pasts[group].add(growth)
 	return nil
+}
+
+// record notes what has happened since the latest report.
+func (h *history) record(now, growth counts) {
+	if growth.attempts() > 0 {
+		h.active = now.uptime
+	}
+	if growth.answered() > 0 {
+		h.answered = now
+	}
+	if growth.unanswered() > 0 {
+		if h.unansweredAt == 0 || now.uptime-h.unansweredAt > maxIdle {
+			h.unansweredFrom = now.uptime
+		}
+		h.unansweredAt = now.uptime
+	}
 }
 
 // Expire forgets the members that have stopped reporting.
@@ -86,16 +99,25 @@ func (t *Table) Expire() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.members, func(_ key, h *history) bool { return time.Since(h.received) > staleAfter })
+	maps.DeleteFunc(t.pasts, func(_ string, p *past) bool { return time.Since(p.reported) > maxHistory*time.Second })
 }
 
 // recent returns the counts of the latest window, extended as far as it takes to have that many calls.
 func (h *history) recent(calls float64) (c counts) {
 	for _, sample := range slices.Backward(h.samples) {
-		if c = countsOf(&h.latest).since(sample); c.uptime >= window && c.calls >= calls {
+		if c = countsOf(&h.latest).since(sample); c.uptime >= window && c.attempts() >= calls {
 			break
 		}
 	}
 	return c
+}
+
+// evidence is recent, except that the old calls of an idle member do not count.
+func (h *history) evidence(calls float64) counts {
+	if h.latest.Uptime-h.active >= maxIdle {
+		return h.recent(0)
+	}
+	return h.recent(calls)
 }
 
 // Group returns those of a group's members that report, each compared with the others.
@@ -110,10 +132,7 @@ func (t *Table) Group(name string, uris []string) (members []Member) {
 				Group: name, URI: uri, Total: h.latest,
 				Calls: c.calls / seconds, Errors: c.errors / seconds, Refused: c.refused / seconds, Mean: 1000 * c.seconds / max(c.calls, 1),
 			})
-			if h.latest.Uptime-h.active < maxIdle {
-				c = h.recent(minCalls) // clients send few calls to a member that fails
-			}
-			evidence = append(evidence, c)
+			evidence = append(evidence, h.evidence(minCalls)) // clients send few calls to a member that fails
 		}
 	}
 	t.mu.Unlock()

@@ -34,6 +34,7 @@ func (s *Server) entry(ctx context.Context, args *expose.Decoder, result *expose
 	}
 	f, revision, ok := s.find(v, name)
 	if !ok {
+		s.missed(name, false)
 		return notFound(v, name)
 	}
 	result.Tuple(2 + len(f.tags))

@@ -158,6 +158,7 @@ func (s *Server) members(ctx context.Context, args []any) (any, error) {
 	}
 	g, err := s.group(v, name)
 	if err != nil {
+		s.missed(name, false)
 		return nil, err
 	}
 	return groupDict(&g), nil

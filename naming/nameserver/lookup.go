@@ -49,6 +49,7 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 		f, revision, ok = s.find(v, name)
 	}
 	if !ok {
+		s.missed(name, false)
 		return nil, notFound(v, name)
 	}
 	uri, err := python.ParseURI(f.uri)

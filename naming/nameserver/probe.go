@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -17,7 +18,8 @@ const maxFlipped = 10_000
 // probeClient connects to servers for health checks.  A server counts as alive whether or not it
 // uses TLS, so that a group can migrate one member at a time.
 type probeClient struct {
-	opts core.ProxyOptions
+	opts           core.ProxyOptions
+	sawCertificate func(server python.URI, expires time.Time) // may be nil
 
 	mu      sync.Mutex      // guards flipTLS
 	flipTLS map[string]bool // by host:port: the server last answered in the opposite TLS mode to opts
@@ -78,7 +80,33 @@ func (c *probeClient) proxy(uri python.URI, flipTLS bool) *core.Proxy {
 			opts.TLS = &tls.Config{InsecureSkipVerify: true} // the node has no CA, and only checks liveness
 		}
 	}
+	if c.sawCertificate != nil {
+		c.observeCertificate(uri, &opts)
+	}
 	return core.NewProxy(uri, opts)
+}
+
+// observeCertificate makes the connections of opts report the server's certificate, if they use TLS.
+func (c *probeClient) observeCertificate(uri python.URI, opts *core.ProxyOptions) {
+	observed := func(config *tls.Config) *tls.Config {
+		if config == nil {
+			return nil
+		}
+		verify := config.VerifyConnection
+		config = config.Clone()
+		config.VerifyConnection = func(state tls.ConnectionState) error {
+			c.sawCertificate(uri, state.PeerCertificates[0].NotAfter)
+			if verify == nil {
+				return nil
+			}
+			return verify(state)
+		}
+		return config
+	}
+	opts.TLS = observed(opts.TLS)
+	if source := opts.TLSSource; source != nil {
+		opts.TLSSource = func() *tls.Config { return observed(source()) }
+	}
 }
 
 func (c *probeClient) isFlipped(uri python.URI) bool {

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
@@ -36,6 +37,8 @@ func TestProbesWithAndWithoutTLS(t *testing.T) {
 	plain, secure, stranger := member(nil), member(ca), member(testcert.New(t, "other"))
 	for _, config := range []*tls.Config{nil, files.Config()} {
 		c := newProbeClient(core.ProxyOptions{TLS: config})
+		expiries := map[python.URI]time.Time{}
+		c.sawCertificate = func(server python.URI, expires time.Time) { expiries[server] = expires }
 		for _, uri := range []python.URI{plain, secure, plain, secure} {
 			if err := c.connect(t.Context(), uri); err != nil {
 				t.Errorf("node with TLS %t, member with TLS %t: %v", config != nil, uri == secure, err)
@@ -43,6 +46,9 @@ func TestProbesWithAndWithoutTLS(t *testing.T) {
 			if _, err := c.registered(t.Context(), uri); err != nil {
 				t.Errorf("node with TLS %t, objects of member with TLS %t: %v", config != nil, uri == secure, err)
 			}
+		}
+		if len(expiries) != 1 || !expiries[secure].After(time.Now()) {
+			t.Errorf("node with TLS %t: got the expiries %v, want one of %v", config != nil, expiries, secure)
 		}
 		if err := c.connect(t.Context(), stranger); config != nil && (classifyProbe(err) != probeNoAnswer || !strings.Contains(err.Error(), "certificate")) {
 			t.Errorf("a certificate that the node does not trust: got %v, want a verdict that says so", err)

@@ -70,6 +70,8 @@ type Prober struct {
 	Timeout  time.Duration     // timeout of a probe; zero means 1 s
 	Proxy    core.ProxyOptions // options of the connections, such as TLS; Serializer and MaxMessageBytes are ignored
 	Logger   *slog.Logger      // gets each verdict, and failures to read or write the store; nil discards them
+	// SawCertificate, if not nil, gets the expiry of the certificate that a server has shown to a probe.
+	SawCertificate func(server python.URI, expires time.Time)
 
 	probe func(ctx context.Context, uri python.URI) error                // for tests
 	list  func(ctx context.Context, daemon python.URI) ([]string, error) // for tests
@@ -133,6 +135,7 @@ func (r *proberRun) setDefaults() {
 	}
 	r.Logger = loggerOr(r.Logger)
 	client := newProbeClient(r.Proxy)
+	client.sawCertificate = r.SawCertificate
 	if r.probe == nil {
 		r.probe = client.connect
 	}

@@ -26,6 +26,9 @@ func (o localRegistry) Group(ctx context.Context, name string) (failover.Group, 
 		return failover.Group{}, err
 	}
 	g, err := o.server.group(v, name)
+	if err != nil {
+		o.server.missed(name, false)
+	}
 	return callableGroup(&g), err
 }
 

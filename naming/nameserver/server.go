@@ -45,7 +45,10 @@ type ServerOptions struct {
 	Guard Guard
 	// Route lists prefixes of names.  A stock client that looks up such a name gets this node's
 	// address, and the node proxies its calls ([failover.Router]).
-	Route  []string
+	Route []string
+	// Missed, if not nil, is called when a client asks for a name that does not exist.  isPoll says
+	// that it was waiting for a change of a group.  It must not block.
+	Missed func(name string, isPoll bool)
 	Logger *slog.Logger // gets each change and its author at level info, rate-limited per client; nil discards
 }
 
@@ -72,6 +75,7 @@ type Server struct {
 	changeLog   *changeLogger
 	consistency Consistency
 	leader      func() string // may be nil
+	missed      func(name string, isPoll bool)
 	pager       pager
 	warned      atomic.Int64 // Unix time of the last warning about a local address
 
@@ -87,9 +91,12 @@ func NewServer(s Store, opts ServerOptions) *Server {
 	if opts.Guard == nil {
 		opts.Guard = openGuard{}
 	}
+	if opts.Missed == nil {
+		opts.Missed = func(string, bool) {}
+	}
 	server := &Server{
 		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: authorizer{opts.Guard}, log: log, changeLog: newChangeLogger(log), consistency: opts.Consistency, leader: opts.Leader,
-		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain,
+		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain, missed: opts.Missed,
 	}
 	server.router.Store(&opts.URI)
 	return server

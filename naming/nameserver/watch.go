@@ -118,6 +118,7 @@ func (s *Server) groupAfter(ctx context.Context, name string, version uint64, wa
 		}
 		v = next
 	}
+	s.missed(name, true)
 	return fsm.Group{}, err
 }
 

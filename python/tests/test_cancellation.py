@@ -296,3 +296,25 @@ def test_a_hang_up_is_noticed_behind_other_bytes(sockets, requests):
         request = connection.read_header(protocol.MSG_PING)
         connection.read_body(request, None)
         assert (request.seq, bytes(request.data)) == (seq, b"ping")
+
+
+def test_a_cancelled_call_is_no_error_of_the_member(shared_cluster, serve):
+    served = Backend()
+    server = serve(served, cancel_abandoned=True)
+
+    async def cancel_one_call():
+        async with await pc.aio.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
+            call = asyncio.ensure_future(cluster.proxy(server.name).fetch())
+            assert await asyncio.to_thread(events, served, 1) == ["waiting"]
+            call.cancel()
+            assert await asyncio.to_thread(events, served, 1) == ["cancelled"]
+            await cluster.proxy(server.name).time_left()
+
+    asyncio.run(cancel_one_call())
+    with Pyro5.api.Proxy(f"PYRO:Pyro.Cluster@{shared_cluster.addresses[0]}") as admin:
+        limit, total = time.monotonic() + LONG, {}
+        while not total.get("calls") or total["running"]:
+            assert time.monotonic() < limit, total
+            time.sleep(0.2)
+            total = next((member["total"] for member in admin.member_stats(server.name)), {})
+    assert (total["calls"], total["errors"], total["late"]) == (1, 0, 0)

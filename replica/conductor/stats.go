@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"sync/atomic"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 )
 
 // Stats are the counters of a [Service] since it started, summed over all objects, and the status
@@ -15,6 +17,8 @@ type Stats struct {
 	Objects        []Status // sorted by name; empty unless this node is the leader
 	// Waiting is like [Status].Waiting for all objects, and includes those that have ended.
 	Waiting []WaitingEvents
+	// Calls counts the calls of each object since this node began to drive it.
+	Calls map[string]memberstats.Report
 }
 
 type counters struct{ changes, reads, different, repaired atomic.Uint64 }
@@ -31,8 +35,10 @@ func (s *Service) Stats() Stats {
 		supervisors = append(supervisors, c)
 	}
 	s.mu.Unlock()
+	stats.Calls = make(map[string]memberstats.Report, len(supervisors))
 	for _, c := range supervisors {
 		stats.Objects = append(stats.Objects, *c.status())
+		stats.Calls[c.object] = c.meter.Report()
 	}
 	slices.SortFunc(stats.Objects, func(a, b Status) int { return cmp.Compare(a.Object, b.Object) })
 	stats.Waiting = s.relays.allWaiting()

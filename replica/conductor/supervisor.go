@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 )
 
 const (
@@ -38,6 +39,7 @@ type supervisor struct {
 	queue      chan *operation
 	ended      chan struct{} // closed when no member is in use any more
 	stall      stallClock
+	meter      *memberstats.Meter
 	pinned     atomic.Uint64 // an event that a load needs, and that must not be purged; or 0
 
 	mu         sync.Mutex // guards what follows, which only the goroutine of run replaces
@@ -67,6 +69,7 @@ func newSupervisor(ctx context.Context, s *Service, t *fsm.Topic, until func(con
 		Service: s, object: objectOf(t), created: t.Created, fence: newFence(s, objectOf(t), until),
 		changed: make(chan struct{}, 1), logChanged: make(chan struct{}, 1), queue: make(chan *operation),
 		ended: make(chan struct{}), operations: make(map[uint64]*operation), uploads: make(map[uint64][]byte),
+		meter: memberstats.NewMeter(),
 	}
 	v.ctx, v.stop = context.WithCancel(ctx)
 	v.reconcile()
@@ -292,7 +295,11 @@ func (v *supervisor) answer(ctx context.Context, q *leaderRequest) (answer []byt
 		return nil, v.upload(q)
 	case q.isCall() && !q.oneway:
 		v.stall.begin()
-		defer func() { v.stall.end(err == nil) }()
+		metered := v.beginMetered(q)
+		defer func() {
+			v.stall.end(err == nil)
+			metered.end(ctx, answer, err)
+		}()
 	}
 	v.mu.Lock()
 	suspended := v.settings.Suspended

@@ -5,11 +5,17 @@ package browser
 import (
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // startBank starts a replica of the README's Python bank.
@@ -49,4 +55,57 @@ func TestFailingServices(t *testing.T) {
 	x.click("#service-bank a")
 	x.await(patience, "h1", "bank")
 	x.clean()
+}
+
+// TestOutageAndWarning shows an operator who is signed in a service that is gone, beside a node that is down.
+func TestOutageAndWarning(t *testing.T) {
+	c := cluster(t, 3)
+	names, err := naming.NewClient(c.Addresses()[:1], naming.ClientOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer names.Close()
+	node, err := python.ParseURI("PYRO:" + naming.ObjectID + "@" + c.Addresses()[0]) // any object will do as a member
+	if err != nil {
+		t.Fatal(err)
+	}
+	member, err := names.Join(t.Context(), "shop.orders", node, naming.JoinOptions{})
+	if err == nil {
+		_, err = names.Leave(t.Context(), "shop.orders", member)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var asking sync.WaitGroup
+	t.Cleanup(asking.Wait)
+	asking.Go(func() {
+		for deadline.Sleep(t.Context(), time.Second) {
+			names.Lookup(t.Context(), "shop.orders")
+		}
+	})
+
+	link, err := exec.Command(c.Program, "cluster", "page", "--ns", c.Addresses()[0]).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := open(t, launch(t), pageOf(t, c.Addresses()[0]), look{width: 1280, height: 800})
+	x.visit(regexp.MustCompile(`/sign-in\S+`).FindString(string(link)))
+	x.click("main form button")
+	x.await(patience, "#nodes", "Remove")
+	if err := c.Kill(2); err != nil {
+		t.Fatal(err)
+	}
+	x.await(patience, "#verdict.warn li.warn", "unreachable")
+	x.await(time.Minute, "#verdict.bad li.bad", "shop.orders")
+	x.await(patience, "#verdict.bad li.warn", "unreachable")
+	x.shot("outage")
+	x.visit("/services")
+	x.await(patience, "#services .bad", "down")
+	x.shot("outage-services")
+	x.click("#services a")
+	x.await(patience, "#service-verdict", "clients still ask")
+	x.shot("outage-name")
+	x.visit("/calls")
+	x.await(patience, "#busiest", "Busiest")
+	x.shot("outage-calls")
 }

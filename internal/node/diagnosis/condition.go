@@ -40,6 +40,15 @@ const (
 	SubscriptionLoss    = "subscription_loss"
 	SubscriptionLagging = "subscription_lagging"
 	WrongClock          = "wrong_clock"
+
+	GroupMissing      = "group_missing"
+	ServiceHung       = "service_hung"
+	ServiceOverloaded = "service_overloaded"
+	ServiceRaising    = "service_raising"
+
+	CertificateExpiring       = "certificate_expiring"
+	AuthorityExpiring         = "ca_expiring"
+	MemberCertificateExpiring = "member_certificate_expiring"
 )
 
 // LargeStateBytes is the size from which a state that each change saves whole is [StateLarge].
@@ -66,9 +75,12 @@ var Kinds = []Kind{
 	{BackupFailing, "PyroBackupMissing"},
 	{GroupDown, "PyroObjectDown"},
 	{GroupExpired, "PyroObjectDown"},
+	{GroupMissing, "PyroServiceMissing"},
 	{ReplicasDown, "PyroObjectDown"},
 	{ReplicatedDown, "PyroObjectDown"},
 	{ReplicatedStalled, "PyroReplicatedObjectStuck"},
+	{ServiceHung, "PyroServiceHung"},
+	{ServiceOverloaded, "PyroServiceOverloaded"},
 	{ReplicatedError, "PyroReplicatedObjectStuck"},
 	{EventsWaiting, "PyroReplicatedObjectStuck"},
 	{TablesNearLimit, "PyroReplicatedStateLarge"},
@@ -79,6 +91,10 @@ var Kinds = []Kind{
 	{SubscriptionStuck, "PyroSubscriptionStuck"},
 	{SubscriptionLoss, "PyroSubscriptionLosesEvents"},
 	{SubscriptionLagging, "PyroSubscriptionLags"},
+	{ServiceRaising, "PyroServiceRaising"},
+	{CertificateExpiring, "PyroCertificateExpires"},
+	{AuthorityExpiring, "PyroAuthorityExpires"},
+	{MemberCertificateExpiring, "PyroMemberCertificateExpires"},
 	{LoopbackMember, "PyroMembersSuspect"},
 	{MemberDrained, "PyroMembersSuspect"},
 	{StateLarge, "PyroReplicatedStateLarge"},
@@ -108,7 +124,7 @@ type Vitals struct {
 	LacksEvents  bool          // that no other node has
 	BackupEvery  time.Duration // 0 if the node saves no backups
 	BackupLatest time.Time
-	Expired      []string // flags that name expired certificates
+	Certificates []Certificate
 }
 
 // Conditions returns the conditions that the figures imply for the named node.
@@ -127,10 +143,7 @@ func (v Vitals) Conditions(node string) (all []naming.Condition) {
 	if v.BackupEvery > 0 && time.Now().After(due) && time.Since(v.Started) > backupFirst {
 		add(BackupFailing, "saves no backups", "Its log says why.  Usually its --backup-dir is full or cannot be written")
 	}
-	for _, flag := range v.Expired {
-		add(CertificateExpired, "has an expired certificate in --"+flag, "Renew it; the node reloads the file without a restart")
-	}
-	return all
+	return append(all, certificateConditions(node, v.Certificates)...)
 }
 
 // addConditions adds the conditions that the nodes have reported.  Several may report the same.
@@ -146,6 +159,7 @@ func (s *Status) addConditions(rows []Node) {
 		case c.Kind == Forming: // judgeQuorum knows whether that still holds
 		case c.Kind == GroupDown && (c.Object != "" || c.More > 0): // AddGroups has all that are not redacted
 		case c.Kind == ForeignCluster && split: // judgeQuorum has listed the clusters
+		case c.Warning && c.Cause != "": // the problem that causes it says more
 		case c.Warning:
 			s.note("%s.  %s", c.What, c.Do)
 		case !slices.Contains(s.Problems, p):
@@ -155,5 +169,8 @@ func (s *Status) addConditions(rows []Node) {
 }
 
 func problemOf(c naming.Condition) Problem {
-	return Problem{What: c.What, Do: c.Do, Condition: c.Kind, Object: c.Object, Topic: c.Topic, Subscription: c.Subscription}
+	return Problem{
+		What: c.What, Do: c.Do, Condition: c.Kind, Object: c.Object, Topic: c.Topic, Subscription: c.Subscription,
+		Cause: c.Cause, Outage: IsOutage(c.Kind),
+	}
 }

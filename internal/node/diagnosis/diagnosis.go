@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -27,9 +28,10 @@ type Node struct {
 	Checked    bool               `json:"-"`
 
 	unreachedWhy []string // the reasons of UnreachedBy
+	called       string   // its [Title]; set by Judge
 }
 
-func (r *Node) title() string { return cmp.Or(r.Name, r.ID) }
+func (r *Node) title() string { return cmp.Or(r.called, r.Name, r.ID) }
 func (r *Node) votes() bool   { return r.Role != "nonvoter" }
 
 // Merge combines the views of all nodes into one row for each node.  A node's report about itself
@@ -145,21 +147,26 @@ type Problem struct {
 	Object       string `json:"object,omitempty"`
 	Topic        string `json:"topic,omitempty"`
 	Subscription string `json:"subscription,omitempty"`
+	// Cause is set if this is only a symptom.  It is the condition of the problem that explains it.
+	Cause string `json:"cause,omitempty"`
+	// Outage says that calls or writes fail now.  Other problems are warnings.
+	Outage bool `json:"outage,omitempty"`
 }
 
 // Judge derives the health of the cluster from the merged rows.
 func Judge(rows []Node) *Status {
 	s := &Status{Problems: []Problem{}, Notes: []string{}}
+	rows = withTitles(rows)
 	s.judgeQuorum(rows)
 	if slices.ContainsFunc(rows, Node.IsDrained) && !slices.ContainsFunc(rows, func(r Node) bool { return r.Ready }) && s.MayFail >= 0 {
-		s.add("No node is ready, so load balancers and broadcast lookups find none", `Undrain one with "pyro-cluster cluster undrain NODE"`)
+		s.addOutage("", "No node is ready, so load balancers and broadcast lookups find none", `Undrain one with "pyro-cluster cluster undrain NODE"`)
 	}
 	versions := map[string]bool{}
 	for _, r := range rows {
-		if r.Alive {
+		if r.Alive && r.Version != "" { // a node publishes its version when it joins
 			versions[r.Version] = true
 		}
-		s.addNode(&r)
+		s.addNode(&r, rows)
 	}
 	s.addConditions(rows)
 	if len(versions) > 1 {
@@ -168,10 +175,19 @@ func Judge(rows []Node) *Status {
 	return s
 }
 
+// withTitles returns a copy of the rows, in which each knows its title.
+func withTitles(rows []Node) []Node {
+	rows, infos := slices.Clone(rows), Infos(rows)
+	for i := range rows {
+		rows[i].called = Title(infos[i], infos)
+	}
+	return rows
+}
+
 // NoteUnchecked adds a note if the leader has not reported its conditions.  It is not a problem, or
 // a script that waits for a healthy status would stall a rolling upgrade.
 func (s *Status) NoteUnchecked(rows []Node) {
-	for _, r := range rows {
+	for _, r := range withTitles(rows) {
 		if r.ID == s.Leader && !r.Checked {
 			s.note("Replicated objects and subscriptions were not checked: the leader %s runs an earlier release, or has just started", r.title())
 		}
@@ -184,6 +200,10 @@ func (s *Status) note(format string, args ...any) {
 
 func (s *Status) add(what, do string) { s.Problems = append(s.Problems, Problem{What: what, Do: do}) }
 
+func (s *Status) addOutage(condition, what, do string) {
+	s.Problems = append(s.Problems, Problem{What: what, Do: do, Condition: condition, Outage: true})
+}
+
 // Drained is the prefix of the reason of a node that is not ready because it was drained.
 const Drained = "drained by "
 
@@ -194,26 +214,45 @@ const AwaitsQuorum = Drained + "its shutdown, which waits until the other nodes 
 func (r Node) IsDrained() bool { return r.Alive && !r.Ready && strings.HasPrefix(r.Reason, Drained) }
 
 // addNode adds the problems of one node.
-func (s *Status) addNode(r *Node) {
+func (s *Status) addNode(r *Node, rows []Node) {
 	name, reason := r.title(), errtext.Plain(r.Reason)
+	unreachedBy := strings.Join(s.witnesses(r, rows), ", ")
+	checkNetwork := "Check the network between them, port " + r.RaftAddress
 	switch {
 	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has said it
 	case r.Reason == AwaitsQuorum:
 		s.add(name+" was told to stop, and waits until the other nodes have a quorum without it", "Bring back the node that is down, before --quorum-wait ends")
 	case r.IsDrained():
-		s.note(`%s was %s.  Undo that with "pyro-cluster cluster undrain %s"`, name, r.Reason, r.ID)
+		s.note(`%s was %s.  Undo that with "pyro-cluster cluster undrain %s"`, name, r.Reason, shellword.Quote(name))
 	case !r.Alive && s.MayFail < 0: // without a quorum it can be neither replaced nor removed
 		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason), "Start it with its data directory")
 	case !r.Alive:
 		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason),
 			fmt.Sprintf(`Start it.  If it is permanently lost, start a replacement with --join, or run "pyro-cluster cluster remove %s"`, r.ID))
+	case !r.Ready && unreachedBy != "":
+		s.add(fmt.Sprintf("%s is not ready, and is unreachable from %s", name, unreachedBy), checkNetwork)
 	case !r.Ready:
-		s.add(fmt.Sprintf("%s is not ready: %s", name, reason), "Wait a little if it was just started, else read its log")
-	case len(r.UnreachedBy) > 0:
-		s.add(fmt.Sprintf("%s is unreachable from %s", name, strings.Join(r.UnreachedBy, ", ")), fmt.Sprintf("Check the network between them, port %s", r.RaftAddress))
+		s.Problems = append(s.Problems, Problem{
+			What: fmt.Sprintf("%s is not ready: %s", name, reason), Do: "Wait a little if it was just started, else read its log",
+			Cause: noLeader, // Conclude clears it if the cluster has a leader
+		})
+	case unreachedBy != "":
+		s.add(fmt.Sprintf("%s is unreachable from %s", name, unreachedBy), checkNetwork)
 	case r.Lag > lagTolerated:
 		s.add(fmt.Sprintf("%s lags by %d log entries", name, r.Lag), "Wait if it was just started, else check its disk and CPU")
 	}
+}
+
+// witnesses returns the titles of the nodes that do not reach r.  A node that is itself cut off from a
+// working cluster reaches nobody, which says nothing about the others.
+func (s *Status) witnesses(r *Node, rows []Node) (titles []string) {
+	for _, other := range rows {
+		isCutOff := s.MayFail >= 0 && !other.Ready && len(other.UnreachedBy) > 0
+		if slices.Contains(r.UnreachedBy, other.ID) && !isCutOff {
+			titles = append(titles, other.title())
+		}
+	}
+	return titles
 }
 
 // AddGroups adds a problem for the object groups that have no live member.
@@ -232,9 +271,7 @@ func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 	if n := len(dead) - 5; n > 0 {
 		names += fmt.Sprintf(" and %d more groups", n)
 	}
-	s.Problems = append(s.Problems, Problem{
-		What: "No healthy member in " + names, Do: GroupDownAdvice, Condition: GroupDown,
-	})
+	s.addOutage(GroupDown, "No healthy member in "+names, GroupDownAdvice)
 }
 
 // AddUnchecked records that a check failed, so the status may be incomplete.
@@ -242,16 +279,18 @@ func (s *Status) AddUnchecked(what string, err error) {
 	s.add(fmt.Sprintf("%s could not be checked: %v", what, err), "Try again.  If that fails too, read the log of the node")
 }
 
-// Conclude writes the summary.
+// Conclude tells causes from symptoms, and writes the summary.
 func (s *Status) Conclude(rows []Node) {
-	if s.OK = len(s.Problems) == 0; !s.OK {
-		s.Summary = count(len(s.Problems), "problem")
+	s.findCauses()
+	s.OK = len(s.Problems) == 0
+	if !s.OK {
+		s.Summary = count(len(s.Causes()), "problem")
 		return
 	}
 	leader := s.Leader
-	for _, r := range rows {
+	for _, r := range withTitles(rows) {
 		if r.ID == s.Leader {
-			leader = cmp.Or(r.Name, r.ID)
+			leader = r.title()
 		}
 	}
 	s.Summary = fmt.Sprintf("All is well: %s is the leader of %s, of which %d may fail.", leader, count(s.Voters, "node"), s.MayFail)

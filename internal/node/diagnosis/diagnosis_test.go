@@ -42,6 +42,12 @@ func TestStatus(t *testing.T) {
 		"all are drained":  {[]Node{drained("a"), drained("b"), drained("c")}, nil, 1, "No node is ready"},
 		"the rest is dead": {[]Node{drained("a"), drained("b"), dead("c")}, nil, 0, "No node is ready|c is unreachable"},
 		"a broken network": {[]Node{well("a"), change(well("b"), func(r *Node) { r.UnreachedBy = []string{"c"} }), well("c")}, nil, 1, "b is unreachable from c"},
+		"one is cut off": {[]Node{
+			change(well("a"), func(r *Node) { r.UnreachedBy = []string{"c"} }),
+			change(well("b"), func(r *Node) { r.UnreachedBy = []string{"c"} }),
+			change(well("c"), func(r *Node) { r.Ready, r.UnreachedBy = false, []string{"a", "b"} }),
+		}, nil, 1, "c is not ready, and is unreachable from a, b"},
+		"hosts name the nodes": {[]Node{well("a"), well("b"), change(dead("c"), func(r *Node) { r.PyroAddress = "pyro3:9090" })}, nil, 0, "pyro3 is unreachable"},
 		"a dead group": {[]Node{well("a"), well("b"), well("c")},
 			map[string]naming.GroupHealth{"bank": {Members: 2}, "shop": {Members: 2, Alive: 1}}, 1, "No healthy member in bank"},
 	} {
@@ -99,5 +105,38 @@ func TestViewsDiffer(t *testing.T) {
 	}
 	if got := Troubles(rows); !reflect.DeepEqual(got, want) {
 		t.Errorf("troubles: got %q, want %q", got, want)
+	}
+}
+
+func TestEmptyNodesHaveNoOtherVersion(t *testing.T) {
+	t.Parallel()
+	rows := make([]Node, 2)
+	rows[0].ID, rows[0].Alive, rows[0].Version = "a", true, "v1"
+	rows[1].ID, rows[1].Alive, rows[1].Role = "empty", true, "nonvoter"
+	if notes := Judge(rows).Notes; len(notes) > 0 {
+		t.Errorf("got %q", notes)
+	}
+}
+
+func TestTitlesAndFind(t *testing.T) {
+	t.Parallel()
+	nodes := []naming.NodeInfo{
+		{ID: "n-1", Name: "first", PyroAddress: "h1:9090"},
+		{ID: "n-2", PyroAddress: "h2:9090"},
+		{ID: "n-3", PyroAddress: "shared:1"},
+		{ID: "n-4", PyroAddress: "shared:2"},
+		{ID: "n-5", PyroAddress: "replaced:1"},
+		{ID: "n-6", PyroAddress: "replaced:1"},
+		{ID: "n-7"},
+	}
+	for i, want := range []string{"first", "h2", "shared:1", "shared:2", "n-5", "n-6", "n-7"} {
+		if got := Title(nodes[i], nodes); got != want || Find(nodes, want) != i {
+			t.Errorf("got the title %q, and node %d for %q, want %d", got, Find(nodes, want), want, i)
+		}
+	}
+	for text, want := range map[string]int{"h1": 0, "n-2": 1, "shared": -1, "replaced:1": -1, "": -1} {
+		if got := Find(nodes, text); got != want {
+			t.Errorf("%q: got node %d, want %d", text, got, want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
+
+// noLeader is the condition of a cluster without a quorum or a leader.  It is no kind of
+// [naming.Condition], because it follows from the views of all nodes.
+const noLeader = "no_leader"
 
 // quorum counts the voters of one cluster.
 type quorum struct {
@@ -56,16 +61,16 @@ func (s *Status) judgeQuorum(rows []Node) {
 	case len(all) > 1:
 		s.addSplit(all)
 	case protocol != "":
-		s.add(fmt.Sprintf("%s: this peer runs %s protocol", strings.Join(incompatible, ", "), protocol),
+		s.addOutage("", fmt.Sprintf("%s: this peer runs %s protocol", strings.Join(incompatible, ", "), protocol),
 			"Stop all nodes, then start the new version on each.  The data directories stay")
 	case q.voters == 0:
 		s.addForming(rows)
 	case q.alive < q.needed():
-		s.add(fmt.Sprintf("No quorum: %d of %d nodes are reachable, and %d are needed", q.alive, q.voters, q.needed()),
+		s.addOutage(noLeader, fmt.Sprintf("No quorum: %d of %d nodes are reachable, and %d are needed", q.alive, q.voters, q.needed()),
 			`Start the unreachable nodes with their data directories, or repair the network to them: they may have changes that the others lack.  `+
 				`Empty no data directory.  Only if theirs are permanently lost, see "pyro-cluster recover --help"`)
 	case q.leader == "":
-		s.add(fmt.Sprintf("No leader, although a quorum is reachable: %d of %d nodes", q.alive, q.voters),
+		s.addOutage(noLeader, fmt.Sprintf("No leader, although a quorum is reachable: %d of %d nodes", q.alive, q.voters),
 			"Wait for the election.  If there is none, the logs of the nodes say why: usually they cannot reach each other, or a disk hangs")
 	case q.voters%2 == 0:
 		s.note("A cluster of %d nodes tolerates no more failures than one of %d", q.voters, q.voters-1)
@@ -95,7 +100,7 @@ func (s *Status) addForming(rows []Node) {
 			}
 		}
 	}
-	s.add("The cluster is still forming: no node belongs to one yet", "Start as many nodes as --expect says, and name them all in --join")
+	s.addOutage("", "The cluster is still forming: no node belongs to one yet", "Start as many nodes as --expect says, and name them all in --join")
 }
 
 // clusters groups the nodes by who knows whom, and returns the groups that have a voter.
@@ -129,7 +134,7 @@ func (s *Status) addSplit(all [][]Node) {
 		s.MayFail = min(s.MayFail, quorumOf(members).mayFail())
 		var names []string
 		for _, r := range members {
-			names = append(names, strings.TrimSpace(r.title()+" "+r.PyroAddress))
+			names = append(names, strings.TrimSpace(cmp.Or(r.Name, r.ID)+" "+r.PyroAddress))
 		}
 		lists = append(lists, "("+strings.Join(names, ", ")+")")
 	}

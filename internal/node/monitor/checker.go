@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -16,6 +17,10 @@ type checker struct {
 
 	found           []naming.Condition // in this round
 	before, pending map[suspicion]time.Time
+
+	ended           *endedGroups
+	expiring        *expiringServers
+	replicatedCalls memberstats.Table
 
 	ages    backlog.Ages
 	lagsAt  time.Time // of the latest look at the lags
@@ -33,15 +38,19 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 	c.found, c.before, c.pending = nil, c.pending, map[suspicion]time.Time{}
 	stats := c.node.Stats()
 	c.checkNode(stats)
+	v := c.node.LocalView()
+	c.checkMissing(v)
 	if stats.State == "leader" {
-		v := c.node.LocalView()
 		c.checkClocks(v)
 		c.checkGroups(v)
+		c.checkServices()
 		c.checkMembers(v)
+		c.checkMemberCertificates(v)
 		c.checkReplicas(v)
 		c.checkReplicated()
 		c.checkTopics(v)
 		c.checkSubscriptions(ctx, v)
+		c.blameFullDisk(v)
 	}
 	return c.found
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
@@ -48,11 +49,12 @@ type Node interface {
 
 // Options name the other parts of the node.
 type Options struct {
-	Name          string                           // of the node; empty means its id
+	Name          string                           // of the node; empty means its host
 	Replicated    func() conductor.Stats           // of replicated Python objects
 	Subscriptions func() []events.Problem          // of durable subscriptions
 	Certificates  func() []metricsnode.Certificate // nil if there are none
 	Members       func() []naming.MemberStats      // of all groups; may be nil
+	Services      func() []memberstats.Verdict     // of all groups; may be nil
 	Refusals      *Refusals                        // of the daemon for clients
 	// Backup returns the Unix time of the latest backup.  It is nil if the node saves none.
 	Backup      func() int64
@@ -64,6 +66,8 @@ type Monitor struct {
 	opts      Options
 	latest    atomic.Pointer[round] // nil until Run
 	formation atomic.Pointer[cluster.Formation]
+	ended     endedGroups
+	expiring  expiringServers
 }
 
 // round is the result of all checks.
@@ -86,10 +90,11 @@ func (m *Monitor) Run(ctx context.Context, n Node) {
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	probing.Go(func() { m.probeJoin(ctx, n) })
-	c := &checker{Options: m.opts, node: n, started: time.Now()}
+	c := &checker{Options: m.opts, node: n, started: time.Now(), ended: &m.ended, expiring: &m.expiring}
 	c.Name = cmp.Or(c.Name, n.ID())
 	m.latest.Store(&round{n, c.Name, time.Now(), nil})
 	for {
+		c.Name = cmp.Or(m.opts.Name, diagnosis.TitleIn(n.LocalView(), n.ID()))
 		conditions := bounded(c.check(ctx))
 		m.latest.Store(&round{n, c.Name, time.Now(), conditions})
 		if !deadline.WaitTick(ctx, period) {

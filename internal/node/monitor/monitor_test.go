@@ -13,9 +13,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
@@ -26,15 +28,16 @@ import (
 // fakeNode is a leader with a real state.  Tests set its fields before the monitor runs.
 type fakeNode struct {
 	*broker.Standalone
-	t         *testing.T
-	id        string
-	opts      Options
-	stats     cluster.Stats
-	formation cluster.Formation
-	lost      []cluster.LostEvents
-	clocks    map[string]time.Duration
-	hang      chan struct{} // Stats waits for it, unless it is nil
-	peers     map[string]*Monitor
+	t          *testing.T
+	id         string
+	opts       Options
+	stats      cluster.Stats
+	formation  cluster.Formation
+	lost       []cluster.LostEvents
+	clocks     map[string]time.Duration
+	hang       chan struct{} // Stats waits for it, unless it is nil
+	peers      map[string]*Monitor
+	eachSecond func(*Monitor) // may be nil
 }
 
 type fakeObserver struct{ core.Observer }
@@ -109,6 +112,11 @@ func (n *fakeNode) run() *Monitor {
 	m := New(n.opts)
 	var running sync.WaitGroup
 	running.Go(func() { m.Run(n.t.Context(), n) })
+	running.Go(func() {
+		for n.eachSecond != nil && deadline.Sleep(n.t.Context(), time.Second) {
+			n.eachSecond(m)
+		}
+	})
 	n.t.Cleanup(func() {
 		if n.hang != nil {
 			close(n.hang)
@@ -129,6 +137,37 @@ func TestConditions(t *testing.T) {
 			n.opts.Certificates = func() []metricsnode.Certificate { return []metricsnode.Certificate{{Flag: flag}} }
 		}
 	}
+	expiring := func(flag string, days time.Duration) func(*fakeNode) {
+		return func(n *fakeNode) {
+			certificates := []metricsnode.Certificate{{Flag: flag, Expires: time.Now().Add(days * 24 * time.Hour)}}
+			n.opts.Certificates = func() []metricsnode.Certificate { return certificates }
+		}
+	}
+	memberExpiring := func(days time.Duration) func(*fakeNode) {
+		return func(n *fakeNode) {
+			n.join("shop")
+			expires := time.Now().Add(days * 24 * time.Hour)
+			n.eachSecond = func(m *Monitor) { m.SawCertificate(python.URI{Protocol: "PYRO", Host: "h", Port: 1}, expires) }
+		}
+	}
+	service := func(problem string) func(*fakeNode) {
+		return func(n *fakeNode) {
+			n.opts.Services = func() []memberstats.Verdict { return []memberstats.Verdict{{Object: "a shop", Problem: problem}} }
+		}
+	}
+	askedAfter := func(end fsm.Command, isPoll bool) func(*fakeNode) {
+		return func(n *fakeNode) {
+			n.do(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format})
+			n.join("shop")
+			end.Time = time.Now().UnixNano()
+			n.do(end)
+			n.eachSecond = func(m *Monitor) {
+				m.Missed("shop", isPoll)
+				m.Missed("a typo", isPoll)
+			}
+		}
+	}
+	leave := fsm.Command{Kind: fsm.KindLeave, Name: "shop", Member: fsm.Member{ID: "a"}}
 	subscription := func(kind events.ProblemKind) func(*fakeNode) {
 		return func(n *fakeNode) {
 			n.opts.Subscriptions = func() []events.Problem {
@@ -161,16 +200,28 @@ func TestConditions(t *testing.T) {
 		grace time.Duration // during which there is none
 		says  string
 	}{
-		"forming":         {func(n *fakeNode) { n.formation = cluster.Formation{Forming: true, Found: 2, Expected: 3} }, diagnosis.Forming, 0, "2 of 3 expected nodes"},
-		"joining":         {func(n *fakeNode) { n.formation.Forming = true }, diagnosis.Forming, 0, "n1 has not joined"},
-		"another cluster": {func(n *fakeNode) { n.formation.Foreign = []string{"h:9092"} }, diagnosis.ForeignCluster, 0, "h:9092"},
-		"a hung disk":     {func(n *fakeNode) { n.hang = make(chan struct{}) }, diagnosis.ChecksStalled, staleAfter, "n1"},
-		"waiting writes":  {func(n *fakeNode) { n.stats.WritesWaiting = time.Minute }, diagnosis.WritesStalled, 0, "n1 has committed nothing for 60 s"},
-		"a certificate":   {expired("tls-cert"), diagnosis.CertificateExpired, 0, "--tls-cert"},
-		"a replaced CA":   {expired("tls-ca"), "", 0, ""},
-		"lost events":     {func(n *fakeNode) { n.lost = []cluster.LostEvents{{Topic: "orders", First: 3, Last: 7}} }, diagnosis.EventsLost, 0, "purge orders --before 8"},
-		"no repair":       {func(n *fakeNode) { n.stats.SegmentsMissing = 2 }, diagnosis.RepairStalled, repairGrace, "2 files"},
-		"a wrong clock":   {func(n *fakeNode) { n.clocks = map[string]time.Duration{"n2": -time.Hour} }, diagnosis.WrongClock, 0, "n2 is 1h0m0s behind"},
+		"forming":                      {func(n *fakeNode) { n.formation = cluster.Formation{Forming: true, Found: 2, Expected: 3} }, diagnosis.Forming, 0, "2 of 3 expected nodes"},
+		"joining":                      {func(n *fakeNode) { n.formation.Forming = true }, diagnosis.Forming, 0, "n1 has not joined"},
+		"another cluster":              {func(n *fakeNode) { n.formation.Foreign = []string{"h:9092"} }, diagnosis.ForeignCluster, 0, "h:9092"},
+		"a hung disk":                  {func(n *fakeNode) { n.hang = make(chan struct{}) }, diagnosis.ChecksStalled, staleAfter, "n1"},
+		"waiting writes":               {func(n *fakeNode) { n.stats.WritesWaiting = time.Minute }, diagnosis.WritesStalled, 0, "n1 has committed nothing for 60 s"},
+		"a certificate":                {expired("tls-cert"), diagnosis.CertificateExpired, 0, "--tls-cert"},
+		"a replaced CA":                {expired("tls-ca"), "", 0, ""},
+		"an old certificate":           {expiring("tls-cert", 10), diagnosis.CertificateExpiring, 0, "--tls-cert that expires in 9 days"},
+		"a new certificate":            {expiring("tls-cert", 20), "", 0, ""},
+		"an old CA":                    {expiring("tls-ca", 20), diagnosis.AuthorityExpiring, 0, "--tls-ca, which expires in 19 days"},
+		"a member's old certificate":   {memberExpiring(10), diagnosis.MemberCertificateExpiring, 0, "PYRO:a@h:1 of shop expires in 9 days"},
+		"a member's new certificate":   {memberExpiring(20), "", 0, ""},
+		"a hung service":               {service(memberstats.Hung), diagnosis.ServiceHung, 0, `"pyro-cluster ns members 'a shop'"`},
+		"an overloaded service":        {service(memberstats.Overloaded), diagnosis.ServiceOverloaded, 0, "a shop is overloaded"},
+		"a raising service":            {service(memberstats.Raising), diagnosis.ServiceRaising, 0, "a shop has begun to raise"},
+		"a sound service":              {service(""), "", 0, ""},
+		"lookups of a group that left": {askedAfter(leave, false), diagnosis.GroupMissing, askingFor, "shop have shut down"},
+		"polls of a group that left":   {askedAfter(leave, true), diagnosis.GroupMissing, idlePolling + askingFor, "shop have shut down"},
+		"lookups of a retired group":   {askedAfter(fsm.Command{Kind: fsm.KindRemove, Names: []string{"shop"}}, false), "", 0, ""},
+		"lost events":                  {func(n *fakeNode) { n.lost = []cluster.LostEvents{{Topic: "orders", First: 3, Last: 7}} }, diagnosis.EventsLost, 0, "purge orders --before 8"},
+		"no repair":                    {func(n *fakeNode) { n.stats.SegmentsMissing = 2 }, diagnosis.RepairStalled, repairGrace, "2 files"},
+		"a wrong clock":                {func(n *fakeNode) { n.clocks = map[string]time.Duration{"n2": -time.Hour} }, diagnosis.WrongClock, 0, "n2 is 1h0m0s behind"},
 		"no backups": {func(n *fakeNode) { n.opts.BackupEvery, n.opts.Backup = time.Hour, func() int64 { return 0 } },
 			diagnosis.BackupFailing, 15 * time.Minute, "n1 saves no backups"},
 		"a full disk": {func(n *fakeNode) {
@@ -315,4 +366,48 @@ func TestSummaryOfNotesIsANote(t *testing.T) {
 			t.Errorf("got %+v, want a summary of one with Warning %v", summary, isNote)
 		}
 	}
+}
+
+// A full disk explains what replicated objects suffer from, but not the troubles of other groups.
+func TestFullDiskIsOneProblem(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode(t, "n1")
+		n.goObject("replica.ledger")
+		n.join("ledger")
+		n.join("shop")
+		n.do(fsm.Command{Kind: fsm.KindPutTopic, Name: naming.ReplicatedPrefix + "bank"},
+			fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "n1", PyroAddress: "pyro1:9090"}},
+			fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n1"}})
+		n.bank("the disk is full", 0, conductor.MemberStatus{InStep: true, Behind: 3})
+		n.opts.Services = func() []memberstats.Verdict {
+			return []memberstats.Verdict{{Object: "ledger", Problem: memberstats.Hung}}
+		}
+		n.opts.Members = func() []naming.MemberStats {
+			return []naming.MemberStats{
+				{Group: "ledger", URI: "PYRO:a@h:1", Problem: memberstats.Hung},
+				{Group: "shop", URI: "PYRO:a@h:1", Problem: memberstats.Slow},
+			}
+		}
+		m := n.run()
+		time.Sleep(2 * time.Minute)
+
+		leader := diagnosis.Node{Conditions: m.Local()}
+		leader.ID, leader.Role, leader.Alive, leader.Ready = "n1", naming.RoleLeader, true, true
+		s := diagnosis.Judge([]diagnosis.Node{leader})
+		s.Conclude(nil)
+		causes := s.Causes()
+		if len(s.Problems) != 6 || len(causes) != 2 || s.Summary != "2 problems" {
+			t.Fatalf("got %+v, want two causes and four symptoms", s)
+		}
+		disk := causes[0]
+		if disk.Condition != diagnosis.TopicsFull || !disk.Outage || !strings.Contains(disk.What, "pyro1") || causes[1].Object != "shop" {
+			t.Errorf("got %+v, want an outage for the disk of pyro1, and shop", causes)
+		}
+		for _, p := range s.Problems {
+			if p.Cause != "" && p.Do != disk.Do {
+				t.Errorf("a symptom has a remedy of its own: %+v", p)
+			}
+		}
+	})
 }

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -27,10 +27,8 @@ func (c *checker) checkNode(s cluster.Stats) {
 	}
 	if c.Certificates != nil {
 		for _, cert := range c.Certificates() {
-			// An expired CA is harmless once another one has replaced it.
-			if strings.HasSuffix(cert.Flag, "-cert") && time.Now().After(cert.Expires) {
-				v.Expired = append(v.Expired, cert.Flag)
-			}
+			isAuthority := !strings.HasSuffix(cert.Flag, "-cert")
+			v.Certificates = append(v.Certificates, diagnosis.Certificate{Flag: cert.Flag, Subject: cert.Subject, Expires: cert.Expires, Authority: isAuthority})
 		}
 	}
 	c.report(v.Conditions(c.Name)...)
@@ -43,7 +41,7 @@ func (c *checker) checkNode(s cluster.Stats) {
 	for _, l := range c.node.LostEvents() {
 		c.report(naming.Condition{
 			Kind: diagnosis.EventsLost, Topic: l.Topic, What: fmt.Sprintf("Events %d to %d of topic %s are damaged or missing on all nodes", l.First, l.Last, l.Topic),
-			Do: fmt.Sprintf(`Start a node that still has them, or restore a backup.  "pyro-cluster events purge %s --before %d" drops them, with all earlier events`, l.Topic, l.Last+1),
+			Do: fmt.Sprintf(`Start a node that still has them, or restore a backup.  "pyro-cluster events purge %s --before %d" drops them, with all earlier events`, shellword.Quote(l.Topic), l.Last+1),
 		})
 	}
 	if s.SegmentsMissing > 0 {
@@ -58,14 +56,13 @@ func (c *checker) checkNode(s cluster.Stats) {
 func (c *checker) checkClocks(v *fsm.View) {
 	wrong := c.node.WrongClocks()
 	for _, id := range slices.Sorted(maps.Keys(wrong)) {
-		node, _ := v.Node(id)
 		direction := "ahead of"
 		if wrong[id] < 0 {
 			direction = "behind"
 		}
 		c.report(naming.Condition{
 			Kind: diagnosis.WrongClock, Warning: true, Do: "Fix the time synchronization (NTP) of its machine",
-			What: fmt.Sprintf("The clock of %s is %v %s the cluster's time", cmp.Or(node.Name, id), wrong[id].Abs().Round(time.Second), direction),
+			What: fmt.Sprintf("The clock of %s is %v %s the cluster's time", diagnosis.TitleIn(v, id), wrong[id].Abs().Round(time.Second), direction),
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
@@ -70,7 +71,7 @@ func (c *checker) checkExpired(v *fsm.View) {
 			c.report(naming.Condition{
 				Kind: diagnosis.GroupExpired, Object: g.Name,
 				What: fmt.Sprintf("All servers of %s have died; the last, %.200s, expired at %s", g.Name, g.LastMember, time.Unix(0, g.Since).UTC().Format(time.RFC3339)),
-				Do:   fmt.Sprintf(`Start a server, or retire the service with "pyro-cluster ns remove %s"`, g.Name),
+				Do:   fmt.Sprintf(`Start a server, or retire the service with "pyro-cluster ns remove %s"`, shellword.Quote(g.Name)),
 			})
 		}
 	}
@@ -105,7 +106,7 @@ func (c *checker) checkReplicas(v *fsm.View) {
 		if _, served := v.Group(object); !served {
 			c.reportAfter(restartGrace, 0, naming.Condition{
 				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica serves %s, whose state the cluster keeps", object),
-				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, topics.Log, topics.Snapshots),
+				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, shellword.Quote(topics.Log), shellword.Quote(topics.Snapshots)),
 			})
 		}
 	}
@@ -128,11 +129,12 @@ func (c *checker) checkWaitingEvents(all []conductor.WaitingEvents) {
 func (c *checker) checkReplicated() {
 	stats := c.Replicated()
 	c.checkWaitingEvents(stats.Waiting)
+	c.checkReplicatedCalls(stats.Calls)
 	for _, o := range stats.Objects {
 		condition := func(kind, do, format string, args ...any) naming.Condition {
 			return naming.Condition{
 				Kind: kind, Object: o.Object, What: "The replicated object " + o.Object + " " + fmt.Sprintf(format, args...),
-				Do: fmt.Sprintf(`%s; "pyro-cluster replicate status %s" shows its members`, do, o.Object),
+				Do: fmt.Sprintf(`%s; "pyro-cluster replicate status %s" shows its members`, do, shellword.Quote(o.Object)),
 			}
 		}
 		if o.PlainBytes > diagnosis.LargeStateBytes {
@@ -144,7 +146,7 @@ func (c *checker) checkReplicated() {
 			c.report(naming.Condition{
 				Kind: diagnosis.ReplicatedNote, Object: o.Object, Warning: true,
 				What: fmt.Sprintf("The replicated object %s: %s", o.Object, strings.TrimSuffix(text, ".")),
-				Do:   fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, o.Object),
+				Do:   fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, shellword.Quote(o.Object)),
 			})
 		}
 		if o.MaxTableBytes > 0 && o.TableBytes >= o.MaxTableBytes/10*9 {
@@ -169,14 +171,21 @@ func (c *checker) checkReplicated() {
 			if o.Mode == conductor.ModePrimary {
 				do = "Fix the cause: until then calls whose state cannot be committed fail"
 			}
-			c.reportAfter(errorGrace, 0, condition(diagnosis.ReplicatedError, do, "cannot save its state or read its log: %.300s", o.Trouble))
+			unsaved := condition(diagnosis.ReplicatedError, do, "cannot save its state or read its log: %.300s", o.Trouble)
+			if o.Blocked != nil { // the request for the state waits behind that call
+				unsaved.Cause = diagnosis.ServiceHung
+			}
+			c.reportAfter(errorGrace, 0, unsaved)
 		}
 		unanswered := condition(diagnosis.ReplicatedStalled,
 			"Check for a method that hangs, or servers that are paused", "has answered none of its waiting calls for over a minute")
+		if o.Trouble != "" && o.Blocked == nil { // calls stop when the log is full
+			unanswered.Cause = diagnosis.ReplicatedError
+		}
 		stalled := !o.StalledSince.IsZero() && time.Since(o.StalledSince) > callGrace
 		if o.Blocked != nil && (!stalled || time.Since(o.Blocked.Since) > callGrace-conductor.BlockedAfter) {
 			c.reportAfter(callGrace-conductor.BlockedAfter, o.Answered, condition(diagnosis.ReplicatedStalled,
-				fmt.Sprintf(`"pyro-cluster replicate skip %s" drops that call`, o.Object), "has been blocked by a call of %.100s for over a minute", o.Blocked.Method))
+				fmt.Sprintf(`"pyro-cluster replicate skip %s" drops that call`, shellword.Quote(o.Object)), "has been blocked by a call of %.100s for over a minute", o.Blocked.Method))
 		} else if stalled {
 			c.report(unanswered)
 		} else if !slices.ContainsFunc(inSync, func(m conductor.MemberStatus) bool { return m.Behind == 0 }) {

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -22,14 +22,14 @@ const (
 // checkTopics checks that durable topics take events.
 func (c *checker) checkTopics(v *fsm.View) {
 	if id := v.FullNode(); id != "" {
-		node, _ := v.Node(id)
+		node := diagnosis.TitleIn(v, id)
 		full := naming.Condition{
 			Kind: diagnosis.TopicsFull,
-			What: fmt.Sprintf("Durable topics and replicated objects take no events or calls: the disk of %s is full", cmp.Or(node.Name, id)),
 			Do:   `Free disk space there, or enlarge the disk.  "pyro-cluster events purge TOPIC --before PLACE" drops old events of your own topics for good`,
+			What: fmt.Sprintf("Durable topics and replicated objects take no events or calls: the disk of %s is full", node),
 		}
 		if !v.HasTopics() {
-			full.What = fmt.Sprintf("The disk of %s is nearly full, and the node stops when it is full", cmp.Or(node.Name, id))
+			full.What = fmt.Sprintf("The disk of %s is nearly full, and the node stops when it is full", node)
 			full.Do = "Free disk space there"
 		}
 		c.report(full)
@@ -46,7 +46,7 @@ func (c *checker) checkSubscriptions(ctx context.Context, v *fsm.View) {
 		c.report(naming.Condition{
 			Kind: kind, Topic: p.Topic, Subscription: p.Subscription,
 			What: fmt.Sprintf("Subscription %s of topic %s %s: %.500s", p.Subscription, p.Topic, state, p.Detail),
-			Do:   fmt.Sprintf(`See "pyro-cluster events info %s", and the log of %s`, p.Topic, c.Name),
+			Do:   fmt.Sprintf(`See "pyro-cluster events info %s", and the log of %s`, shellword.Quote(p.Topic), c.Name),
 		})
 	}
 	// While one lags, each round looks, so that the condition ends as soon as it is fixed.
@@ -58,7 +58,7 @@ func (c *checker) checkSubscriptions(ctx context.Context, v *fsm.View) {
 		c.report(naming.Condition{
 			Kind: diagnosis.SubscriptionLagging, Topic: l.Topic, Subscription: l.Subscription,
 			What: fmt.Sprintf("Subscription %s of topic %s has %d pending events, the oldest for %.0f minutes", l.Subscription, l.Topic, l.Pending, l.Age.Minutes()),
-			Do:   fmt.Sprintf(`Start or fix its subscribers, or remove it if it is no longer used; "pyro-cluster events info %s" shows it`, l.Topic),
+			Do:   fmt.Sprintf(`Start or fix its subscribers, or remove it if it is no longer used; "pyro-cluster events info %s" shows it`, shellword.Quote(l.Topic)),
 		})
 	}
 }

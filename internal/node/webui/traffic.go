@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/longpoll"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // Traffic is a second registry with only the call metrics, so that the web UI can gather them cheaply
@@ -69,6 +70,9 @@ func (t *Traffic) total() console.Traffic {
 	}
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
+			if isUpkeep(label(m, "object"), label(m, "method")) {
+				continue
+			}
 			switch f.GetName() {
 			case "pyro_server_calls_total":
 				count(&total.Answered, m)
@@ -98,6 +102,15 @@ func (t *Traffic) total() console.Traffic {
 	}
 	return total
 }
+
+// upkeep has the methods that clients and servers call in the background, whether or not a program
+// does anything.  In a small cluster they would hide the calls of the programs.
+var upkeep = map[string][]string{
+	naming.ObjectID: {"members_after", "renew", "missing_members", "report"},
+	naming.AdminID:  {"report_stats", "call_rules", "nodes", "health"},
+}
+
+func isUpkeep(object, method string) bool { return slices.Contains(upkeep[object], method) }
 
 func label(m *dto.Metric, name string) string {
 	i := slices.IndexFunc(m.GetLabel(), func(l *dto.LabelPair) bool { return l.GetName() == name })

@@ -30,7 +30,7 @@ from ._guard import Guard
 from ._iterators import Iterators
 from ._request import enter
 from ._runner import contain
-from ._stats import EXCEPTION, NOT_EXECUTED, OK, STATS, Totals
+from ._stats import EXCEPTION, NOT_EXECUTED, OK, SLOW, STATS, Totals
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -125,7 +125,8 @@ class Dispatcher:
         context = contextvars.Context()
         call = enter(connection, request)
         outcome, reply = context.run(self._dispatch, connection, request, call, context)
-        self._count(call, outcome, request.size, len(reply))
+        is_lost = _never if request.flags & protocol.FLAGS_ONEWAY else connection.is_lost
+        self._count(call, outcome, request.size, len(reply), is_lost)
         return reply
 
     def _dispatch(
@@ -254,14 +255,18 @@ class Dispatcher:
             outcome = NOT_EXECUTED if isinstance(error, Overloaded) else EXCEPTION
             raise
         finally:
-            self._count(call, outcome, size, 0)
+            self._count(call, outcome, size, 0, _never)
 
-    def _count(self, call: CallInfo, outcome: str, received: int, sent: int) -> None:
+    def _count(self, call: CallInfo, outcome: str, received: int, sent: int, is_lost: Callable[[], bool]) -> None:
         call._has_ended = True
         if call._member is not None:
             seconds = time.monotonic() - call._began
+            may_be_abandoned = outcome != OK or seconds > SLOW  # asking the connection costs a system call
             if call._permitted:  # denials and unknown methods say nothing about this member
-                self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
+                if may_be_abandoned and is_lost():
+                    self.totals.count_abandoned(seconds, call._deadline - call._began)
+                else:
+                    self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
             STATS.count_call(self.name, call._member, outcome, seconds, received, sent)
 
     def _batch(

@@ -1,8 +1,9 @@
-"""Sends a member's statistics to the nodes, which compare it with its peers."""
+"""Sends a member's statistics to the nodes, which judge its service and compare it with its peers."""
 
 from __future__ import annotations
 
 import logging
+import math
 import time
 
 from .._client._core import Client
@@ -30,11 +31,14 @@ class Reporter:
 
     def _report(self) -> None:
         dispatcher, pause = self._dispatcher, _INTERVAL
+        totals = dispatcher.totals.report()  # first, so that a call that ends meanwhile is not counted twice
         running, (failed, text) = dispatcher.capacity.running(), dispatcher.latest_error
         now = time.monotonic()
-        stats = dispatcher.totals.report() | {
+        stats = totals | {
             "uptime": now - self._started,
             "running": len(running),
+            "running_in_time": sum(now < call._deadline < math.inf for call in running),
+            "running_late": sum(call._deadline <= now for call in running),
             "oldest": max([0.0, *(now - call._began for call in running)]),
             "overdue": max([0.0, *(now - call._deadline for call in running)]),
             "error": text,

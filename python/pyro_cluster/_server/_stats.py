@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import bisect
 import collections
+import math
 import threading
 
 from .._io._runtime import reset_after_fork
 
 BUCKETS = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
-_SLOW = 0.5  # seconds, as in Go
+SLOW = 0.5  # seconds, as in Go
+_TIMED_OUT = 0.9  # the share of its deadline after which a cancelled call has timed out, as in Go
 OK, EXCEPTION, NOT_EXECUTED = "ok", "exception", "not_executed"
 UNKNOWN = "unknown"
 """Stands for the methods that an object lacks, so that callers cannot create series."""
@@ -36,9 +38,15 @@ class Totals:
         self._outcomes[outcome] += 1
         if late and outcome != NOT_EXECUTED:
             self._late += 1
-        if seconds > _SLOW:
+        if seconds > SLOW:
             self._slow += 1
         self._seconds += seconds
+
+    def count_abandoned(self, seconds: float, timeout: float) -> None:
+        """Count a call whose caller has hung up as late, if that was a timeout. Otherwise it was no longer needed."""
+        patience = SLOW if timeout == math.inf else _TIMED_OUT * timeout
+        if seconds >= patience:
+            self.count(OK, seconds, late=True)
 
     def report(self) -> dict[str, object]:
         ok, errors, refused = self._outcomes.values()

@@ -1,0 +1,186 @@
+package memberstats
+
+import (
+	"fmt"
+	"math"
+	"time"
+)
+
+// The problems of a whole service, beside [Hung].
+const (
+	Overloaded = "overloaded"
+	Raising    = "raising"
+)
+
+// Verdict is the judgement of a whole service.
+type Verdict struct {
+	Object   string
+	Problem  string // Hung, Overloaded, Raising, or empty
+	Evidence string
+}
+
+const (
+	// maxUnanswered is the share of attempts that a service may refuse or answer late.  Clients retry
+	// refused attempts, so a smaller share seldom reaches a caller.
+	maxUnanswered = 0.2
+	// minTrouble is for how many seconds attempts must have gone unanswered.  One burst, or the
+	// refusals during a handover, are over before anybody could act.
+	minTrouble = 10
+
+	// A service raises in nearly every call if it does so in raisingShare of minRaising calls.
+	raisingShare = 0.9
+	minRaising   = 20
+
+	// A call without a deadline hangs only if it takes hungFactor times the service's mean.
+	hungFactor = 10
+)
+
+// past is what a service has done before.  It outlasts a restart of all members, so that a new
+// version is compared with the one that it replaces.
+type past struct {
+	total    counts
+	reported time.Time
+
+	latest        counts // of up to about a thousand calls
+	mostlySucceed bool   // at some time, clearly less than half of the calls raised
+}
+
+func (p *past) add(growth counts) {
+	p.total, p.latest, p.reported = p.total.plus(growth), p.latest.plus(growth), time.Now()
+	calls := p.latest.answered()
+	if calls < minCalls {
+		return
+	}
+	// The margin is three standard errors, so that a lucky run does not hide the usual exceptions.
+	if margin := 1.5 / math.Sqrt(calls); p.latest.raised()/calls+margin <= 0.5 {
+		p.mostlySucceed = true
+	}
+	if calls >= 1000 {
+		p.latest = counts{}
+	}
+}
+
+// Service judges a service by the reports of those members that get its calls.
+func (t *Table) Service(name string, uris []string) Verdict {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := service{past: t.pasts[name]}
+	for _, uri := range uris {
+		if h := t.members[key{name, uri}]; h != nil {
+			s.members = append(s.members, h)
+		}
+	}
+	if len(s.members) == 0 || s.past == nil {
+		return Verdict{Object: name}
+	}
+
+	if evidence := s.hung(); evidence != "" {
+		return Verdict{name, Hung, evidence}
+	}
+	if evidence := s.overloaded(); evidence != "" {
+		return Verdict{name, Overloaded, evidence}
+	}
+	if evidence := s.raising(); evidence != "" {
+		return Verdict{name, Raising, evidence}
+	}
+	return Verdict{Object: name}
+}
+
+// service has the histories of the members of one service.  The methods that are named after a
+// problem return the evidence for it, or an empty string.
+type service struct {
+	members []*history
+	past    *past
+}
+
+// recent returns the counts of the latest window.  If those are fewer calls than wanted, it goes
+// further back.
+func (s service) recent(wanted float64) counts {
+	var window, extended counts
+	for _, h := range s.members {
+		window = window.plus(h.recent(0))
+		extended = extended.plus(h.evidence(wanted))
+	}
+	if window.attempts() >= wanted {
+		return window
+	}
+	return extended
+}
+
+func (s service) isTroubleLasting() bool {
+	for _, h := range s.members {
+		if h.unansweredAt-h.unansweredFrom >= minTrouble && h.latest.Uptime-h.unansweredAt < maxIdle {
+			return true
+		}
+	}
+	return false
+}
+
+// hasSoundMember reports whether one member is busy and has few bad calls.  The fault is then not
+// the service's, and the comparison of the members finds it.
+func (s service) hasSoundMember(bad func(counts) float64, limit float64) bool {
+	for _, h := range s.members {
+		if c := h.recent(0); c.attempts() >= minCalls && bad(c) < limit*c.attempts() {
+			return true
+		}
+	}
+	return false
+}
+
+func (s service) hung() string {
+	silent, blocked := math.Inf(1), math.Inf(1) // seconds, at the member that is best off
+	var unanswered, open, oldest float64
+	for _, h := range s.members {
+		now := countsOf(&h.latest)
+		silent = min(silent, now.uptime-h.answered.uptime)
+		blocked = min(blocked, h.latest.Blocked)
+		unanswered += now.since(h.answered).unanswered()
+		open += now.open
+		oldest = max(oldest, h.latest.Oldest)
+	}
+
+	switch {
+	case silent >= minTrouble && unanswered >= minBad && s.isTroubleLasting():
+		return fmt.Sprintf("none of its last %.0f calls was answered in time", unanswered)
+	case blocked >= maxSilent:
+		return fmt.Sprintf("one call has blocked it for %.0f s", blocked)
+	case silent >= maxSilent && open >= minPiledUp && s.isUnusuallyLong(oldest):
+		return fmt.Sprintf("%.0f calls have run for up to %.0f s, and it answers none", open, oldest)
+	}
+	return ""
+}
+
+// isUnusuallyLong tells a hang from long jobs and long polls, for calls that have no deadline.
+func (s service) isUnusuallyLong(seconds float64) bool {
+	before := s.past.total
+	if before.calls < minCalls || seconds < max(maxSilent, hungFactor*before.seconds/before.calls) {
+		return false
+	}
+	wasAlwaysQuick := before.slow < 0.01*before.calls
+	keepsPilingUp := s.recent(0).open >= minPiledUp
+	return wasAlwaysQuick || keepsPilingUp
+}
+
+func (s service) overloaded() string {
+	if !s.isTroubleLasting() || s.hasSoundMember(counts.unanswered, maxUnanswered/peerFactor) {
+		return ""
+	}
+	window := s.recent(0)
+	hasRecovered := window.attempts() > 0 && window.unanswered() <= 0
+	c := s.recent(minCalls)
+	if hasRecovered || c.unanswered() < max(minBad, maxUnanswered*c.attempts()) {
+		return ""
+	}
+	return fmt.Sprintf("%.0f of its last %.0f calls were refused or answered too late", c.unanswered(), c.attempts())
+}
+
+func (s service) raising() string {
+	if !s.past.mostlySucceed || s.hasSoundMember(counts.raised, 0.5) {
+		return ""
+	}
+	c := s.recent(minRaising)
+	if c.answered() < minRaising || c.raised() < raisingShare*c.answered() {
+		return ""
+	}
+	return fmt.Sprintf("%.0f of its last %.0f calls raised", c.raised(), c.answered())
+}

@@ -1,0 +1,81 @@
+package diagnosis
+
+import (
+	"cmp"
+	"slices"
+)
+
+// outages are the conditions under which calls or writes fail now.
+var outages = []string{
+	Forming, WritesStalled, CertificateExpired,
+	GroupDown, GroupExpired, GroupMissing, ReplicasDown, ReplicatedDown, ReplicatedStalled, ServiceHung, ServiceOverloaded,
+}
+
+// IsOutage reports whether calls or writes fail under a kind of condition.
+func IsOutage(kind string) bool { return slices.Contains(outages, kind) }
+
+// explains lists the conditions of one object.  Each explains those after it.
+var explains = []string{
+	ReplicasDown, ReplicatedDown, GroupExpired, GroupMissing, ReplicatedStalled, ReplicatedError, ServiceHung, ServiceOverloaded,
+}
+
+// memberSymptoms are explained by any condition in explains.  They do not explain each other, since
+// they may be about different members.
+var memberSymptoms = []string{MemberFailing, MemberHung, MemberSlow}
+
+// findCauses marks the problems that another one explains.  They get its remedy, because their own
+// would be wrong: a restart does not help a member that waits for a full disk.
+func (s *Status) findCauses() {
+	// The problems are in the order of Kinds, so a cause is settled before its symptoms.
+	for i := range s.Problems {
+		p := &s.Problems[i]
+		cause := s.causeOf(p)
+		if cause == nil {
+			p.Cause = ""
+			continue
+		}
+		p.Cause, p.Do = cause.Condition, cause.Do
+		cause.Outage = cause.Outage || p.Outage
+	}
+}
+
+// causeOf returns the problem that explains p, or nil.
+func (s *Status) causeOf(p *Problem) *Problem {
+	if p.Cause != "" { // the node that found p has named the cause
+		if cause := cmp.Or(s.find(p.Cause, p.Object), s.find(p.Cause, "")); cause != nil {
+			return cause
+		}
+	}
+	place := slices.Index(explains, p.Condition)
+	if slices.Contains(memberSymptoms, p.Condition) {
+		place = len(explains)
+	}
+	if p.Object == "" || place < 0 {
+		return nil
+	}
+	for _, kind := range explains[:place] {
+		if cause := s.find(kind, p.Object); cause != nil {
+			return cause
+		}
+	}
+	return nil
+}
+
+// find returns a problem that is no symptom itself, or nil.
+func (s *Status) find(kind, object string) *Problem {
+	i := slices.IndexFunc(s.Problems, func(p Problem) bool { return p.Condition == kind && p.Object == object && p.Cause == "" })
+	if i < 0 {
+		return nil
+	}
+	return &s.Problems[i]
+}
+
+// Causes returns the problems without those that are only symptoms.
+func (s *Status) Causes() []Problem {
+	return slices.DeleteFunc(slices.Clone(s.Problems), func(p Problem) bool { return p.Cause != "" })
+}
+
+// HasOutage reports whether any calls or writes fail.
+func (s *Status) HasOutage() bool {
+	return slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Outage })
+}

@@ -1,0 +1,84 @@
+package monitor
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// certificateMemory is how long the certificate of a server counts after the last probe that saw it.
+const certificateMemory = time.Minute
+
+// expiringServers has the servers whose certificates expire soon, by host and port.
+type expiringServers struct {
+	mu      sync.Mutex
+	servers map[string]seenCertificate
+}
+
+type seenCertificate struct{ expires, seen time.Time }
+
+// SawCertificate records when the certificate expires that a member's server has shown to a probe.
+func (m *Monitor) SawCertificate(member python.URI, expires time.Time) {
+	_, address := member.Address()
+	e := &m.expiring
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if time.Until(expires) >= diagnosis.CertificateWarning {
+		delete(e.servers, address)
+		return
+	}
+	if e.servers == nil {
+		e.servers = map[string]seenCertificate{}
+	}
+	e.servers[address] = seenCertificate{expires, time.Now()}
+}
+
+func (e *expiringServers) current() map[string]seenCertificate {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.servers, func(_ string, c seenCertificate) bool { return time.Since(c.seen) > certificateMemory })
+	return maps.Clone(e.servers)
+}
+
+// checkMemberCertificates notes for each group the certificate that expires first.  The members of a
+// group usually got theirs together, so they would all be marked dead at once.
+func (c *checker) checkMemberCertificates(v *fsm.View) {
+	servers := c.expiring.current()
+	if len(servers) == 0 {
+		return
+	}
+	for g := range v.Groups("") {
+		var first string
+		var expires time.Time
+		expiring := 0
+		for _, m := range g.Members {
+			uri, _ := python.ParseURI(m.URI) // a URI that is invalid was never probed
+			_, address := uri.Address()
+			certificate, ok := servers[address]
+			if !ok || time.Now().After(certificate.expires) { // the member is then reported as dead
+				continue
+			}
+			expiring++
+			if first == "" || certificate.expires.Before(expires) {
+				first, expires = m.URI, certificate.expires
+			}
+		}
+		if expiring == 0 {
+			continue
+		}
+		what := fmt.Sprintf("The certificate of the member %.200s of %s expires in %s", first, g.Name, diagnosis.TimeLeft(time.Until(expires)))
+		if expiring > 1 {
+			what += fmt.Sprintf(", and %d more of its members follow", expiring-1)
+		}
+		c.report(naming.Condition{
+			Kind: diagnosis.MemberCertificateExpiring, Object: g.Name, Warning: true, What: what,
+			Do: "Renew it, or no client can connect to the member from then on",
+		})
+	}
+}

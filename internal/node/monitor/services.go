@@ -1,0 +1,82 @@
+package monitor
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// checkServices judges each group as a whole.  A comparison of its members cannot find what hits
+// them all alike.
+func (c *checker) checkServices() {
+	if c.Services == nil {
+		return
+	}
+	for _, verdict := range c.Services() {
+		c.reportVerdict(verdict, fmt.Sprintf(`"pyro-cluster ns members %s" shows its members and their latest errors`, shellword.Quote(verdict.Object)))
+	}
+}
+
+// checkReplicatedCalls does the same for replicated Python objects, whose calls the leader counts.
+func (c *checker) checkReplicatedCalls(reports map[string]memberstats.Report) {
+	c.replicatedCalls.Expire()
+	for _, object := range slices.Sorted(maps.Keys(reports)) {
+		const leader = "" // it stands for the only member
+		report := reports[object]
+		if c.replicatedCalls.Put(object, leader, &report) != nil {
+			continue // the table is full
+		}
+		verdict := c.replicatedCalls.Service(object, []string{leader})
+		c.reportVerdict(verdict, fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, shellword.Quote(object)))
+	}
+}
+
+// reportVerdict reports the problem of a service, if it has one.  The remedy ends with details.
+func (c *checker) reportVerdict(v memberstats.Verdict, details string) {
+	condition := naming.Condition{Object: v.Object}
+	switch v.Problem {
+	case memberstats.Hung:
+		condition.Kind = diagnosis.ServiceHung
+		condition.What = v.Object + " answers nobody: " + v.Evidence
+		condition.Do = "Find what its calls wait for, such as a database, a lock or another object.  " + details
+	case memberstats.Overloaded:
+		condition.Kind = diagnosis.ServiceOverloaded
+		condition.What = v.Object + " is overloaded: " + v.Evidence
+		condition.Do = "Send it fewer calls, or find what has made them slower.  Unless it is replicated, more servers help too.  " + details
+	case memberstats.Raising:
+		condition.Kind, condition.Warning = diagnosis.ServiceRaising, true
+		condition.What = v.Object + " has begun to raise in nearly every call: " + v.Evidence
+		condition.Do = "Read the logs of its servers.  " + details
+	default:
+		return
+	}
+	c.report(condition)
+}
+
+// diskSymptoms are the conditions of a replicated object that cannot write its log.
+var diskSymptoms = []string{
+	diagnosis.ReplicatedStalled, diagnosis.ReplicatedError, diagnosis.EventsWaiting,
+	diagnosis.ServiceHung, diagnosis.ServiceOverloaded, diagnosis.ServiceRaising,
+	diagnosis.MemberFailing, diagnosis.MemberHung, diagnosis.MemberSlow,
+}
+
+// blameFullDisk marks what replicated objects suffer from while durable topics refuse writes.
+func (c *checker) blameFullDisk(v *fsm.View) {
+	if !slices.ContainsFunc(c.found, func(x naming.Condition) bool { return x.Kind == diagnosis.TopicsFull }) {
+		return
+	}
+	goObjects := maps.Collect(diagnosis.ReplicatedGoObjects(v))
+	for i, x := range c.found {
+		_, isGo := goObjects[x.Object]
+		_, isPython := v.Topic(naming.ReplicatedPrefix + x.Object)
+		if (isGo || isPython) && slices.Contains(diskSymptoms, x.Kind) {
+			c.found[i].Cause = diagnosis.TopicsFull
+		}
+	}
+}

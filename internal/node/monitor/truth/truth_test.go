@@ -1,0 +1,272 @@
+package truth
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+)
+
+var seeds = flag.Int("seeds", 0, "how many seeds to run; 0 runs each fault with each kind of service")
+
+const (
+	// noticeWithin is how long callers may suffer before the status must say so.  Calls without a
+	// deadline count as hung only after a minute.
+	noticeWithin = 75 * time.Second
+	clearWithin  = 90 * time.Second
+	pollEvery    = 3 * time.Second
+)
+
+// fault is something that happens to a service.  Not each is an outage.
+type fault struct {
+	name    string
+	kinds   []kind
+	prepare func(c *callers) // before the service starts; may be nil
+	begin   func(c *callers)
+	end     func(c *callers) // beyond repairing the service and restoring the load; may be nil
+	// conditions are those of which the status must choose one.  If there are none, nobody may suffer.
+	conditions []string
+}
+
+var (
+	allKinds    = []kind{group, goActive, goPrimary, drivenActive, drivenPrimary}
+	withMembers = []kind{group, goActive, goPrimary}
+	unanswered  = []string{"service_overloaded", "service_hung", "replicated_stalled"}
+	hung        = []string{"service_hung", "replicated_stalled"}
+)
+
+func hangAll(c *callers) { c.change(func(l *load) { l.order.Hang = true }) }
+
+func breakOne(broken order) func(*callers) {
+	return func(c *callers) { c.shops[0].broken.Store(&broken) }
+}
+
+func mendOne(c *callers)   { c.shops[0].broken.Store(nil) }
+func withPeers(c *callers) { c.size, c.load.rate = 3, 6 }
+func redeploy(c *callers)  { c.service.start() }
+
+var faults = []fault{
+	{name: "none", kinds: allKinds, begin: func(*callers) {}},
+	{
+		name: "usual exceptions", kinds: allKinds,
+		prepare: func(c *callers) { c.load.raiseShare = pick(c.dice, 0.3, 0.7, 0.95, 1) },
+		begin:   func(*callers) {},
+	},
+	{
+		name: "callers cancel", kinds: []kind{group},
+		prepare: func(c *callers) { c.heedsContext, c.stock = true, false },
+		begin:   func(c *callers) { c.change(func(l *load) { l.cancelShare = 0.97 }) },
+	},
+	{
+		name: "long jobs within their deadlines", kinds: []kind{group},
+		prepare: func(c *callers) { c.timeout, c.stock = time.Hour, false },
+		begin:   func(c *callers) { c.change(func(l *load) { l.order.Millis = 100_000 }) },
+	},
+	{
+		name: "shut down and no longer used", kinds: []kind{group},
+		begin: func(c *callers) {
+			c.change(func(l *load) { l.rate = 0 })
+			time.Sleep(10 * time.Second)
+			c.stop()
+		},
+		end: redeploy,
+	},
+	{
+		name: "overload", kinds: allKinds, conditions: unanswered,
+		prepare: func(c *callers) { c.serial, c.stock = true, false },
+		begin: func(c *callers) {
+			capacity := 2.0
+			if c.kind == group {
+				capacity *= float64(c.size)
+			}
+			factor := pick(c.dice, 2.0, 5)
+			c.change(func(l *load) { l.order.Millis, l.rate = 500, factor*capacity })
+		},
+	},
+	{
+		name: "all hang, with deadlines", kinds: allKinds, conditions: hung,
+		prepare: func(c *callers) { c.stock = false }, begin: hangAll,
+	},
+	{
+		name: "all hang, without deadlines", kinds: allKinds, conditions: hung,
+		prepare: func(c *callers) { c.stock = true }, begin: hangAll,
+	},
+	{
+		name: "one member raises", kinds: []kind{group}, conditions: []string{"member_failing"},
+		prepare: withPeers, begin: breakOne(order{Raise: true}), end: mendOne,
+	},
+	{
+		name: "one member hangs", kinds: []kind{group}, conditions: []string{"member_hung"},
+		prepare: withPeers, begin: breakOne(order{Hang: true}), end: mendOne,
+	},
+	{
+		name: "failed deployment", kinds: withMembers, conditions: []string{"group_missing", "replicas_down"},
+		begin: func(c *callers) { c.stop() }, end: redeploy,
+	},
+	{
+		name: "begins to raise", kinds: allKinds,
+		prepare: func(c *callers) { c.load.raiseShare = pick(c.dice, 0, 0.1) },
+		begin:   func(c *callers) { c.change(func(l *load) { l.raiseShare = 1 }) },
+	},
+	{
+		name: "two objects wait for each other", kinds: []kind{goPrimary, drivenPrimary}, conditions: hung,
+		begin: func(c *callers) {
+			other := c.newService("stock", c.kind)
+			other.repaired = c.repaired
+			other.start()
+			c.t.Cleanup(c.repair)
+			c.change(func(l *load) { l.order.Via = []string{other.name, c.name} })
+		},
+	},
+}
+
+type scenario struct {
+	fault
+	kind kind
+}
+
+// scenarios returns each fault with each of its kinds of service.  All faults come before any repeats.
+func scenarios() (all []scenario) {
+	for round := range allKinds {
+		for i, f := range faults {
+			if round < len(f.kinds) {
+				all = append(all, scenario{f, f.kinds[(i+round)%len(f.kinds)]})
+			}
+		}
+	}
+	return all
+}
+
+func TestStatusTellsTheTruth(t *testing.T) {
+	all := scenarios()
+	count := max(tier.Samples(len(all)), len(faults))
+	if *seeds > 0 {
+		count = *seeds
+	}
+	for seed := range count {
+		s := all[seed%len(all)]
+		t.Run(fmt.Sprintf("%d %s: %s", seed, s.kind, s.name), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // synctest wants all timeouts to have passed
+				s.run(startWorld(t, rand.New(rand.NewPCG(uint64(seed), 0))))
+			})
+		})
+	}
+}
+
+func (s scenario) run(w *world) {
+	c := &callers{
+		service: w.newService("shop", s.kind),
+		timeout: pick(w.dice, 1500*time.Millisecond, 5*time.Second),
+		stock:   pick(w.dice, false, false, true),
+		load:    load{rate: pick(w.dice, 1.0, 3), order: order{Millis: pick(w.dice, 0, 20)}},
+	}
+	if s.prepare != nil {
+		s.prepare(c)
+	}
+	w.t.Logf("%d nodes, %d members, heeds context: %v, timeout %v, stock callers: %v, %+v", len(w.nodes), c.size, c.heedsContext, c.timeout, c.stock, c.load)
+	usual := c.load
+	c.service.start()
+	c.start()
+
+	for _, status := range w.watch(30 * time.Second) {
+		w.wantWell("before the fault", status)
+	}
+	before := c.take()
+	if before.unanswered > 0 {
+		w.t.Fatalf("before the fault, %v", before)
+	}
+
+	s.begin(c)
+	statuses := w.watch(noticeWithin)
+	s.compare(w, statuses, before, c.take())
+
+	c.change(func(l *load) { l.rate = 0 })
+	c.repair()
+	if s.end != nil {
+		s.end(c)
+	}
+	c.change(func(l *load) { *l = usual })
+	w.awaitWell()
+}
+
+// compare checks the statuses during a fault against what the callers have experienced.
+func (s scenario) compare(w *world, statuses []*diagnosis.Status, before, during experience) {
+	t, last := w.t, statuses[len(statuses)-1]
+	t.Logf("during the fault, %v; the status: %+v", during, *last)
+
+	beganToRaise := before.share(before.raised) < 0.25 && during.share(during.raised) > 0.9
+	if noted := notesRaising(last); noted != beganToRaise {
+		t.Errorf("a note on exceptions: got %v, want %v", noted, beganToRaise)
+	}
+
+	if len(s.conditions) == 0 {
+		if during.unanswered > 0 {
+			t.Errorf("the fault should be harmless, but %v", during)
+		}
+		for _, status := range statuses {
+			if !status.OK || notesRaising(status) && !beganToRaise {
+				t.Fatalf("a false alarm: %+v", *status)
+			}
+		}
+		return
+	}
+
+	isOutage := during.share(during.unanswered) > 0.4 && !strings.HasPrefix(s.conditions[0], "member_")
+	if during.unanswered+during.raised == 0 {
+		t.Errorf("the fault had no effect")
+	}
+	// The second of two objects that wait for each other has a problem of its own.
+	causes := slices.DeleteFunc(last.Causes(), func(p diagnosis.Problem) bool { return p.Object == "stock" })
+	if last.OK || len(causes) != 1 {
+		t.Fatalf("got %d problems, want one", len(causes))
+	}
+	p := causes[0]
+	if p.Object != "shop" || !strings.Contains(p.What, "shop") || !slices.Contains(s.conditions, p.Condition) {
+		t.Errorf("got %+v, want one of %v for shop", p, s.conditions)
+	}
+	if isOutage && !p.Outage {
+		t.Errorf("it is not marked as an outage: %+v", p)
+	}
+}
+
+func notesRaising(s *diagnosis.Status) bool {
+	return slices.ContainsFunc(s.Notes, func(note string) bool { return strings.Contains(note, "shop has begun to raise") })
+}
+
+// watch returns the statuses of a period.
+func (w *world) watch(period time.Duration) (all []*diagnosis.Status) {
+	for range period / pollEvery {
+		time.Sleep(pollEvery)
+		s, err := w.tryStatus()
+		w.must(err)
+		all = append(all, s)
+	}
+	return all
+}
+
+func (w *world) wantWell(when string, s *diagnosis.Status) {
+	w.t.Helper()
+	if !s.OK || notesRaising(s) {
+		w.t.Fatalf("%s: %+v", when, *s)
+	}
+}
+
+func (w *world) awaitWell() {
+	var s *diagnosis.Status
+	for range clearWithin / pollEvery {
+		s = w.watch(pollEvery)[0]
+		if s.OK && !notesRaising(s) {
+			return
+		}
+	}
+	w.wantWell("after the repair", s)
+}
