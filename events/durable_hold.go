@@ -16,7 +16,7 @@ var ErrNotHeld = errors.New("events: the subscriber no longer holds the event")
 
 // hold is the state of an unacknowledged event. It is zero while the event is in the buffer.
 type hold struct {
-	since   time.Time // when the program received the event
+	since   time.Time // when the program received the event, or last extended it
 	until   time.Time // when other subscribers may have it
 	attempt int       // [Event].Attempt
 }
@@ -75,10 +75,9 @@ func (s *DurableSubscription) renew(e *Event) (*leaderConn, protocol.Hold, bool)
 	if known && h.attempt != e.Attempt {
 		return nil, protocol.Hold{}, false
 	}
-	if !known { // the time is over, but perhaps nobody else has the event yet
-		h = hold{since: now.Add(-s.opts.AckWait), attempt: e.Attempt}
-	}
-	h.until = now.Add(s.opts.AckWait)
+	// If the event is unknown, its time is over, but perhaps nobody else has it yet.  An extension
+	// shows that the program makes progress, so the age by which the status finds a hung job restarts.
+	h = hold{since: now, until: now.Add(s.opts.AckWait), attempt: e.Attempt}
 	s.held[e.Number], s.active = h, now
 	return s.conn, h.describe(e.Number, now), true
 }

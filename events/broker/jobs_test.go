@@ -287,17 +287,25 @@ func TestCloseDuringJob(t *testing.T) {
 	})
 }
 
-// TestLongHeldJob: the status counts the time of a job across elections.
+// TestLongHeldJob: a job that is extended makes progress.  The status counts the time since then,
+// across elections.
 func TestLongHeldJob(t *testing.T) {
 	t.Parallel()
 	withJobs(t, 1, func(j jobs) {
-		s := j.worker(events.DurableOptions{AckWait: 2 * time.Minute})
+		s := j.worker(events.DurableOptions{AckWait: time.Hour})
 		job := j.next(s, 1)
+		for range 20 {
+			time.Sleep(time.Minute)
+			j.must(s.Extend(j.Context(), job))
+			wantProblems(j.T, j.client)
+		}
+		if got := j.net.broker.FirstAttempts("t", "x"); !slices.Equal(got, []uint64{1}) {
+			j.Errorf("got the first attempts %v, want event 1", got)
+		}
 		for range 15 {
 			wantProblems(j.T, j.client)
 			j.elect()
 			time.Sleep(61 * time.Second)
-			j.must(s.Extend(j.Context(), job))
 		}
 		if got := wantProblems(j.T, j.client, events.ProblemOverdue); !strings.Contains(got, "event 1 has been held for 15m1") {
 			j.Errorf("got %q", got)

@@ -129,7 +129,7 @@ func (c *cursor) check(now time.Time) (problems []Problem) {
 		report(protocol.ProblemFull, "%d events are unacknowledged, so no new ones are delivered; fix the subscribers, or limit the delivery attempts", protocol.MaxInFlight)
 	}
 	if job, count := c.longestHeld(now); count > 0 {
-		report(protocol.ProblemOverdue, "event %d has been held for %v by the worker at %s, in attempt %d (events held for over %v: %d); restart that worker if it hangs",
+		report(protocol.ProblemOverdue, "event %d has been held for %v by the worker at %s, in attempt %d (events held for over %v: %d); restart that worker if it hangs, or have the job extend itself between its steps",
 			job.number, now.Sub(job.started).Round(time.Second), job.holder.address, job.attempts, longCall, count)
 	}
 	if h.deadLetter.persists(now) {
@@ -160,6 +160,26 @@ func (c *cursor) longestHeld(now time.Time) (longest pendingDelivery, count int)
 		count++
 	}
 	return longest, count
+}
+
+// FirstAttempts returns the offsets of the events of a subscription that workers are handling for
+// the first time, in order. It returns nil on a follower, and does no I/O.
+func (b *Broker) FirstAttempts(topicName, subscription string) (offsets []uint64) {
+	b.cursors.mu.Lock()
+	c := b.cursors.all[cursorID{topicName, subscription}]
+	b.cursors.mu.Unlock()
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	for _, x := range c.pending.deliveries {
+		if x.isHeld(now) && x.received && x.attempts == 1 {
+			offsets = append(offsets, x.number)
+		}
+	}
+	return offsets
 }
 
 // examine returns the present health. Its unlogged losses are for the caller to log.

@@ -2,8 +2,10 @@
 package backlog
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +37,9 @@ type Lag struct {
 // Ages computes the age of pending events.  The state has timestamps only for segments, so some
 // events must be read.  The zero value is ready, and safe for concurrent use.
 type Ages struct {
+	// InProgress, if not nil, returns the offsets of events that do not count as pending.
+	InProgress func(topic, subscription string) []uint64
+
 	// known caches the times of the oldest pending events of the last call.  For a stuck
 	// subscription it is the same event each time.
 	known atomic.Pointer[map[eventPlace]int64]
@@ -50,6 +55,11 @@ func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) 
 			continue
 		}
 		for c := range t.Cursors() {
+			if l.InProgress != nil {
+				c.Acked = withOffsets(c.Acked, slices.DeleteFunc(l.InProgress(t.Name, c.Name), func(offset uint64) bool {
+					return offset > t.Last || c.IsAcked(offset) // the broker may have another view
+				}))
+			}
 			pending, oldest := t.Pending(&c)
 			all = append(all, Lag{Topic: t.Name, Subscription: c.Name, Created: c.Created, Pending: pending, topic: t, oldest: oldest})
 		}
@@ -76,6 +86,16 @@ func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) 
 		x.Age = time.Duration(max(now-at, 0))
 	}
 	l.known.Store(&next)
+	return all
+}
+
+// withOffsets returns a sorted copy of the ranges that also covers the offsets.
+func withOffsets(ranges []fsm.Range, offsets []uint64) []fsm.Range {
+	all := slices.Clone(ranges)
+	for _, offset := range offsets {
+		all = append(all, fsm.Range{First: offset, Last: offset})
+	}
+	slices.SortFunc(all, func(a, b fsm.Range) int { return cmp.Compare(a.First, b.First) })
 	return all
 }
 

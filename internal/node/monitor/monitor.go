@@ -49,13 +49,15 @@ type Node interface {
 
 // Options name the other parts of the node.
 type Options struct {
-	Name          string                           // of the node; empty means its host
-	Replicated    func() conductor.Stats           // of replicated Python objects
-	Subscriptions func() []events.Problem          // of durable subscriptions
-	Certificates  func() []metricsnode.Certificate // nil if there are none
-	Members       func() []naming.MemberStats      // of all groups; may be nil
-	Services      func() []memberstats.Verdict     // of all groups; may be nil
-	Refusals      *Refusals                        // of the daemon for clients
+	Name          string                  // of the node; empty means its host
+	Replicated    func() conductor.Stats  // of replicated Python objects
+	Subscriptions func() []events.Problem // of durable subscriptions
+	// InProgress returns the events that workers handle.  A long job is no lag.  It may be nil.
+	InProgress   func(topic, subscription string) []uint64
+	Certificates func() []metricsnode.Certificate // nil if there are none
+	Members      func() []naming.MemberStats      // of all groups; may be nil
+	Services     func() []memberstats.Verdict     // of all groups; may be nil
+	Refusals     *Refusals                        // of the daemon for clients
 	// Backup returns the Unix time of the latest backup.  It is nil if the node saves none.
 	Backup      func() int64
 	BackupEvery time.Duration
@@ -91,6 +93,7 @@ func (m *Monitor) Run(ctx context.Context, n Node) {
 	defer probing.Wait()
 	probing.Go(func() { m.probeJoin(ctx, n) })
 	c := &checker{Options: m.opts, node: n, started: time.Now(), ended: &m.ended, expiring: &m.expiring}
+	c.ages.InProgress = m.opts.InProgress
 	c.Name = cmp.Or(c.Name, n.ID())
 	m.latest.Store(&round{n, c.Name, time.Now(), nil})
 	for {

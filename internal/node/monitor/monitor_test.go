@@ -276,10 +276,14 @@ func TestConditions(t *testing.T) {
 			status := conductor.Status{Object: "bank", Members: []conductor.MemberStatus{inSync}, StalledSince: time.Now()}
 			n.opts.Replicated = func() conductor.Stats { return conductor.Stats{Objects: []conductor.Status{status}} }
 		}, diagnosis.ReplicatedStalled, callGrace, "bank has answered none"},
-		"calls keep it busy":    {func(n *fakeNode) { n.bank("", 1, busy, busy) }, "", 0, ""},
-		"one member is slow":    {func(n *fakeNode) { n.bank("", 0, busy, inSync) }, "", 0, ""},
-		"no callback answers":   {subscription(events.ProblemUnreachable), diagnosis.SubscriptionStuck, 0, "billing of topic orders is stuck: the cause"},
-		"events were dropped":   {subscription(events.ProblemLost), diagnosis.SubscriptionLoss, 0, "billing of topic orders has lost events: the cause"},
+		"calls keep it busy":  {func(n *fakeNode) { n.bank("", 1, busy, busy) }, "", 0, ""},
+		"one member is slow":  {func(n *fakeNode) { n.bank("", 0, busy, inSync) }, "", 0, ""},
+		"no callback answers": {subscription(events.ProblemUnreachable), diagnosis.SubscriptionStuck, 0, "billing of topic orders is stuck: the cause"},
+		"events were dropped": {subscription(events.ProblemLost), diagnosis.SubscriptionLoss, 0, "billing of topic orders has lost events: the cause"},
+		"a long job": {func(n *fakeNode) {
+			n.pendingEvent()
+			n.opts.InProgress = func(string, string) []uint64 { return []uint64{1} }
+		}, "", maxLag, ""},
 		"an event is unhandled": {(*fakeNode).pendingEvent, diagnosis.SubscriptionLagging, maxLag, "billing of topic orders has 1 pending"},
 	} {
 		covered[row.kind] = true

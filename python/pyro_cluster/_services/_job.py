@@ -26,7 +26,7 @@ class Job:
     offset: int
     attempt: int  # 0 if the cluster cannot extend and retry
     extended: float  # when the leader last restarted ack_wait
-    taken: float | None = None  # when the program got it; None while it is prefetched
+    taken: float | None = None  # when the program got it, or last extended it; None while it is prefetched
     taker: object = None  # the thread or task that got it
     until: float = 0.0  # when other workers may have it, once it is taken
     in_block: bool = False

@@ -122,6 +122,8 @@ class Durable(Subscriber[V]):
         deadline = time.monotonic() + self.client.timeout
         answered = self.client.runtime.event()
         self._refusal = None
+        # The status finds a hung job by its age. Unlike the extensions of a block, this one shows progress.
+        job.taken = time.monotonic()
         self._extending[answered] = job
         try:
             # The job may have timed out here, and still be the leader's to give.
