@@ -237,8 +237,9 @@ func TestKill(t *testing.T) {
 // takes to tell.  own is the page of that node.
 func killAndTime(t *testing.T, c *spawn.Cluster, others []*tab, own *tab, node int) (slowest time.Duration) {
 	t.Helper()
+	host, _, _ := strings.Cut(c.Addresses()[node], ":")
 	for _, x := range others {
-		x.note(fmt.Sprintf("[...document.querySelectorAll('#nodes tr')].some(r => r.textContent.includes(%q) && r.querySelector('.bad'))", c.Addresses()[node]))
+		x.note(fmt.Sprintf("[...document.querySelectorAll('#nodes tr')].some(r => r.textContent.includes(%q) && r.querySelector('.bad'))", host))
 	}
 	own.note("!document.getElementById('lost').hidden")
 	died := time.Now()

@@ -3,16 +3,17 @@ package diagnosis
 import (
 	"cmp"
 	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// outages are the conditions under which calls or writes fail now.
+// outages are the conditions under which calls or writes always fail.
 var outages = []string{
 	Forming, WritesStalled, CertificateExpired,
 	GroupDown, GroupExpired, GroupMissing, ReplicasDown, ReplicatedDown, ReplicatedStalled, ServiceHung, ServiceOverloaded,
 }
 
-// IsOutage reports whether calls or writes fail under a kind of condition.
-func IsOutage(kind string) bool { return slices.Contains(outages, kind) }
+func isOutage(c naming.Condition) bool { return c.Outage || slices.Contains(outages, c.Kind) }
 
 // explains lists the conditions of one object.  Each explains those after it.
 var explains = []string{
@@ -37,6 +38,19 @@ func (s *Status) findCauses() {
 		p.Cause, p.Do = cause.Condition, cause.Do
 		cause.Outage = cause.Outage || p.Outage
 	}
+}
+
+// putOutagesFirst keeps the order among the outages, and among the other problems.
+func (s *Status) putOutagesFirst() {
+	slices.SortStableFunc(s.Problems, func(a, b Problem) int {
+		switch {
+		case a.Outage == b.Outage:
+			return 0
+		case a.Outage:
+			return -1
+		}
+		return 1
+	})
 }
 
 // causeOf returns the problem that explains p, or nil.

@@ -171,6 +171,6 @@ func (s *Status) addConditions(rows []Node) {
 func problemOf(c naming.Condition) Problem {
 	return Problem{
 		What: c.What, Do: c.Do, Condition: c.Kind, Object: c.Object, Topic: c.Topic, Subscription: c.Subscription,
-		Cause: c.Cause, Outage: IsOutage(c.Kind),
+		Cause: c.Cause, Outage: isOutage(c),
 	}
 }

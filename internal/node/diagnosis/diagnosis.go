@@ -282,6 +282,7 @@ func (s *Status) AddUnchecked(what string, err error) {
 // Conclude tells causes from symptoms, and writes the summary.
 func (s *Status) Conclude(rows []Node) {
 	s.findCauses()
+	s.putOutagesFirst()
 	s.OK = len(s.Problems) == 0
 	if !s.OK {
 		s.Summary = count(len(s.Causes()), "problem")

@@ -66,11 +66,14 @@ var diskSymptoms = []string{
 	diagnosis.MemberFailing, diagnosis.MemberHung, diagnosis.MemberSlow,
 }
 
-// blameFullDisk marks what replicated objects suffer from while durable topics refuse writes.
+// blameFullDisk marks the outage in which durable topics refuse writes, and what replicated objects
+// suffer from it.
 func (c *checker) blameFullDisk(v *fsm.View) {
-	if !slices.ContainsFunc(c.found, func(x naming.Condition) bool { return x.Kind == diagnosis.TopicsFull }) {
+	full := slices.IndexFunc(c.found, func(x naming.Condition) bool { return x.Kind == diagnosis.TopicsFull })
+	if full < 0 || !v.HasTopics() {
 		return
 	}
+	c.found[full].Outage = true
 	goObjects := maps.Collect(diagnosis.ReplicatedGoObjects(v))
 	for i, x := range c.found {
 		_, isGo := goObjects[x.Object]

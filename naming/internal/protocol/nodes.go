@@ -50,6 +50,8 @@ type Condition struct {
 	Subscription string `json:"subscription" pyro:"subscription"`
 	// Warning says that nothing is stuck yet, so that the status stays good.
 	Warning bool `json:"warning" pyro:"warning"`
+	// Outage says that calls or writes fail.  It is set only if the kind leaves that open.
+	Outage bool `json:"outage,omitempty" pyro:"outage"`
 	// Cause is the kind of another condition of which this one is only a symptom, or empty.
 	Cause string `json:"cause,omitempty" pyro:"cause"`
 	// More is the number of conditions of this kind that this one summarizes, or 0.
@@ -62,7 +64,8 @@ type Condition struct {
 // it out would tell that caller that all is well.
 func (c Condition) Redacted() Condition {
 	return Condition{
-		Kind: c.Kind, Node: c.Node, Warning: c.Warning, Cause: c.Cause, What: "An object or topic that the ACL hides from you has the condition " + c.Kind,
-		Do: "Ask with the permission to look it up or subscribe to it",
+		Kind: c.Kind, Node: c.Node, Warning: c.Warning, Outage: c.Outage, Cause: c.Cause,
+		What: "An object or topic that the ACL hides from you has the condition " + c.Kind,
+		Do:   "Ask with the permission to look it up or subscribe to it",
 	}
 }
