@@ -103,7 +103,8 @@ var faults = []fault{
 		prepare: withPeers, begin: breakOne(order{Raise: true}), end: mendOne,
 	},
 	{
-		name: "one member hangs", kinds: []kind{group}, conditions: []string{"member_hung"},
+		// Clients soon avoid the member, so its few late calls may be mixed with earlier good ones.
+		name: "one member hangs", kinds: []kind{group}, conditions: []string{"member_hung", "member_failing"},
 		prepare: withPeers, begin: breakOne(order{Hang: true}), end: mendOne,
 	},
 	{
