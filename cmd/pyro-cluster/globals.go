@@ -31,7 +31,7 @@ type globals struct {
 	reason      string        // for the history of what a command changes
 	otlp        string        // the collector for spans
 
-	traces *otlp.Traces // nil without --otlp
+	traces *otlp.Traces // nil without a collector
 
 	contextNodes []string // nodes of the context in use; nil if there is none
 

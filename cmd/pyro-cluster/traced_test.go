@@ -144,3 +144,21 @@ server Pyro.NameServer/lookup
 		}
 	}
 }
+
+func TestTracingByStandardVariables(t *testing.T) {
+	t.Parallel()
+	const parent = "00000000000000bb"
+	c := newCollector(t)
+	variables := map[string]string{
+		"OTEL_EXPORTER_OTLP_ENDPOINT": c.URL,
+		"TRACEPARENT":                 "00-0af7651916cd43dd8448eb211c80319c-" + parent + "-01",
+	}
+	if r := cliIn(t, environment{variables: variables}, "", "version"); r.code != exitOK || c.below(parent, "") != "internal pyro-cluster version\n" {
+		t.Errorf("got %+v, and the spans %q", r, c.below(parent, ""))
+	}
+	// Variables that were meant for other programs must not keep a node from starting.
+	variables["OTEL_EXPORTER_OTLP_PROTOCOL"] = "grpc"
+	if r := cliIn(t, environment{variables: variables}, "", "version"); r.code != exitOK || !strings.Contains(r.stderr, "tracing is off: OTEL_EXPORTER_OTLP_PROTOCOL") {
+		t.Errorf("got %+v, want a warning", r)
+	}
+}

@@ -72,11 +72,10 @@ var foreign = map[string][]string{
 	"fsm":      {"github.com/hashicorp/", "github.com/prometheus/", "go.etcd.io/", "google.golang.org/grpc", "go.opentelemetry.io/"},
 	"cluster":  {"github.com/prometheus/"},
 	"metrics":  {"github.com/hashicorp/", "go.etcd.io/"},
-	// Programs choose how spans are exported, and ours does it without gRPC, which has 7 MB.
+	// Programs choose how spans are exported.
 	"tracing": {"github.com/hashicorp/", "github.com/prometheus/", "go.opentelemetry.io/otel/sdk", "go.opentelemetry.io/proto", "google.golang.org/"},
 	// A library parses no flags, and registers nothing with http.DefaultServeMux.
-	"server":           {"github.com/spf13/", "net/http/pprof", "google.golang.org/grpc"},
-	"cmd/pyro-cluster": {"google.golang.org/grpc"},
+	"server": {"github.com/spf13/", "net/http/pprof", "google.golang.org/grpc"},
 }
 
 // development lists modules that only the project's own tests and tools need.  They have modules of
@@ -88,8 +87,6 @@ var development = []string{
 	"github.com/goreleaser/",
 	"github.com/hanwen/",
 	"github.com/xuri/",
-	"google.golang.org/genproto",
-	"google.golang.org/grpc",
 	"honnef.co/",
 	"k8s.io/",
 	"sigs.k8s.io/",

@@ -3,22 +3,34 @@ package otlp
 import (
 	"context"
 	"io"
+	"net"
 	"net/http"
+	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
+	"go.uber.org/goleak"
 	"google.golang.org/protobuf/proto"
 )
 
-// collector answers each request by a function.
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// collector answers each request by a function.  A nil answer is a refused connection.
 type collector func(*http.Request) *http.Response
 
-func (c collector) RoundTrip(r *http.Request) (*http.Response, error) { return c(r), nil }
+func (c collector) RoundTrip(r *http.Request) (*http.Response, error) {
+	if reply := c(r); reply != nil {
+		return reply, nil
+	}
+	return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("connect", syscall.ECONNREFUSED)}
+}
 
 func answer(status int, body string, header ...string) *http.Response {
 	r := &http.Response{StatusCode: status, Status: http.StatusText(status), Header: http.Header{}, Body: io.NopCloser(strings.NewReader(body))}
@@ -28,81 +40,56 @@ func answer(status int, body string, header ...string) *http.Response {
 	return r
 }
 
-func clientOf(t *testing.T, c collector) *client {
+// exportSpan sends one span to c and stops.  It returns the reports of lost spans.
+func exportSpan(t *testing.T, opts Options, c collector) (lost []string) {
 	t.Helper()
-	client, err := newClient("collector:4318", "")
-	if err != nil {
+	opts.Report = func(err error) { lost = append(lost, err.Error()) }
+	traces, err := StartWithVariables(t.Context(), opts)
+	if err != nil || traces == nil {
+		t.Fatalf("got %v, %v", traces, err)
+	}
+	if c != nil {
+		traces.transport.next = c
+	}
+	if err := traces.tracer.Run(t.Context(), "work", func(context.Context) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
-	client.http.Transport = c
-	return client
+	traces.Stop()
+	return lost
 }
 
-func TestRejectedSpans(t *testing.T) {
+// Spans either arrive or are reported, and the program ends soon and leaves nothing behind.
+func TestAnswersOfTheCollector(t *testing.T) {
 	t.Parallel()
 	const rejected = "\x0a\x09\x08\x02\x12\x05quota"
-	for body, want := range map[string]string{
-		rejected:             `http://collector:4318/v1/traces rejected 2 spans: "quota"`,
-		"\x0a\x00":           "", // an empty partial_success is full success
-		"\x0a\x04\x12\x02hi": "", // a warning
-		"":                   "",
-	} {
-		requests := 0
-		c := clientOf(t, func(*http.Request) *http.Response { requests++; return answer(http.StatusOK, body) })
-		err := c.UploadTraces(t.Context(), nil)
-		if requests != 1 || err == nil && want != "" || err != nil && err.Error() != want {
-			t.Errorf("%q: got %v after %d requests, want %q after one", body, err, requests, want)
-		}
-	}
-	for end := range len(rejected) {
-		c := clientOf(t, func(*http.Request) *http.Response { return answer(http.StatusOK, rejected[:end]) })
-		if err := c.UploadTraces(t.Context(), nil); err != nil {
-			t.Errorf("an answer that is cut at %d: got %v", end, err)
-		}
-	}
-}
-
-// A redirect that turns the POST into a GET, as to a sign-in page, delivers nothing.
-func TestRedirectIsNoSuccess(t *testing.T) {
-	t.Parallel()
-	c := clientOf(t, func(r *http.Request) *http.Response {
-		if r.Method == http.MethodPost {
-			return answer(http.StatusFound, "", "Location", "/sign-in")
-		}
-		return answer(http.StatusOK, "")
-	})
-	if err := c.UploadTraces(t.Context(), nil); err == nil {
-		t.Error("got no error")
-	}
-}
-
-func TestRetryAfter(t *testing.T) {
-	t.Parallel()
-	for value, want := range map[string]time.Duration{
-		"20":                            20 * time.Second,
-		"45":                            45 * time.Second, // longer than an upload may take
-		"Sat, 01 Jan 2000 00:00:12 GMT": 12 * time.Second, // simulated time starts at midnight
-		"soon":                          firstRetryDelay,
-		"-3":                            firstRetryDelay,
-		"99999999999999":                maxRetryAfter,
+	ok := func() *http.Response { return answer(http.StatusOK, "") }
+	for _, test := range []struct {
+		name    string
+		answers []*http.Response // the last one repeats
+		lost    string
+		atLeast time.Duration
+	}{
+		{"accepted", []*http.Response{ok()}, "", 0},
+		{"busy, unreachable, accepted", []*http.Response{answer(503, ""), nil, ok()}, "", 0},
+		{"a pause", []*http.Response{answer(429, "", "Retry-After", "2"), ok()}, "", 2 * time.Second},
+		{"refused", []*http.Response{answer(400, ""), ok()}, "Bad Request", 0},
+		{"rejected", []*http.Response{answer(200, rejected, "Content-Type", "application/x-protobuf")}, "quota", 0},
+		{"a sign-in page", []*http.Response{answer(302, "", "Location", "/sign-in"), ok()}, "Found", 0},
+		{"busy for ever", []*http.Response{answer(503, "")}, "http://collector:4318/v1/traces answered Service Unavailable", flushTimeout},
+		{"unreachable for ever", []*http.Response{nil}, "connection refused", flushTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			begun, requests := time.Now(), 0
-			c := clientOf(t, func(*http.Request) *http.Response {
-				if requests++; requests == 1 {
-					return answer(http.StatusTooManyRequests, "", "Retry-After", value)
-				}
-				return answer(http.StatusOK, "")
+			lost := exportSpan(t, Options{Endpoint: "collector:4318"}, func(*http.Request) *http.Response {
+				requests++
+				return test.answers[min(requests, len(test.answers))-1]
 			})
-			for requests < 2 {
-				ctx, cancel := context.WithTimeout(t.Context(), 29*time.Second)
-				if err := c.UploadTraces(ctx, nil); (err == nil) != (requests == 2) {
-					t.Errorf("%s: got %v after %d requests", value, err, requests)
-				}
-				cancel()
+			isReported := slices.ContainsFunc(lost, func(text string) bool { return strings.Contains(text, test.lost) })
+			if isReported != (test.lost != "") {
+				t.Errorf("%s: got the reports %q, want %q", test.name, lost, test.lost)
 			}
-			if got := time.Since(begun); got != want {
-				t.Errorf("%s: the second request came after %v, want %v", value, got, want)
+			if took := time.Since(begun); took < test.atLeast || took > flushTimeout {
+				t.Errorf("%s: took %v", test.name, took)
 			}
 		})
 	}
@@ -124,7 +111,7 @@ func TestFullQueueIsReported(t *testing.T) {
 		}
 		back := make(chan struct{})
 		var arrived atomic.Int64
-		traces.client.http.Transport = collector(func(r *http.Request) *http.Response {
+		traces.transport.next = collector(func(r *http.Request) *http.Response {
 			<-back
 			var data tracepb.TracesData
 			if body, err := io.ReadAll(r.Body); err != nil || proto.Unmarshal(body, &data) != nil {

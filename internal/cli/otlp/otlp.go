@@ -2,10 +2,10 @@
 package otlp
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -15,7 +15,6 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	semconv "go.opentelemetry.io/otel/semconv/v1.45.0"
-
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -33,10 +32,11 @@ type Options struct {
 
 // Traces exports the spans of a program.  A nil *Traces is valid, and creates none.
 type Traces struct {
-	client   *client
-	exporter *exporter
-	provider *sdk.TracerProvider
-	tracer   *tracing.Tracer
+	client    otlptrace.Client
+	transport *transport
+	exporter  *exporter
+	provider  *sdk.TracerProvider
+	tracer    *tracing.Tracer
 }
 
 // exporter reports errors itself, because the SDK's error handler is process-wide.
@@ -76,17 +76,37 @@ func (e *exporter) reportTo(report func(error)) {
 // Start exports spans until Stop is called.  It does not connect: an unreachable collector loses spans,
 // and blocks nothing.
 //
-// It honors OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER, OTEL_BSP_... and
-// OTEL_EXPORTER_OTLP_HEADERS.
+// It honors OpenTelemetry's variables, except those that choose the collector.
 func Start(ctx context.Context, opts Options) (*Traces, error) {
-	if opts.Endpoint == "" {
+	if opts.Endpoint == "" || variables(opts.Variables).isDisabled() {
 		return nil, nil
 	}
-	c, err := newClient(opts.Endpoint, cmp.Or(opts.Variables["OTEL_EXPORTER_OTLP_TRACES_HEADERS"], opts.Variables["OTEL_EXPORTER_OTLP_HEADERS"]))
+	collector, err := endpointURL(opts.Endpoint)
 	if err != nil {
 		return nil, err
 	}
-	encoder, err := otlptrace.New(ctx, c)
+	return start(ctx, collector, opts)
+}
+
+// StartWithVariables is [Start], except that without an Endpoint the variables choose the collector.
+func StartWithVariables(ctx context.Context, opts Options) (*Traces, error) {
+	v := variables(opts.Variables)
+	if opts.Endpoint != "" || v.isDisabled() {
+		return Start(ctx, opts)
+	}
+	collector, err := v.collectorURL()
+	if collector == nil {
+		return nil, err
+	}
+	return start(ctx, collector, opts)
+}
+
+func start(ctx context.Context, collector *url.URL, opts Options) (*Traces, error) {
+	client, transport, err := newClient(collector, opts.Variables)
+	if err != nil {
+		return nil, err
+	}
+	encoder, err := otlptrace.New(ctx, client)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +118,7 @@ func Start(ctx context.Context, opts Options) (*Traces, error) {
 	e := &exporter{SpanExporter: encoder, report: opts.Report}
 	q := newQueue(e, opts.Variables["OTEL_BSP_MAX_QUEUE_SIZE"])
 	p := sdk.NewTracerProvider(sdk.WithSpanProcessor(q), sdk.WithResource(about))
-	return &Traces{c, e, p, tracing.New(p)}, nil
+	return &Traces{client, transport, e, p, tracing.New(p)}, nil
 }
 
 // LogTo reports lost spans to log from now on, and returns t.
@@ -117,12 +137,14 @@ func (t *Traces) Stop() {
 	if t == nil {
 		return
 	}
-	defer t.client.quit()
+	defer t.transport.closeIdle()
+	// The SDK gives the last upload a context of its own, so it would continue after Stop has given up.
+	defer t.client.Stop(context.Background())
 	defer t.exporter.reportTo(func(error) {})
 	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	if err := t.provider.Shutdown(ctx); err != nil {
-		if why := t.client.failed.Load(); why != nil && ctx.Err() != nil {
+		if why := t.transport.failed.Load(); why != nil && ctx.Err() != nil {
 			err = *why // the SDK says only that the time is over
 		}
 		t.exporter.tell(err)
