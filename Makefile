@@ -99,13 +99,13 @@ cross: ## check that the program and the tests compile for macOS and Windows
 	GOOS=windows $(GO) build -o bin/cross/ ./cmd/pyro-cluster
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
-BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
+BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
 .PHONY: test-long
 test-long: cc venv ## the tests that "make test" shortens or leaves out, at their full size
 	$(RACE) scripts/test-long.sh Long $(RACEFLAGS) -skip '$(BULKY)'
 	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test-race" has a tenth of them under the race detector
-	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest ./loadtest/report
 	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
 
 .PHONY: test-conformance

@@ -21,10 +21,11 @@ func newLoadtestCompare(g *globals) *cobra.Command {
 		Long: `compare compares B with A, phase by phase, and exits with 1 if B has a regression.
 
 Give three or more runs for each side, separated by "vs". A difference then counts only if it exceeds the variation between runs (a t-test at
-the 1% level). With one run for each side, only the variation within the runs is known, which is usually smaller. Errors are
-compared by the pooled counts of each side's runs.
+the 1% level). With one run for each side, the whole histograms are tested at the 1% level, and a difference must exceed a
+margin: 10% for rate and p50, and 25% for p99. Errors are compared by the pooled counts of each side's runs.
 
-A figure is "same" only if the runs show that it is close. If they vary too much to tell, it is "inconclusive", which fails with --strict.`,
+A figure is "same" only if the runs show that it is close. If they vary too much to tell, it is "inconclusive". A p99 of fewer
+than 400 calls is "not judged", unless it clearly differs. Both fail with --strict.`,
 		Example: `  pyro-cluster loadtest compare old-*.json vs new-*.json
   pyro-cluster loadtest compare yesterday.json today.json`,
 		Args: func(cmd *cobra.Command, args []string) error {

@@ -2,9 +2,7 @@ package report
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"strings"
@@ -41,8 +39,8 @@ type Difference struct {
 
 // The rules of Compare.
 const (
-	minIntervals = 5     // in a phase, to know a spread
-	minChange    = 0.02  // of a median
+	minIntervals = 5     // in a phase, to know how much its rate varies
+	minChange    = 0.02  // of the median of several runs
 	errorSigmas  = 3     // standard deviations
 	errorCalls   = 3     // calls
 	errorFactor  = 1.5   // between the shares
@@ -70,23 +68,25 @@ func margin(figure string) float64 {
 // Seed, clients, machine and versions may differ; mind that figures of two machines compare the
 // machines, too.
 //
-// It is a question of what two single runs can tell, so a difference has to be larger than what
-// each run does on its own:
+// Two single runs cannot show how much runs vary, so rate and p50 have a margin of 10 %, and p99 one of
+// 25 %.  B differs if it is beyond the margin at a significance level of 1 %.  It is the same if it is
+// within the margin with 95 % confidence, and else inconclusive.  A spread is the distance between the
+// confidence bounds.
 //
-//   - rate, p50 and p99 are those of the phase.  Their spread is the distance between the quartiles
-//     of the phase's intervals, without those that a phase cut to less than half, and for quantiles
-//     without those in which no call succeeded.  B differs if the medians of the intervals are
-//     further apart than the larger spread, and both they and the phases by more than 2 %.  Otherwise
-//     it is the same if the phases are within 10 % (p99: 25 %), and else inconclusive.  With fewer
-//     than 5 such intervals on a side it is not judged.
+//   - rate is tested with Student's t, on up to 20 successive parts of the phase.  With fewer than 5
+//     intervals on a side it is not judged.
+//   - p50 and p99 are tested on the whole histograms, with Fisher's exact test of the calls above a
+//     limit.  Slow calls that come in a burst count as one.  Unless it differs, a p99 is not judged with
+//     fewer than 400 successful calls on a side, and a p50 with fewer than 8.
 //   - errors is the share of failed calls.  B differs if the shares are more than 3 standard
 //     deviations apart (of the difference of two shares, were they the same, every call failing by
 //     itself), by more than a factor of 1.5 or 5 percentage points, and if the side with more has at
 //     least 3 failed calls.  The tolerance is there because calls do not fail by themselves: a fault
 //     fails all that are under way.  B is the same if the difference plus 2 standard deviations is
 //     within that tolerance or 0.1 percentage points, and else inconclusive.
-//   - gap is one value, an extreme one: it differs by more than a factor of 2 and by more than 100
-//     ms, or not at all.
+//   - gap is the same within a factor of 2, or 100 ms.  Beyond that it differs if long gaps recur
+//     significantly, or if it is in the phase of a fault and over twice any gap in the other phases.
+//     Otherwise it is inconclusive.
 //   - twice, lost and phantom are over the whole run and have no tolerance: one more is worse.
 //     They are not judged if a side has no ledger, or one that could not be read to its end.
 //
@@ -166,71 +166,97 @@ func faultSpecs(r *Report) string {
 
 func comparePhases(a *Report, i int, b *Report, j int) []Difference {
 	pa, pb := a.Phases[i], b.Phases[j]
-	found := []Difference{
-		compareIntervals("rate", pa.Rate, pb.Rate, a.values(i, func(v Interval) (float64, bool) { return v.Rate, true }),
-			b.values(j, func(v Interval) (float64, bool) { return v.Rate, true }), true),
-	}
 	if (pa.ended() == 0) != (pb.ended() == 0) {
 		// Nothing ended on one side: that is a difference, however few intervals there are, and
 		// there is nothing else to compare.
-		found[0] = Difference{Figure: "rate", A: pa.Rate, B: pb.Rate, Verdict: verdict(pa.Rate, pb.Rate, true)}
-	} else {
-		for _, q := range []struct {
-			name string
-			of   func(Latency) float64
-		}{{"p50", func(l Latency) float64 { return l.P50 }}, {"p99", func(l Latency) float64 { return l.P99 }}} {
-			value := func(v Interval) (float64, bool) { return q.of(v.Latency), v.Latency.Count > 0 }
-			found = append(found, compareIntervals(q.name, q.of(pa.Latency), q.of(pb.Latency), a.values(i, value), b.values(j, value), false))
-		}
-		found = append(found, compareErrors(pa.Counts, pb.Counts), compareGaps(pa.Counts, pb.Counts))
+		return []Difference{{Phase: pa.Name, Figure: "rate", A: pa.Rate, B: pb.Rate, Verdict: verdict(pa.Rate, pb.Rate, true)}}
 	}
+	found := []Difference{compareRates(a, i, b, j)}
+	latencyA, errA := distributionOf(a.spansOf(i))
+	latencyB, errB := distributionOf(b.spansOf(j))
+	for _, d := range []Difference{
+		{Figure: "p50", A: pa.Latency.P50, B: pb.Latency.P50},
+		{Figure: "p99", A: pa.Latency.P99, B: pb.Latency.P99},
+	} {
+		if errA != nil || errB != nil {
+			d.Verdict, d.Reason = NotKnown, "a histogram is missing or damaged in "+sideWithout(errA == nil, errB == nil)
+		} else {
+			d = compareQuantiles(d, latencyA, latencyB)
+		}
+		found = append(found, d)
+	}
+	found = append(found, compareErrors(pa.Counts, pb.Counts), compareGaps(a, i, b, j))
 	for k := range found {
 		found[k].Phase = pa.Name
 	}
 	return found
 }
 
-// values are those of the intervals of a phase, but for those that are too short to tell and those
-// that have none.
-func (r *Report) values(phase int, value func(Interval) (float64, bool)) []float64 {
-	usual := r.usualInterval()
-	var found []float64
-	for _, v := range r.Intervals {
-		if v.Phase != phase || v.To-v.From < usual/2 {
-			continue
-		}
-		if f, ok := value(v); ok {
-			found = append(found, f)
-		}
-	}
-	slices.Sort(found)
-	return found
-}
+// isWithinMargin reports whether the two values are close.
+func (d Difference) isWithinMargin() bool { return max(d.A, d.B) <= margin(d.Figure)*min(d.A, d.B) }
 
-// compareIntervals takes the values of the two phases, and the sorted ones of their intervals.
-func compareIntervals(figure string, phaseA, phaseB float64, a, b []float64, higherIsBetter bool) Difference {
-	d := Difference{Figure: figure, A: phaseA, B: phaseB, Verdict: NotKnown}
-	d.SpreadA = quantile(a, 0.75) - quantile(a, 0.25)
-	d.SpreadB = quantile(b, 0.75) - quantile(b, 0.25)
-	for _, side := range []struct {
-		name string
-		n    int
-	}{{"A", len(a)}, {"B", len(b)}} {
-		if side.n < minIntervals {
-			d.Reason = fmt.Sprintf("%s has %d of at least %d intervals", side.name, side.n, minIntervals)
-			return d
-		}
+// compareRates compares the throughput of a phase.  The phases are given by their indices.
+func compareRates(a *Report, i int, b *Report, j int) Difference {
+	d := Difference{Figure: "rate", A: a.Phases[i].Rate, B: b.Phases[j].Rate, Verdict: NotKnown}
+	ratesA, ratesB := a.ratesOf(i), b.ratesOf(j)
+	side, fewest := "A", len(ratesA)
+	if len(ratesB) < fewest {
+		side, fewest = "B", len(ratesB)
 	}
-	change, shift := d.B-d.A, quantile(b, 0.5)-quantile(a, 0.5)
+	if fewest < minIntervals {
+		d.Reason = fmt.Sprintf("%s has %d of at least %d intervals", side, fewest, minIntervals)
+		return d
+	}
+	errorA, errorB := standardError(ratesA), standardError(ratesB)
+	freedom := min(fewest-1, len(criticalT1))
+	criticalForDifference, criticalForBounds := criticalT1[freedom-1], criticalT10[freedom-1]
+	d.SpreadA, d.SpreadB = 2*criticalForBounds*errorA, 2*criticalForBounds*errorB
+	beyondMargin := max(d.A, d.B) - margin(d.Figure)*min(d.A, d.B)
+	uncertainty := math.Hypot(errorA, errorB)
+	// The rate of an open loop is given.  Uneven latency only moves replies from one span to the next.
+	isGiven := a.Load.asked(0) != nil
 	switch {
-	case math.Abs(shift) > max(d.SpreadA, d.SpreadB) && min(math.Abs(shift), math.Abs(change)) > minChange*d.A && shift*change > 0:
-		d.Verdict = verdict(d.A, d.B, higherIsBetter)
-	case max(d.A, d.B) <= margin(figure)*min(d.A, d.B):
+	case beyondMargin > criticalForDifference*uncertainty:
+		d.Verdict = verdict(d.A, d.B, true)
+	case -beyondMargin >= criticalForBounds*uncertainty, isGiven && d.isWithinMargin():
 		d.Verdict = Same
 	default:
 		d.Verdict = Inconclusive
 	}
 	return d
+}
+
+// ratesOf returns the throughput of successive parts of a phase.  It leaves out the drain after the load,
+// and the slivers that a new phase cuts off an interval.
+func (r *Report) ratesOf(phase int) []float64 {
+	usual := r.usualInterval()
+	var rates []float64
+	for _, span := range r.spansOf(phase) {
+		var replies, length float64
+		for _, v := range span {
+			if v.From < r.Load.DurationS {
+				replies += v.Rate * (v.To - v.From)
+				length += v.To - v.From
+			}
+		}
+		if length > 0 && length >= usual/2 {
+			rates = append(rates, replies/length)
+		}
+	}
+	return rates
+}
+
+// standardError returns that of the mean of two or more values.
+func standardError(values []float64) float64 {
+	n := float64(len(values))
+	var mean, squares float64
+	for _, v := range values {
+		mean += v / n
+	}
+	for _, v := range values {
+		squares += (v - mean) * (v - mean)
+	}
+	return math.Sqrt(squares / (n - 1) / n)
 }
 
 // quantile interpolates between sorted values; 0 if there are none.
@@ -279,16 +305,6 @@ func compareErrors(a, b Counts) Difference {
 	return d
 }
 
-func compareGaps(a, b Counts) Difference {
-	d := Difference{Figure: "gap", A: a.GapMS, B: b.GapMS, Verdict: Same}
-	if (a.Good == 0) != (b.Good == 0) {
-		d.Verdict, d.Reason = NotKnown, "there is no successful call in "+sideWithout(a.Good > 0, b.Good > 0)
-	} else if max(d.A, d.B) > gapFactor*min(d.A, d.B) && math.Abs(d.A-d.B) > gapMillis {
-		d.Verdict = verdict(d.A, d.B, false)
-	}
-	return d
-}
-
 func compareLedgers(a, b *Ledger) []Difference {
 	if a == nil && b == nil {
 		return nil
@@ -332,117 +348,4 @@ func sideWithout(a, b bool) string {
 // AnyWorse reports whether B is worse in something.
 func AnyWorse(d []Difference) bool {
 	return slices.ContainsFunc(d, func(d Difference) bool { return d.Verdict == Worse })
-}
-
-// WriteComparison writes the result of Compare as a table with a conclusion.
-func WriteComparison(w io.Writer, a, b *Report, d []Difference) error {
-	if a == nil || b == nil {
-		return errors.New("report: write a comparison: a report is missing")
-	}
-	return WriteRunsComparison(w, []*Report{a}, []*Report{b}, d)
-}
-
-// WriteRunsComparison is [WriteComparison] for the result of [CompareRuns].
-func WriteRunsComparison(w io.Writer, a, b []*Report, d []Difference) error {
-	var text strings.Builder
-	for side, runs := range [][]*Report{a, b} {
-		for _, r := range runs {
-			writeWrapped(&text, fmt.Sprintf("%c  ", 'A'+side), plain(fmt.Sprintf("%s, started %s, pyro-cluster %s, %s",
-				r.title(), r.Started.Format("2006-01-02 15:04:05 MST"), r.Environment.Version, r.Environment.CPU)))
-		}
-	}
-	if len(a) > 0 && len(b) > 0 && a[0].Load.clients() != b[0].Load.clients() {
-		writeWrapped(&text, "", plain(fmt.Sprintf("clients: %s in A, %s in B", a[0].Load.clients(), b[0].Load.clients())))
-	}
-	text.WriteByte('\n')
-	t := table{left: 2}
-	t.add("phase", "figure", "A", "spread", "B", "spread", "change", "verdict")
-	numbers := make(map[Verdict]int)
-	var reasons []string
-	notJudged := make(map[string][]string) // figures by reason
-	for _, v := range d {
-		numbers[v.Verdict]++
-		phase := v.Phase
-		if phase == "" {
-			phase = "(whole run)"
-		}
-		if v.Reason != "" {
-			if len(notJudged[v.Reason]) == 0 {
-				reasons = append(reasons, v.Reason)
-			}
-			notJudged[v.Reason] = append(notJudged[v.Reason], plain(phase)+" "+v.Figure)
-		}
-		t.add(plain(phase), v.Figure, v.format(v.A), v.format(v.SpreadA), v.format(v.B), v.format(v.SpreadB), v.change(), v.word())
-	}
-	t.write(&text, "")
-	text.WriteByte('\n')
-	for _, reason := range reasons {
-		writeWrapped(&text, "", fmt.Sprintf("%s, as %s: %s.", NotKnown, reason, strings.Join(notJudged[reason], ", ")))
-	}
-	if numbers[Inconclusive] > 0 {
-		writeWrapped(&text, "", "inconclusive: the figure varies too much to tell. Make more runs, or longer ones.")
-	}
-	writeWrapped(&text, "", summary(numbers))
-	_, err := io.WriteString(w, text.String())
-	return err
-}
-
-// word is the verdict so that what matters catches the eye.
-func (d Difference) word() string {
-	if d.Verdict == Worse {
-		return "WORSE"
-	}
-	return string(d.Verdict)
-}
-
-func (d Difference) format(v float64) string {
-	switch d.Figure {
-	case "rate":
-		return formatRate(v) + "/s"
-	case "errors":
-		return formatShare(v)
-	case "gap", figureRecovery:
-		return formatMillis(v)
-	case "p50", "p99", "delivery-p50", "delivery-p99":
-		return formatMicros(v)
-	}
-	return formatNumber(v)
-}
-
-func (d Difference) change() string {
-	if d.A == 0 || d.Verdict == OnlyOne {
-		return "-"
-	}
-	return fmt.Sprintf("%+.1f%%", (d.B-d.A)/d.A*100)
-}
-
-func summary(numbers map[Verdict]int) string {
-	text := "B is not worse than A"
-	undecided := numbers[Inconclusive] + numbers[NotKnown] + numbers[OnlyOne]
-	switch {
-	case numbers[Worse] > 0:
-		text = fmt.Sprintf("B is WORSE than A in %d of %d figures", numbers[Worse], total(numbers))
-	case numbers[Same]+numbers[Better]+numbers[Inconclusive] == 0:
-		text = "nothing could be compared"
-	case undecided > 0:
-		text = fmt.Sprintf("CANNOT TELL whether B is worse than A in %d of %d figures", undecided, total(numbers))
-	}
-	var parts []string
-	for _, v := range []Verdict{Better, Same, Inconclusive, NotKnown, OnlyOne} {
-		if n := numbers[v]; n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", n, v))
-		}
-	}
-	if len(parts) > 0 {
-		text += ": " + strings.Join(parts, ", ")
-	}
-	return text
-}
-
-func total(numbers map[Verdict]int) int {
-	n := 0
-	for _, v := range numbers {
-		n += v
-	}
-	return n
 }

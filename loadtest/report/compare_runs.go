@@ -19,6 +19,10 @@ import (
 //     factor of 2 for gap, and 25 % for the others (two one-sided tests, TOST).
 //   - Otherwise the verdict is [Inconclusive].
 //
+// A few slow calls can decide the p99 or the gap of each run, so runs may agree by chance.  A difference
+// in p50, p99 or an undisturbed gap must therefore also be significant in the pooled calls of each side,
+// and "same" needs as many of them as [Compare] does.
+//
 // Errors are compared as by [Compare], with the calls of each side's runs pooled.  For twice, lost and
 // phantom the worst run of each side counts, without tolerance.
 func CompareRuns(a, b []*Report) ([]Difference, error) {
@@ -57,7 +61,7 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 			pooled := compareErrors(m.pool(a), m.pool(b))
 			d.A, d.B, d.Verdict, d.Reason = pooled.A, pooled.B, pooled.Verdict, pooled.Reason
 		}
-		found = append(found, d)
+		found = append(found, m.confirmed(d, a, b))
 	}
 	return append(found, compareLedgers(worstLedger(a), worstLedger(b))...), nil
 }
@@ -100,17 +104,72 @@ func (r *Report) eachMetric(visit func(metric, float64)) {
 	}
 }
 
+// phaseIn returns the index of the metric's phase in a run, or -1.
+func (m metric) phaseIn(r *Report) int {
+	seen := 0
+	for i, p := range r.Phases {
+		if p.Name != m.phase {
+			continue
+		}
+		seen++
+		if seen == m.occurrence {
+			return i
+		}
+	}
+	return -1
+}
+
 // pool adds up the successful and the failed calls of the metric's phase in all runs.
 func (m metric) pool(runs []*Report) Counts {
 	sum := Counts{Errors: map[string]int64{}}
 	for _, r := range runs {
-		named := slices.DeleteFunc(slices.Clone(r.Phases), func(p Phase) bool { return p.Name != m.phase })
-		if m.occurrence <= len(named) {
-			sum.Good += named[m.occurrence-1].Good
-			sum.Errors["all"] += named[m.occurrence-1].Failed()
+		if i := m.phaseIn(r); i >= 0 {
+			sum.Good += r.Phases[i].Good
+			sum.Errors["all"] += r.Phases[i].Failed()
 		}
 	}
 	return sum
+}
+
+// spans returns the parts of the metric's phase in all runs.
+func (m metric) spans(runs []*Report) [][]Interval {
+	var spans [][]Interval
+	for _, r := range runs {
+		spans = append(spans, r.spansOf(m.phaseIn(r))...)
+	}
+	return spans
+}
+
+// confirmed withdraws the verdict of d if the pooled calls of each side do not support it.
+func (m metric) confirmed(d Difference, a, b []*Report) Difference {
+	spansA, spansB := m.spans(a), m.spans(b)
+	if !d.Verdict.Decided() || len(spansA) == 0 || len(spansB) == 0 {
+		return d
+	}
+	if q, isQuantile := quantileFigures[m.figure]; isQuantile {
+		return confirmedQuantile(d, q, spansA, spansB)
+	}
+	isUndisturbedGap := m.figure == "gap" && !a[0].isDisturbed(m.phaseIn(a[0]))
+	if isUndisturbedGap && d.Verdict != Same && !longGapsRecur(spansA, spansB, math.Sqrt(d.A*d.B)) {
+		d.Verdict = Inconclusive
+	}
+	return d
+}
+
+func confirmedQuantile(d Difference, q float64, spansA, spansB [][]Interval) Difference {
+	a, errA := distributionOf(spansA)
+	b, errB := distributionOf(spansB)
+	if errA != nil || errB != nil || a.calls() == 0 || b.calls() == 0 {
+		return d // without histograms, the variation between the runs is all that is known
+	}
+	switch tooFew := tooFewCalls(q, a, b); {
+	case d.Verdict == Worse && b.exceeds(a, q, 1), d.Verdict == Better && a.exceeds(b, q, 1):
+	case tooFew != "":
+		d.Verdict, d.Reason = NotKnown, tooFew
+	case d.Verdict != Same:
+		d.Verdict = Inconclusive
+	}
+	return d
 }
 
 func (m metric) compare(a, b []float64) Difference {

@@ -2,6 +2,8 @@ package report
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -75,7 +77,16 @@ func TestCompareRules(t *testing.T) {
 			a.Phases[0].Errors, b.Phases[0].Errors = map[string]int64{"x": 1714}, map[string]int64{"x": 2667}
 		}, Worse, ""},
 		{"a stall, which few intervals show", "p99", func(a, b *Report) { b.Phases[0].Latency.P99 *= 16 }, Inconclusive, ""},
-		{"a gap ten times as long", "gap", func(a, b *Report) { a.Phases[0].GapMS, b.Phases[0].GapMS = 50, 500 }, Worse, ""},
+		{"one gap ten times as long", "gap", func(a, b *Report) { a.Phases[0].GapMS, b.Phases[0].GapMS = 50, 500 }, Inconclusive, ""},
+		{"such a gap every second", "gap", func(a, b *Report) {
+			a.Phases[0].GapMS, b.Phases[0].GapMS = 50, 500
+			for i := 0; i < len(b.Intervals); i += 2 {
+				b.Intervals[i].GapMS = 500
+			}
+		}, Worse, ""},
+		{"too few calls", "p99", func(a, b *Report) { b.Intervals = b.Intervals[:1] }, NotKnown, "B has 200 of at least 400 successful calls"},
+		{"a damaged histogram", "p99", func(a, b *Report) { a.Intervals[3].Latency.Histogram = "x" }, NotKnown, "a histogram is missing or damaged in A"},
+		{"a fifth less throughput", "rate", func(a, b *Report) { b.Phases[0].Rate *= 0.8 }, Worse, ""},
 		{"a gap a little longer", "gap", func(a, b *Report) { a.Phases[0].GapMS, b.Phases[0].GapMS = 10, 90 }, Same, ""},
 		{"too few intervals", "rate", func(a, b *Report) { b.Intervals = b.Intervals[:4] }, NotKnown, "B has 4 of at least 5 intervals"},
 		{"no successful call", "gap", func(a, b *Report) {
@@ -93,6 +104,54 @@ func TestCompareRules(t *testing.T) {
 				t.Errorf("got %+v, want %q, %q", got, test.want, test.reason)
 			}
 		})
+	}
+}
+
+// The gap of a failover is a single one, and no coincidence.
+func TestCompareGapOfAFault(t *testing.T) {
+	t.Parallel()
+	a, b := short(1).report(), short(1).report()
+	b.Phases[1].GapMS = 3 * max(a.Phases[1].GapMS, 200)
+	if got := find(t, compare(t, a, b), b.Phases[1].Name, "gap"); got.Verdict != Worse {
+		t.Errorf("got %+v, want %q", got, Worse)
+	}
+	a.Phases[0].GapMS = b.Phases[1].GapMS
+	if got := find(t, compare(t, a, b), b.Phases[1].Name, "gap"); got.Verdict != Inconclusive {
+		t.Errorf("the service has such gaps by itself: got %+v, want %q", got, Inconclusive)
+	}
+}
+
+// The files in testdata/releases are reports that the releases wrote.
+func TestCompareReportsOfReleases(t *testing.T) {
+	t.Parallel()
+	files, _ := filepath.Glob("testdata/releases/*.json")
+	if len(files) < 4 {
+		t.Fatalf("got the files %q", files)
+	}
+	var reports []*Report
+	for _, file := range files {
+		saved, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := Read(bytes.NewReader(saved))
+		if err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+		reports = append(reports, r)
+	}
+	for i, r := range reports {
+		for _, figure := range []string{"rate", "p50", "p99", "errors", "gap"} {
+			if got := find(t, compare(t, reports[0], r), r.Phases[0].Name, figure); got.Verdict == NotKnown {
+				t.Errorf("%s: got %+v", files[i], got)
+			}
+		}
+		if d := compare(t, r, r); AnyWorse(d) {
+			t.Errorf("%s is worse than itself: %+v", files[i], d)
+		}
+	}
+	if _, err := CompareRuns(reports[:2], reports[2:]); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -22,7 +22,7 @@ func TestRecovery(t *testing.T) {
 		for i, c := range timeline {
 			r.Intervals = append(r.Intervals, Interval{From: float64(i) / 4, To: float64(i+1) / 4, Counts: map[rune]Counts{
 				'.': {Good: 100},
-				's': {Good: 100, Latency: Latency{P99: 50e3}},
+				's': {Good: 100, Latency: Latency{P99: 50e3, Max: 50e3}},
 				'e': {Good: 99, Errors: map[string]int64{"failed": 1}},
 				'L': {Good: 100, GapMS: 2000},
 			}[c]})
@@ -51,7 +51,8 @@ func TestRecoveryAfterHealing(t *testing.T) {
 		"..e.................": 500,
 		"..e.....eeeeee......": 6000,
 		"...........eee......": 6000,
-		"...........s........": 5000,
+		"...........s........": 0, // a hiccup does not make the healthy seconds before it count
+		"......ssssss........": 5000,
 		"..e...........e.....": 6500,
 		"..e...........s.....": 500, // unrelated noise
 	} {
@@ -62,7 +63,7 @@ func TestRecoveryAfterHealing(t *testing.T) {
 			case 'e':
 				v.Errors = map[string]int64{"failed": 1}
 			case 's':
-				v.Latency.P99 = 50e3
+				v.Latency = Latency{P50: 50e3, P99: 50e3, Max: 50e3}
 			}
 			r.Intervals = append(r.Intervals, v)
 		}
@@ -80,7 +81,7 @@ func TestRecoveryOfASlowMethod(t *testing.T) {
 		for i := range 200 {
 			v := Interval{From: float64(i) / 10, To: float64(i+1) / 10}
 			if i%3 == 2 && (i < 60 || i >= 60+outage) {
-				v.Counts = Counts{Good: 1, GapMS: 3000, Latency: Latency{P50: 3e6, P99: 3e6, Max: 3e6}}
+				v.Counts = Counts{Good: 1, GapMS: 3000, Latency: Latency{Count: 1, P50: 3e6, P90: 3e6, P99: 3e6, Max: 3e6}}
 			}
 			r.Intervals = append(r.Intervals, v)
 		}

@@ -1,0 +1,301 @@
+package report
+
+import (
+	"math"
+	"slices"
+)
+
+// The limits that separate normal service from degraded service.
+const (
+	slowFactor      = 1.5    // of a latency quantile
+	extremeFactor   = 2      // of the slowest call, the longest gap and the error rate, and the divisor of the throughput
+	slowSlackMicros = 10_000 // scheduling noise that does not count as degradation
+	gapSlackMillis  = 100
+	manyCalls       = 10   // in an interval, among which a single extreme one is noise
+	minExpected     = 4    // replies that must be missing for a silence to count
+	byChance        = 1e-6 // probability below which failed calls are not the normal ones
+	// trialSeconds is the span that counts as one trial in a test of significance, however many calls
+	// it has, since a single hiccup delays all of them.
+	trialSeconds = 0.1
+)
+
+// A degradation is a span in which service was not normal.
+type degradation struct {
+	began, ended float64 // began is when the affected calls did
+	evidence     evidence
+}
+
+// evidence is how a degradation differs from the noise of a service.
+type evidence int
+
+const (
+	brief   evidence = iota // noise can do the same, so only its time can link it to a fault
+	lasting                 // it is significant, and lasts
+	failing                 // calls failed
+)
+
+// normalService describes the intervals before the first fault.
+type normalService struct {
+	load       Load
+	intervals  []Interval
+	latency    Latency // of all their calls
+	errorRate  float64 // share of failed calls
+	closedRate float64 // throughput of a closed loop
+	gapLimit   float64 // in milliseconds
+}
+
+// normalService returns false if no call succeeded before the first fault.
+func (r *Report) normalService() (normal normalService, known bool) {
+	normal = normalService{load: r.Load, intervals: r.intervalsEnding(math.Inf(-1), r.Faults[0].At)}
+	var latencies []Latency
+	var good, failed, replies, longestGap float64
+	for _, v := range normal.intervals {
+		good += float64(v.Good)
+		failed += float64(v.Failed())
+		replies += float64(v.replies())
+		longestGap = max(longestGap, v.GapMS)
+		latencies = append(latencies, v.Latency)
+	}
+	if good == 0 {
+		return normal, false
+	}
+	normal.latency = sumLags(latencies)
+	normal.errorRate = failed / (good + failed)
+	normal.closedRate = replies / normal.intervals[len(normal.intervals)-1].To
+	normal.gapLimit = normal.limitOfGaps(longestGap)
+	return normal, true
+}
+
+// intervalsEnding returns the intervals that end after from, and by to.
+func (r *Report) intervalsEnding(from, to float64) []Interval {
+	firstAfter := func(at float64) int {
+		if i := slices.IndexFunc(r.Intervals, func(v Interval) bool { return v.To > at }); i >= 0 {
+			return i
+		}
+		return len(r.Intervals)
+	}
+	first := firstAfter(from)
+	return r.Intervals[first:max(first, firstAfter(to))]
+}
+
+// limitOfGaps returns the longest gap that is normal, given the longest one before the first fault.
+func (n normalService) limitOfGaps(longest float64) float64 {
+	limit := max(longest*extremeFactor, longest+gapSlackMillis)
+	spacing := n.latency.P99 / 1e3 // between the calls of one caller
+	if offered := n.load.asked(0); offered != nil && *offered > 0 {
+		spacing = 1e3 / *offered
+		// Uneven latency scatters the replies of an open loop, at worst as if they came at random.
+		scatter := extremeFactor * (n.latency.Max - n.latency.P50) / 1e3
+		limit = max(limit, min(scatter, -math.Log(byChance)*spacing))
+	}
+	if n.errorRate > 0 { // several calls in a row may fail by chance, and their gap is normal
+		limit += spacing * math.Log(byChance) / math.Log(n.errorRate)
+	}
+	return limit
+}
+
+// expectedRate returns the successful calls a second that are normal at a time.
+func (n normalService) expectedRate(at float64) float64 {
+	if offered := n.load.asked(at); offered != nil {
+		return *offered * (1 - n.errorRate)
+	}
+	return n.closedRate
+}
+
+// lastingSeconds returns how long a degradation must be to count as lasting.  In a closed loop with few
+// callers that is longer, because there one slow call stops all replies.
+func (n normalService) lastingSeconds() float64 {
+	if n.load.asked(0) == nil && n.load.Callers > 0 {
+		return stableSeconds * max(1, minExpected/float64(n.load.Callers))
+	}
+	return stableSeconds
+}
+
+// extremes returns the intervals with more failed calls than is normal, and those with a call or a gap
+// that is far longer than any before the first fault.
+func (n normalService) extremes(intervals []Interval) []degradation {
+	var found []degradation
+	for _, v := range intervals {
+		// A call is recorded when it ends, so the degradation began when its caller began to wait.
+		d := degradation{began: min(v.From, v.To-max(v.GapMS/1e3, v.Latency.Max/1e6)), ended: v.To}
+		switch {
+		case !likely(float64(v.Failed()), float64(v.ended()), n.errorRate):
+			d.evidence = failing
+			found = append(found, d)
+		case n.hasExtremeCalls(v) || n.hasExtremeGap(v):
+			found = append(found, d)
+		}
+	}
+	return found
+}
+
+// hasExtremeCalls reports whether an interval has calls that are far slower than any normal one.  One
+// among many does not count, since a long tail sets a new record now and then.
+func (n normalService) hasExtremeCalls(v Interval) bool {
+	limit := max(n.latency.Max*extremeFactor, n.latency.Max+slowSlackMicros)
+	if v.Latency.Max <= limit {
+		return false
+	}
+	if n.expectedRate(v.From)*(v.To-v.From) < manyCalls {
+		return true
+	}
+	h, _ := v.Latency.Decode()
+	if h == nil { // without a histogram, only the slowest call is known
+		return true
+	}
+	return callsAbove(h, limit*nanosPerMicro).hits > 1
+}
+
+// hasExtremeGap reports whether an interval has a gap that is far longer than any normal one.  In a
+// closed loop a gap is usually just the latency of a call, which hasExtremeCalls judges.
+func (n normalService) hasExtremeGap(v Interval) bool {
+	isOneCall := n.load.asked(0) == nil && v.GapMS <= v.Latency.Max/1e3
+	return v.GapMS > n.gapLimit && !isOneCall
+}
+
+// likely reports whether it is normal that some of the calls do what a share p of all calls does.
+func likely(some, calls, p float64) bool {
+	share := some / calls
+	if some == 0 || share <= extremeFactor*p {
+		return true
+	}
+	// The Chernoff bound of the binomial distribution's tail.
+	divergence := share * math.Log(share/p)
+	if share < 1 {
+		divergence += (1 - share) * math.Log((1-share)/(1-p))
+	}
+	return math.Exp(-calls*divergence) > byChance
+}
+
+// silences returns the unusually long periods in which a closed loop got no reply.  For a slow method,
+// intervals without a reply are too common for a row of them to be significant.
+func (n normalService) silences(intervals []Interval) []degradation {
+	if n.load.asked(0) != nil {
+		return nil
+	}
+	var found []degradation
+	usual, from := minExpected/n.closedRate, 0.0
+	for i, v := range intervals {
+		switch silence := v.To - from; {
+		case v.replies() > 0:
+			from = v.To
+		case i < len(n.intervals):
+			usual = max(usual, silence)
+		case v.To <= n.load.DurationS && silence > extremeFactor*usual:
+			d := degradation{began: from, ended: v.To}
+			if silence >= n.lastingSeconds() {
+				d.evidence = lasting
+			}
+			found = append(found, d)
+		}
+	}
+	return found
+}
+
+// A symptom examines an interval.  It returns the trials that the interval counts as, all of which are
+// hits if it has the symptom.
+type symptom func(v Interval) tally
+
+// symptoms returns the signs of degradation that need a test of significance, since normal intervals
+// have them too.
+func (n normalService) symptoms() []symptom {
+	isSlow := func(micros, normal float64) bool { return micros > max(normal*slowFactor, normal+slowSlackMicros) }
+	trials := func(v Interval) float64 {
+		if v.From >= n.load.DurationS { // after the load only the slowest calls are left
+			return 0
+		}
+		return min((v.To-v.From)/trialSeconds, float64(v.Good))
+	}
+	// A slow median affects most of a long interval, while a slow tail may be a single hiccup in it.
+	return []symptom{
+		func(v Interval) tally { return outcome(isSlow(v.Latency.P50, n.latency.P50), trials(v)) },
+		func(v Interval) tally { return outcome(isSlow(v.Latency.P90, n.latency.P90), min(trials(v), 1)) },
+		func(v Interval) tally { return outcome(isSlow(v.Latency.P99, n.latency.P99), min(trials(v), 1)) },
+		n.starvation,
+	}
+}
+
+// starvation is the symptom of an interval with under half of the normal replies.
+func (n normalService) starvation(v Interval) tally {
+	length := max(0, min(v.To, n.load.DurationS)-v.From)
+	expected := n.expectedRate(v.From+length/2) * length
+	return outcome(float64(v.replies()) < expected/extremeFactor, min(length/trialSeconds, expected))
+}
+
+func outcome(hit bool, trials float64) tally {
+	if hit {
+		return tally{hits: trials, trials: trials}
+	}
+	return tally{trials: trials}
+}
+
+// stretches returns the intervals that have a symptom, within stretches that have it significantly
+// more often than the normal intervals.
+func (n normalService) stretches(intervals []Interval) []degradation {
+	symptoms := n.symptoms()
+	var found []degradation
+	for _, examine := range symptoms {
+		var normal tally
+		for _, v := range n.intervals {
+			normal = normal.plus(examine(v))
+		}
+		results := make([]tally, len(intervals))
+		for i, v := range intervals {
+			results[i] = examine(v)
+		}
+		// Bonferroni's correction, since a stretch can have any of the symptoms, and begin at any trial.
+		level := significance / (float64(len(symptoms)) * max(1, sumOf(results).trials))
+		found = append(found, n.significantStretches(intervals, results, normal, level)...)
+	}
+	return found
+}
+
+// significantStretches tests the most conspicuous stretch, and if that is significant, the intervals
+// before it and after it in the same way.  results has the tally of each interval.
+func (n normalService) significantStretches(intervals []Interval, results []tally, normal tally, level float64) []degradation {
+	from, to := mostConspicuous(results, normal)
+	if sumOf(results[from:to]).chanceOfExcess(normal) > level {
+		return nil
+	}
+	var found []degradation
+	var seconds float64
+	for i := from; i < to; i++ {
+		if v := intervals[i]; results[i].hits > 0 {
+			found = append(found, degradation{began: v.From - n.latency.P50/1e6, ended: v.To})
+			seconds += v.To - v.From
+		}
+	}
+	if math.Round(seconds*1e3) >= n.lastingSeconds()*1e3 {
+		for i := range found {
+			found[i].evidence = lasting
+		}
+	}
+	return slices.Concat(
+		n.significantStretches(intervals[:from], results[:from], normal, level),
+		found,
+		n.significantStretches(intervals[to:], results[to:], normal, level),
+	)
+}
+
+// mostConspicuous returns the bounds of the stretch whose hits are the least likely to be normal.  For
+// each of some raised shares of hits it runs a CUSUM, which adds up the log-likelihood ratio and starts
+// anew when that is negative.
+func mostConspicuous(results []tally, normal tally) (from, to int) {
+	usual := (normal.hits + 1) / (normal.trials + 2) // Laplace's estimate, which is never 0 or 1
+	best := 0.0
+	for _, rise := range []float64{0.1, 0.25, 0.5, 0.75, 0.95} {
+		raised := usual + rise*(1-usual)
+		hitScore, missScore := math.Log(raised/usual), math.Log(1-rise)
+		start, score := 0, 0.0
+		for i, t := range results {
+			score += t.hits*hitScore + (t.trials-t.hits)*missScore
+			if score <= 0 {
+				start, score = i+1, 0
+			}
+			if score > best {
+				best, from, to = score, start, i+1
+			}
+		}
+	}
+	return from, to
+}
