@@ -35,7 +35,7 @@ type CounterOptions struct {
 // ends.  ready receives the URI once the replica accepts calls.
 func ServeCounter(ctx context.Context, opts CounterOptions, ready func(python.URI)) error {
 	c := &counter.Counter{Padding: strings.Repeat("x", max(opts.PaddingBytes, 0))}
-	return c.Serve(ctx, spawnedGroup, replica.Options{Primary: opts.Primary, ServeOptions: naming.ServeOptions{
+	return counter.Serve(ctx, c, spawnedGroup, replica.Options{Primary: opts.Primary, ServeOptions: naming.ServeOptions{
 		Nodes:   opts.Nodes,
 		Address: net.JoinHostPort("127.0.0.1", strconv.Itoa(opts.Port)),
 		Daemon:  core.DaemonOptions{Advertise: opts.Advertise},
@@ -46,7 +46,7 @@ func ServeCounter(ctx context.Context, opts CounterOptions, ready func(python.UR
 // ServeCounterAs is [ServeCounter] for an external deployment: it serves a replica under any name
 // and with any options, for a run with [Settings].Replicated.
 func ServeCounterAs(ctx context.Context, name string, opts replica.Options) error {
-	return new(counter.Counter).Serve(ctx, name, opts)
+	return counter.Serve(ctx, new(counter.Counter), name, opts)
 }
 
 // checkReplicated refuses what the counter cannot do, and works that only the counter can do.

@@ -1,7 +1,9 @@
 package loadtest
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,5 +39,22 @@ func TestLateGeneratorNeedsNoCallers(t *testing.T) {
 	})
 	if text := fmt.Sprint(r.problems); !strings.Contains(text, "idle machine") || strings.Contains(text, "--callers") {
 		t.Errorf("got %s", text)
+	}
+}
+
+// stages collects the lines of a run's progress.
+type stages struct {
+	Progress
+	lines []string
+}
+
+func (s *stages) Stage(text string) { s.lines = append(s.lines, text) }
+
+func TestFirstFailureIsOneLine(t *testing.T) {
+	t.Parallel()
+	progress := new(stages)
+	newRun(&Config{}, progress).onFailure("ValueError", errors.New("no stock\r\nresult     ok\n"))
+	if want := []string{`first "ValueError": no stock; result     ok`}; !slices.Equal(progress.lines, want) {
+		t.Errorf("got %q, want %q", progress.lines, want)
 	}
 }

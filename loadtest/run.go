@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -131,7 +132,9 @@ func (r *run) onFailure(kind string, err error) {
 	defer r.mu.Unlock()
 	if !r.failures[kind] && len(r.failures) < maxFailures {
 		r.failures[kind] = true
-		r.progress.Stage(fmt.Sprintf("first %q: %v", kind, err))
+		// The text comes from the target, and must not pass for further lines of the output.
+		lines := strings.FieldsFunc(fmt.Sprint(err), func(c rune) bool { return c == '\n' || c == '\r' })
+		r.progress.Stage(fmt.Sprintf("first %q: %s", kind, strings.Join(lines, "; ")))
 	}
 }
 

@@ -55,6 +55,7 @@ Workloads: add, echo:SIZE, oneway, and the name server's lookup and register; or
 publish[:SIZE] needs no TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
 
 Arguments of --call may contain {{counter}} (0, 1, 2, ...), {{random:N}} (0 to N-1) and {{line:FILE}} (the file's lines in turn).
+Spaces separate them, except inside a JSON value or single quotes.
 
 Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers, and replicated=3 one in Go. Further keys are
 mode=primary or active, state=SIZE, and library=pyro_cluster for pc.serve. In your own deployment, start "loadtest serve --replicated MODE"
@@ -146,6 +147,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.Logs, "logs", "", "keep the output of the processes that --spawn starts in this `directory`")
 	flags.StringVar(&f.json, "json", "", "write the report to this `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
+	recordSingleFlags(flags)
 }
 
 func (f *runFlags) run(g *globals, cmd *cobra.Command, args []string) error {
@@ -242,6 +244,7 @@ func (g *globals) dryRun(cmd *cobra.Command, cfg *loadtest.Config) error {
 
 // config merges the scenario and the flags, and checks the result.
 func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadtest.Config, error) {
+	warnOfRepeatedFlags(cmd.ErrOrStderr(), cmd.Flags())
 	f.NS, f.Timeout = g.nodes, g.timeout
 	s := f.Settings
 	if f.scenario != "" {

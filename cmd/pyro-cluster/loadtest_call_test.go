@@ -84,3 +84,21 @@ func TestLoadtestCallWithEachClient(t *testing.T) {
 		})
 	}
 }
+
+func TestLoadtestWarnsOfRepeatedFlags(t *testing.T) {
+	t.Parallel()
+	r := cli(t, "loadtest", "run", "--callers", "0", // which refuses the run
+		"--call", "PYRONAME:bank open ann", "--call", "PYRONAME:bank close ann", "--call", "PYRONAME:bank balance ann",
+		"--slo", "errors=0", "--slo", "p99<1s")
+	for _, want := range []string{
+		`only the last --call counts; ignored: "PYRONAME:bank open ann", "PYRONAME:bank close ann"` + "\n",
+		`only the last --slo counts; ignored: "errors=0"` + "\n",
+	} {
+		if !strings.Contains(r.stderr, want) {
+			t.Errorf("got %q, want %q", r.stderr, want)
+		}
+	}
+	if r := cli(t, "loadtest", "run", "--callers", "0", "--call", "PYRONAME:bank open ann"); strings.Contains(r.stderr, "ignored") {
+		t.Errorf("a single --call: got %q", r.stderr)
+	}
+}

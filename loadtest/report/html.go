@@ -155,10 +155,14 @@ func (r *Report) tiles() []tile {
 	if t.Failed() > 0 {
 		failed.Bad, failed.Note = true, formatShare(float64(t.Failed())/float64(t.ended()))+" of all"
 	}
+	p99 := tile{Label: "p99 latency", Value: latency(t.Latency.P99)}
+	if t.Latency.Count > 0 && t.Latency.Count < 100 {
+		p99.Value, p99.Note = "–", "needs 100 calls"
+	}
 	tiles := []tile{
 		{Label: "throughput", Value: formatRate(t.Rate) + "/s"},
 		{Label: "p50 latency", Value: latency(t.Latency.P50)},
-		{Label: "p99 latency", Value: latency(t.Latency.P99)},
+		p99,
 		{Label: "max latency", Value: latency(t.Latency.Max)},
 		{Label: "longest gap", Value: latency(t.GapMS * 1e3)},
 		failed,

@@ -151,3 +151,21 @@ func deflated(t *testing.T, cookie, inner []byte) []byte {
 	}
 	return append(binary.BigEndian.AppendUint32(bytes.Clone(cookie), uint32(b.Len())), b.Bytes()...) //nolint:gosec // some hundred bytes
 }
+
+// A quantile beyond the calls that were made would only repeat the maximum.
+func TestCellsLeaveOutUnknownQuantiles(t *testing.T) {
+	t.Parallel()
+	for calls, want := range map[int64]string{
+		0:      "- - - - - -",
+		1:      "1.00 ms - - - - 6.00 ms",
+		80:     "1.00 ms 2.00 ms - - - 6.00 ms",
+		100:    "1.00 ms 2.00 ms 3.00 ms - - 6.00 ms",
+		9_999:  "1.00 ms 2.00 ms 3.00 ms 4.00 ms - 6.00 ms",
+		10_000: "1.00 ms 2.00 ms 3.00 ms 4.00 ms 5.00 ms 6.00 ms",
+	} {
+		l := Latency{Count: calls, P50: 1e3, P90: 2e3, P99: 3e3, P999: 4e3, P9999: 5e3, Max: 6e3}
+		if got := strings.Join(l.cells(), " "); got != want {
+			t.Errorf("%d calls: got %q, want %q", calls, got, want)
+		}
+	}
+}

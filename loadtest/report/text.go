@@ -170,12 +170,15 @@ func (r *Report) sum() Phase {
 
 // cells are the quantiles for a table.
 func (l Latency) cells() []string {
-	if l.Count == 0 {
-		return []string{"-", "-", "-", "-", "-", "-"}
+	return []string{l.cell(l.P50, 1), l.cell(l.P90, 10), l.cell(l.P99, 100), l.cell(l.P999, 1000), l.cell(l.P9999, 10_000), l.cell(l.Max, 1)}
+}
+
+// cell formats a quantile that needs some number of calls.  With fewer it would only repeat the maximum.
+func (l Latency) cell(micros float64, neededCalls int64) string {
+	if l.Count < neededCalls {
+		return "-"
 	}
-	return []string{
-		formatMicros(l.P50), formatMicros(l.P90), formatMicros(l.P99), formatMicros(l.P999), formatMicros(l.P9999), formatMicros(l.Max),
-	}
+	return formatMicros(micros)
 }
 
 func (c Counts) gapCell() string {

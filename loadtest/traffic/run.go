@@ -33,9 +33,11 @@ func (s Summary) Kept() bool { return float64(s.Begun) >= 0.99*float64(s.Due) &&
 // Run generates the load and records it; rec and journal may be nil.  The options of rec must name
 // all works.
 //
-// Calls that were due in the warm-up count only for the throughput, and only if they end later.  The
-// end of the load cancels no call: Run returns when both the load and every call have ended.  If ctx
-// ends first, Run returns its cause, and rec keeps what was recorded, without the calls that the
+// Calls that were due in the warm-up count only for the throughput, and only if they end later.  In a
+// closed loop those that fail later count as errors too.
+//
+// The end of the load cancels no call: Run returns when both the load and every call have ended.  If
+// ctx ends first, Run returns its cause, and rec keeps what was recorded, without the calls that the
 // cancellation failed.  A panic of a Work is not recovered.
 func Run(ctx context.Context, load Load, works []Work, rec *Recorder, journal *ledger.Journal) (Summary, error) {
 	if err := validate(load, works, rec); err != nil {
@@ -245,17 +247,8 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 	if c.g.journal != nil {
 		c.g.journal.Note(id, res.Fate)
 	}
-	if due < 0 { // warm-up
-		if end <= 0 || c.shard == nil {
-			return end
-		}
-		if c.g.backlog == nil { // in a closed loop, no later call of this caller has noted its wait
-			c.gap.begin(0)
-			c.gap.failed()
-		}
-		if res.failure() == "" {
-			c.shard.warm(c.g.names[work], end, c.gap.warm(end))
-		}
+	if due < 0 {
+		c.recordWarmup(ctx, work, res.failure(), end)
 		return end
 	}
 	if c.g.backlog != nil && ctx.Err() == nil {
@@ -266,6 +259,27 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 		c.record(ctx, c.g.names[work], res.failure(), due, begin, end)
 	}
 	return end
+}
+
+// recordWarmup records a call that was due in the warm-up, if it ended after it.
+func (c *caller) recordWarmup(ctx context.Context, work int, failure string, end time.Duration) {
+	if end <= 0 || c.shard == nil {
+		return
+	}
+	// In a closed loop this caller has made no later call, which would have noted its wait or its failure.
+	isClosedLoop := c.g.backlog == nil
+	if isClosedLoop {
+		c.gap.begin(0)
+		if failure != "" {
+			c.recorded++
+			c.record(ctx, c.g.names[work], failure, 0, 0, end)
+			return
+		}
+		c.gap.failed()
+	}
+	if failure == "" {
+		c.shard.warm(c.g.names[work], end, c.gap.warm(end))
+	}
 }
 
 func (c *caller) record(ctx context.Context, work int, failure string, due, begin, end time.Duration) {

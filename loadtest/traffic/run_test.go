@@ -331,3 +331,18 @@ func TestGapThatBeginsInTheWarmup(t *testing.T) {
 		}
 	})
 }
+
+// In a closed loop a caller that hangs since the warm-up makes no other call, so its failure must count.
+func TestFailuresOfCallsFromTheWarmup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		works := work("hangs", func(ctx context.Context) Result {
+			pause(ctx, 5*time.Second)
+			return refused
+		})
+		s, rec := measure(t, Load{Callers: 4, Warmup: time.Second, For: 3 * time.Second}, works, RecorderOptions{})
+		if got := rec.Total.Errors["refused"]; got != 4 || s.Due != 4 || rec.Total.Gap < 4*time.Second {
+			t.Errorf("got %d failed calls of %d, and a gap of %v; want 4 of 4, and 4 s or more", got, s.Due, rec.Total.Gap)
+		}
+	})
+}

@@ -27,11 +27,7 @@ const maxFileBytes = 256 << 20
 var (
 	placeholderPattern = regexp.MustCompile(`\{\{ *(?:counter|random|line) *(?::[^{}]*)?\}\}`)
 	escapePattern      = regexp.MustCompile(`\\.`)
-	wordPattern        = regexp.MustCompile(`(?:` + placeholderPattern.String() + `|[^\s\pZ])+`)
 )
-
-// Split splits text at white space outside of placeholders.
-func Split(text string) []string { return wordPattern.FindAllString(text, -1) }
 
 // List generates the arguments of successive calls.  It is safe for concurrent use.
 type List struct {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -108,6 +109,45 @@ func TestLineInJSONString(t *testing.T) {
 		}
 		if got := l.Next()[0]; !reflect.DeepEqual(got, test.want) {
 			t.Errorf("%s: got %#v, want %#v", test.word, got, test.want)
+		}
+	}
+}
+
+func TestSplit(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string][]string{
+		`bank  open "ann lee" 5`:                                        {"bank", "open", `"ann lee"`, "5"},
+		`{"name": "a \" b", "n": [1, 2]} [ ]`:                           {`{"name": "a \" b", "n": [1, 2]}`, "[ ]"},
+		`{"id": {{counter}}, "of": "{{line:my file}} x"} {{ counter }}`: {`{"id": {{counter}}, "of": "{{line:my file}} x"}`, "{{ counter }}"},
+		`'ann lee' 'it's {{counter}}'`:                                  {"ann lee", "it's {{counter}}"},
+		// What is neither JSON nor in quotes splits at every space.
+		`o'brien 5" d'or 7"`: {"o'brien", `5"`, "d'or", `7"`},
+		`[a b] {"a": 1`:      {"[a", "b]", `{"a":`, "1"},
+		`"a b"c 'ann' 'x`:    {`"a`, `b"c`, "'ann'", "'x"},
+	} {
+		if got := Split(text); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestSplitKeepsAnyJSONWhole(t *testing.T) {
+	t.Parallel()
+	rng := rand.New(rand.NewPCG(1, 1))
+	pieces := []string{" ", "a", `"`, `\`, "'", "[", "}", "\u00a0", "é", "\n"}
+	for range 500 {
+		var want []string
+		for range 1 + rng.IntN(4) {
+			var text string
+			for range rng.IntN(6) {
+				text += pieces[rng.IntN(len(pieces))]
+			}
+			values := []any{text, []any{text, 1}, map[string]any{text: []any{nil, text}}, 7}
+			encoded, _ := json.MarshalIndent(values[rng.IntN(len(values))], "", " ")
+			want = append(want, string(encoded))
+		}
+		if got := Split(strings.Join(want, " ")); !slices.Equal(got, want) {
+			t.Fatalf("got %q, want %q", got, want)
 		}
 	}
 }

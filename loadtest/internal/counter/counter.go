@@ -75,8 +75,9 @@ func (c *Counter) Restore(state []byte) error {
 	return json.Unmarshal(state, c)
 }
 
-// Serve serves c as a replica of the object name until ctx ends.
-func (c *Counter) Serve(ctx context.Context, name string, opts replica.Options) error {
+// Serve serves c as a replica of the object name until ctx ends.  It is no method, since clients
+// could call that.
+func Serve(ctx context.Context, c *Counter, name string, opts replica.Options) error {
 	opts.Object.Contracts = map[string]expose.Contract{}
 	for _, method := range ReadOnly() {
 		opts.Object.Contracts[method] = expose.ReadOnly

@@ -7,10 +7,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"syscall"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
@@ -168,5 +170,21 @@ func TestStateStaysSmall(t *testing.T) {
 	}
 	if got, want := c.Ledger(), (map[string][]uint32{"0": {0, 1000}}); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestCounterExposesOnlyItsOwnMethods(t *testing.T) {
+	t.Parallel()
+	s, err := expose.Describe(new(Counter), expose.Options{Names: map[string]string{"Snapshot": "-", "Restore": "-"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, m := range s.Methods {
+		names = append(names, m.Name)
+	}
+	slices.Sort(names)
+	if want := []string{"forget", "increment", "ledger", "read"}; !slices.Equal(names, want) {
+		t.Errorf("got %q, want %q", names, want)
 	}
 }
