@@ -43,7 +43,7 @@ type faultDetector struct {
 	members   *members
 	watch     *leaderWatch
 	timing    *timing
-	stall     func() error // see [termConfig.stall]
+	unfit     func() error // see [termConfig.unfit]
 	log       *slog.Logger
 
 	// awake is the time, in nanoseconds after epoch, since when this node has run without standing
@@ -275,10 +275,10 @@ type claim struct {
 	term, index uint64 // of the last entry of its log
 }
 
-// claim returns that of this node.  A stalled node yields to all others, since it would have to
+// claim returns that of this node.  A stalled or full node yields to all others, since it would have to
 // transfer leadership at once.
 func (d *faultDetector) claim() claim {
-	if d.stall() != nil {
+	if d.unfit() != nil {
 		return claim{id: d.self}
 	}
 	// Raft tells the term of the last entry nowhere else.

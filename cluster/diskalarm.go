@@ -13,7 +13,7 @@ import (
 const diskAlarmTick = time.Second // how often a node looks at its disk; see also [diskAlarm].Grown
 
 // diskAlarm reports to the cluster when this node's disk is too full for more events, and when it
-// has room again.  No node may accept events that another one cannot store.
+// has room again.  room.go has what follows from that.
 type diskAlarm struct {
 	ID     string // of this node
 	View   func() *fsm.View
@@ -57,7 +57,7 @@ func (r *diskAlarm) tell(ctx context.Context, size, free int64) {
 	}
 	room := slog.Group("disk", "free_bytes", free, "size_bytes", size)
 	if is {
-		r.Log.Warn("cluster: the disk is too full for more events, and no node takes any until it has room", room)
+		r.Log.Warn("cluster: the disk is too full for more events; topics take them only while a quorum of other nodes stores them", room)
 	} else {
 		r.Log.Info("cluster: the disk has room for events again", room)
 	}

@@ -35,7 +35,13 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 	ctx, cancel := n.forward.bounded(ctx)
 	defer cancel()
 	for {
-		err := n.repairer.Repair(ctx, topic, damage.ID)
+		borrowed, err := n.repairer.Borrow(ctx, topic, damage.ID, func(node string) (err error) {
+			events, err = n.borrowEvents(ctx, node, topic, from, maxBytes)
+			return err
+		})
+		if borrowed {
+			return events, nil
+		}
 		if events, damage = read(); damage == nil { // other events of the segment may be lost
 			return events, nil
 		}

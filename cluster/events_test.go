@@ -323,13 +323,14 @@ func TestVoteNeedsEvents(t *testing.T) {
 	})
 }
 
-// TestFullDiskOfOneNode refuses events at all nodes, and nothing else.
+// TestFullDiskOfOneNode refuses events at all nodes, and nothing else, in the formats of the releases.
 func TestFullDiskOfOneNode(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
 		var free atomic.Int64
 		free.Store(1 << 40)
 		nodes := newCluster(t, 3, func(i int, o *Options) {
+			o.format = new(uint8(fsm.QuorumRoomFormat - 1))
 			if i == 0 {
 				o.space = func(string) (int64, int64, error) { return 1 << 40, free.Load(), nil }
 			}

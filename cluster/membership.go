@@ -144,6 +144,9 @@ func (t *term) remove(ctx context.Context, id string) error {
 		if err := t.checkQuorumWithout(ctx, id); err != nil {
 			return err
 		}
+		if err := t.checkEventsStayWithout(ctx, s); err != nil {
+			return err
+		}
 	}
 	if id == t.id {
 		if err := t.transfer(ctx, ""); err != nil {

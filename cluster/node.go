@@ -106,6 +106,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	n.self = peer{dir.Identity().ID, n.port.Advertise}
 	n.machine = newMachine(n.fail, n.applied)
 	n.machine.storeEvents(n.disk.Events)
+	n.disk.Events.StoredElsewhere = n.storedElsewhere
 	n.links = transport.NewPool(n.port, n.opts.timing.request, errorOf)
 	n.links.PingAfter = n.opts.timing.election
 	n.messages = transport.NewPool(n.port, n.opts.timing.request, errorOf)
@@ -222,6 +223,7 @@ func (n *Node) connect() {
 	n.leadership.config = termConfig{
 		id: n.self.ID, opts: &n.opts, raft: n.raft, members: n.members, watch: n.watch,
 		view: n.LocalView, writing: &n.disk.Log.Writing, applying: &n.machine.applying, followers: &n.transport.Followers,
+		storesEvents: n.storesEvents,
 	}
 	n.successor = &successor{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members,
@@ -229,7 +231,7 @@ func (n *Node) connect() {
 	}
 	n.detector = &faultDetector{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members, watch: n.watch,
-		timing: n.opts.timing, log: n.opts.Logger, missed: make(chan peer, 1), stall: n.leadership.config.stall,
+		timing: n.opts.timing, log: n.opts.Logger, missed: make(chan peer, 1), unfit: n.leadership.config.unfit,
 	}
 	n.forward = &forwarder{
 		ctx: n.ctx, self: n.self.ID, timing: n.opts.timing, members: n.members,
@@ -276,6 +278,8 @@ func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 		requestMessage: n.messenger.handle,
 		requestEvents:  n.handleEvents,
 		requestWanted:  n.handleWanted,
+		requestStored:  n.handleStored,
+		requestBorrow:  n.handleBorrow,
 		requestClock:   n.handleClock,
 		requestFormat: func(context.Context, *transport.Hello, []byte) ([]byte, error) {
 			return binary.AppendUvarint(nil, uint64(*n.opts.format)), nil
@@ -369,6 +373,11 @@ func (n *Node) start() {
 	n.wg.Go(n.joinDiagnostics().run)
 	n.wg.Go(func() { n.repairer.Run(n.ctx) })
 	n.wg.Go(func() { n.repairer.Sweep(n.ctx) })
+	n.wg.Go(func() {
+		if err := n.disk.Events.KeepSettling(n.ctx); err != nil {
+			n.fail(err)
+		}
+	})
 	disk := func() (int64, int64, error) { return n.opts.space(n.opts.DataDir) }
 	n.wg.Go(func() { storage.WatchSpace(n.ctx, n.opts.Logger, disk) })
 	r := diskAlarm{
@@ -455,6 +464,9 @@ func (n *Node) applied(v *fsm.View) {
 	}
 	if self, ok := v.Node(n.self.ID); ok && self.Removed {
 		n.fail(ErrRemoved)
+	}
+	if err := n.disk.Events.Spare(sparesDisk(v, n.self.ID)); err != nil {
+		n.fail(err)
 	}
 }
 

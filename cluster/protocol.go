@@ -51,6 +51,10 @@ const (
 	requestTimeLeft transport.RequestKind = 23
 	// requestClock asks a node for its wall clock, in nanoseconds since 1970.
 	requestClock transport.RequestKind = 24
+	// requestStored has the index of an entry.  It fails unless the node stores all events up to there.
+	requestStored transport.RequestKind = 25
+	// requestBorrow asks a node to read events for one whose disk is full.
+	requestBorrow transport.RequestKind = 26
 )
 
 // code is the outcome of a request.

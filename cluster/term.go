@@ -24,6 +24,8 @@ type termConfig struct {
 	// applying runs while the state machine applies an entry.
 	applying  *storage.Stopwatch
 	followers *raftext.Followers
+	// storesEvents reports whether this node has all events of its state.
+	storesEvents func() bool
 }
 
 // term is the time during which this node leads.  It begins when the node has applied an entry of
@@ -74,6 +76,8 @@ func (t *term) start() {
 	t.timekeeper.Begin(t.ctx, t.view().Time() > 0) // before any command gets a timestamp
 	t.wg.Go(func() { t.timekeeper.Run(t.ctx) })
 	t.wg.Go(func() { t.leases.Run(t.ctx) })
+	t.wg.Go(t.watchRoom)
+	t.wg.Go(t.yieldWhileFull)
 	t.wg.Go(func() { expireEvents(t.ctx, t.batcher.clock.Now, t.view, t.apply) })
 }
 

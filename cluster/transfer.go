@@ -35,6 +35,9 @@ func (t *term) transfer(ctx context.Context, id string) error {
 	if s.Suffrage != raft.Voter {
 		return fmt.Errorf("cluster: node %s has no vote yet", id)
 	}
+	if v := t.view(); sparesDisk(v, id) && !sparesDisk(v, t.id) {
+		return fmt.Errorf("cluster: the disk of node %s is full: node %s remains the leader: name another node", id, t.id)
+	}
 	return t.transferTo(ctx, peer{id, string(s.Address)})
 }
 
@@ -44,9 +47,14 @@ func (t *term) transferToBest(ctx context.Context) error {
 	candidates := gather(t.otherVoters(""), func(p peer) (candidate, error) {
 		return t.progressOf(ctx, p)
 	})
-	slices.SortFunc(candidates, func(a, b candidate) int {
-		return cmp.Compare(b.lastIndex, a.lastIndex)
-	})
+	v := t.view()
+	rank := func(c candidate) uint64 {
+		if sparesDisk(v, c.ID) {
+			return 0 // it would pass leadership on
+		}
+		return c.lastIndex
+	}
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(rank(b), rank(a)) })
 	err := errAlone
 	for _, c := range candidates {
 		if err = t.transferTo(ctx, c.peer); err == nil || errors.Is(err, errNotRun) || ctx.Err() != nil {

@@ -107,7 +107,7 @@ func (t topicTxn) append(c *Command) (r Result) {
 		return r
 	case c.Expect != 0 && c.Expect != old.Last+1:
 		return Result{Code: ConditionFailed, Number: old.Last}
-	case t.full.len() > 0:
+	case t.FullNode() != "":
 		return Result{Code: DiskFull, Text: t.FullNode()}
 	}
 	changed := *old
@@ -127,10 +127,10 @@ func (t topicTxn) append(c *Command) (r Result) {
 	return r
 }
 
-// AppendWhileFull returns the result that a [KindAppend] or [KindTransactTopics] would have, if a disk is
-// full.  It then stores nothing, and succeeds only as a retry.
+// AppendWhileFull returns the result that a [KindAppend] or [KindTransactTopics] would have, if topics
+// refuse events for a full disk.  It then stores nothing, and succeeds only as a retry.
 func (v *View) AppendWhileFull(c *Command) (r Result, full bool) {
-	if v.full.len() == 0 {
+	if v.FullNode() == "" {
 		return r, false
 	}
 	t := &txn{View: *v}

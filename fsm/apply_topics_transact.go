@@ -13,8 +13,8 @@ func (t topicTxn) transactTopics(c *Command) Result {
 			return Result{Code: code, Count: i}
 		}
 	}
-	if t.full.len() > 0 {
-		return Result{Code: DiskFull, Text: t.FullNode()}
+	if node := t.FullNode(); node != "" {
+		return Result{Code: DiskFull, Text: node}
 	}
 	for _, step := range c.Steps {
 		step.Expect = 0 // it has held before the first step

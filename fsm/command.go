@@ -111,8 +111,8 @@ const (
 	KindAck Kind = 33
 	// KindRemoveCursor uses Name and Cursor.Name.  Counts 1 if there was one.
 	KindRemoveCursor Kind = 34
-	// KindDiskFull and KindDiskFree use Node.ID.  While the disk of a node is full, topics take no
-	// events.
+	// KindDiskFull and KindDiskFree use Node.ID.  [View.FullNode] says whether topics take events
+	// while the disk of a node is full.
 	KindDiskFull Kind = 35
 	KindDiskFree Kind = 36
 
@@ -137,7 +137,7 @@ const (
 	KindResumeMember Kind = 41
 
 	// KindTransactTopics is of format 7.  It uses Steps, of the kinds KindAppend and KindAck, and runs all
-	// of them or none.  It is refused if a topic or a cursor is missing, or a disk is full.  The code is
+	// of them or none.  It is refused if a topic or a cursor is missing, or by [DiskFull].  The code is
 	// [ConditionFailed] if an Expect is wrong before the first step, or if an event is acknowledged for the
 	// second time.  Count is then the index of that step.  Otherwise it counts the steps.
 	KindTransactTopics Kind = 42

@@ -141,18 +141,3 @@ func (v *View) Topics(prefix string) iter.Seq[Topic] { return withPrefix(v.topic
 
 // HasTopics reports whether there is a durable topic.
 func (v *View) HasTopics() bool { return v.topics.len() > 0 }
-
-// FullNode returns the id of a node whose disk is full, or "".  No topic takes events then.
-func (v *View) FullNode() string {
-	if v.full.len() == 0 {
-		return ""
-	}
-	id, _ := v.full.first()
-	return id
-}
-
-// IsFull reports whether the disk of a node is full.
-func (v *View) IsFull(node string) bool {
-	_, full := v.full.get(node)
-	return full
-}

@@ -112,7 +112,16 @@ func (r *Repairer) readAll(ctx context.Context, topic string, id ID, s *fsm.Segm
 	ctx, cancel := context.WithTimeout(ctx, repairWithin)
 	defer cancel()
 	for {
-		failed := r.Repair(ctx, topic, id)
+		borrowed, failed := r.Borrow(ctx, topic, id, func(node string) error {
+			err := r.download(ctx, node, topic, id, []gap{{Span: Span{0, s.Bytes}}}, b)
+			if err == nil && crc32.Checksum(b, castagnoli) != s.Sum {
+				err = ErrMissing
+			}
+			return err
+		})
+		if borrowed {
+			return true, nil
+		}
 		full, err = r.Files.readAll(id, s, b) // a repair that failed may have got some of the events
 		switch {
 		case err == nil:

@@ -279,6 +279,7 @@ func (f *Files) Fill(id ID, offset uint64, b []byte) error {
 		return fmt.Errorf("segments: %w", err)
 	}
 	f.dirty[id] = struct{}{}
+	f.count(&f.filled, len(b))
 	_, err = host.WriteAt(file, b, int64(offset))
 	if err := errors.Join(err, file.Close()); err != nil {
 		return fmt.Errorf("segments: %w", err)

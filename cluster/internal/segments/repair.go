@@ -102,7 +102,7 @@ func (r *Repairer) Sweep(ctx context.Context) {
 // repairAll tries to get all that is missing, and returns how many segments still are.
 func (r *Repairer) repairAll(ctx context.Context) int {
 	missing := r.needed()
-	if len(missing) == 0 {
+	if len(missing) == 0 || r.Files.IsSparing() { // Run is woken when there is room
 		return 0
 	}
 	r.Log.Info("cluster: files of events are incomplete or unverified on this node; what they lack comes from the others", "segments", len(missing))
@@ -110,10 +110,10 @@ func (r *Repairer) repairAll(ctx context.Context) int {
 	room := make(chan struct{}, maxRepairs)
 	var failed error
 	for i, m := range missing {
-		if ctx.Err() != nil {
+		room <- struct{}{}
+		if ctx.Err() != nil || r.Files.IsSparing() {
 			break
 		}
-		room <- struct{}{}
 		repairs.Go(func() {
 			defer func() { <-room }()
 			if err := r.Repair(ctx, m.topic.Name, m.ID); err != nil {
@@ -231,6 +231,9 @@ func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
 // check returns true if a segment is right, or gone.  If it is wrong, its gaps are listed.
 func (r *Repairer) check(topic string, id ID) (done bool, err error) {
 	v := r.View()
+	if err := r.Files.Settle(); err != nil { // or the events that are pending in v would seem lost
+		return false, err
+	}
 	if s, ok := segmentOf(v, topic, id); ok {
 		if ok, err := r.Files.Check(id, &s); !ok || err != nil {
 			return false, err

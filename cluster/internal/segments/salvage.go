@@ -121,6 +121,9 @@ func (r *Repairer) Answer(encoded []byte) ([]byte, error) {
 		return nil, err
 	}
 	v := r.View()
+	if err := r.Files.Settle(); err != nil { // or the other node might take pending events for lost
+		return nil, err
+	}
 	s, ok := segmentOf(v, q.name, q.ID)
 	switch {
 	case isGone(v, q.name, q.ID):

@@ -50,6 +50,11 @@ func (r *Repairer) verify(ctx context.Context, topic string, id ID, s *fsm.Segme
 	if ok || isGone(r.View(), topic, id) {
 		return
 	}
+	if r.Files.IsSparing() {
+		// The file may only lack events that were kept off the disk.  It is repaired when there is room.
+		_, _ = r.check(topic, id)
+		return
+	}
 	log := r.Log.With("topic", topic, "file", r.Files.file(id))
 	known := len(r.Files.lacks(id)) > 0
 	if err == nil {

@@ -32,9 +32,17 @@ type Files struct {
 	path     string
 	Removed  chan struct{} // has a token when there is something to do for Delete
 	Compared chan struct{} // has a token when Compare was called, or Check has found new damage
-	Grown    chan struct{} // has a token after each growBytes that Write has written
+	Grown    chan struct{} // has a token after each growBytes that Write or Fill has written
 
-	written atomic.Int64
+	// StoredElsewhere reports whether other nodes that are a quorum store all events that Write has
+	// got so far.  It must be set before Spare is called.
+	StoredElsewhere func() bool
+
+	written   atomic.Int64
+	filled    atomic.Int64   // bytes that Fill has written
+	sparing   atomic.Bool    // see spare.go; changed with writing held
+	postponed chan struct{}  // has a token when there is something to do for Settle
+	settling  chanlock.Mutex // held by Settle; comes after syncing and before writing
 
 	syncing chanlock.Mutex // held while files are synced; comes before writing; guards cached
 	cached  map[ID]int64   // segments that were synced, with Written at that time; see spareCache
@@ -47,6 +55,11 @@ type Files struct {
 	holds     int             // backups that need what was removed
 	suspended bool            // Write writes nothing
 	inherited map[ID]uint64   // sizes of the files that Open found, until a snapshot covers them
+
+	// writing guards these, too.
+	pending      []pendingWrite // the oldest first
+	pendingBytes int
+	lastPending  uint64 // number of the latest one
 
 	saving chanlock.Mutex // held by Save; comes after writing and before mu; guards saved
 	saved  string         // what the file of the missing parts has
@@ -73,7 +86,8 @@ const (
 func Open(path string) (*Files, error) {
 	f := &Files{
 		path: path, Removed: make(chan struct{}, 1), Compared: make(chan struct{}, 1), Grown: make(chan struct{}, 1),
-		open: map[ID]*os.File{}, dirty: map[ID]struct{}{}, named: map[uint64]bool{}, cached: map[ID]int64{},
+		postponed: make(chan struct{}, 1),
+		open:      map[ID]*os.File{}, dirty: map[ID]struct{}{}, named: map[uint64]bool{}, cached: map[ID]int64{},
 		places: map[place]uint64{}, missing: map[ID][]gap{}, inherited: map[ID]uint64{},
 	}
 	if err := os.Mkdir(path, 0o700); err == nil {
@@ -115,7 +129,11 @@ func (f *Files) Write(writes []fsm.Write) error {
 			err = f.remove(id)
 		case f.suspended:
 			f.miss(id, Span{w.Offset, w.Offset + uint64(len(w.Data))})
+		case f.sparing.Load():
+			f.count(&f.written, len(w.Data))
+			err = f.postpone(*w)
 		default:
+			f.count(&f.written, len(w.Data))
 			err = f.write(id, w)
 		}
 		if err != nil {
@@ -139,15 +157,19 @@ func (f *Files) write(id ID, w *fsm.Write) error {
 		f.open[id] = file
 	}
 	f.dirty[id] = struct{}{}
-	n := int64(len(w.Data))
-	if now := f.written.Add(n); now/growBytes > (now-n)/growBytes {
-		wakeUp(f.Grown)
-	}
 	_, err := host.WriteAt(file, w.Data, int64(w.Offset))
 	return err
 }
 
-// Written returns how many bytes Write has written.
+// count adds bytes to a total, and has the disk checked after each growBytes.
+func (f *Files) count(total *atomic.Int64, bytes int) {
+	n := int64(bytes)
+	if now := total.Add(n); now/growBytes > (now-n)/growBytes {
+		wakeUp(f.Grown)
+	}
+}
+
+// Written returns how many bytes Write has written or postponed.
 func (f *Files) Written() int64 { return f.written.Load() }
 
 // create opens a segment for writing, and makes it if there is none.
@@ -170,6 +192,7 @@ func (f *Files) create(id ID) (*os.File, error) {
 // remove has a segment or a topic deleted, which may take long.
 func (f *Files) remove(id ID) error {
 	belongs := func(o ID) bool { return o == id || o.Topic == id.Topic && id.Segment == 0 }
+	f.forgetPending(belongs)
 	for o, file := range f.open {
 		if belongs(o) {
 			delete(f.open, o)
@@ -237,10 +260,17 @@ func (f *Files) closeAll() error {
 // them together.
 const maxSyncs = 16
 
-// Sync returns when everything that was written before the call is on disk.
+// Sync returns when everything that was written before the call is on disk, or is listed there as
+// missing.
 func (f *Files) Sync() error {
 	f.syncing.Lock() // so that this call waits for what an earlier one has begun
 	defer f.syncing.Unlock()
+	if err := f.Settle(); err != nil {
+		return err
+	}
+	if err := f.Save(); err != nil {
+		return err
+	}
 	f.writing.Lock()
 	dirty := f.dirty
 	f.dirty = map[ID]struct{}{}

@@ -18,8 +18,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// TestFullDisk publishes events until the small disk of one node is full.  The cluster must refuse
-// more of them, go on with all else, and take events again when there is room.
+// TestFullDisk publishes more events than the small disk of one node can hold.  The cluster must take
+// them while the other two nodes run, and the full node must live on its reserve and serve them all.
 func TestFullDisk(t *testing.T) {
 	if !*randomMachines {
 		t.Skip("make test-power runs this test, which needs namespaces")
@@ -54,20 +54,25 @@ func testFullDisk(t *testing.T, store string) {
 		}
 	}
 	message := events.NewEvent{Message: make([]byte, 500<<10)}
-	fill := func() (n int) {
-		t.Helper()
-		for {
-			_, err := client.Append(ctx, "large", message)
-			if errors.Is(err, events.ErrDiskFull) {
-				return n
-			}
-			if err != nil {
-				t.Fatalf("append event %d: %v", n+1, err)
-			}
-			n++
+	const count = 800
+	for n := range count {
+		if _, err := client.Append(ctx, "large", message); err != nil {
+			t.Fatalf("append event %d: %v", n+1, err)
 		}
 	}
-	t.Logf("%d events until the disk was full", fill())
+	atFullNode := connectEvents(t, c.Addresses()[0])
+	defer atFullNode.Close()
+	if e, err := atFullNode.ReadOne(ctx, "large", count); err != nil || e.Number != count {
+		t.Fatalf("read at the full node: got event %d, %v", e.Number, err)
+	}
+
+	if err := c.Kill(2); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "a refusal without a quorum that has room", func() bool {
+		_, err := client.Append(ctx, "large", message)
+		return errors.Is(err, events.ErrDiskFull)
+	})
 	if _, err := client.Append(ctx, "small", events.NewEvent{Message: []byte("one")}); !errors.Is(err, events.ErrDiskFull) {
 		t.Errorf("append to another topic: got %v, want %v", err, events.ErrDiskFull)
 	}
@@ -89,6 +94,9 @@ func testFullDisk(t *testing.T, store string) {
 			t.Fatalf("append after there is room: %v", err)
 		}
 		time.Sleep(100 * time.Millisecond) // the node looks at its disk once a second
+	}
+	if err := errors.Join(c.Launch(2), c.AwaitReady(ctx, 2)); err != nil {
+		t.Fatal(err)
 	}
 	for _, address := range c.Addresses() {
 		if got := workload.ReadTopic(t, at(address), "small"); len(got) != 1 {

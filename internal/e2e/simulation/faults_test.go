@@ -48,6 +48,10 @@ var clusterFaults = []fault{
 		return trapSnapshot(t, 1, time.Hour) // raft writes the request, and then the state
 	}},
 
+	{"a disk is down to its reserve", true, func(t target) func() {
+		t.filled.Store(true)
+		return t.m.disk.Inject(simdisk.Fault{Low: true})
+	}},
 	{"a wall clock jumps", true, jumpClock},
 	{"leadership is transferred", false, transferLeadership},
 	{"a node is replaced", false, replaceNode},

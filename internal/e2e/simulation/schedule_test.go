@@ -120,7 +120,7 @@ func (w *world) checkQuorumServes(d dice, faults []fault) {
 	if d.oneIn(2) || w.replacing.Load() { // until the new node votes, the cluster tolerates no fault
 		w.awaitReady()
 	}
-	if w.filled.Swap(false) { // no topic takes events until that node has withdrawn its alarm
+	if w.filled.Swap(false) { // until that node has caught up, topics tolerate no other fault
 		w.awaitReady()
 		time.Sleep(15 * time.Second)
 	}

@@ -1,0 +1,214 @@
+package cluster
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+)
+
+// This file lets a quorum go on while the disks of other nodes are full.  DESIGN.md has the argument,
+// under "Full disks".
+
+// sparesDisk reports whether a node keeps new events off its disk in this state.
+func sparesDisk(v *fsm.View, node string) bool {
+	return v.IsFull(node) && v.Format() >= fsm.QuorumRoomFormat
+}
+
+// storedTimeout is how long a node may take to apply what is committed, and still count for a quorum
+// that stores the events.
+func (t *timing) storedTimeout() time.Duration { return t.request / 2 }
+
+var errLacksEvents = errors.New("cluster: this node does not store all events")
+
+// handleStored succeeds if this node has applied an entry, and stores all events up to it.
+func (n *Node) handleStored(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
+	index, err := parseUint(body)
+	if err != nil {
+		return nil, err
+	}
+	if err := n.machine.wait(ctx, index); err != nil {
+		return nil, err
+	}
+	if !n.storesEvents() {
+		return nil, errLacksEvents
+	}
+	return nil, nil
+}
+
+// storesEvents reports whether this node has all events of its state.
+func (n *Node) storesEvents() bool {
+	// The order matters: what a node has kept off its disk is listed before it stops sparing that.
+	if n.disk.Events.IsSparing() {
+		return false
+	}
+	wanted, _ := n.repairer.Missing()
+	return wanted == 0
+}
+
+// storedElsewhere reports whether other nodes that are a quorum store all events committed so far.
+func (n *Node) storedElsewhere() bool {
+	if !n.members.runs() {
+		return false
+	}
+	voters := n.members.voters()
+	others := slices.DeleteFunc(slices.Clone(voters), func(p peer) bool { return p.ID == n.self.ID })
+	ctx, cancel := context.WithTimeout(n.ctx, n.opts.timing.storedTimeout())
+	defer cancel()
+	return n.members.storeEvents(ctx, others, len(voters)/2+1)
+}
+
+func (m *members) voters() (voters []peer) {
+	for _, s := range m.servers() {
+		if s.Suffrage == raft.Voter {
+			voters = append(voters, peer{string(s.ID), string(s.Address)})
+		}
+	}
+	return voters
+}
+
+// storeEvents reports whether so many of these nodes store all events that this node knows to be
+// committed.
+func (m *members) storeEvents(ctx context.Context, nodes []peer, needed int) bool {
+	if needed <= 0 || len(nodes) < needed {
+		return needed <= 0
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	index, _ := m.commit()
+	question := binary.AppendUvarint(nil, index)
+	var confirmed atomic.Int64
+	gather(nodes, func(p peer) (struct{}, error) {
+		_, err := m.call(ctx, p, requestStored, question, nil)
+		if err == nil && confirmed.Add(1) == int64(needed) {
+			cancel() // a node that hangs must not delay the answer
+		}
+		return struct{}{}, err
+	})
+	return confirmed.Load() >= int64(needed)
+}
+
+// watchRoom has topics refuse events while a disk is full and no quorum stores them, until the term
+// ends.  Otherwise the full node would have to store them in its reserve.
+func (t *term) watchRoom() {
+	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
+		v := t.view()
+		_, refuses := v.Document(fsm.NoRoomDocument)
+		lacksRoom := t.lacksRoom(v)
+		if lacksRoom == refuses || t.ctx.Err() != nil {
+			continue
+		}
+		c := fsm.Command{Kind: fsm.KindPutDocument, Name: fsm.NoRoomDocument, Actor: t.id}
+		if lacksRoom {
+			c.Settings = "no quorum stores the events"
+		}
+		if _, err := t.apply(t.ctx, c); err != nil {
+			continue // the next tick tries again
+		}
+		if lacksRoom {
+			t.opts.Logger.Warn("cluster: topics refuse events, since a disk is full and the nodes that store events are no quorum")
+		} else {
+			t.opts.Logger.Info("cluster: a quorum stores events again")
+		}
+	}
+}
+
+// lacksRoom reports whether a voter is full, and the others that store all events are no quorum.
+func (t *term) lacksRoom(v *fsm.View) bool {
+	voters := t.members.voters()
+	if !slices.ContainsFunc(voters, func(p peer) bool { return sparesDisk(v, p.ID) }) {
+		return false
+	}
+	needed := len(voters)/2 + 1
+	if t.storesEvents() {
+		needed--
+	}
+	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.storedTimeout())
+	defer cancel()
+	return !t.members.storeEvents(ctx, t.otherVotersWithRoom(v), needed)
+}
+
+func (t *term) otherVotersWithRoom(v *fsm.View) []peer {
+	return slices.DeleteFunc(t.otherVoters(""), func(p peer) bool { return sparesDisk(v, p.ID) })
+}
+
+// unfit returns why this node should leave leadership to another one, or nil.
+func (c *termConfig) unfit() error {
+	v := c.view()
+	if othersHaveRoom := v.FullNode() == ""; othersHaveRoom && sparesDisk(v, c.id) {
+		return errLacksEvents
+	}
+	return c.stall()
+}
+
+// yieldTimeout bounds one attempt of a full leader to transfer leadership.  That waits for the running
+// calls of replicated objects, as a shutdown does.
+const yieldTimeout = 20 * time.Second
+
+// yieldWhileFull transfers leadership while this node's disk is full, until the term ends.  The leader
+// serves all subscriptions and replicated objects, and would have to get each event from another node.
+func (t *term) yieldWhileFull() {
+	var warned raftext.Warnings
+	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
+		v := t.view()
+		if !sparesDisk(v, t.id) {
+			continue
+		}
+		successors := gather(t.otherVotersWithRoom(v), func(p peer) (peer, error) { return p, t.checkReady(p) })
+		if len(successors) == 0 {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(t.ctx, yieldTimeout)
+		err := t.transferTo(ctx, successors[0])
+		cancel()
+		if err != nil && t.ctx.Err() == nil && warned.Due("transfer") {
+			t.opts.Logger.Warn("cluster: this node's disk is full, and it could not transfer leadership", "err", err)
+		}
+		deadline.Sleep(t.ctx, t.opts.timing.request) // each attempt delays writes
+	}
+}
+
+// checkReady returns an error unless another node is ready.  A drained one is not, and would hand
+// leadership back at once.
+func (t *term) checkReady(p peer) error {
+	ctx, cancel := context.WithTimeout(t.ctx, healthTimeout)
+	defer cancel()
+	body, err := t.members.call(ctx, p, requestHealth, nil, nil)
+	if err == nil && !transport.NewReader(body).Bool() {
+		err = fmt.Errorf("cluster: node %s is not ready", p.ID)
+	}
+	return err
+}
+
+// checkEventsStayWithout refuses to remove the last voter that has all events, as when the others have
+// kept some off their full disks.
+func (t *term) checkEventsStayWithout(ctx context.Context, s raft.Server) error {
+	if t.view().Format() < fsm.QuorumRoomFormat || !t.view().HasTopics() {
+		return nil
+	}
+	anyStores := func(nodes []peer) bool {
+		others := slices.DeleteFunc(slices.Clone(nodes), func(p peer) bool { return p.ID == t.id })
+		if includesSelf := len(others) < len(nodes); includesSelf && t.storesEvents() {
+			return true
+		}
+		ctx, cancel := context.WithTimeout(ctx, t.opts.timing.storedTimeout())
+		defer cancel()
+		return t.members.storeEvents(ctx, others, 1)
+	}
+	leaving := peer{string(s.ID), string(s.Address)}
+	staying := slices.DeleteFunc(t.members.voters(), func(p peer) bool { return p.ID == leaving.ID })
+	if anyStores(staying) || !anyStores([]peer{leaving}) {
+		return nil
+	}
+	return fmt.Errorf("cluster: only node %s has all events: free disk space on the other nodes, and wait until they have fetched them", s.ID)
+}
