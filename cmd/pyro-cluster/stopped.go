@@ -86,10 +86,12 @@ type recovery struct {
 	// that the chosen one lacks, unless Complete is set.
 	Missing  []string `json:"missing"`
 	Complete bool     `json:"complete"`
-	DryRun   bool     `json:"dry_run"`
-	Node     string   `json:"node,omitempty"` // new, as is the cluster
-	Cluster  string   `json:"cluster,omitempty"`
-	OldData  string   `json:"old_data,omitempty"`
+	// BadSegments counts the files of events that are missing or incomplete in the chosen directory.
+	BadSegments int    `json:"bad_segments,omitempty"`
+	DryRun      bool   `json:"dry_run"`
+	Node        string `json:"node,omitempty"` // new, as is the cluster
+	Cluster     string `json:"cluster,omitempty"`
+	OldData     string `json:"old_data,omitempty"`
 }
 
 func newRecover(g *globals) *cobra.Command {
@@ -147,11 +149,11 @@ func planRecovery(dirs []string) (*recovery, error) {
 		}
 		all, r.Directories = append(all, s), append(r.Directories, stoppedRowOf(s))
 	}
-	// As raft compares logs when it elects a leader.
-	best := slices.MaxFunc(all, func(a, b *cluster.Stopped) int {
-		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Last, b.Last))
-	})
-	r.Chosen = best.Dir
+	best, err := chooseDirectory(all)
+	if err != nil {
+		return nil, err
+	}
+	r.Chosen, r.BadSegments = best.Dir, best.BadSegments
 	for _, id := range best.Voters {
 		if !slices.ContainsFunc(all, func(s *cluster.Stopped) bool { return s.Node == id }) {
 			r.Missing = append(r.Missing, id)
@@ -161,6 +163,21 @@ func planRecovery(dirs []string) (*recovery, error) {
 	return r, nil
 }
 
+// chooseDirectory returns the directory with the latest entry, as raft compares logs when it elects a
+// leader.  It refuses to choose between the latest entries and the events that a full disk has kept off
+// that node.
+func chooseDirectory(all []*cluster.Stopped) (*cluster.Stopped, error) {
+	best := slices.MaxFunc(all, func(a, b *cluster.Stopped) int {
+		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Last, b.Last), cmp.Compare(b.BadSegments, a.BadSegments))
+	})
+	fuller := slices.IndexFunc(all, func(s *cluster.Stopped) bool { return s.BadSegments < best.BadSegments })
+	if fuller >= 0 && best.View.IsFull(best.Node) {
+		err := fmt.Errorf("%s has the latest entry, but its disk was full, and it lacks events that %s may have", best.Dir, all[fuller].Dir)
+		return nil, usageError(err, "give only the directory to recover from; --dry-run says what each would lose")
+	}
+	return best, nil
+}
+
 // explain says what is lost, and what is to be done.
 func (r *recovery) explain() string {
 	var b strings.Builder
@@ -168,7 +185,12 @@ func (r *recovery) explain() string {
 	if len(r.Directories) > 1 {
 		fmt.Fprintf(&b, "%s has the latest entry.\n", r.Chosen)
 	}
+	if r.BadSegments > 0 {
+		fmt.Fprintf(&b, "%s lacks %d files of events, or parts of them.  Those events are lost.\n", r.Chosen, r.BadSegments)
+	}
 	switch {
+	case r.Complete && r.BadSegments > 0:
+		b.WriteString("These directories are those of a quorum.  If their machines run, start the nodes instead, and they get the events from each other.\n")
 	case r.Complete:
 		b.WriteString("Nothing that was acknowledged is lost: these directories are those of a quorum.  If their machines run, start the nodes instead, and the cluster goes on.\n")
 	default:
