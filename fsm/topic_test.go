@@ -151,7 +151,7 @@ func (w *twin) append(topic *twinTopic, c Command) Result {
 		return r
 	case c.Expect > 0 && c.Expect != topic.Last+1:
 		return Result{Code: ConditionFailed, Revision: w.revision, Number: topic.Last}
-	case len(w.full) > 0:
+	case w.refusesEvents():
 		return Result{Code: DiskFull, Revision: w.revision, Text: slices.Sorted(maps.Keys(w.full))[0]}
 	}
 	for i, e := range c.Events { // in the order of the command, for the number of the last one
@@ -363,4 +363,19 @@ func TestTopicExpired(t *testing.T) {
 	if _, ok := s.View().Topic("u"); ok {
 		t.Error("there is a topic that nobody made")
 	}
+}
+
+// refusesEvents leaves out [NoRoomDocument], which no generated command names.
+func (w *twin) refusesEvents() bool {
+	surplus := 0 // of the nodes with room over the others
+	for id, n := range w.nodes {
+		switch {
+		case n.Removed:
+		case w.full[id]:
+			surplus--
+		default:
+			surplus++
+		}
+	}
+	return len(w.full) > 0 && (w.format < QuorumRoomFormat || surplus <= 0)
 }
