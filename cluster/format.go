@@ -2,18 +2,26 @@ package cluster
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // raiseFormat lets the log have the commands of this program's format, once all members can read
 // them.  A member that does not answer may run an earlier version, so it counts as one that does.
-// It reports whether there is a new format.
+// Any member can hold the format.  raiseFormat reports whether there is a new one.
 func (t *term) raiseFormat() bool {
-	want := *t.opts.format
-	if t.view().Format() >= want {
+	want, present := *t.opts.format, t.view().Format()
+	// A new cluster has no earlier release to go back to, and would lack even leases at format 0.
+	question, mayHold := formatToRead, present > 0
+	if mayHold {
+		question = formatToRaise
+	}
+	isHeld := mayHold && t.opts.HoldFormat
+	if present >= want || isHeld {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
@@ -24,7 +32,7 @@ func (t *term) raiseFormat() bool {
 			others = append(others, peer{string(s.ID), string(s.Address)})
 		}
 	}
-	formats := gather(others, func(p peer) (uint8, error) { return t.members.format(ctx, p) })
+	formats := gather(others, func(p peer) (uint8, error) { return t.members.format(ctx, p, question) })
 	if len(formats) < len(others) {
 		return false
 	}
@@ -46,7 +54,7 @@ func (t *term) checkFormat(ctx context.Context, p peer) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
-	format, err := t.members.format(ctx, p)
+	format, err := t.members.format(ctx, p, formatToRead)
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: format of node %s: %w", errNotRun, p.ID, err)
@@ -56,9 +64,25 @@ func (t *term) checkFormat(ctx context.Context, p peer) error {
 	return nil
 }
 
-// format asks a node for the highest format that it can read.
-func (m *members) format(ctx context.Context, to peer) (uint8, error) {
-	body, err := m.links.Call(ctx, to.Address, to.ID, requestFormat, nil, nil)
+// formatQuestion is the body of a requestFormat.  Releases up to 0.4 ignore it, and hold nothing.
+type formatQuestion string
+
+const (
+	formatToRead  formatQuestion = ""      // the highest format that the node can read
+	formatToRaise formatQuestion = "raise" // the same, or 0 if the node holds the format
+)
+
+func (n *Node) handleFormat(_ context.Context, _ *transport.Hello, question []byte) ([]byte, error) {
+	format := *n.opts.format
+	if n.opts.HoldFormat && formatQuestion(question) == formatToRaise {
+		format = 0
+	}
+	return binary.AppendUvarint(nil, uint64(format)), nil
+}
+
+// format asks a node for a format.
+func (m *members) format(ctx context.Context, to peer, question formatQuestion) (uint8, error) {
+	body, err := m.links.Call(ctx, to.Address, to.ID, requestFormat, []byte(question), nil)
 	if errors.Is(err, errAnswer) {
 		return 0, nil // an earlier version does not know the question
 	}

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -281,9 +280,7 @@ func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 		requestStored:  n.handleStored,
 		requestBorrow:  n.handleBorrow,
 		requestClock:   n.handleClock,
-		requestFormat: func(context.Context, *transport.Hello, []byte) ([]byte, error) {
-			return binary.AppendUvarint(nil, uint64(*n.opts.format)), nil
-		},
+		requestFormat:  n.handleFormat,
 
 		requestPromise: func(_ context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return nil, n.promises.handlePromise(body)

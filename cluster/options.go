@@ -60,6 +60,9 @@ type Options struct {
 	// [LogStoreBoltDB] for a new directory.  If DataDir has the other one, Open migrates the log; a
 	// crash during the migration loses nothing.
 	LogStore LogStore
+	// HoldFormat keeps the cluster at its log format for as long as this node is a member, even when
+	// all nodes know a newer one.  A new cluster still begins with the newest.
+	HoldFormat bool
 	// Name is what people call the node, beside its id.  It may be empty.  No two nodes may have
 	// the same name.  Nodes of a version that knows no names stop when they hear one: upgrade all
 	// nodes before you name any.

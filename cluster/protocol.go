@@ -36,7 +36,7 @@ const (
 	requestReach transport.RequestKind = 15
 	// requestMissing asks a voter whether it misses the leader, too.
 	requestMissing transport.RequestKind = 16
-	// requestFormat asks a node for the highest format of the log that it can read.
+	// requestFormat has a [formatQuestion].
 	requestFormat transport.RequestKind = 17
 	requestRenew  transport.RequestKind = 18
 	// requestEvents asks a node for a part of a segment.

@@ -138,6 +138,7 @@ func (n *Node) clusterOptions() cluster.Options {
 		Join:              n.cfg.Join,
 		Profile:           n.cfg.Profile,
 		LogStore:          n.cfg.LogStore,
+		HoldFormat:        n.cfg.HoldFormat,
 		ReplaceDead:       n.cfg.ReplaceDeadNodes,
 		ReplaceDeadDryRun: n.cfg.ReplaceDeadNodesDryRun,
 		TLSSource:         n.cfg.NodeTLS,

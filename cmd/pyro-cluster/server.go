@@ -118,6 +118,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.node.Advertise, "advertise", "", "`host[:port]` under which clients reach this node, if not --host")
 	flags.StringVar(&f.node.RaftAdvertise, "raft-advertise", "", "`host[:port]` under which the other nodes reach this one, if not that of --advertise")
 	flags.DurationVar(&f.node.RemoveDeadMembers, "remove-dead", server.DefaultRemoveDeadMembers, "`how long` a group member without an id of its own may be dead before it is removed; 0 keeps it.  The leader's value applies, so give all nodes the same")
+	flags.BoolVar(&f.node.HoldFormat, "hold-format", false, "keep the log format after an upgrade, so that the nodes can go back to the previous release")
 	flags.DurationVar(&f.node.QuorumWait, "quorum-wait", 0, "`how long` a shutdown may wait until the other nodes have a quorum without this one")
 	flags.DurationVar(&f.node.PrimaryTimeout, "primary-timeout", conductor.DefaultPrimaryTimeout, "`how long` the primary of a replicated Python object may answer nothing, as while a call holds the GIL, before it is replaced.  The leader's value applies")
 	flags.StringVar(&f.aclFile, "acl-file", "", "`file` with ACL rules that replace the cluster's each time the node starts; give all nodes the same")

@@ -41,3 +41,6 @@ const (
 	OlderProtocol = "this peer runs an older protocol: stop all nodes, then start the new version"
 	NewerProtocol = "this peer runs a newer protocol: stop all nodes, then start the new version"
 )
+
+// EndHold ends the advice to upgrade all nodes, in the error of a feature that needs a newer log format.
+const EndHold = ", and restart those that have --hold-format without it"

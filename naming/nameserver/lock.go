@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // lockPollDelay is the minimum time between two checks of a lock by one waiter.  Every change of
@@ -63,7 +64,7 @@ func (s *Server) lock(ctx context.Context, args []any) (any, error) {
 	if c.Claim != "" {
 		c.Kind = fsm.KindClaimLock
 		if v.Format() < c.Kind.Format() {
-			return nil, errcode.UpgradeRequired.New("update all nodes")
+			return nil, errcode.UpgradeRequired.New("update all nodes%s", versions.EndHold)
 		}
 	}
 	if isClaimedByOther(v, &c) {

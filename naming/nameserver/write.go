@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -52,7 +53,7 @@ func (s *Server) commit(ctx context.Context, c fsm.Command) (fsm.Result, error) 
 	case fsm.Forgotten:
 		return r, errcode.ErrKeyExpired
 	case fsm.FormatNeeded:
-		return r, errcode.UpgradeRequired.New("update all nodes")
+		return r, errcode.UpgradeRequired.New("update all nodes%s", versions.EndHold)
 	case fsm.LeaseEnded:
 		return r, errcode.LeaseExpired.New("%s", c.Lease.ID)
 	}

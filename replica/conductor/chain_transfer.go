@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // A state with tables may not fit into a message, or into a node's memory.  So clients read and write it
@@ -87,7 +88,7 @@ func (s *Service) chainObjectFor(ctx context.Context, arg any) (string, error) {
 	case err != nil:
 		return "", err
 	case view.Format() < chainFormat:
-		return "", python.PyroError.New("a state with tables needs log format %d: upgrade all nodes first", chainFormat)
+		return "", python.PyroError.New("a state with tables needs log format %d: upgrade all nodes first%s", chainFormat, versions.EndHold)
 	case !d.hasPackageMethods() || d.mode() != ModePrimary:
 		return "", python.ValueError.New("a state with tables is for an object of pc.serve in primary mode, which %s is not", name)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // The limits of a call are those of its message, as the client has encoded it.  For each byte of an
@@ -34,7 +35,11 @@ func (s *Service) callLimit(mode Mode) int {
 }
 
 func errTooLarge(size, limit int) error {
-	return notRun(python.MessageTooLargeError.New("a call of %d bytes, as its client has encoded it: a replicated object takes at most %d", size, limit))
+	advice := ""
+	if isOldLimit := limit == maxRecordBytes; isOldLimit {
+		advice = "; for larger ones upgrade all nodes" + versions.EndHold
+	}
+	return notRun(python.MessageTooLargeError.New("a call of %d bytes, as its client has encoded it: a replicated object takes at most %d%s", size, limit, advice))
 }
 
 // sendInParts is [Service.send] for a request that does not fit into a message between nodes.  body is

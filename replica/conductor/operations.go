@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // Requests about an object itself, which need [extendedFormat].  Their number is a random id, by
@@ -67,7 +68,7 @@ func (s *Service) awaitExtended(ctx context.Context, what string) error {
 	defer cancel()
 	for view, err := s.cluster.LocalView(), error(nil); view.Format() < extendedFormat; {
 		if view, err = s.cluster.Next(ctx, view.Revision()); err != nil {
-			return python.PyroError.New("%s needs log format %d: upgrade all nodes first", what, extendedFormat)
+			return python.PyroError.New("%s needs log format %d: upgrade all nodes first%s", what, extendedFormat, versions.EndHold)
 		}
 	}
 	return nil

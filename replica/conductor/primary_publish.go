@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // The protocol by which calls publish, between the nodes and a server of the Python package.  The leader
@@ -47,7 +48,7 @@ func (s *Service) callMayPublish(ctx context.Context, args []any) (any, error) {
 		return nil, python.TypeError.New("want a token and a topic, as strings")
 	}
 	if view.Format() < outboxFormat {
-		return nil, python.RuntimeError.New("publishing with a call needs log format %d: upgrade all nodes first", outboxFormat)
+		return nil, python.RuntimeError.New("publishing with a call needs log format %d: upgrade all nodes first%s", outboxFormat, versions.EndHold)
 	}
 	guard, ok := s.opts.Guard.(identities)
 	if !ok {

@@ -7,6 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 // The attributes of an exception that carry the Code and the Number of an [fsm.Result], and the
@@ -38,7 +39,7 @@ func Refusal(name string, r fsm.Result) error {
 	case fsm.Forgotten:
 		text = fmt.Sprintf("topic %s: the call was answered before, and the answer is forgotten", topic.Quote(name))
 	case fsm.FormatNeeded:
-		text = "durable topics need the present version on all nodes: update them"
+		text = "durable topics need the present version on all nodes: update them" + versions.EndHold
 	default:
 		text = fmt.Sprintf("topic %s: refused with code %d", topic.Quote(name), r.Code)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
 const (
@@ -18,7 +19,7 @@ const (
 )
 
 // NeedsUpgrade says why a cluster refuses to extend or retry events.
-const NeedsUpgrade = "extending and retrying events needs release 0.5 or later on all nodes: upgrade them"
+const NeedsUpgrade = "extending and retrying events needs release 0.5 or later on all nodes: upgrade them" + versions.EndHold
 
 // Hold is an event that a subscriber's program works on.
 type Hold struct {

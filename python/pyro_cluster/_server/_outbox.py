@@ -70,7 +70,7 @@ class CallEvents:
         if self._offer is None:
             raise RuntimeError(
                 f"the leader cannot commit events with the calls of {outbox.name}: "
-                "that needs primary mode, and release 0.5 on all nodes"
+                "that needs primary mode, and release 0.5 without --hold-format on all nodes"
             )
         codec, message = encode_event(topic, data, id, key, hint)
         encoded = codec + message

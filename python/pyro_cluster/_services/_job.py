@@ -61,7 +61,7 @@ class Job:
         if not self.attempt:
             raise RuntimeError(
                 "attempt, extend(), retry() and a with block for an event need release 0.5 or later on all nodes: "
-                "upgrade them, or use ack() alone"
+                "upgrade them, and restart those that have --hold-format without it, or use ack() alone"
             )
 
     def check_held(self) -> None:
