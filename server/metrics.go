@@ -53,6 +53,7 @@ func (n *Node) initMetrics() (err error) {
 // initMonitor creates the monitor, and registers its metric.
 func (n *Node) initMonitor() error {
 	opts := monitor.Options{Name: n.cfg.Name, Replicated: n.conductor.Stats, Subscriptions: n.events.Problems, InProgress: n.events.FirstAttempts, Certificates: n.certificates, Refusals: n.metrics.served, Members: n.statsAtLeader, Services: n.verdicts}
+	opts.HoldsFormat = n.cfg.HoldFormat
 	if n.saver != nil {
 		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest
 	}

@@ -34,6 +34,7 @@ var withoutRemedy = map[string]string{
 	diagnosis.EventsWaiting:       "it needs a server of the Python package",
 	diagnosis.TablesNearLimit:     "it needs a server of the Python package, and the remedy changes that program",
 	diagnosis.StateLarge:          "the remedy changes a Python program",
+	diagnosis.FormatHeld:          "it needs the data of an earlier release; TestUpgradeWithHold follows its advice",
 	diagnosis.ReplicatedNote:      "the remedy changes a Python program",
 
 	diagnosis.GroupMissing:              "package monitor/truth starts a server, in simulated time",
@@ -78,6 +79,21 @@ func remedies() []remedy {
 				m.foreign.Store(0)
 			}
 		}},
+		{name: "free one disk", kind: diagnosis.DiskFull, nodes: 3, play: func(s *site) {
+			m := s.machines[s.cluster.Leader().Name()]
+			m.foreign.Store(diskBytes)
+			s.awaitAdvice()
+			s.write()
+			m.foreign.Store(0)
+		}},
+		{name: "purge for one disk", kind: diagnosis.DiskFull, command: "events purge", nodes: 3, play: func(s *site) {
+			for _, m := range s.machines {
+				m.foreign.Store(-diskBytes)
+			}
+			s.machines[s.follower().Name()].foreign.Store(0) // the smallest disk
+			purgeEverything(s)
+		}},
+		{name: "start a node beside a full one", kind: diagnosis.TopicsFull, nodes: 3, play: startNodeBesideFullOne},
 		{name: "give up lost events", kind: diagnosis.EventsLost, command: "events purge", play: giveUpLostEvents},
 		{name: "mend the disks", kind: diagnosis.WritesStalled, nodes: 3, play: mendDisks},
 		{name: "set a clock", kind: diagnosis.WrongClock, mentions: "clock", nodes: 3, play: func(s *site) {
@@ -176,6 +192,19 @@ func purgeEverything(s *site) {
 	for name := range tallies {
 		s.startReplica(name)
 	}
+}
+
+func startNodeBesideFullOne(s *site) {
+	nodes := s.cluster.Nodes()
+	full := s.machines[nodes[0].Name()]
+	full.foreign.Store(diskBytes)
+	s.write()
+	nodes[1].Stop()
+	s.awaitAdvice()
+	nodes[1].Restart()
+	s.awaitStatus("that writes go on", func(status *diagnosis.Status) bool { return s.remedy.adviceIn(status) == "" })
+	s.write()
+	full.foreign.Store(0)
 }
 
 func giveUpLostEvents(s *site) {

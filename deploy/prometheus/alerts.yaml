@@ -163,7 +163,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "durable topics take no events: the disk of a node is full"
-          description: The error that publishers get names the node, and pyro_disk_free_bytes shows it. Make room there, or drop events with "pyro-cluster events purge".
+          description: The error that publishers get names the node, and pyro_disk_free_bytes shows it. Make room there, and start the nodes that are down. "pyro-cluster events purge" drops old events of your own topics for good.
 
       - alert: PyroSubscriptionLags
         # Subscribers that work once a day may take longer than a quarter of an hour: leave their subscriptions out.
@@ -181,7 +181,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} lacks events that no other node has"
-          description: The node's log names the topic and the events. If a disk with them still exists, start its node again. Else readers get an error there until you purge the topic up to the next event.
+          description: The node's log names the topic and the events. If a disk with them still exists, start its node again. Else readers get an error there until you restore a backup, or purge a topic of your own up to the next event.
 
       - alert: PyroCertificateExpires
         # Whoever renews certificates should have done so before.  For certificates that live a few days, choose less.
@@ -335,6 +335,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} hangs"
           description: 'Mostly its disk does not answer. Save "pyro-cluster support bundle", then restart the node.'
+
+      - alert: PyroNodeSparesDisk
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_problems{job="pyro-cluster", condition="disk_full"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "the disk of a node is full, and the node stores no new events"
+          description: 'Writes go on while a quorum of the other nodes stores them. "pyro-cluster status" names the node. Free disk space there, and it catches up by itself.'
 
       - alert: PyroRepairStalled
         expr: max by (job, cluster, namespace, pyro_cluster, instance) (pyro_problems{job="pyro-cluster", condition="repair_stalled"}) > 0

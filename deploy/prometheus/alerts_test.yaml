@@ -205,12 +205,14 @@ tests:
       - {series: 'pyro_topic_segments_lost{job="pyro-cluster", pyro_cluster="bad", instance="bad1"}', values: 1+0x20}
       - {series: 'pyro_topic_segments_lost{job="pyro-cluster", pyro_cluster="good", instance="good1"}', values: 0+0x20}
       - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="repair_stalled"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="disk_full"}', values: 1+0x20}
       - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="repair_stalled"}', values: 0+0x20}
     promql_expr_test:
       - expr: *firing
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="PyroEventsLost", severity="critical", pyro_cluster="bad"}', value: 1}
+          - {labels: '{alertname="PyroNodeSparesDisk", severity="critical", pyro_cluster="bad"}', value: 1}
           - {labels: '{alertname="PyroRepairStalled", severity="warning", pyro_cluster="bad"}', value: 1}
 
   - name: certificates expire in a week

@@ -29,7 +29,7 @@ func TestConditionsHaveAlerts(t *testing.T) {
 		// An alert may use the figure behind the condition instead.
 		expr := exprs[k.Alert]
 		selects := expr != "" && (!strings.Contains(expr, "pyro_problems") || strings.Contains(expr, k.Name))
-		if !selects && k.Name != diagnosis.ReplicatedNote {
+		if !selects && k.Name != diagnosis.ReplicatedNote && k.Name != diagnosis.FormatHeld {
 			t.Errorf("%s: the alert %s is missing, or does not select it: %q", k.Name, k.Alert, expr)
 		}
 		if !slices.ContainsFunc(strings.Split(string(manual), "\n"), func(row string) bool {

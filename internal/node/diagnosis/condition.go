@@ -20,6 +20,8 @@ const (
 	EventsLost          = "events_lost"
 	RepairStalled       = "repair_stalled"
 	TopicsFull          = "topics_full"
+	DiskFull            = "disk_full"
+	FormatHeld          = "format_held"
 	BackupFailing       = "backup_failing"
 	GroupDown           = "group_down"
 	GroupExpired        = "group_expired"
@@ -58,7 +60,7 @@ const LargeStateBytes = 1 << 20
 const GroupDownAdvice = `"pyro-cluster ns members NAME" says whether each is dead, unready or drained.  Fix or resume one, or start another`
 
 // Kind is a kind of condition, with the alert in deploy/prometheus/alerts.yaml that fires for it.
-// Only [ReplicatedNote] has none.
+// Some notes have none.
 type Kind struct{ Name, Alert string }
 
 // Kinds are all kinds, the worst first.  docs/status.md explains them.
@@ -72,6 +74,7 @@ var Kinds = []Kind{
 	{EventsLost, "PyroEventsLost"},
 	{RepairStalled, "PyroRepairStalled"},
 	{TopicsFull, "PyroTopicsRefuseEvents"},
+	{DiskFull, "PyroNodeSparesDisk"},
 	{BackupFailing, "PyroBackupMissing"},
 	{GroupDown, "PyroObjectDown"},
 	{GroupExpired, "PyroObjectDown"},
@@ -99,6 +102,7 @@ var Kinds = []Kind{
 	{MemberDrained, "PyroMembersSuspect"},
 	{StateLarge, "PyroReplicatedStateLarge"},
 	{ReplicatedNote, ""},
+	{FormatHeld, ""},
 	{WrongClock, "PyroClockWrong"},
 }
 

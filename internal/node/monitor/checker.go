@@ -38,6 +38,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 	c.found, c.before, c.pending = nil, c.pending, map[suspicion]time.Time{}
 	stats := c.node.Stats()
 	c.checkNode(stats)
+	c.noteHeldFormat()
 	v := c.node.LocalView()
 	c.checkMissing(v)
 	if stats.State == "leader" {

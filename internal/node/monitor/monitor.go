@@ -61,6 +61,7 @@ type Options struct {
 	// Backup returns the Unix time of the latest backup.  It is nil if the node saves none.
 	Backup      func() int64
 	BackupEvery time.Duration
+	HoldsFormat bool // see cluster.Options.HoldFormat
 }
 
 // Monitor checks one node.  Its methods are safe for concurrent use.

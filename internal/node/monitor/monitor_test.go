@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,7 @@ type fakeNode struct {
 	hang       chan struct{} // Stats waits for it, unless it is nil
 	peers      map[string]*Monitor
 	eachSecond func(*Monitor) // may be nil
+	view       *fsm.View      // replaces the state, unless it is nil
 }
 
 type fakeObserver struct{ core.Observer }
@@ -55,6 +57,20 @@ func (n *fakeNode) ID() string                                  { return n.id }
 func (n *fakeNode) Formation(context.Context) cluster.Formation { return n.formation }
 func (n *fakeNode) LostEvents() []cluster.LostEvents            { return n.lost }
 func (n *fakeNode) WrongClocks() map[string]time.Duration       { return n.clocks }
+
+func (n *fakeNode) LocalView() *fsm.View { return cmp.Or(n.view, n.Standalone.LocalView()) }
+
+func stateOfFormat(t *testing.T, format uint8) *fsm.View {
+	s := fsm.New()
+	entry, err := fsm.EncodeEntry([]fsm.Command{{Kind: fsm.KindSetFormat, Format: format}})
+	if err == nil {
+		_, err = s.Apply(1, entry)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.View()
+}
 
 func (n *fakeNode) Stats() cluster.Stats {
 	if n.hang != nil {
@@ -227,21 +243,32 @@ func TestConditions(t *testing.T) {
 		"a full disk": {func(n *fakeNode) {
 			n.do(fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "n2"}}, fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n2"}})
 		}, diagnosis.TopicsFull, 0, "n2"},
-		"a loopback member":    {deadOnLoopback("n1:9090"), diagnosis.LoopbackMember, 0, "PYRO_HOST"},
-		"all on one machine":   {deadOnLoopback("127.0.0.1:9090"), "", 0, ""},
-		"a refused client":     {refusedAt(100 * time.Second), diagnosis.ConnectionsRefused, 0, "--max-connections"},
-		"an old refusal":       {refusedAt(time.Second), "", 0, ""},
-		"a dead group":         {func(n *fakeNode) { n.deadGroup("bank") }, diagnosis.GroupDown, 0, "bank"},
-		"on a follower":        {func(n *fakeNode) { n.deadGroup("bank"); n.stats.State = "follower" }, "", 0, ""},
-		"no Go replica":        {func(n *fakeNode) { n.goObject("replica.^bank") }, diagnosis.ReplicasDown, restartGrace, "serves Bank"},
-		"a Go replica":         {func(n *fakeNode) { n.goObject("replica.^bank"); n.join("Bank") }, "", 0, ""},
-		"dead members":         {func(n *fakeNode) { n.bank("", 0, dead, dead) }, diagnosis.ReplicatedDown, resyncGrace, "bank has no member in sync, so its calls fail: connection refused"},
-		"one member is left":   {func(n *fakeNode) { n.bank("", 0, dead, inSync) }, "", 0, ""},
-		"the state is unsaved": {func(n *fakeNode) { n.bank("get_state: TypeError", 0, inSync) }, diagnosis.ReplicatedError, errorGrace, "TypeError"},
-		"a call hangs":         {func(n *fakeNode) { n.bank("", 0, busy, busy) }, diagnosis.ReplicatedStalled, callGrace, "bank"},
-		"a large state":        {sized(2<<20, 0), diagnosis.StateLarge, 0, "saves 2.0 MiB"},
-		"large tables":         {sized(100, 80<<20), "", 0, ""},
-		"nearly full tables":   {sized(100, 95<<20), diagnosis.TablesNearLimit, 0, "95.0 MiB in its tables"},
+		"a full disk beside a quorum": {func(n *fakeNode) {
+			for _, id := range []string{"n1", "n2", "n3"} {
+				n.do(fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: id}})
+			}
+			n.do(fsm.Command{Kind: fsm.KindPutTopic, Name: "orders"}, fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n1"}})
+			n.stats.SegmentsMissing = 2 // which is no problem of its own
+		}, diagnosis.DiskFull, 0, "Writes go on"},
+		"a held format": {func(n *fakeNode) {
+			n.opts.HoldsFormat, n.view = true, stateOfFormat(n.t, fsm.Format-1)
+		}, diagnosis.FormatHeld, 0, "without --hold-format"},
+		"a hold of the newest format": {func(n *fakeNode) { n.opts.HoldsFormat = true }, "", 0, ""},
+		"a loopback member":           {deadOnLoopback("n1:9090"), diagnosis.LoopbackMember, 0, "PYRO_HOST"},
+		"all on one machine":          {deadOnLoopback("127.0.0.1:9090"), "", 0, ""},
+		"a refused client":            {refusedAt(100 * time.Second), diagnosis.ConnectionsRefused, 0, "--max-connections"},
+		"an old refusal":              {refusedAt(time.Second), "", 0, ""},
+		"a dead group":                {func(n *fakeNode) { n.deadGroup("bank") }, diagnosis.GroupDown, 0, "bank"},
+		"on a follower":               {func(n *fakeNode) { n.deadGroup("bank"); n.stats.State = "follower" }, "", 0, ""},
+		"no Go replica":               {func(n *fakeNode) { n.goObject("replica.^bank") }, diagnosis.ReplicasDown, restartGrace, "serves Bank"},
+		"a Go replica":                {func(n *fakeNode) { n.goObject("replica.^bank"); n.join("Bank") }, "", 0, ""},
+		"dead members":                {func(n *fakeNode) { n.bank("", 0, dead, dead) }, diagnosis.ReplicatedDown, resyncGrace, "bank has no member in sync, so its calls fail: connection refused"},
+		"one member is left":          {func(n *fakeNode) { n.bank("", 0, dead, inSync) }, "", 0, ""},
+		"the state is unsaved":        {func(n *fakeNode) { n.bank("get_state: TypeError", 0, inSync) }, diagnosis.ReplicatedError, errorGrace, "TypeError"},
+		"a call hangs":                {func(n *fakeNode) { n.bank("", 0, busy, busy) }, diagnosis.ReplicatedStalled, callGrace, "bank"},
+		"a large state":               {sized(2<<20, 0), diagnosis.StateLarge, 0, "saves 2.0 MiB"},
+		"large tables":                {sized(100, 80<<20), "", 0, ""},
+		"nearly full tables":          {sized(100, 95<<20), diagnosis.TablesNearLimit, 0, "95.0 MiB in its tables"},
 		"a note": {func(n *fakeNode) {
 			s := conductor.Status{Object: "bank", Members: []conductor.MemberStatus{inSync}, Notes: []string{"holds is stored as a dict."}}
 			n.opts.Replicated = func() conductor.Stats { return conductor.Stats{Objects: []conductor.Status{s}} }

@@ -10,7 +10,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -41,10 +40,11 @@ func (c *checker) checkNode(s cluster.Stats) {
 	for _, l := range c.node.LostEvents() {
 		c.report(naming.Condition{
 			Kind: diagnosis.EventsLost, Topic: l.Topic, What: fmt.Sprintf("Events %d to %d of topic %s are damaged or missing on all nodes", l.First, l.Last, l.Topic),
-			Do: fmt.Sprintf(`Start a node that still has them, or restore a backup.  "pyro-cluster events purge %s --before %d" drops them, with all earlier events`, shellword.Quote(l.Topic), l.Last+1),
+			Do: lostEventsAdvice(c.node.LocalView(), l),
 		})
 	}
-	if s.SegmentsMissing > 0 {
+	// A full node fetches nothing until it has room, which checkTopics reports.
+	if s.SegmentsMissing > 0 && !c.node.LocalView().IsFull(c.node.ID()) {
 		c.reportAfter(repairGrace, uint64(s.SegmentsMissing), naming.Condition{
 			Kind: diagnosis.RepairStalled, What: fmt.Sprintf("%s cannot get %d files with events from the other nodes", c.Name, s.SegmentsMissing),
 			Do: "Its log says why.  Start the nodes that are down, and keep their data directories: they may have the only copy",

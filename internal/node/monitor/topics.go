@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
@@ -19,21 +22,53 @@ const (
 	lagPeriod = 30 * time.Second // between two looks at the lags, which may read events
 )
 
-// checkTopics checks that durable topics take events.
+// makeRoom is the advice for a full disk.  The nodes refuse a purge that a replicated object could not
+// do without.
+const makeRoom = `Free disk space there, or enlarge the disk.  "pyro-cluster events purge TOPIC --before PLACE" drops old events of your own topics for good`
+
+// checkTopics checks that durable topics take events, and that all nodes store them.
 func (c *checker) checkTopics(v *fsm.View) {
-	if id := v.FullNode(); id != "" {
-		node := diagnosis.TitleIn(v, id)
-		full := naming.Condition{
-			Kind: diagnosis.TopicsFull,
-			Do:   `Free disk space there, or enlarge the disk.  "pyro-cluster events purge TOPIC --before PLACE" drops old events of your own topics for good`,
-			What: fmt.Sprintf("Durable topics and replicated objects take no events or calls: the disk of %s is full", node),
+	var names []string
+	for _, node := range v.Nodes() {
+		if v.IsFull(node.ID) {
+			names = append(names, diagnosis.TitleIn(v, node.ID))
 		}
-		if !v.HasTopics() {
-			full.What = fmt.Sprintf("The disk of %s is nearly full, and the node stops when it is full", node)
-			full.Do = "Free disk space there"
-		}
-		c.report(full)
 	}
+	if len(names) == 0 {
+		return
+	}
+	disks := "disk of " + names[0] + " is"
+	if len(names) > 1 {
+		disks = "disks of " + strings.Join(names, ", ") + " are"
+	}
+	full := naming.Condition{
+		Kind: diagnosis.TopicsFull, Do: makeRoom,
+		What: fmt.Sprintf("Durable topics and replicated objects take no events or calls: the %s full", disks),
+	}
+	if v.FullNode() == "" {
+		full.Kind = diagnosis.DiskFull
+		full.What = fmt.Sprintf("The %s full.  Writes go on while a quorum of the other nodes stores them", disks)
+	}
+	isMinority := 2*len(names) < len(v.Nodes())
+	switch {
+	case !v.HasTopics():
+		full.What = fmt.Sprintf("The %s nearly full, and a node stops when its disk is full", disks)
+		full.Do = "Free disk space there"
+	case full.Kind == diagnosis.TopicsFull && isMinority && v.Format() < fsm.QuorumRoomFormat:
+		full.Do += ".  Writes also go on once all nodes run this release without --hold-format"
+	case full.Kind == diagnosis.TopicsFull && isMinority:
+		full.Do += ".  Writes also go on once the other nodes are running and have caught up"
+	}
+	c.report(full)
+}
+
+// lostEventsAdvice offers a purge only for a topic that is not the state of a replicated object.
+func lostEventsAdvice(v *fsm.View, l cluster.LostEvents) string {
+	const advice = "Start a node that still has them, or restore a backup"
+	if t, _ := v.Topic(l.Topic); t.Settings == events.ObjectLog || topic.IsCluster(l.Topic) {
+		return advice + ".  Keep the object's servers running meanwhile: they may have the only copy of its state"
+	}
+	return fmt.Sprintf(`%s.  "pyro-cluster events purge %s --before %d" drops them, with all earlier events`, advice, shellword.Quote(l.Topic), l.Last+1)
 }
 
 // checkSubscriptions finds durable subscriptions that are stuck.
