@@ -51,6 +51,10 @@ func TestUpgradeGoReplicas(t *testing.T) {
 				s.awaitSmallWrites()
 				s.stop(1, syscall.SIGTERM)
 				s.replace(0, syscall.SIGTERM, old)
+
+				// Today's nodes must let the replicas of a release trim their topics.
+				s.awaitTrimming()
+				s.replace(0, syscall.SIGTERM, old)
 			})
 		}
 	}
@@ -184,4 +188,29 @@ func (s *shop) awaitSmallWrites() {
 		time.Sleep(300 * time.Millisecond)
 	}
 	s.t.Fatal("the writes still ship old replies")
+}
+
+// awaitTrimming makes large calls until the replicas have purged their log, and in active mode also
+// their snapshots.
+func (s *shop) awaitTrimming() {
+	s.t.Helper()
+	topics, err := events.NewClient(s.cluster.Addrs(), events.ClientOptions{})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer topics.Close()
+	isTrimmed := func(topic string) bool {
+		status, err := topics.TopicStatus(s.t.Context(), topic)
+		return err == nil && status.First > 1
+	}
+	// Replicas take a snapshot after each 64 MiB, and purge the log up to the one before.
+	for i := range 400 {
+		if isTrimmed("replica.shop") && (s.mode == "primary" || isTrimmed("replica.shop.snapshots")) {
+			return
+		}
+		if err := s.proxy.Call(s.t.Context(), "deliver", nil, fmt.Sprint(i, strings.Repeat("x", 500_000))); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	s.t.Fatal("the replicas do not trim their topics")
 }

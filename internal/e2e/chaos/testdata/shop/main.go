@@ -17,13 +17,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/replica"
 )
 
-type shop struct{ Invoices int }
+type shop struct {
+	Invoices int
+	Stock    string
+}
 
 // Invoice returns a text that begins with the next number.
 func (s *shop) Invoice() string {
 	s.Invoices++
 	return fmt.Sprintln(s.Invoices) + strings.Repeat("tea 19.99\n", 500)
 }
+
+// Deliver is a large call that makes the state large, so that the log soon needs trimming.
+func (s *shop) Deliver(goods string) { s.Stock = goods }
 
 func (s *shop) Snapshot() ([]byte, error)  { return json.Marshal(s) }
 func (s *shop) Restore(state []byte) error { return json.Unmarshal(state, s) }
