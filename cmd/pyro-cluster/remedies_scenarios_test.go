@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
 	"os"
@@ -25,7 +26,6 @@ var withoutRemedy = map[string]string{
 	diagnosis.Forming:             "there is no cluster yet, and so no data; TestStatusWhileForming starts the missing node",
 	diagnosis.ForeignCluster:      "the remedy gives up one of two clusters on purpose",
 	diagnosis.ChecksStalled:       "no fault that a test can inject blocks the checks for a minute",
-	diagnosis.CertificateExpired:  "the status cannot connect to such a node; package certs tests the renewal",
 	diagnosis.RepairStalled:       "it is reported after 5 minutes",
 	diagnosis.BackupFailing:       "it is reported after 15 minutes",
 	diagnosis.SubscriptionLagging: "it is reported after 15 minutes",
@@ -37,13 +37,7 @@ var withoutRemedy = map[string]string{
 	diagnosis.FormatHeld:          "it needs the data of an earlier release; TestUpgradeWithHold follows its advice",
 	diagnosis.ReplicatedNote:      "the remedy changes a Python program",
 
-	diagnosis.GroupMissing:              "package monitor/truth starts a server, in simulated time",
-	diagnosis.ServiceHung:               "package monitor/truth ends what the calls wait for, in simulated time",
-	diagnosis.ServiceOverloaded:         "package monitor/truth lowers the load, in simulated time",
-	diagnosis.ServiceRaising:            "package monitor/truth ends the exceptions, in simulated time",
-	diagnosis.CertificateExpiring:       "package certs tests the renewal",
-	diagnosis.AuthorityExpiring:         "package certs tests the renewal",
-	diagnosis.MemberCertificateExpiring: "package certs tests the renewal",
+	diagnosis.MemberCertificateExpiring: "it needs TLS between the nodes and the members; package certs tests the renewal",
 }
 
 // remedies returns the scenarios.  Those that wait for a minute come first.
@@ -145,6 +139,40 @@ func remedies() []remedy {
 		{name: "drain a failing member", kind: diagnosis.MemberFailing, command: "ns drain", play: drainMember(func(w *worker) { w.failing.Store(true) })},
 		{name: "drain a slow member", kind: diagnosis.MemberSlow, command: "ns drain", play: drainMember(func(w *worker) { w.delay.Store(int64(time.Second)) })},
 		{name: "drain a hung member", kind: diagnosis.MemberHung, command: "ns drain", play: drainMember(func(w *worker) { w.delay.Store(int64(time.Hour)) })},
+		{name: "deploy again", kind: diagnosis.GroupMissing, play: func(s *site) {
+			s.startWorker().stop()
+			defer s.keepCalling(1, func(context.Context) { s.cli("call", "PYRONAME:workers", "work", "--timeout", "1s") })()
+			s.awaitAdvice()
+			s.startWorker()
+		}},
+		{name: "end a hang", kind: diagnosis.ServiceHung, play: func(s *site) {
+			w := s.startWorker()
+			w.serial.Store(true)
+			w.resource <- struct{}{}
+			s.loadWorker(w, 4, time.Second)
+			s.awaitAdvice()
+			<-w.resource
+		}},
+		{name: "send fewer calls", kind: diagnosis.ServiceOverloaded, play: func(s *site) {
+			w := s.startWorker()
+			w.serial.Store(true)
+			w.delay.Store(int64(100 * time.Millisecond))
+			s.loadWorker(w, 1, time.Second)
+			stop := s.loadWorker(w, 30, time.Second)
+			s.awaitAdvice()
+			stop()
+		}},
+		{name: "end the exceptions", kind: diagnosis.ServiceRaising, mentions: "raise", play: func(s *site) {
+			w := s.startWorker()
+			s.loadWorker(w, 4, 5*time.Second)
+			time.Sleep(5 * time.Second) // the status compares a service with its past
+			w.failing.Store(true)
+			s.awaitAdvice()
+			w.failing.Store(false)
+		}},
+		renewal("renew an expired certificate", diagnosis.CertificateExpired, -time.Hour),
+		renewal("renew a certificate", diagnosis.CertificateExpiring, time.Hour),
+		renewal("add a CA", diagnosis.AuthorityExpiring, time.Hour),
 		{name: "retire a service", kind: diagnosis.GroupExpired, command: "ns remove", play: func(s *site) {
 			s.expireGroup()
 			s.awaitAdvice()
@@ -222,6 +250,32 @@ func giveUpLostEvents(s *site) {
 	s.followAdvice()
 	if got := s.must("events", "replay", "logs"); !strings.Contains(got, "spared") {
 		s.t.Errorf("got %q, want the event that was not damaged", got)
+	}
+}
+
+// renewal returns a scenario in which the node reports a certificate with so much time left.
+func renewal(name, kind string, left time.Duration) remedy {
+	var renewed atomic.Bool
+	certificates := func() server.Certificates {
+		old := &x509.Certificate{NotAfter: time.Now().Add(left)}
+		fresh := &x509.Certificate{NotAfter: time.Now().AddDate(1, 0, 0)}
+		switch isCA := kind == diagnosis.AuthorityExpiring; {
+		case isCA && renewed.Load():
+			return server.Certificates{NodeCAs: []*x509.Certificate{old, fresh}}
+		case isCA:
+			return server.Certificates{NodeCAs: []*x509.Certificate{old}}
+		case renewed.Load():
+			return server.Certificates{Node: []*x509.Certificate{fresh}}
+		}
+		return server.Certificates{Node: []*x509.Certificate{old}}
+	}
+	return remedy{
+		name: name, kind: kind, mentions: "expire",
+		configure: func(cfg *server.Config) { cfg.Certificates = certificates },
+		play: func(s *site) {
+			s.awaitAdvice()
+			renewed.Store(true)
+		},
 	}
 }
 
@@ -322,11 +376,21 @@ type worker struct {
 	unready, failing atomic.Bool
 	delay            atomic.Int64 // of each call, in nanoseconds
 	testEnded        <-chan struct{}
+	serial           atomic.Bool   // each call needs the resource
+	resource         chan struct{} // has a token while it is taken
 }
 
 var errBroken = errors.New("broken on purpose")
 
-func (w *worker) Work() error {
+func (w *worker) Work(ctx context.Context) error {
+	if w.serial.Load() {
+		select {
+		case w.resource <- struct{}{}:
+			defer func() { <-w.resource }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	select {
 	case <-time.After(time.Duration(w.delay.Load())):
 	case <-w.testEnded:
@@ -339,7 +403,7 @@ func (w *worker) Work() error {
 
 func (s *site) startWorker() *worker {
 	s.subject = "workers"
-	w := &worker{testEnded: s.t.Context().Done()}
+	w := &worker{testEnded: s.t.Context().Done(), resource: make(chan struct{}, 1)}
 	w.uri, w.stop = s.serve(s.subject, func(ctx context.Context, opts naming.ServeOptions) error {
 		opts.Health = func(context.Context) error {
 			if w.unready.Load() {
@@ -353,11 +417,11 @@ func (s *site) startWorker() *worker {
 }
 
 // loadWorker calls a worker until stop is called.
-func (s *site) loadWorker(w *worker) (stop func()) {
+func (s *site) loadWorker(w *worker, callers int, timeout time.Duration) (stop func()) {
 	proxy := core.NewProxy(w.uri, core.ProxyOptions{})
 	s.t.Cleanup(func() { proxy.Close() })
-	return s.keepCalling(4, func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	return s.keepCalling(callers, func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		_ = proxy.Call(ctx, "work", nil) // the member counts the outcome
 	})
@@ -368,8 +432,8 @@ func drainMember(spoil func(*worker)) func(*site) {
 	return func(s *site) {
 		good, bad := s.startWorker(), s.startWorker()
 		spoil(bad)
-		s.loadWorker(good)
-		stop := s.loadWorker(bad)
+		s.loadWorker(good, 4, 5*time.Second)
+		stop := s.loadWorker(bad, 4, 5*time.Second)
 		s.awaitAdvice()
 		s.followAdvice(s.subject, bad.uri.String())
 		stop()
