@@ -33,7 +33,7 @@ var ErrUnknownTopic = errors.New("events: unknown topic")
 // been removed.
 var ErrUnknownSubscription = errors.New("events: unknown subscription")
 
-// ErrDiskFull means that a topic rejects new events because the disk of a node is full. Stored
+// ErrDiskFull means that a topic rejects new events because too few nodes have room for them. Stored
 // events are not lost.
 var ErrDiskFull = errors.New("events: disk full")
 

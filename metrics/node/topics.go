@@ -11,7 +11,7 @@ var (
 	topics      = desc("pyro_topics", "Durable topics.")
 	topicBytes  = desc("pyro_topic_bytes", "Bytes that the events of a durable topic take on each node's disk.", "topic")
 	topicEvents = desc("pyro_topic_events", "Events stored in a durable topic.", "topic")
-	topicsFull  = desc("pyro_topics_full", "1 if the disk of a node is too full for events: all durable topics then refuse them.")
+	topicsFull  = desc("pyro_topics_full", "1 if all durable topics refuse events, because a disk is full and no quorum of other nodes stores them.")
 )
 
 func collectTopics(v *fsm.View, c chan<- prometheus.Metric) {
