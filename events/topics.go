@@ -111,7 +111,8 @@ func (c *Client) CreateTopic(ctx context.Context, topic string, o TopicOptions) 
 }
 
 // RemoveTopic removes a durable topic with its events and subscriptions, and reports whether it
-// existed. Events published afterwards reach only live subscribers.
+// existed. Events published afterwards reach only live subscribers. It refuses a topic of a replicated
+// Go object while replicas run, and snapshots that the object needs until its log is removed.
 func (c *Client) RemoveTopic(ctx context.Context, topic string) (removed bool, err error) {
 	err = c.write(ctx, topic, "remove_topic", &removed)
 	return removed, err
@@ -119,7 +120,7 @@ func (c *Client) RemoveTopic(ctx context.Context, topic string) (removed bool, e
 
 // Purge drops the events of a durable topic whose offsets are below before, and returns their
 // count. The offset of the next event drops all. For a higher one the error wraps
-// [ErrOffsetOutOfRange].
+// [ErrOffsetOutOfRange]. It refuses to drop what a replicated Go object needs to start.
 func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged int, err error) {
 	if err := c.checkOffset(ctx, topic, before, ""); err != nil {
 		return 0, err
