@@ -8,15 +8,15 @@ import (
 	"testing"
 )
 
-// TestThreats checks the list of tests in docs/security.md: each threat of the table above the list
-// has a line there, and each test that is named exists.
+// TestThreats checks the list of tests in docs/security-reference.md: each threat of the table
+// above the list has a line there, and each test that is named exists.
 func TestThreats(t *testing.T) {
 	t.Parallel()
-	_, page, _ := strings.Cut(readPage(t, "docs/security.md"), "\n| threat | protection |\n|---|---|\n")
+	_, page, _ := strings.Cut(readPage(t, "docs/security-reference.md"), "\n| threat | protection |\n|---|---|\n")
 	table, page, _ := strings.Cut(page, "\n\n<!-- ")
 	list, _, ok := strings.Cut(page, "\n-->\n")
 	if !ok {
-		t.Fatal("docs/security.md has no table of threats with a list of tests below it")
+		t.Fatal("docs/security-reference.md has no table of threats with a list of tests below it")
 	}
 	rows, lines := strings.Split(table, "\n"), strings.Split(list, "\n")[1:] // the first says what the list is
 	if len(rows) != len(lines) {

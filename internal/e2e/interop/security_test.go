@@ -71,7 +71,7 @@ func askWho(t *testing.T, env []string, uri python.URI, handshakes ...any) (outc
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc, err := filepath.Abs("../../../docs/security.md")
+	doc, err := filepath.Abs("../../../docs/security-reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,18 +294,24 @@ func TestNameServerSecured(t *testing.T) {
 	}
 }
 
-// TestSecurityDocument makes certificates by the commands in docs/security.md and connects both
-// ways with them; the file of users that its Python program writes is read.
-func TestSecurityDocument(t *testing.T) {
-	t.Parallel()
-	doc, err := os.ReadFile("../../../docs/security.md")
+// commandsOf returns the first block of shell commands in a page of the manual that begins with prefix.
+func commandsOf(t *testing.T, page, prefix string) string {
+	t.Helper()
+	doc, err := os.ReadFile(filepath.Join("../../..", page))
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(doc), -1)
-	if len(blocks) != 2 {
-		t.Fatalf("%d blocks of commands, want those for certificates and for users", len(blocks))
+	block := regexp.MustCompile("(?s)```sh\n(" + regexp.QuoteMeta(prefix) + ".*?)```").FindSubmatch(doc)
+	if block == nil {
+		t.Fatalf("%s has no commands that begin with %q", page, prefix)
 	}
+	return string(block[1])
+}
+
+// TestSecurityDocument makes certificates by the commands in docs/security.md and connects both
+// ways with them.  It also reads the file of users that the program in the reference writes.
+func TestSecurityDocument(t *testing.T) {
+	t.Parallel()
 	dir, bin := t.TempDir(), filepath.Dir(e2e.Program(t))
 	shell := func(commands string) {
 		t.Helper()
@@ -316,7 +322,7 @@ func TestSecurityDocument(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", commands, err, out)
 		}
 	}
-	shell(blocks[0][1])
+	shell(commandsOf(t, "docs/security.md", "pyro-cluster tls init"))
 	file := func(name string) string { return filepath.Join(dir, "pki", name) }
 	server := tlsFiles(t, file("bank.pem"), file("bank.key"), file("ca.pem"))
 	joe := tlsFiles(t, file("joe.pem"), file("joe.key"), file("ca.pem"))
@@ -336,7 +342,8 @@ func TestSecurityDocument(t *testing.T) {
 		t.Errorf("Python server: got %v", got)
 	}
 
-	program := strings.NewReplacer("python3", e2e.Python(t), "getpass.getpass()", `"secret"`, "600000", "1000").Replace(blocks[1][1])
+	addUser := commandsOf(t, "docs/security-reference.md", "python3 -c")
+	program := strings.NewReplacer("python3", e2e.Python(t), "getpass.getpass()", `"secret"`, "600000", "1000").Replace(addUser)
 	shell(program)
 	users, err := auth.NewPasswords(auth.PasswordOptions{File: filepath.Join(dir, "users")})
 	if err != nil {
