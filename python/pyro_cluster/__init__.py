@@ -1,4 +1,34 @@
-"""Highly available Pyro objects: proxies that fail over, and servers, locks and events on a pyro-cluster."""
+"""Highly available Pyro objects: proxies that fail over, and servers, locks and events on a pyro-cluster.
+
+A cluster is a few nodes, each a `pyro-cluster server` process. Your servers register their objects there, and your
+clients find the servers by name. Programs import the package as `pc`.
+
+- **Call an object:** `connect` returns a `Cluster`, and `Cluster.proxy` returns a `Proxy`.
+- **Handle a failure:** `NotExecuted` means that no server ran the call. `OutcomeUnknown` means that it may have run.
+  The marks `read_only` and `idempotent` let a proxy repeat such a call by itself.
+- **Serve an object:** `serve` blocks, and `Server` works in the background. `current_call` describes the call that a
+  method serves, and `typed` makes values arrive as their type hints say.
+- **Keep state:** `serve(..., replicated=True)` makes the state survive its servers. `atomic` makes calls transactions,
+  and a `Table` holds many records.
+- **Coordinate programs:** `Cluster.lock` and `Cluster.elect` return a `Lock`, and `Cluster.lease` a `Lease`.
+- **Send events and jobs:** `Cluster.publish` sends them, and `Cluster.subscribe` returns a `Stream` of `Event`.
+
+`pyro_cluster.aio` has the same for asyncio, `pyro_cluster.testing` starts a cluster for tests, and `pyro_cluster.otel`
+adds tracing. The manual begins with `docs/tutorial.md`.
+
+Example:
+    ```python
+    import pyro_cluster as pc
+
+    class Greeter:
+        @pc.read_only
+        def greet(self, name: str) -> str:
+            return f"Hello, {name}!"
+
+    with pc.Server("greeter", Greeter()), pc.connect() as cluster:
+        print(cluster.proxy("greeter", Greeter).greet("Ann"))
+    ```
+"""
 
 from . import aio
 from ._client._cluster import Cluster, connect

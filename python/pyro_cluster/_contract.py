@@ -23,14 +23,62 @@ class Contract(enum.IntEnum):
 
 
 def read_only(method: F) -> F:
-    """Declare that a method changes nothing, so that a call whose reply is lost is sent again."""
+    """Declare that a method changes nothing, so that a call whose reply is lost is sent again.
+
+    The caller then sees a result where it would otherwise get `OutcomeUnknown`. A replicated object also runs such a
+    method without a commit, so whatever the method changes there is not saved.
+
+    Put the mark on the served class. In the class that a client passes to `Cluster.proxy`, it counts only for stock
+    Pyro5 servers. All members of a group must have the same marks. `docs/retries.md` is the guide.
+
+    Args:
+        method: A plain or `async` method, a static method or a class method. A property needs no mark, because reading
+            one is always retried.
+
+    Returns:
+        The same method.
+
+    Raises:
+        TypeError: `method` is a class, a property, or something else that is no method.
+
+    Example:
+        ```python
+        class Bank:
+            @pc.read_only
+            def balance(self, name: str) -> int:
+                return self.accounts.get(name, 0)
+        ```
+    """
     return _mark(method, Contract.READ_ONLY)
 
 
 def idempotent(method: F) -> F:
     """Declare that running a method twice does no harm, so that a call whose reply is lost is sent again.
 
-    The repetition may arrive after the calls of other clients.
+    The repetition may run on another member, and may arrive after the calls of other clients. So a plain setter is
+    idempotent only if one client at a time writes there. To make another method idempotent, deduplicate its effects by
+    the call id, `current_call().id`.
+
+    Put the mark on the served class. In the class that a client passes to `Cluster.proxy`, it counts only for stock
+    Pyro5 servers. All members of a group must have the same marks. `docs/retries.md` is the guide.
+
+    Args:
+        method: A plain or `async` method, a static method or a class method.
+
+    Returns:
+        The same method.
+
+    Raises:
+        TypeError: `method` is a class, a property, or something else that is no method.
+
+    Example:
+        ```python
+        class Shop:
+            @pc.idempotent
+            def order(self, item: str) -> None:
+                # The stock ignores a key that it has seen.
+                self.stock.reserve(item, key=pc.current_call().id)
+        ```
     """
     return _mark(method, Contract.IDEMPOTENT)
 

@@ -1,4 +1,24 @@
-"""How a call can fail. Exceptions of the remote method are raised as they are."""
+"""How a call can fail.
+
+An exception of the remote method is raised in the caller as itself. The classes here report all other failures:
+
+```text
+PyroError
+    CommunicationError
+        NotExecuted               No server ran the call. It is safe to make it again.
+        OutcomeUnknown            The call may have run, or may still run.
+        ProtocolError             (in Pyro5.errors)
+            SerializeError        A value cannot be encoded or decoded.
+            MessageTooLargeError  A message exceeds a limit.
+    NamingError                   A name is unknown or taken, or a lease has ended.
+    SecurityError                 Credentials or a dangerous class were refused.
+    RemoteError                   The method raised a class that this process has not imported.
+```
+
+`NotExecuted`, `OutcomeUnknown` and `RemoteError` belong to this package. The others are the classes of Pyro5, so code
+that catches those keeps working. The ACL raises the built-in `PermissionError`, and locks and streams raise the
+built-in `TimeoutError`. `docs/retries.md` shows how to handle each outcome.
+"""
 
 from __future__ import annotations
 
@@ -8,19 +28,26 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:  # Pyro5 has no type annotations
 
-    class PyroError(Exception): ...
+    class PyroError(Exception):
+        """The base class of the errors of Pyro5 and of this package."""
 
-    class NamingError(PyroError): ...
+    class NamingError(PyroError):
+        """The nodes have refused a request about a name, for example because the name is unknown or taken."""
 
-    class SecurityError(PyroError): ...
+    class SecurityError(PyroError):
+        """A server has refused credentials, or Pyro5 has refused to load a dangerous class."""
 
-    class CommunicationError(PyroError): ...
+    class CommunicationError(PyroError):
+        """A call has ended without a usable reply. Catch `NotExecuted` and `OutcomeUnknown` to learn if it ran."""
 
-    class ProtocolError(CommunicationError): ...
+    class ProtocolError(CommunicationError):
+        """A message does not follow Pyro's protocol."""
 
-    class SerializeError(ProtocolError): ...
+    class SerializeError(ProtocolError):
+        """A value cannot be encoded or decoded. If the value is a result, the method has run."""
 
-    class MessageTooLargeError(ProtocolError): ...
+    class MessageTooLargeError(ProtocolError):
+        """A request or a reply is larger than its receiver accepts."""
 
 else:
     from Pyro5.errors import (  # noqa: F401 (the package exports them)
@@ -42,28 +69,54 @@ class _CallDetails:
 
 
 class NotExecuted(CommunicationError, _CallDetails):
-    """The call failed, and no server ran it. It is safe to make it again.
+    """The call failed, and no server ran it. It is safe to make the call again.
 
-    Example::
+    A proxy tries the other members by itself, so one server that fails does not cause this error. Typical causes are
+    that no server is reachable within the timeout, that all are overloaded, or that the connection was closed.
 
+    Attributes:
+        object: The name of the object, or None if the error is not about one call of a proxy.
+        method: The name of the method or the property, or None if the error is not about one call of a proxy.
+        code: `"timeout"` if the call's time ran out, `"overloaded"` if a queue refused the call, or else the error code
+            of the last member, such as `"access_denied"`. It is None if there is no code, as after a broken connection.
+        errors: The last error of each member that was tried, by `host:port`.
+
+    Example:
+        ```python
         try:
             shop.order("tea")
         except pc.NotExecuted as error:
             status = 429 if error.code == "overloaded" else 503
-
-    Attributes:
-        object: The name of the object, or None if the error is not about one call of a proxy.
-        method: The name of the method or the property, or None likewise.
-        code: ``"timeout"`` if the call's time ran out, ``"overloaded"`` if a queue refused it, or else the error code of
-            the last member, such as ``"access_denied"``. None if there is none, as after a broken connection.
-        errors: The last error of each member that was tried, by ``host:port``.
+        ```
     """
 
 
 class OutcomeUnknown(CommunicationError, _CallDetails):
-    """The call was sent and no reply came. It may have run, or may still run.
+    """The call was sent, and no reply came. It may have run, or may still run.
 
-    It has the attributes of :class:`NotExecuted`.
+    Do not simply make the call again, because it could take effect twice. Find out what happened first, or report the
+    doubt to your own caller.
+
+    A proxy repeats such a call by itself if the method is `read_only` or `idempotent`, or if the object is replicated.
+    It then raises this error only if the repetitions bring no result either, as when the timeout passes.
+    `docs/retries.md` is the guide.
+
+    Attributes:
+        object: The name of the object, or None if the error is not about one call of a proxy.
+        method: The name of the method or the property, or None if the error is not about one call of a proxy.
+        code: `"timeout"` if the call's time ran out, or else the error code of the last member. It is None if there is
+            no code, as after a broken connection.
+        errors: The last error of each member that was tried, by `host:port`.
+
+    Example:
+        ```python
+        try:
+            shop.order(order_id, "tea")
+        except pc.NotExecuted:
+            print("Nothing was ordered. Please try again.")
+        except pc.OutcomeUnknown:
+            print("The order may have been placed. Check your orders before you try again.")
+        ```
     """
 
 
@@ -75,9 +128,13 @@ class Closed(NotExecuted):
 
 
 class RemoteError(PyroError):
-    """The method raised an exception whose class this process has not imported.
+    """The remote method raised an exception whose class this process has not imported.
 
-    ``args`` has the qualified name of that class, followed by the arguments of the exception.
+    The error is also an instance of the nearest base class that this process knows, so `except ValueError` still
+    catches a remote subclass of `ValueError`. To get the exception as itself, import its module in the client.
+
+    Attributes:
+        args: The qualified name of the remote class, followed by the arguments of the exception.
     """
 
     def __str__(self) -> str:

@@ -11,16 +11,38 @@ from typing import Any, TypeAlias
 
 @dataclass(frozen=True, slots=True)
 class Invocation:
-    """What an interceptor is given."""
+    """The description of a call that an interceptor is given.
+
+    An interceptor is a function that takes an `Invocation` and returns a context manager, which surrounds the call.
+    `connect`, `serve` and their asyncio twins take a list of them. An interceptor can refuse a call by raising, and can
+    replace an exception. It cannot suppress an exception, or change the arguments or the result.
+
+    Attributes:
+        name: The name of the object.
+        method: The name of the method or the property.
+        args: The positional arguments of the call.
+        kwargs: The keyword arguments of the call.
+        annotations: The annotations of the request. A client's interceptor may add some, with names of four characters.
+
+    Example:
+        ```python
+        @contextlib.contextmanager
+        def timed(call: pc.Invocation):
+            began = time.monotonic()
+            try:
+                yield
+            finally:
+                log.info("%s.%s took %.3f s", call.name, call.method, time.monotonic() - began)
+
+        cluster = pc.connect(interceptors=[timed])
+        ```
+    """
 
     name: str
-    """The name of the object."""
     method: str
-    """The name of the method or the property."""
     args: Sequence[Any]
     kwargs: Mapping[str, Any]
     annotations: dict[str, bytes]
-    """Those of the request. A client's interceptor may add some, with names of four characters."""
 
 
 Interceptor: TypeAlias = Callable[[Invocation], contextlib.AbstractContextManager[object]]

@@ -1,4 +1,27 @@
-"""The client and server for asyncio: ``async with await pyro_cluster.aio.connect() as cluster``."""
+"""The client and the server for asyncio.
+
+`connect` returns a `Cluster` with the methods of the blocking one, and you await those that talk to the nodes. Its
+proxies, locks, leases, streams and events are `AsyncProxy`, `AsyncLock`, `AsyncLease`, `AsyncStream` and `AsyncEvent`.
+All of them belong to the event loop that made the connection. `Server` serves an object, and runs its `async` methods
+on that loop.
+
+The exceptions, the decorators, `Table` and `current_call` are the same for both forms, and come from `pyro_cluster`.
+`docs/python.md` is the guide.
+
+Example:
+    ```python
+    import asyncio
+
+    import pyro_cluster as pc
+
+    async def main() -> None:
+        async with await pc.aio.connect() as cluster:
+            greeter = cluster.proxy("greeter")
+            print(await greeter.greet("Ann"))
+
+    asyncio.run(main())
+    ```
+"""
 
 from ._client._aio_cluster import Cluster, connect
 from ._client._proxy import AsyncProxy

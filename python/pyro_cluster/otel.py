@@ -1,4 +1,20 @@
-"""OpenTelemetry interceptors. They need the extra ``pyro-cluster[otel]``, and use the global tracer provider."""
+"""Interceptors that trace calls with OpenTelemetry.
+
+Pass `client_interceptor` to `connect`, and `server_interceptor` to `serve`. A call then gets one client span, and one
+server span for each attempt. Both interceptors also work with asyncio.
+
+The module needs the extra `pyro-cluster[otel]`, and importing it raises `ImportError` without that. It uses the global
+tracer provider, which your program sets up. `docs/tracing.md` describes the spans.
+
+Example:
+    ```python
+    import pyro_cluster as pc
+    from pyro_cluster import otel
+
+    cluster = pc.connect(interceptors=[otel.client_interceptor])
+    pc.serve("shop", Shop(cluster), interceptors=[otel.server_interceptor])
+    ```
+"""
 
 from __future__ import annotations
 
@@ -26,7 +42,16 @@ _tracer = trace.get_tracer("pyro_cluster")
 
 @contextlib.contextmanager
 def client_interceptor(call: Invocation) -> Iterator[None]:
-    """Make one span of a call with its retries, and send its context to the server."""
+    """Make one span of a call with its retries, and send the span's context to the server.
+
+    Do not call this function yourself: pass it to `connect` in `interceptors`.
+
+    Args:
+        call: The call that a proxy is about to make. The trace context is added to its annotations.
+
+    Yields:
+        Nothing. The span is current until the call has ended.
+    """
     parent = None if trace.get_current_span().get_span_context().is_valid else _extract(call.annotations)
     with _span(call, trace.SpanKind.CLIENT, parent):
         _inject(call.annotations)
@@ -35,7 +60,16 @@ def client_interceptor(call: Invocation) -> Iterator[None]:
 
 @contextlib.contextmanager
 def server_interceptor(call: Invocation) -> Iterator[None]:
-    """Run the method in a span that continues the caller's trace."""
+    """Run a served method in a span that continues the caller's trace.
+
+    Do not call this function yourself: pass it to `serve` or `Server` in `interceptors`.
+
+    Args:
+        call: The call that the server is about to run. The trace context is read from its annotations.
+
+    Yields:
+        Nothing. The span is current until the method has ended.
+    """
     with _span(call, trace.SpanKind.SERVER, _extract(call.annotations)) as span:
         if peer := current_context.client_sock_addr:
             span.set_attributes({"client.address": peer[0], "client.port": peer[1]})

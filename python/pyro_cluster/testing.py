@@ -1,10 +1,20 @@
 """A real cluster on this machine, for tests.
 
-With pytest, ask for the fixture ``local_cluster``::
+`LocalCluster` starts nodes as processes on free loopback ports. A test can then kill, pause and restart them, to see
+what its own code does under failure.
 
-    def test_failover(local_cluster):
-        cluster = pc.connect()
-        local_cluster.kill_leader()
+With pytest, ask for the fixture `local_cluster`, which is installed with this package. It gives the test three new
+nodes, and sets `PCLUSTER_NS` so that `connect` and `Server` find them. `docs/testing.md` is the guide.
+
+Example:
+    ```python
+    def test_deposit_survives_the_leader(local_cluster):
+        with pc.Server("bank", Bank(), replicated=True), pc.connect() as cluster:
+            bank = cluster.proxy("bank", Bank)
+            bank.deposit("joe", 10)
+            local_cluster.kill_leader()
+            assert bank.balance("joe") == 10
+    ```
 """
 
 from __future__ import annotations
@@ -45,10 +55,32 @@ for pid in ["", *sys.stdin][-1].split():
 
 
 class LocalCluster:
-    """Nodes that run as processes on free loopback ports, from ``with`` or `open` until `close`.
+    """Nodes that run as processes on free loopback ports.
 
-    Nodes are numbered from 0. ``args`` are more flags for ``pyro-cluster server``. ``env`` holds
-    variables for the nodes and for `run`; the caller's own ``PCLUSTER_`` variables do not reach them.
+    The nodes run within a `with` block, or from `open` until `close`. They are numbered from 0. They keep their data in
+    a temporary directory, and they are killed if the process that owns them dies.
+
+    Args:
+        nodes: The number of nodes, from 1 to 7. The default of 3 survives the loss of one node.
+        args: Further flags for `pyro-cluster server`, as a list. By default there are none.
+        env: Further environment variables for the nodes and for `run`. These inherit the caller's variables, except
+            those that begin with `PCLUSTER_`.
+
+    Raises:
+        ValueError: `nodes` is out of range.
+        TypeError: `args` is one string.
+        FileNotFoundError: The program `pyro-cluster` is not installed, and `PCLUSTER_PROGRAM` is not set.
+
+    Example:
+        ```python
+        from pyro_cluster.testing import LocalCluster
+
+        with LocalCluster() as nodes, pc.connect(nodes.address) as cluster:
+            cluster.register("printer", "PYRO:printer@localhost:7000")
+            killed = nodes.kill_leader()
+            assert "printer" in cluster.list()
+            nodes.start(killed)
+        ```
     """
 
     def __init__(self, nodes: int = 3, args: Sequence[str] = (), env: Mapping[str, str] | None = None) -> None:
@@ -73,7 +105,15 @@ class LocalCluster:
         self.close()
 
     def open(self) -> None:
-        """Start a new cluster, and wait until all nodes are ready."""
+        """Start a new, empty cluster, and wait until all nodes are ready.
+
+        A `with` block calls this for you.
+
+        Raises:
+            RuntimeError: The cluster is open already, or a node has exited. The message then has the node's log.
+            TimeoutError: A node is not ready after 60 seconds.
+            OSError: There are not enough free ports, or the program cannot be started.
+        """
         if self._ports:
             raise RuntimeError("the cluster is open already")
         try:
@@ -93,7 +133,10 @@ class LocalCluster:
             raise
 
     def close(self) -> None:
-        """Kill all nodes, and remove their data."""
+        """Kill all nodes, and remove their data and their logs.
+
+        The end of a `with` block calls this for you. It does nothing if the cluster is not open.
+        """
         for node in list(self._running):
             self.kill(node)
         self._cleanup.close()
@@ -101,18 +144,34 @@ class LocalCluster:
 
     @property
     def addresses(self) -> list[str]:
-        """The ``host:port`` of each node."""
+        """The `host:port` of each node, in the order of their numbers. Killed nodes are included.
+
+        Raises:
+            RuntimeError: The cluster is not open.
+        """
         if not self._ports:
             raise RuntimeError('the cluster is not open: use "with LocalCluster() as cluster"')
         return [f"{_HOST}:{port}" for port in self._ports]
 
     @property
     def address(self) -> str:
-        """All addresses in one string, for `pyro_cluster.connect` and ``PCLUSTER_NS``."""
+        """All addresses in one string with commas, as `connect` and `PCLUSTER_NS` take them.
+
+        Raises:
+            RuntimeError: The cluster is not open.
+        """
         return ",".join(self.addresses)
 
     def leader(self) -> int:
-        """Return the leader. Waits for an election."""
+        """Find the node that leads, and wait for an election if there is none.
+
+        Returns:
+            The number of the leader.
+
+        Raises:
+            RuntimeError: The cluster is not open, or too few nodes are up for a quorum.
+            TimeoutError: There is no leader after 60 seconds.
+        """
         deadline = time.monotonic() + _TIMEOUT
         while True:
             if len(self._awake()) <= self._size // 2:
@@ -125,13 +184,28 @@ class LocalCluster:
             time.sleep(0.05)
 
     def kill_leader(self) -> int:
-        """Kill the leader, and return it."""
+        """Kill the leader as a crash would. This does not wait for the next election.
+
+        Returns:
+            The number of the killed node, which `start` takes.
+
+        Raises:
+            RuntimeError: The cluster is not open, or too few nodes are up for a quorum.
+            TimeoutError: There is no leader after 60 seconds.
+        """
         node = self.leader()
         self.kill(node)
         return node
 
     def kill(self, node: int) -> None:
-        """End a node as a crash would. It keeps its data."""
+        """End a node as a crash would. The node keeps its data, so `start` can bring it back.
+
+        Args:
+            node: The number of the node, from 0.
+
+        Raises:
+            ValueError: The node is not running.
+        """
         process = self._process(node)
         process.kill()
         process.wait()
@@ -140,7 +214,19 @@ class LocalCluster:
         self._paused.discard(node)
 
     def start(self, *nodes: int) -> None:
-        """Start killed nodes again, and wait until they are ready, which needs a majority."""
+        """Start killed nodes again, with their data and their ports.
+
+        If the cluster then has a quorum, this waits until the nodes are ready. Otherwise it returns at once.
+
+        Args:
+            *nodes: The numbers of the nodes, at least one.
+
+        Raises:
+            TypeError: No node is given.
+            ValueError: A node does not exist, or is running already.
+            RuntimeError: The cluster is not open, or a node has exited.
+            TimeoutError: A node is not ready after 60 seconds.
+        """
         if not nodes:
             raise TypeError("start needs the numbers of killed nodes; open() starts a new cluster")
         for node in nodes:
@@ -150,21 +236,49 @@ class LocalCluster:
                 self._await_ready(node)
 
     def pause(self, node: int) -> None:
-        """Freeze a node, as if its machine hung. Not on Windows."""
+        """Freeze a node until `resume`, as if its machine hung.
+
+        Unlike a killed node, it keeps its connections open and answers nothing.
+
+        Args:
+            node: The number of the node, from 0.
+
+        Raises:
+            ValueError: The node is not running.
+            NotImplementedError: The system is Windows, which cannot pause a process.
+        """
         if sys.platform == "win32":
             raise NotImplementedError("Windows cannot pause a process")
         self._process(node).send_signal(signal.SIGSTOP)
         self._paused.add(node)
 
     def resume(self, node: int) -> None:
-        """Let a paused node go on."""
+        """Let a paused node go on.
+
+        Args:
+            node: The number of the node, from 0.
+
+        Raises:
+            ValueError: The node is not running.
+            NotImplementedError: The system is Windows, which cannot pause a process.
+        """
         if sys.platform == "win32":
             raise NotImplementedError("Windows cannot pause a process")
         self._process(node).send_signal(signal.SIGCONT)
         self._paused.discard(node)
 
     def run(self, *args: str) -> str:
-        """Run a ``pyro-cluster`` command on this cluster, and return what it prints."""
+        """Run a `pyro-cluster` command on this cluster, and wait for its end.
+
+        Args:
+            *args: The words of the command without the name of the program, such as `"ns", "list"`.
+
+        Returns:
+            What the command has printed to its standard output.
+
+        Raises:
+            RuntimeError: The cluster is not open, or the exit code is not 0. The message then has the command's output.
+        """
         done = self._run(*args)
         if done.returncode != 0:
             raise RuntimeError(
@@ -173,7 +287,17 @@ class LocalCluster:
         return done.stdout
 
     def log(self, node: int) -> str:
-        """Return all that a node has logged."""
+        """Read the log of a node, while the cluster is open.
+
+        Args:
+            node: The number of the node, from 0.
+
+        Returns:
+            All that the node has logged, also before a restart.
+
+        Raises:
+            FileNotFoundError: There is no such node, or the cluster was closed.
+        """
         return (self._dir / f"{node}.log").read_text(encoding="utf-8", errors="replace")
 
     def _awake(self) -> list[str]:

@@ -37,7 +37,41 @@ async def connect(
     max_connections: int = DEFAULT_MAX_CONNECTIONS,
     interceptors: Iterable[Interceptor] = (),
 ) -> Cluster:
-    """Connect to a cluster. The arguments are those of :func:`pyro_cluster.connect`."""
+    """Connect to a cluster from asyncio, and check that a node answers.
+
+    Each setting comes from its argument, then from the variables that the command line uses, and then from the current
+    context.
+
+    Args:
+        address: The nodes, as a string such as `"n1:9090,n2:9090"` or as a list. The default is `PCLUSTER_NS`, then the
+            current context, and then `localhost:9090`.
+        context: The name of a context, to use in place of `address`. The default is `PCLUSTER_CONTEXT`, or the current
+            context.
+        tls: A client-side context for nodes and servers. By default it is made from the `PCLUSTER_TLS_*` files, if any.
+        secret: The secret for the nodes. The default is read from the file in `PCLUSTER_SECRET_FILE`, if any.
+        timeout: Seconds for each call, retries included. `math.inf` means no limit. If you leave it out, it is
+            `PCLUSTER_TIMEOUT`, then the context's timeout, and then 10.
+        max_connections: The number of calls that may be in flight to each object. If you leave it out, the limit is 64
+            for each member, or 16 in all if a member is a stock Pyro5 server.
+        interceptors: Functions that take an `Invocation` and return a plain context manager, which surrounds each call
+            of a proxy. They must not block. By default there are none.
+
+    Returns:
+        The connection, which belongs to the current event loop. Close it, or use it in `async with`.
+
+    Raises:
+        CommunicationError: No node answered within the timeout, or the nodes refused the credentials.
+        ValueError: An argument, a variable or the context is invalid, or both `address` and `context` are given.
+        TypeError: An argument has the wrong type, or an interceptor has the wrong form.
+        OSError: A certificate, a key or the file of the secret cannot be read, or a context is used and the program
+            `pyro-cluster` is missing.
+
+    Example:
+        ```python
+        async with await pc.aio.connect("n1:9090,n2:9090,n3:9090") as cluster:
+            print(await cluster.proxy("greeter").greet("Ann"))
+        ```
+    """
     executor = ThreadPoolExecutor(1)  # the application may keep the default one busy
     loading = executor.submit(_config.load, address, context=context, tls=tls, secret=secret)
     executor.shutdown(wait=False)
@@ -54,9 +88,22 @@ async def connect(
 
 
 class Cluster:
-    """A connection to a cluster, made by :func:`connect`. It belongs to one event loop."""
+    """An asyncio connection to a cluster, which gives you proxies, names, events, locks and leases.
+
+    You get one from `pyro_cluster.aio.connect`, and do not construct it yourself. It belongs to one event loop, whose
+    tasks can share it. The end of an `async with` block closes it.
+
+    Example:
+        ```python
+        async with await pc.aio.connect() as cluster:
+            shop = cluster.proxy("shop")
+            async with cluster.lock("nightly-report"):
+                await cluster.publish("reports", await shop.report())
+        ```
+    """
 
     def __init__(self, client: Client) -> None:
+        """Internal: use `pyro_cluster.aio.connect` to get a `Cluster`."""
         self._client = client
         self._renewer = Renewer(client)
         self._publisher = _publish.Publisher(client)
@@ -92,7 +139,32 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
     ) -> AsyncProxy:
-        """Return a proxy whose calls are awaited. The arguments are those of :meth:`pyro_cluster.Cluster.proxy`."""
+        """Make a proxy whose calls are awaited. It connects when it is first used.
+
+        Args:
+            name: The name of the object in the cluster, or a PYRO URI.
+            cls: The class of the object, or a Protocol. If it is `typed`, values arrive as its hints say. By default
+                they are plain data.
+            timeout: Seconds for each call, retries included. The default is the connection's timeout.
+            serializer: The name of a serializer of Pyro5. The default is Pyro5's setting.
+            handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
+
+        Returns:
+            The proxy. Type checkers check its calls in the form `await proxy[Class.method](...)`.
+
+        Raises:
+            TypeError: `name` is neither a string nor a URI, `cls` is no class, or a typed class has an unsupported
+                hint.
+            ValueError: `timeout` is not positive, the serializer is unknown, or `name` is neither a name in this
+                cluster nor a PYRO URI.
+            PyroError: `name` begins like a URI, but is malformed.
+
+        Example:
+            ```python
+            bank = cluster.proxy("bank", Bank, timeout=5)
+            await bank.deposit("joe", 10)
+            ```
+        """
         return AsyncProxy(self._client, name, cls, timeout, serializer, handshake)
 
     def stub(
@@ -104,45 +176,203 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
     ) -> T:
-        """Like :meth:`proxy`, for a class or a Protocol whose methods are async. Type checkers see an instance of it."""
+        """Make a proxy that type checkers see as an instance of a class with `async` methods.
+
+        The server's own methods need not be `async`. You iterate over an async generator of the stub without `await`.
+
+        Args:
+            name: The name of the object in the cluster, or a PYRO URI.
+            cls: A class or a Protocol whose methods are all `async`. If it is `typed`, values arrive as its hints say.
+            timeout: Seconds for each call, retries included. The default is the connection's timeout.
+            serializer: The name of a serializer of Pyro5. The default is Pyro5's setting.
+            handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
+
+        Returns:
+            An `AsyncProxy`, which type checkers see as an instance of `cls`.
+
+        Raises:
+            TypeError: `name` is neither a string nor a URI, or `cls` is no class, has a method that is not `async`, or
+                has an unsupported hint.
+            ValueError: `timeout` is not positive, the serializer is unknown, or `name` is neither a name in this
+                cluster nor a PYRO URI.
+            PyroError: `name` begins like a URI, but is malformed.
+
+        Example:
+            ```python
+            class AsyncBank(Protocol):
+                async def deposit(self, name: str, amount: int) -> int: ...
+
+            bank = cluster.stub("bank", AsyncBank)
+            balance = await bank.deposit("joe", 10)
+            ```
+        """
         return cast(T, stub(AsyncProxy(self._client, name, cls, timeout, serializer, handshake), cls))
 
     async def lookup(self, name: str) -> str:
-        """See :meth:`pyro_cluster.Cluster.lookup`."""
+        """Look up the URI of a name.
+
+        Args:
+            name: The name of an object or of a group.
+
+        Returns:
+            The URI that the name has now.
+
+        Raises:
+            NamingError: The name is unknown.
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+        """
         return str(await self._client.read("lookup", name))
 
     async def list(self, prefix: str = "", *, regex: str = "", tag: str = "") -> dict[str, str]:
-        """See :meth:`pyro_cluster.Cluster.list`."""
+        """List all names, or those that one filter selects.
+
+        Args:
+            prefix: Selects the names that begin with this text. By default it selects all.
+            regex: Selects the names that match this regular expression. By default there is no such filter.
+            tag: Selects the names that have this tag. By default there is no such filter.
+
+        Returns:
+            The URIs by name.
+
+        Raises:
+            ValueError: More than one filter is given.
+            NamingError: The regular expression is invalid.
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+        """
         return await _names.list_names(self._client, prefix, regex, tag)
 
     async def register(
         self, name: str, uri: object, *, tags: Iterable[str] = (), safe: bool = False, lease: AsyncLease | None = None
     ) -> None:
-        """See :meth:`pyro_cluster.Cluster.register`."""
+        """Give a URI a name.
+
+        Args:
+            name: The name to register.
+            uri: The URI, as a string or as a `URI` of Pyro5.
+            tags: Strings by which `list` and `watch` can select the name. By default it has none.
+            safe: Whether to refuse a name that exists. By default the registration replaces an earlier one, or joins
+                the group if the name is a group.
+            lease: A lease with whose end the name is removed. By default the name stays until somebody removes it.
+
+        Raises:
+            NamingError: The name exists and `safe` is set, or the lease has ended.
+            TypeError: `tags` is one string, or has an item that is no string.
+            PyroError: The URI is malformed.
+            NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
+            OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
+            PermissionError: The ACL does not allow the change.
+        """
         await _names.register(self._client, name, uri, tags, safe, lease.id if lease else None)
 
     async def remove(self, name: str) -> bool:
-        """See :meth:`pyro_cluster.Cluster.remove`."""
+        """Remove a name.
+
+        Args:
+            name: The name to remove. An unknown name is no error.
+
+        Returns:
+            Whether a name was removed.
+
+        Raises:
+            NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
+            OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
+            PermissionError: The ACL does not allow the change.
+        """
         return bool(await self._client.write("remove", name))
 
     async def revision(self) -> int:
-        """See :meth:`pyro_cluster.Cluster.revision`."""
+        """Read the revision of the latest change, which `watch` takes as `after`.
+
+        Returns:
+            The revision, a number that grows with each change.
+
+        Raises:
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+        """
         return int(await self._client.read("revision"))
 
     def watch(
         self, name: str = "", *, prefix: str = "", tag: str = "", after: int | None = None
     ) -> AsyncStream[Change]:
-        """See :meth:`pyro_cluster.Cluster.watch`."""
+        """Follow the changes of names and of the members of groups, in order and each once.
+
+        The watch begins when its stream is awaited, entered or first iterated, and errors of the nodes are raised
+        there. Reading it raises `NamingError` if the nodes no longer remember the changes that come next.
+
+        Args:
+            name: Selects the changes of this name or group. By default there is no such filter.
+            prefix: Selects the names that begin with this text. By default there is no such filter.
+            tag: Selects the names that have this tag. By default there is no such filter.
+            after: The revision after which the changes begin. By default they begin when the watch does.
+
+        Returns:
+            A stream of `Change`, which ends only when it or the cluster is closed.
+
+        Raises:
+            ValueError: More than one filter is given.
+
+        Example:
+            ```python
+            async for change in cluster.watch(prefix="shop."):
+                print(change.action, change.name, change.uri)
+            ```
+        """
         return AsyncStream(Watch(self._client, name, prefix, tag, after))
 
     async def create_topic(
         self, topic: str, *, retention: float | None = None, max_bytes: int | None = None, max_events: int | None = None
     ) -> None:
-        """See :meth:`pyro_cluster.Cluster.create_topic`."""
+        """Make a topic durable, or replace all limits of one that is durable already.
+
+        A limit drops the oldest events whether or not a worker has handled them.
+
+        Args:
+            topic: The name of the topic, of 1 to 255 bytes.
+            retention: Seconds for which an event is kept. By default its age is not limited.
+            max_bytes: The size in bytes up to which events are kept. By default the size is not limited.
+            max_events: The number of events that are kept. By default the number is not limited.
+
+        Raises:
+            ValueError: A limit is not positive, or the name of the topic is invalid.
+            NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
+            OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
+            PermissionError: The ACL does not allow the change.
+        """
         await _publish.create_topic(self._client, topic, retention, max_bytes, max_events)
 
     async def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
-        """See :meth:`pyro_cluster.Cluster.publish`."""
+        """Publish an event. One call never publishes it twice.
+
+        On a durable topic, this returns when a quorum of the nodes has the event on disk. With `id` or `key`, a topic
+        that is not durable becomes so, and keeps all its events.
+
+        Args:
+            topic: The name of the topic, of 1 to 255 bytes.
+            data: The message. Encoded, it may have 128 KiB, or 1 MiB on a durable topic.
+            id: A unique id of at most 255 bytes, by which the topic ignores duplicates. By default the event has none.
+            key: A text of at most 255 bytes that says what the event is about. By default the event has none.
+            type: A type hint that `data` must match. By default the data must be plain.
+
+        Raises:
+            TypeError: `topic`, `id` or `key` is not a string, or `data` does not match `type`.
+            ValueError: A name or the data is too long, or the topic has refused the event, for example because a disk
+                is full.
+            SerializeError: The data cannot be encoded in a form that subscribers can read.
+            PermissionError: The ACL does not let this client publish to the topic.
+            NotExecuted: The event was not published, because the nodes are unreachable or overloaded.
+            OutcomeUnknown: The event may have been published. With an `id`, it is safe to publish it again.
+
+        Example:
+            ```python
+            await cluster.publish("orders", {"book": 17}, id="order-17")
+            ```
+        """
         await self._publisher.publish(topic, data, id, key, type)
 
     @overload
@@ -179,32 +409,123 @@ class Cluster:
         max_attempts: int | None = None,
         type: object = None,
     ) -> AsyncStream[AsyncEvent]:
-        """See :meth:`pyro_cluster.Cluster.subscribe`."""
+        """Subscribe to topics, or join a consumer group as a worker.
+
+        The subscription begins when its stream is awaited, entered or first iterated. Errors of the nodes, such as
+        `NotExecuted` and `PermissionError`, are raised there. An ordinary subscription gets each later event at most
+        once. In a consumer group, each event comes again until a worker acknowledges it, as `AsyncEvent` shows.
+
+        Args:
+            topics: A topic or a list of topics, which may have the wildcards `*` and `>`. A consumer group has exactly
+                one topic, which becomes durable if it is not.
+            durable: The name of the consumer group. By default the subscription is an ordinary one.
+            start: Where a new consumer group begins. That is `"first"`, which is the default, `"new"`, or an offset
+                from 1.
+            ack_wait: Seconds after which an event that is not acknowledged comes again, from 1 to 86400. The default is
+                30.
+            max_attempts: The number of delivery attempts after which an event moves to the dead-letter topic. By
+                default there is no limit.
+            type: A type hint to which `event.data` is converted. By default that is plain data.
+
+        Returns:
+            A stream of `AsyncEvent`, which ends only when it or the cluster is closed.
+
+        Raises:
+            ValueError: `start`, `ack_wait` or `max_attempts` is out of range, or lacks `durable`.
+            TypeError: A consumer group is given a list of topics, or `type` is an unsupported hint.
+
+        Example:
+            ```python
+            async with cluster.subscribe("news") as events:
+                async for event in events:
+                    print(event.topic, event.data)
+            ```
+        """
         return AsyncStream(subscription(self._client, AsyncEvent, topics, durable, start, ack_wait, max_attempts, type))
 
     async def lease(self, ttl: float = DEFAULT_TTL) -> AsyncLease:
-        """See :meth:`pyro_cluster.Cluster.lease`."""
+        """Take a lease that a task renews for as long as the event loop runs.
+
+        Args:
+            ttl: Seconds after which the lease ends if it is not renewed, from 1 second to 30 days. The default is 15.
+
+        Returns:
+            The lease, which is granted already. Close it, or use it in `async with`.
+
+        Raises:
+            ValueError: `ttl` is out of range.
+            NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
+            OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
+            PermissionError: The ACL does not allow the change.
+        """
         lease = AsyncLease(self._renewer, ttl, asyncio.Event)
         await lease._open()
         return lease
 
     def lock(self, name: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> AsyncLock:
-        """Return a lock to use in ``async with``. See :meth:`pyro_cluster.Cluster.lock`."""
+        """Make a cluster-wide lock, to use in `async with`.
+
+        A lock that is lost raises nothing: `AsyncLock` shows how to notice that, and lists what acquiring raises.
+
+        Args:
+            name: The name of the lock. These names are separate from those of objects.
+            ttl: Seconds after which the lock is free again if its holder dies, from 1 second to 30 days. The default is
+                15.
+            timeout: Seconds to wait for the lock, after which `async with` raises `TimeoutError`. By default it waits
+                without a limit.
+
+        Returns:
+            The lock, which is not acquired yet.
+
+        Example:
+            ```python
+            async with cluster.lock("nightly-report", timeout=60) as lock:
+                await write_report(fence=lock.fence)
+            ```
+        """
         return AsyncLock(self._renewer, asyncio.Event, name, "", ttl, timeout)
 
     def elect(self, name: str, value: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> AsyncLock:
-        """Like :meth:`lock`, with a value, such as an address, that :meth:`holder` shows to others.
+        """Make a lock for an election, whose winner shows a value to others.
 
-        Without a timeout, it waits through an outage of any length, also one that has begun before the call.
+        Unlike `lock`, a candidate without a timeout also waits through an outage that has begun before it asked. Losing
+        the office raises nothing, so watch `lost`.
+
+        Args:
+            name: The name of the election. Locks and elections share their names.
+            value: The text that `holder` shows while this candidate is elected, such as its address.
+            ttl: Seconds after which the lock is free again if its holder dies, from 1 second to 30 days. The default is
+                15.
+            timeout: Seconds to wait for the office, after which `async with` raises `TimeoutError`. By default it waits
+                without a limit.
+
+        Returns:
+            The lock, which is not acquired yet.
         """
         return AsyncLock(self._renewer, asyncio.Event, name, value, ttl, timeout, is_election=True)
 
     async def holder(self, name: str) -> Holder | None:
-        """Return who holds a lock or is elected, or None."""
+        """Find out who holds a lock, or is elected.
+
+        Args:
+            name: The name of the lock or the election.
+
+        Returns:
+            The holder, or None if the lock is free.
+
+        Raises:
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+        """
         return await _lock.holder(self._client, name)
 
     async def close(self) -> None:
-        """Close all connections. Calls in flight fail. Open leases and locks are lost, and expire after their TTL."""
+        """Close all connections, and end the background tasks.
+
+        Calls in flight fail, and streams end. Open leases and locks are lost, and the nodes end them only after their
+        TTL. So close or release those first.
+        """
         try:
             await self._renewer.flush()
         finally:

@@ -36,14 +36,42 @@ def connect(
     max_connections: int = DEFAULT_MAX_CONNECTIONS,
     interceptors: Iterable[Interceptor] = (),
 ) -> Cluster:
-    """Connect to a cluster, and raise a CommunicationError if no node answers within the timeout.
+    """Connect to a cluster, and check that a node answers.
 
-    ``address`` lists nodes, as in ``"n1:9090,n2:9090"``. It, ``tls``, ``secret`` and ``timeout`` default to the
-    variables and the context that the command line uses. ``timeout`` is the default for each call in
-    seconds, retries included. ``max_connections`` bounds the calls in flight to each object; others wait.
-    If it is left out, the bound is 64 for each member, or 16 in all if one is a stock Pyro5 server.
-    Each of the ``interceptors`` takes an :class:`Invocation`, and returns a context manager that surrounds a
-    proxy's call with all its attempts.
+    Each setting comes from its argument, then from the variables that the command line uses, and then from the current
+    context. One connection is enough for a process, because threads can share it. `docs/python.md` is the guide.
+
+    Args:
+        address: The nodes, as a string such as `"n1:9090,n2:9090"` or as a list. The client learns the other nodes from
+            the cluster. The default is `PCLUSTER_NS`, then the current context, and then `localhost:9090`.
+        context: The name of a context of the command line, to use in place of `address`. The default is
+            `PCLUSTER_CONTEXT`, or the current context.
+        tls: A client-side context for the connections to nodes and servers. By default it is made from the files in
+            `PCLUSTER_TLS_CA`, `PCLUSTER_TLS_CERT` and `PCLUSTER_TLS_KEY`. Without any, connections are in plain text.
+        secret: The secret by which the nodes authenticate this client. The default is read from the file in
+            `PCLUSTER_SECRET_FILE`. Without any, the client sends no secret.
+        timeout: Seconds for each call, retries included, and for this function. `math.inf` means no limit. If you leave
+            it out, it is `PCLUSTER_TIMEOUT`, then the context's timeout, and then 10.
+        max_connections: The number of calls that may be in flight to each object. Further calls wait. If you leave it
+            out, the limit is 64 for each member, or 16 in all if a member is a stock Pyro5 server.
+        interceptors: Functions that take an `Invocation` and return a context manager, which surrounds each call of a
+            proxy with all its attempts. The first is outermost. By default there are none.
+
+    Returns:
+        The connection. Close it, or use it in a `with` block.
+
+    Raises:
+        CommunicationError: No node answered within the timeout, or the nodes refused the credentials.
+        ValueError: An argument, a variable or the context is invalid, or both `address` and `context` are given.
+        TypeError: An argument has the wrong type, or an interceptor has the wrong form.
+        OSError: A certificate, a key or the file of the secret cannot be read, or a context is used and the program
+            `pyro-cluster` is missing.
+
+    Example:
+        ```python
+        with pc.connect("n1:9090,n2:9090,n3:9090", timeout=5) as cluster:
+            print(cluster.proxy("greeter").greet("Ann"))
+        ```
     """
     config = _config.load(address, context=context, tls=tls, secret=secret)
     client = Client(
@@ -58,9 +86,22 @@ def connect(
 
 
 class Cluster:
-    """A connection to a cluster, made by :func:`connect`. Threads can share it, and a forked child can use it."""
+    """A connection to a cluster, which gives you proxies, names, events, locks and leases.
+
+    You get one from `connect`, and do not construct it yourself. It fails over between the nodes by itself. Threads can
+    share it, and a forked child can use it. The end of a `with` block closes it.
+
+    Example:
+        ```python
+        with pc.connect() as cluster:
+            shop = cluster.proxy("shop")
+            with cluster.lock("nightly-report"):
+                cluster.publish("reports", shop.report())
+        ```
+    """
 
     def __init__(self, client: Client) -> None:
+        """Internal: use `connect` to get a `Cluster`."""
         self._client = client
         self._renewer = Renewer(client)
         self._publisher = _publish.Publisher(client)
@@ -96,54 +137,236 @@ class Cluster:
         serializer: str | None = None,
         handshake: object = None,
     ) -> Any:
-        """Return a proxy for a name or a PYRO URI. It connects when it is first used.
+        """Make a proxy that calls a remote object, and fails over between its servers.
 
-        ``cls`` gives type checkers the methods, and its ``read_only`` and ``idempotent`` marks count
-        at stock Pyro5 servers. ``timeout`` bounds each call, retries included; ``math.inf`` means
-        no bound. ``serializer`` defaults to Pyro5's setting. ``handshake`` goes to the server's validator.
+        The proxy connects when it is first used, so an unknown name raises `NamingError` only then. `Proxy` lists what
+        its calls raise.
+
+        Args:
+            name: The name of the object in the cluster, or a PYRO URI.
+            cls: The class of the object, or a Protocol with its methods. Type checkers then check the calls. If the
+                class is `typed`, values arrive as its hints say. Its `read_only` and `idempotent` marks count only at
+                stock Pyro5 servers. By default calls are unchecked, and values are plain data.
+            timeout: Seconds for each call, retries included. `math.inf` means no limit. The default is the connection's
+                timeout.
+            serializer: The name of a serializer of Pyro5, such as `"msgpack"`. The default is Pyro5's setting, which is
+                `"serpent"` unless you change it.
+            handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
+
+        Returns:
+            A `Proxy`. With `cls`, type checkers see it as an instance of that class.
+
+        Raises:
+            TypeError: `name` is neither a string nor a URI, `cls` is no class, or a typed class has an unsupported
+                hint.
+            ValueError: `timeout` is not positive, the serializer is unknown, or `name` is neither a name in this
+                cluster nor a PYRO URI.
+            PyroError: `name` begins like a URI, but is malformed.
+
+        Example:
+            ```python
+            bank = cluster.proxy("bank", Bank, timeout=5)
+            bank.deposit("joe", 10)
+            ```
         """
         return Proxy(self._client, name, cls, timeout, serializer, handshake)
 
     def lookup(self, name: str) -> str:
-        """Return the URI of a name, or raise Pyro5's NamingError."""
+        """Look up the URI of a name.
+
+        To call the object, pass its name to `proxy` instead, because such a proxy follows the servers as they change.
+
+        Args:
+            name: The name of an object or of a group.
+
+        Returns:
+            The URI that the name has now.
+
+        Raises:
+            NamingError: The name is unknown.
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+        """
         return str(run(self._client.read("lookup", name)))
 
     def list(self, prefix: str = "", *, regex: str = "", tag: str = "") -> dict[str, str]:
-        """Return the URIs by name: of all names, or of those that one filter selects."""
+        """List all names, or those that one filter selects.
+
+        Args:
+            prefix: Selects the names that begin with this text. By default it selects all.
+            regex: Selects the names that match this regular expression. By default there is no such filter.
+            tag: Selects the names that have this tag. By default there is no such filter.
+
+        Returns:
+            The URIs by name.
+
+        Raises:
+            ValueError: More than one filter is given.
+            NamingError: The regular expression is invalid.
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+
+        Example:
+            ```python
+            for name, uri in cluster.list("shop.").items():
+                print(name, uri)
+            ```
+        """
         return run(_names.list_names(self._client, prefix, regex, tag))
 
     def register(
         self, name: str, uri: object, *, tags: Iterable[str] = (), safe: bool = False, lease: Lease | None = None
     ) -> None:
-        """Give a URI a name. ``safe`` refuses a name that exists. With a lease, the name ends when that does."""
+        """Give a URI a name.
+
+        `serve` registers its object by itself. Use this method for other servers, such as a stock Pyro5 daemon.
+        `docs/names.md` is the guide.
+
+        Args:
+            name: The name to register.
+            uri: The URI, as a string or as a `URI` of Pyro5.
+            tags: Strings by which `list` and `watch` can select the name. By default it has none.
+            safe: Whether to refuse a name that exists. By default the registration replaces an earlier one, or joins
+                the group if the name is a group.
+            lease: A lease with whose end the name is removed. By default the name stays until somebody removes it.
+
+        Raises:
+            NamingError: The name exists and `safe` is set, or the lease has ended.
+            TypeError: `tags` is one string, or has an item that is no string.
+            PyroError: The URI is malformed.
+            NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
+            OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
+            PermissionError: The ACL does not allow the change.
+
+        Example:
+            ```python
+            cluster.register("printer", "PYRO:printer@10.0.0.7:7000", tags=["floor-2"], safe=True)
+            ```
+        """
         run(_names.register(self._client, name, uri, tags, safe, lease.id if lease else None))
 
     def remove(self, name: str) -> bool:
-        """Remove a name, and report whether it existed."""
+        """Remove a name.
+
+        Args:
+            name: The name to remove. An unknown name is no error.
+
+        Returns:
+            Whether a name was removed.
+
+        Raises:
+            NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
+            OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
+            PermissionError: The ACL does not allow the change.
+        """
         return bool(run(self._client.write("remove", name)))
 
     def revision(self) -> int:
-        """Return the revision of the latest change, for :meth:`watch`."""
+        """Read the revision of the latest change.
+
+        Read it before `list`, and pass it to `watch` as `after`, so that you miss no change between the two.
+
+        Returns:
+            The revision, a number that grows with each change.
+
+        Raises:
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+        """
         return int(run(self._client.read("revision")))
 
     def watch(self, name: str = "", *, prefix: str = "", tag: str = "", after: int | None = None) -> Stream[Change]:
-        """Return the changes from now on, or after a revision: in order, each once, whichever node fails.
+        """Follow the changes of names, and of the members of groups.
 
-        It raises NamingError if the nodes no longer remember the changes that come next.
+        The changes come in order and each once, whichever node fails. Without a filter, the watch reports all names. If
+        the nodes no longer remember the changes that come next, reading the stream raises `NamingError`. List the names
+        again then, and start a new watch.
+
+        Args:
+            name: Selects the changes of this name or group. By default there is no such filter.
+            prefix: Selects the names that begin with this text. By default there is no such filter.
+            tag: Selects the names that have this tag. By default there is no such filter.
+            after: The revision after which the changes begin. By default they begin now.
+
+        Returns:
+            A stream of `Change`, which ends only when it or the cluster is closed.
+
+        Raises:
+            ValueError: More than one filter is given.
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+
+        Example:
+            ```python
+            revision = cluster.revision()
+            names = cluster.list("shop.")
+            for change in cluster.watch(prefix="shop.", after=revision):
+                print(change.action, change.name, change.uri)
+            ```
         """
         return Stream(Watch(self._client, name, prefix, tag, after))
 
     def create_topic(
         self, topic: str, *, retention: float | None = None, max_bytes: int | None = None, max_events: int | None = None
     ) -> None:
-        """Make a topic durable, or replace all of its limits. ``retention`` is in seconds."""
+        """Make a topic durable, so that the nodes store its events.
+
+        If the topic is durable already, this replaces all its limits, and a limit that you leave out is removed. A
+        limit drops the oldest events whether or not a worker has handled them. `docs/events.md` is the guide.
+
+        Args:
+            topic: The name of the topic, of 1 to 255 bytes.
+            retention: Seconds for which an event is kept. By default its age is not limited.
+            max_bytes: The size in bytes up to which events are kept. By default the size is not limited.
+            max_events: The number of events that are kept. By default the number is not limited.
+
+        Raises:
+            ValueError: A limit is not positive, or the name of the topic is invalid.
+            NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
+            OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
+            PermissionError: The ACL does not allow the change.
+
+        Example:
+            ```python
+            cluster.create_topic("orders", retention=7 * 86400)
+            ```
+        """
         run(_publish.create_topic(self._client, topic, retention, max_bytes, max_events))
 
     def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
-        """Publish an event, never twice. For a durable topic, this returns when a quorum has it on disk.
+        """Publish an event. One call never publishes it twice.
 
-        With ``id`` or ``key``, a topic that is not durable becomes so. It ignores an event whose ``id`` it has seen.
-        ``type`` is a hint that the data must match. It is then sent as a typed method's argument would be.
+        On an ordinary topic, only the current subscribers get the event. On a durable topic, this returns when a quorum
+        of the nodes has the event on disk. With `id` or `key`, a topic that is not durable becomes so and keeps all its
+        events, so call `create_topic` first in production. `docs/events.md` is the guide.
+
+        Args:
+            topic: The name of the topic, of 1 to 255 bytes.
+            data: The message. Encoded, it may have 128 KiB, or 1 MiB on a durable topic.
+            id: A unique id of at most 255 bytes. The topic ignores an event whose id it has seen. By default the event
+                has none, so each call publishes a new event.
+            key: A text of at most 255 bytes that says what the event is about, such as the number of an order. By
+                default the event has none.
+            type: A type hint that `data` must match. The data is then sent as the argument of a `typed` method would
+                be. By default it must be plain data.
+
+        Raises:
+            TypeError: `topic`, `id` or `key` is not a string, or `data` does not match `type`.
+            ValueError: A name or the data is too long, or the topic has refused the event, for example because a disk
+                is full.
+            SerializeError: The data cannot be encoded in a form that subscribers can read.
+            PermissionError: The ACL does not let this client publish to the topic.
+            NotExecuted: The event was not published, because the nodes are unreachable or overloaded.
+            OutcomeUnknown: The event may have been published. With an `id`, it is safe to publish it again.
+
+        Example:
+            ```python
+            cluster.publish("orders", {"book": 17}, id="order-17")
+            ```
         """
         run(self._publisher.publish(topic, data, id, key, type))
 
@@ -181,42 +404,147 @@ class Cluster:
         max_attempts: int | None = None,
         type: object = None,
     ) -> Stream[Event]:
-        """Return the events that are published from now on, at most once. Topics may have wildcards.
+        """Subscribe to topics, or join a consumer group as a worker.
 
-        ``durable`` names a consumer group of one durable topic instead: its workers share the events, and an
-        event comes again unless it is acknowledged within ``ack_wait`` seconds (30). After ``max_attempts``
-        it goes to the dead-letter topic. A new group starts at ``"first"`` (default), ``"new"`` or an offset.
-        :class:`Event` shows how a worker holds a long job, and retries one that fails.
-        A topic that is not durable becomes so. ``type`` is a hint, to which ``event.data`` is converted.
+        An ordinary subscription gets the events that are published from now on, each at most once.
+
+        With `durable`, the workers of a consumer group share the events of one durable topic. Each event comes again
+        until a worker acknowledges it, as `Event` shows. A topic that is not durable becomes so, and keeps all its
+        events. `docs/events.md` and `docs/jobs.md` are the guides.
+
+        Args:
+            topics: A topic or a list of topics. `*` matches one part between dots, and a final `>` matches one or more.
+                A consumer group has exactly one topic.
+            durable: The name of the consumer group. By default the subscription is an ordinary one.
+            start: Where a new consumer group begins. That is `"first"` for the oldest event, which is the default,
+                `"new"` for the next event, or an offset from 1. A group that exists goes on where it was.
+            ack_wait: Seconds after which an event that is not acknowledged comes again, from 1 to 86400. The default is
+                30.
+            max_attempts: The number of delivery attempts after which an event moves to the dead-letter topic,
+                `dead.TOPIC.GROUP`. By default there is no limit.
+            type: A type hint to which `event.data` is converted. By default that is plain data.
+
+        Returns:
+            A stream of `Event`, which waits through outages. It ends only when it or the cluster is closed.
+
+        Raises:
+            ValueError: A topic is invalid, or `start`, `ack_wait` or `max_attempts` is out of range or lacks `durable`.
+            TypeError: A consumer group is given a list of topics, or `type` is an unsupported hint.
+            PermissionError: The ACL does not let this client subscribe.
+            NotExecuted: No node took the subscription within the connection's timeout.
+
+        Example:
+            ```python
+            with cluster.subscribe(["news", "prices.*.eur"]) as events:
+                for event in events:
+                    print(event.topic, event.data)
+            ```
         """
         return Stream(subscription(self._client, Event, topics, durable, start, ack_wait, max_attempts, type))
 
     def lease(self, ttl: float = DEFAULT_TTL) -> Lease:
-        """Return a lease that renews itself, and ends ``ttl`` seconds (at least 1) after this process does."""
+        """Take a lease that renews itself for as long as this process lives.
+
+        Names that you register with the lease are removed when it ends.
+
+        Args:
+            ttl: Seconds after which the lease ends if it is not renewed, from 1 second to 30 days. The default is 15.
+                Choose a time that is longer than the pauses of your program.
+
+        Returns:
+            The lease, which is granted already. Close it, or use it in a `with` block.
+
+        Raises:
+            ValueError: `ttl` is out of range.
+            NotExecuted: No node took the request within the connection's timeout, so nothing has changed.
+            OutcomeUnknown: No reply came within the connection's timeout, so the change may have been made.
+            PermissionError: The ACL does not allow the change.
+
+        Example:
+            ```python
+            with cluster.lease(ttl=10) as lease:
+                cluster.register("printer", uri, lease=lease)
+                daemon.requestLoop()
+            ```
+        """
         lease = Lease(self._renewer, ttl, threading.Event)
         run(lease._open())
         return lease
 
     def lock(self, name: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> Lock:
-        """Return a lock to use in a ``with`` statement, which raises TimeoutError after ``timeout`` seconds.
+        """Make a cluster-wide lock, to use in a `with` block.
 
-        Waiters get the lock in the order in which they asked. It is free ``ttl`` seconds after its holder dies.
+        This method neither acquires the lock nor talks to the nodes. Waiters get the lock in the order in which they
+        asked. A lock that is lost raises nothing: `Lock` shows how to notice that, and lists what acquiring raises.
+
+        Args:
+            name: The name of the lock. These names are separate from those of objects.
+            ttl: Seconds after which the lock is free again if its holder dies, from 1 second to 30 days. The default is
+                15.
+            timeout: Seconds to wait for the lock, after which the `with` statement raises `TimeoutError`. By default it
+                waits without a limit.
+
+        Returns:
+            The lock, which is not acquired yet.
+
+        Example:
+            ```python
+            with cluster.lock("nightly-report", timeout=60) as lock:
+                write_report(fence=lock.fence)
+            ```
         """
         return Lock(self._renewer, threading.Event, name, "", ttl, timeout)
 
     def elect(self, name: str, value: str, *, ttl: float = DEFAULT_TTL, timeout: float | None = None) -> Lock:
-        """Like :meth:`lock`, with a value, such as an address, that :meth:`holder` shows to others.
+        """Make a lock for an election, whose winner shows a value to others.
 
-        Without a timeout, it waits through an outage of any length, also one that has begun before the call.
+        The candidate is elected while it holds the lock, and `holder` returns its value. Unlike `lock`, a candidate
+        without a timeout also waits through an outage that has begun before it asked. Losing the office raises nothing,
+        so watch `lost`.
+
+        Args:
+            name: The name of the election. Locks and elections share their names.
+            value: The text that `holder` shows while this candidate is elected, such as its address.
+            ttl: Seconds after which the lock is free again if its holder dies, from 1 second to 30 days. The default is
+                15.
+            timeout: Seconds to wait for the office, after which the `with` statement raises `TimeoutError`. By default
+                it waits without a limit.
+
+        Returns:
+            The lock, which is not acquired yet.
+
+        Example:
+            ```python
+            while True:  # run again after a loss
+                with cluster.elect("scheduler", "host1:8000") as office:
+                    while not office.lost.wait(1):
+                        schedule(fence=office.fence)
+            ```
         """
         return Lock(self._renewer, threading.Event, name, value, ttl, timeout, is_election=True)
 
     def holder(self, name: str) -> Holder | None:
-        """Return who holds a lock or is elected, or None."""
+        """Find out who holds a lock, or is elected.
+
+        Args:
+            name: The name of the lock or the election.
+
+        Returns:
+            The holder, or None if the lock is free.
+
+        Raises:
+            NotExecuted: No node could answer within the connection's timeout.
+            OutcomeUnknown: A node got the request, and no reply came within the connection's timeout.
+            PermissionError: The ACL does not allow the request.
+        """
         return run(_lock.holder(self._client, name))
 
     def close(self) -> None:
-        """Close all connections. Calls in flight fail. Open leases and locks are lost, and expire after their TTL."""
+        """Close all connections, and end the background work.
+
+        Calls in flight fail, and streams end. Open leases and locks are lost, and the nodes end them only after their
+        TTL. So close or release those first.
+        """
         try:
             run(self._renewer.flush())
         finally:

@@ -20,11 +20,17 @@ from ._session import Session
 
 
 class AsyncRemoteIterator:
-    """Fetches one item at a time. It keeps its connection, or shares that of its session, and cannot fail over."""
+    """The iterator that an `AsyncProxy` returns for a remote generator or iterator.
+
+    It fetches one item at a time, and waits up to the proxy's timeout for each. It keeps its connection, or shares that
+    of its `async with` block, and cannot fail over. So a step raises `OutcomeUnknown` if the server dies or the timeout
+    passes, and later steps raise `NotExecuted`.
+    """
 
     def __init__(
         self, member: Member, connection: Connection, session: Session | None, stream_id: str, timeout: float
     ) -> None:
+        """Internal: a proxy returns the iterator of a remote method."""
         self.timeout = timeout
         """Seconds to wait for each item."""
         self.convert: Callable[[Any], Any] | None = None
@@ -124,6 +130,7 @@ class AsyncRemoteIterator:
             self._release()
 
     async def aclose(self) -> None:
+        """End the iteration as `close` does, in the form that `contextlib.aclosing` needs."""
         self.close()
 
     def __del__(self) -> None:
@@ -131,9 +138,15 @@ class AsyncRemoteIterator:
 
 
 class RemoteIterator:
-    """The blocking form of :class:`AsyncRemoteIterator`."""
+    """The iterator that a `Proxy` returns for a remote generator or iterator.
+
+    It fetches one item at a time, and waits up to the proxy's timeout for each. It keeps its connection, or shares that
+    of its `with` block, and cannot fail over. So a step raises `OutcomeUnknown` if the server dies or the timeout
+    passes, and later steps raise `NotExecuted`.
+    """
 
     def __init__(self, items: AsyncRemoteIterator) -> None:
+        """Internal: a proxy returns the iterator of a remote method."""
         self._items = items
 
     def __iter__(self) -> RemoteIterator:

@@ -77,6 +77,7 @@ class _Base:
         serializer: str | None = None,
         handshake: object = None,
     ) -> None:
+        """Internal: use `Cluster.proxy` to get a proxy."""
         if cls is not None and not inspect.isclass(cls):
             raise TypeError(f"want the class of the remote object, got {cls!r}")
         vars(self).update(
@@ -152,7 +153,36 @@ def _run(call: Coroutine[Any, Any, Any]) -> Any:
 
 
 class Proxy(_Base):
-    """Calls a remote object and fails over between its servers. Threads can share it."""
+    """Calls a remote object, and fails over between its servers.
+
+    You get one from `Cluster.proxy`, and do not construct it yourself. Use it as you would use the object: methods,
+    properties, iterators, `len`, `in` and item access are all remote. Threads can share a proxy, and it needs no
+    closing. It cannot be pickled or sent, so pass the name of the object instead.
+
+    A call raises the exception of the remote method as itself. Besides, it raises:
+
+    - `NotExecuted` if no server ran it, so that it is safe to make it again.
+    - `OutcomeUnknown` if it may have run, and no result came.
+    - `NamingError` if the name is unknown, and `AttributeError` if the object has no such method.
+    - `PermissionError` if the ACL does not allow it.
+    - `TypeError` if an argument does not match the hints of a `typed` class.
+    - `SerializeError` if a value cannot be encoded or decoded, and `MessageTooLargeError` if a message is too large.
+    - `RemoteError` if the method raised an exception whose class this process has not imported.
+
+    A `with` block keeps one connection for all its calls. You need that only for a stock Pyro5 class that has one
+    instance for each connection. `docs/python.md` and `docs/retries.md` are the guides.
+
+    Example:
+        ```python
+        shop = cluster.proxy("shop", Shop)
+        try:
+            receipt = shop.order("tea")
+        except pc.NotExecuted:
+            print("Nothing was ordered.")
+        except pc.OutcomeUnknown:
+            print("The order may have been placed.")
+        ```
+    """
 
     def __getattr__(self, name: str) -> Any:
         _check_public(name)
@@ -227,7 +257,37 @@ class Proxy(_Base):
 
 
 class AsyncProxy(_Base, Generic[T]):
-    """Calls a remote object and fails over between its servers: ``await proxy.method()``, ``await proxy.attribute``."""
+    """Calls a remote object from asyncio, and fails over between its servers.
+
+    You get one from `pyro_cluster.aio.Cluster.proxy`, and do not construct it yourself. Tasks can share it, and their
+    calls run concurrently. A call that is cancelled may still run at the server.
+
+    A call raises the exception of the remote method as itself. Besides, it raises:
+
+    - `NotExecuted` if no server ran it, so that it is safe to make it again.
+    - `OutcomeUnknown` if it may have run, and no result came.
+    - `NamingError` if the name is unknown, and `AttributeError` if the object has no such method.
+    - `PermissionError` if the ACL does not allow it.
+    - `TypeError` if an argument does not match the hints of a `typed` class.
+    - `SerializeError` if a value cannot be encoded or decoded, and `MessageTooLargeError` if a message is too large.
+    - `RemoteError` if the method raised an exception whose class this process has not imported.
+
+    An `async with` block keeps one connection for all its calls. You need that only for a stock Pyro5 class that has
+    one instance for each connection.
+
+    Example:
+        ```python
+        shop = cluster.proxy("shop", Shop)
+        receipt = await shop.order("tea")
+        receipt = await shop[Shop.order]("tea")  # the same, in a form that type checkers check
+
+        price = await shop.price  # reads a property
+        await shop.price.set(5)  # assigns to it
+
+        async for item in await shop.items():
+            print(item)
+        ```
+    """
 
     async def __aenter__(self) -> Self:
         return self._enter()
@@ -253,7 +313,17 @@ class AsyncProxy(_Base, Generic[T]):
     def __getitem__(self, method: Callable[Concatenate[T, P], R]) -> Callable[P, Coroutine[Any, Any, R]]: ...
 
     def __getitem__(self, method: Callable[..., Any]) -> Callable[..., Any]:
-        """Return a method in a way that type checkers can follow: ``await shop[Shop.order](items)``."""
+        """Select a method in a way that type checkers can follow, as in `await shop[Shop.order](items)`.
+
+        Args:
+            method: The method, taken from the class of the remote object.
+
+        Returns:
+            A function that makes the remote call, and whose result you await.
+
+        Raises:
+            TypeError: `method` is not a method.
+        """
         name = getattr(method, "__name__", None)
         if name is None or not callable(method):
             raise TypeError(f"want a method of the remote object's class, got {method!r}")
@@ -321,5 +391,14 @@ class _AsyncMember:
         return self._proxy._call(GET_ATTRIBUTE, self.__name__).__await__()
 
     async def set(self, value: Any) -> None:
-        """Assign to the remote attribute."""
+        """Assign to the remote property, since an assignment with `=` cannot be awaited.
+
+        Args:
+            value: The new value.
+
+        Raises:
+            AttributeError: The object has no such property, or the property has no setter.
+            NotExecuted: No server made the assignment.
+            OutcomeUnknown: The assignment may have been made.
+        """
         await self._proxy._call(SET_ATTRIBUTE, self.__name__, value)

@@ -16,23 +16,30 @@ _ATOMIC_CLASSES = weakref.WeakSet[type]()  # not an attribute, which would becom
 def atomic(target: T) -> T:
     """Make the calls of a replicated object transactions: one that raises changes nothing, and publishes nothing.
 
-    Example::
+    Without this mark, a method that raises keeps the changes that it has made. A rollback undoes only the state of the
+    object, and not what the method did to files, databases or other objects.
 
+    The method that a client calls decides. The methods that it calls in turn are part of its transaction, whether they
+    are marked or not. A server without `replicated=True` refuses an atomic object. `docs/state.md` is the guide.
+
+    Args:
+        target: A method, or a class. On a class the mark applies to all methods and setters of properties, including
+            those that the class inherits and those of its subclasses.
+
+    Returns:
+        The same method or class.
+
+    Raises:
+        TypeError: `target` is neither a class nor a method. With a property, put `@pc.atomic` innermost.
+
+    Example:
+        ```python
         @pc.atomic
         class Bank:
             def transfer(self, source: str, target: str, amount: int) -> None:
                 self.accounts[source].balance -= amount
                 self.accounts[target].balance += amount  # a KeyError here undoes the line above
-
-    The method that a client calls decides. The methods that it calls in turn are part of its transaction,
-    whether they are marked or not. A server without ``replicated=True`` refuses an atomic object.
-
-    Args:
-        target: A method, or a class. On a class it applies to all methods and setters of properties,
-            including those that the class inherits and those of its subclasses.
-
-    Raises:
-        TypeError: ``target`` is neither a class nor a method.
+        ```
     """
     if isinstance(target, type):
         _ATOMIC_CLASSES.add(target)

@@ -27,7 +27,14 @@ class Identity(NamedTuple):
 
 
 class CallInfo:
-    """The result of :func:`current_call`."""
+    """What a served method can learn about its call.
+
+    You get one from `current_call`, and do not construct it yourself.
+
+    Attributes:
+        caller: The authenticated user, or None if there is none. In a group without `acl=True`, it is the name in the
+            certificate of the client or the router.
+    """
 
     # With __weakref__, a library can keep data for as long as one attempt of a call runs.
     __slots__ = (
@@ -48,9 +55,9 @@ class CallInfo:
     )
 
     caller: str | None
-    """The authenticated user. In a group without ``acl=True``, the name in the certificate of the client or router."""
 
     def __init__(self, identity: Identity, began: float, deadline: float, id: bytes, suffix: str = "") -> None:
+        """Internal: use `current_call` to get a `CallInfo`."""
         self.caller, self._identity = identity.name, identity
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
         self._member: str | None = UNKNOWN  # under which it is counted
@@ -63,33 +70,50 @@ class CallInfo:
 
     @property
     def id(self) -> str:
-        """The same in every attempt of this call, and unique otherwise. Each attempt of a direct stock call differs."""
+        """The call id, which is the same in every attempt of this call, and unique otherwise.
+
+        Use it as the key by which a database or another service deduplicates the effects of the call. A call that the
+        client's program repeats has a new id, and so has each attempt of a stock client that calls the server directly.
+        """
         return self._id.hex() + self._suffix
 
     @property
     def time_left(self) -> float | None:
-        """Seconds that the caller still waits, or None if it has not said."""
+        """Seconds that the caller still waits, or None if the server does not know the deadline.
+
+        It is 0 once the deadline has passed. It is None for direct stock calls, one-way calls and replicated objects.
+        """
         return None if self._deadline == math.inf else max(self._deadline - time.monotonic(), 0.0)
 
     def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
         """Publish an event to a durable topic if, and only if, this call of a replicated object commits.
 
-        Example::
+        The event commits with the state. It reaches the topic exactly once, in the order of the commits.
+        `docs/replicated-events.md` is the guide.
 
+        Args:
+            topic: The name of a durable topic, which must exist already.
+            data: The message. Encoded, it may have 1 MiB.
+            id: A unique id of at most 255 bytes. The topic ignores an event whose id it has seen. By default the event
+                has none of your own.
+            key: A text of at most 255 bytes that says what the event is about. By default the event has none.
+            type: A type hint that `data` must match. By default the data must be plain.
+
+        Raises:
+            ValueError: The topic is missing or not durable, or the event, its id or its key is too large.
+            PermissionError: The ACL does not let this server publish to the topic.
+            TypeError: The call is read-only, `topic`, `id` or `key` is not a string, or `data` does not match `type`.
+            SerializeError: The data cannot be encoded in a form that subscribers can read.
+            BufferError: Too many events of the object wait for their topics.
+            RuntimeError: The object is not replicated, the call has ended, or the nodes are too old or do not answer.
+
+        Example:
+            ```python
             def order(self, item: str) -> int:
                 self.count += 1
                 pc.current_call().publish("orders", {"number": self.count, "item": item})
                 return self.count
-
-        The event commits with the state, and reaches the topic exactly once, in the order of the commits.
-        The arguments are those of :meth:`Cluster.publish`, but the topic must exist already.
-
-        Raises:
-            ValueError: The topic is missing or not durable, or the event is too large.
-            PermissionError: The ACL does not let this server publish to the topic.
-            TypeError: The call is read-only, or ``data`` does not match ``type``.
-            BufferError: Too many events of the object wait for their topics.
-            RuntimeError: The object is not replicated, the call has ended, or the nodes are too old or do not answer.
+            ```
         """
         if self._events is None:
             raise RuntimeError(
@@ -105,10 +129,28 @@ _forked_from: set[CallInfo] = set()  # calls that run in an ancestor of this pro
 
 
 def current_call() -> CallInfo:
-    """Return the call that this thread or task serves. Raises RuntimeError outside a served method.
+    """Describe the call that this thread or task serves.
 
-    A task that a call has started, and an iterator that it has returned, keep their call. A thread does not, since it
-    may belong to a pool that works for later calls.
+    A task that the call has started, and an iterator that it has returned, keep their call. A thread that the call has
+    started does not, since it may belong to a pool that works for later calls. Pass such a thread the values that it
+    needs.
+
+    Returns:
+        The call, with its id, its caller and its remaining time.
+
+    Raises:
+        RuntimeError: The code does not run in a method that was called through a server, or it runs in a forked
+            process, or in a thread whose call has ended.
+
+    Example:
+        ```python
+        class Shop:
+            @pc.idempotent
+            def order(self, item: str) -> None:
+                call = pc.current_call()
+                log.info("%s orders %s", call.caller, item)
+                self.stock.reserve(item, key=call.id)
+        ```
     """
     call = CURRENT.get(None)
     if call is None or call in _forked_from:

@@ -31,9 +31,37 @@ _TYPED = weakref.WeakSet[type]()  # not an attribute, which would become a membe
 
 
 def typed(cls: T) -> T:
-    """Declare that the arguments and results of a class or a Protocol, and of its subclasses, arrive as hinted.
+    """Declare that the arguments and results of a class arrive as their type hints say.
 
-    An unsupported hint raises TypeError: here, or with a forward reference when a server or a proxy is made.
+    Without this mark, only plain data arrives unchanged. With it, so do dataclasses, pydantic models, enums, `Decimal`,
+    `datetime` and more. A wrong argument raises `TypeError` in the caller, and the method does not run.
+
+    The client must pass a typed class to `Cluster.proxy` too, or it gets plain data. `docs/typed.md` is the guide.
+
+    Args:
+        cls: A class or a Protocol. Its subclasses are typed too.
+
+    Returns:
+        The same class.
+
+    Raises:
+        TypeError: `cls` is no class, has no public methods, or has an unsupported hint. If the hint is a forward
+            reference, the error is raised later, when a server or a proxy is made.
+
+    Example:
+        ```python
+        @dataclass
+        class Item:
+            name: str
+            price: Decimal
+
+        @pc.typed
+        class Shop:
+            def cheapest(self, items: list[Item]) -> Item:
+                return min(items, key=lambda item: item.price)
+
+        item = cluster.proxy("shop", Shop).cheapest([Item("tea", Decimal("2.50"))])  # an Item
+        ```
     """
     if not isinstance(cls, type):
         raise TypeError(f"@typed is for classes, not for {cls!r}")

@@ -71,10 +71,77 @@ def serve(
     max_table_bytes: int = MAX_TABLE_BYTES,
     cancel_abandoned: bool = False,
 ) -> None:
-    """Serve the public methods and properties of ``obj`` until SIGTERM or SIGINT, then drain and return.
+    """Serve an object until SIGTERM or SIGINT, then shut down gracefully and return.
 
-    Servers with the same ``name`` form a group. With ``replicated``, they are one object whose state
-    survives them, and ``obj`` is only its initial state. :class:`Server` describes the other arguments.
+    Clients can call the public methods and properties of the object. If its class uses Pyro5's `@expose`, they can call
+    only what that marks. Start the program several times: servers with the same name form a group, and clients fail
+    over between them. With `replicated=True` they are one object, whose state survives them.
+
+    This function blocks, and belongs in the main thread. A program that does other things too uses `Server`.
+    `docs/python-server.md` and `docs/state.md` are the guides.
+
+    Args:
+        name: The name under which clients find the object, without spaces and `@`.
+        obj: The instance to serve. With `replicated`, it is only the initial state, which counts if the name is new.
+        replicated: Whether all servers of this name are one object, whose state the nodes store. Its calls run one at a
+            time. By default the servers form a group and share no state, and calls run concurrently in threads.
+        cluster: A connection, or the address of the nodes. By default the server finds the nodes as `connect()` does.
+        host: The address to listen on. The default is `PYRO_HOST`, then `POD_IP`, and then the interface that leads to
+            the nodes.
+        port: The port to listen on. The default of 0 takes a free port.
+        advertise: The `host` or `host:port` to publish, if others reach the server at another address, as behind NAT.
+            The default is `PYRO_NATHOST`, and then the address on which the server listens.
+        http_port: A port on `host` that serves `/livez`, `/readyz` and `/metrics`. By default there is none.
+        ttl: Seconds after which the nodes remove a server that has died, at least 1. The default is 10.
+        drain_timeout: Seconds that the calls in progress get to end at shutdown. The default is 20.
+        allow: Further classes, functions and names of packages that a replicated state may contain. By default it may
+            contain the classes of your application and the common data types. This needs `replicated`.
+        new_contract: Whether to join a group whose members have other `read_only` and `idempotent` marks. By default
+            such a server is refused, unless `PCLUSTER_NEW_CONTRACT=1` is set. This excludes `replicated`.
+        tls: A server-side context to listen with. By default it is made from the `PCLUSTER_TLS_*` files, or from
+            Pyro5's `PYRO_SSL` settings. Without any, the server listens in plain text.
+        acl: Whether the server enforces the `call:` rules of the cluster's ACL. By default a member of a group serves
+            everybody who can connect to it.
+        max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
+            refused if they would miss their deadline. By default there is no limit. This excludes `replicated`.
+        max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
+            longest. The default is 10,000.
+        max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
+            `PYRO_MAX_MESSAGE_SIZE`. This excludes `replicated`.
+        max_handshake_bytes: The size in bytes above which a handshake is refused, at least 1024. The default is 64 KiB.
+        max_oneway: The number of one-way calls that run at a time. Further ones wait. The default is 1,000.
+        max_abandoned: The number of calls of one method that may run past their deadlines. At that number, further
+            calls of the method that have a deadline are refused. The default is 100.
+        interceptors: Functions that take an `Invocation` and return a context manager, which surrounds each call. The
+            first is outermost. By default there are none.
+        health: A plain or `async` function without arguments, which is called once a second. While it returns a false
+            value other than None, raises, or takes over 5 seconds, the server is not ready, and calls go to the members
+            that are. By default there is no such check. This excludes `replicated`.
+        max_table_bytes: The size in bytes of the keys and entries of all tables together. A call that would grow them
+            beyond it fails. The default is 256 MiB. This needs `replicated`.
+        cancel_abandoned: Whether an `async` method is cancelled when its caller hangs up or its deadline passes. The
+            calls that a method makes through proxies then also end by that deadline. One-way calls and the writes of a
+            replicated object are never cancelled. By default every method runs to its end.
+
+    Raises:
+        TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
+            hint, or has a state that cannot be saved.
+        ValueError: An argument or a setting is invalid, an argument does not go with `replicated`, or `obj` is `atomic`
+            without `replicated`.
+        CommunicationError: No node answered in time, or the nodes refused the credentials.
+        NamingError: The nodes refused the server, for example because the group has other contracts.
+        PermissionError: The ACL does not let this server join.
+        OSError: The server cannot listen on its address, or cannot read a certificate or a secret.
+
+    Example:
+        ```python
+        class Greeter:
+            @pc.read_only
+            def greet(self, name: str) -> str:
+                return f"Hello, {name}!"
+
+        pc.serve("greeter", Greeter())
+        ```
     """
     server = Server(
         name,
@@ -112,31 +179,76 @@ def serve(
 
 
 class Server:
-    """What :func:`serve` runs, for programs that do other things too. It serves in threads, within a ``with`` block.
+    """Serves an object in background threads, for programs that do other things too.
 
-    ``cluster`` is a connection or an address, by default that of :func:`connect`. The server listens on
-    ``host`` and ``port``; the host defaults to ``PYRO_HOST``, ``POD_IP``, or the interface that leads to the
-    nodes. ``advertise`` is the ``host`` or ``host:port`` to publish instead. ``http_port`` serves ``/livez``,
-    ``/readyz`` and ``/metrics``. A server that dies is removed after ``ttl`` seconds. Calls get ``drain_timeout`` seconds
-    to end at shutdown. ``allow`` adds classes, functions and packages that a replicated state may contain.
-    ``new_contract`` joins a group whose members have other ``read_only`` and ``idempotent`` marks,
-    and so does the variable ``PCLUSTER_NEW_CONTRACT=1``.
-    ``tls`` is a server-side context to listen with, in place of the ``PCLUSTER_TLS`` files.
-    ``acl`` enforces the cluster's ``call:`` rules.
-    ``max_concurrency`` calls run at a time; others wait, or are refused if they would miss their deadline.
-    At ``max_connections`` a new connection replaces the idlest. Requests above ``max_request_bytes`` are refused,
-    and so are handshakes above ``max_handshake_bytes``. ``max_oneway`` one-way calls run at a time. A method is
-    overloaded while ``max_abandoned`` of its calls run past their deadlines.
-    Each of the ``interceptors`` takes an :class:`Invocation`, and returns a context manager that surrounds the call.
-    While ``health()`` returns False, raises or hangs, the server is not ready, and calls go to other members.
-    A call fails if it would grow the entries of a replicated object's tables beyond ``max_table_bytes``.
-    With ``cancel_abandoned``, an ``async`` method is cancelled when its caller hangs up or its deadline passes, and the
-    calls that a method makes through proxies end by that deadline. One-way calls and the writes of a replicated object
-    always run to their end.
+    It does what `serve` does, within a `with` block or from `start` until `close`. Entering the block raises what
+    `start` does. A server can be started only once. It installs no signal handler, so your program must close it on
+    SIGTERM. `docs/python-server.md` is the guide.
+
+    Args:
+        name: The name under which clients find the object, without spaces and `@`.
+        obj: The instance to serve. With `replicated`, it is only the initial state, which counts if the name is new.
+        replicated: Whether all servers of this name are one object, whose state the nodes store. Its calls run one at a
+            time. By default the servers form a group and share no state, and calls run concurrently in threads.
+        cluster: A connection, or the address of the nodes. By default the server finds the nodes as `connect()` does.
+        host: The address to listen on. The default is `PYRO_HOST`, then `POD_IP`, and then the interface that leads to
+            the nodes.
+        port: The port to listen on. The default of 0 takes a free port.
+        advertise: The `host` or `host:port` to publish, if others reach the server at another address, as behind NAT.
+            The default is `PYRO_NATHOST`, and then the address on which the server listens.
+        http_port: A port on `host` that serves `/livez`, `/readyz` and `/metrics`. By default there is none.
+        ttl: Seconds after which the nodes remove a server that has died, at least 1. The default is 10.
+        drain_timeout: Seconds that the calls in progress get to end at shutdown. The default is 20.
+        allow: Further classes, functions and names of packages that a replicated state may contain. By default it may
+            contain the classes of your application and the common data types. This needs `replicated`.
+        new_contract: Whether to join a group whose members have other `read_only` and `idempotent` marks. By default
+            such a server is refused, unless `PCLUSTER_NEW_CONTRACT=1` is set. This excludes `replicated`.
+        tls: A server-side context to listen with. By default it is made from the `PCLUSTER_TLS_*` files, or from
+            Pyro5's `PYRO_SSL` settings. Without any, the server listens in plain text.
+        acl: Whether the server enforces the `call:` rules of the cluster's ACL. By default a member of a group serves
+            everybody who can connect to it.
+        max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
+            refused if they would miss their deadline. By default there is no limit. This excludes `replicated`.
+        max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
+            longest. The default is 10,000.
+        max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
+            `PYRO_MAX_MESSAGE_SIZE`. This excludes `replicated`.
+        max_handshake_bytes: The size in bytes above which a handshake is refused, at least 1024. The default is 64 KiB.
+        max_oneway: The number of one-way calls that run at a time. Further ones wait. The default is 1,000.
+        max_abandoned: The number of calls of one method that may run past their deadlines. At that number, further
+            calls of the method that have a deadline are refused. The default is 100.
+        interceptors: Functions that take an `Invocation` and return a context manager, which surrounds each call. The
+            first is outermost. By default there are none.
+        health: A plain or `async` function without arguments, which is called once a second. While it returns a false
+            value other than None, raises, or takes over 5 seconds, the server is not ready, and calls go to the members
+            that are. By default there is no such check. This excludes `replicated`.
+        max_table_bytes: The size in bytes of the keys and entries of all tables together. A call that would grow them
+            beyond it fails. The default is 256 MiB. This needs `replicated`.
+        cancel_abandoned: Whether an `async` method is cancelled when its caller hangs up or its deadline passes. The
+            calls that a method makes through proxies then also end by that deadline. One-way calls and the writes of a
+            replicated object are never cancelled. By default every method runs to its end.
+
+    Attributes:
+        name: The name under which the object is served.
+        uri: The URI that the server has published. It exists once the server has started.
+        ready: A `threading.Event` that is set while the server is a member that can take calls. `/readyz` reports the
+            same.
+
+    Raises:
+        TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
+            hint, or has a state that cannot be saved.
+        ValueError: An argument is invalid or does not go with `replicated`, or `obj` is `atomic` without `replicated`.
+
+    Example:
+        ```python
+        with pc.Server("greeter", Greeter()) as server:
+            server.ready.wait()
+            print("serving at", server.uri)
+            run_the_rest_of_the_program()
+        ```
     """
 
     uri: str
-    """The address that the server has published. Set by :meth:`start`."""
 
     def __init__(
         self,
@@ -211,7 +323,6 @@ class Server:
         self._cancel_abandoned = cancel_abandoned
         self.name = name
         self.ready = threading.Event()
-        """Set while the server is a member that can take calls. ``/readyz`` reports the same."""
         self._object = obj
         self._interface = Interface.of(type(obj))
         has_atomic = bool(self._interface.atomic)
@@ -237,7 +348,19 @@ class Server:
         self._shutdown: Shutdown | None = None
 
     def start(self) -> None:
-        """Listen and join. Raises the reason if that fails; from then on the server rejoins by itself."""
+        """Listen, and join the group or the replicated object.
+
+        This returns when the server has joined, which may be before `ready` is set. Only this first join raises an
+        error. If the server loses its membership later, it joins again by itself.
+
+        Raises:
+            RuntimeError: The server was started before.
+            ValueError: `advertise`, the address of the nodes or a TLS setting is invalid.
+            CommunicationError: No node answered in time, or the nodes refused the credentials.
+            NamingError: The nodes refused the server, for example because the group has other contracts.
+            PermissionError: The ACL does not let this server join.
+            OSError: The server cannot listen on its address, or cannot read a certificate or a secret.
+        """
         from ._probes import Probes  # programs that only call need not load prometheus_client
 
         if self._shutdown is not None:
@@ -293,10 +416,11 @@ class Server:
         log.info("%s: serving at %s", self.name, self.uri)
 
     def close(self) -> None:
-        """Leave, let the calls in progress end, and stop. In a forked child, this does nothing.
+        """Shut down gracefully: leave the group, let the calls in progress end, and stop.
 
-        Every call returns only when the server has stopped, also in a signal handler that interrupts another.
-        The exception is a call from one of the server's own methods, which returns at once so that the method can end.
+        The calls get `drain_timeout` seconds. This method returns only when the server has stopped, also in a signal
+        handler that interrupts another `close`. In one of the server's own methods it returns at once, so that the
+        method can end. It does nothing in a forked child, or if the server was not started.
         """
         if self._shutdown is not None:
             self._shutdown.request(wait=_SERVING.get(None) is not self)

@@ -179,9 +179,9 @@ class BaseLease(Generic[E]):
     """What the blocking and the asyncio lease share."""
 
     lost: E
-    """Set when the lease is lost, a tenth of the TTL before the nodes end it. ``close`` does not set it."""
 
     def __init__(self, renewer: Renewer, ttl: float, new_event: Callable[[], E], prefix: str = "") -> None:
+        """Internal: use `Cluster.lease` to get a lease."""
         self.id = prefix + secrets.token_hex(16)
         self.ttl = ttl
         self.lost = new_event()
@@ -191,13 +191,18 @@ class BaseLease(Generic[E]):
         reset_after_fork(self)
 
     def after_fork(self) -> None:
+        """Internal: the package calls this in a forked child. Programs never call it."""
         if self._owned:
             self._owned = False
             self.lost = self._new_event()  # a thread of the parent may have held the old one's lock
             self.lost.set()
 
     def time_left(self) -> float:
-        """Return for how many seconds the lease surely lasts without a renewal; 0 if it is lost or closed."""
+        """Report how long the lease surely lasts without a renewal. This does not talk to the nodes.
+
+        Returns:
+            The time in seconds, or 0 if the lease is lost or closed.
+        """
         return self._grant.time_left() if self._grant in self._grant.renewer else 0.0
 
     async def _open(self, deadline: float = math.inf) -> None:
@@ -233,10 +238,33 @@ class BaseLease(Generic[E]):
 
 
 class Lease(BaseLease[threading.Event]):
-    """Keeps names registered while this process lives. A background thread renews it."""
+    """Keeps names registered while this process lives.
+
+    You get one from `Cluster.lease`, and do not construct it yourself. A background thread renews it every third of its
+    TTL. The end of a `with` block closes it. A forked child does not hold the leases of its parent.
+
+    A lost lease raises nothing, and stays lost. Wait for `lost`, and then take a new lease and register the names
+    again. `docs/locks.md` is the guide.
+
+    Attributes:
+        id: The id by which the nodes know the lease.
+        ttl: Seconds after which the lease ends if it is not renewed.
+        lost: A `threading.Event` that is set when the lease is lost. If renewals fail, that is a tenth of the TTL
+            before the nodes end the lease. `close` does not set it.
+
+    Example:
+        ```python
+        with cluster.lease(ttl=10) as lease:
+            cluster.register("printer", uri, lease=lease)
+            lease.lost.wait()  # the name stays registered for as long as this waits
+        ```
+    """
 
     def close(self) -> None:
-        """Revoke the lease, which removes what it keeps. If no node answers, it expires instead."""
+        """Revoke the lease, which removes the names that were registered with it.
+
+        If no node answers, the lease expires after its TTL instead. Closing it a second time does nothing.
+        """
         run(self._close())
 
     def __enter__(self) -> Lease:  # noqa: PYI034 (typing.Self needs Python 3.11)
@@ -247,10 +275,31 @@ class Lease(BaseLease[threading.Event]):
 
 
 class AsyncLease(BaseLease[asyncio.Event]):
-    """Keeps names registered while this process lives. A task renews it, so a blocked event loop loses it."""
+    """Keeps names registered while this process lives and its event loop runs.
+
+    You get one from `pyro_cluster.aio.Cluster.lease`, and do not construct it yourself. A task renews it, so blocking
+    the event loop for most of the TTL loses it. A lost lease raises nothing, and stays lost. The end of an `async with`
+    block closes it.
+
+    Attributes:
+        id: The id by which the nodes know the lease.
+        ttl: Seconds after which the lease ends if it is not renewed.
+        lost: An `asyncio.Event` that is set when the lease is lost. If renewals fail, that is a tenth of the TTL before
+            the nodes end the lease. `close` does not set it.
+
+    Example:
+        ```python
+        async with await cluster.lease(ttl=10) as lease:
+            await cluster.register("printer", uri, lease=lease)
+            await lease.lost.wait()
+        ```
+    """
 
     async def close(self) -> None:
-        """Revoke the lease, which removes what it keeps. If no node answers, it expires instead."""
+        """Revoke the lease, which removes the names that were registered with it.
+
+        If no node answers, the lease expires after its TTL instead. Closing it a second time does nothing.
+        """
         await self._close()
 
     async def __aenter__(self) -> AsyncLease:  # noqa: PYI034

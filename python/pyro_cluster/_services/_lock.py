@@ -31,14 +31,19 @@ class _Unanswered(TimeoutError, NotExecuted):
 
 @dataclass(frozen=True)
 class Holder:
-    """Who holds a lock, or is elected."""
+    """Who holds a lock, or is elected. `Cluster.holder` returns it.
+
+    Attributes:
+        value: The value that the holder has passed to `Cluster.elect`. It is empty for `Cluster.lock`.
+        fence: The holder's fencing token.
+        since: When the holder got the lock, in seconds since the epoch.
+        waiting: How many others wait for the lock.
+    """
 
     value: str
     fence: int
     since: float
-    """Seconds since the epoch."""
     waiting: int
-    """How many others wait for the lock."""
 
 
 async def holder(client: Client, name: str) -> Holder | None:
@@ -59,6 +64,7 @@ class BaseLock(Generic[E]):
         timeout: float | None,
         is_election: bool = False,
     ) -> None:
+        """Internal: use `Cluster.lock` or `Cluster.elect` to get a lock."""
         self.name = name
         self._is_election = is_election
         self._renewer, self._client = renewer, renewer.client
@@ -70,21 +76,37 @@ class BaseLock(Generic[E]):
         reset_after_fork(self)
 
     def after_fork(self) -> None:
+        """Internal: the package calls this in a forked child. Programs never call it."""
         self._turn = Semaphore(self._client.runtime, 1)
 
     @property
     def fence(self) -> int:
-        """The fencing token: higher than that of every earlier holder."""
+        """The fencing token of the latest acquisition, which is higher than that of every earlier holder.
+
+        Send it with each write, and have the storage refuse a token that is lower than the highest that it has seen.
+        That stops a holder which was paused beyond its TTL.
+
+        Raises:
+            RuntimeError: The lock was never acquired.
+        """
         return self._acquisition()[1]
 
     @property
     def lost(self) -> E:
-        """Set when this acquisition is lost, a tenth of the TTL before another can get the lock. Releasing does not set it."""
+        """An event that is set when the latest acquisition is lost.
+
+        It is a `threading.Event`, or an `asyncio.Event` for an `AsyncLock`. If renewals fail, it is set a tenth of the
+        TTL before another can get the lock. Releasing the lock does not set it. Each acquisition has an event of its
+        own.
+
+        Raises:
+            RuntimeError: The lock was never acquired.
+        """
         return self._acquisition()[0].lost
 
     @property
     def held(self) -> bool:
-        """Whether this process holds the lock now, by its own clock."""
+        """Whether this process holds the lock now, by its own clock. Reading it does not talk to the nodes."""
         return self._latest is not None and self._latest[0].time_left() > 0
 
     def _acquisition(self) -> tuple[BaseLease[E], int]:
@@ -187,17 +209,72 @@ class BaseLock(Generic[E]):
 
 
 class Lock(BaseLock[threading.Event]):
-    """A cluster-wide lock. Like ``threading.Lock``, threads can share it and it is not reentrant."""
+    """A cluster-wide lock, which one holder has at a time.
+
+    You get one from `Cluster.lock` or `Cluster.elect`, and do not construct it yourself. As with `threading.Lock`,
+    threads can share it, and it is not reentrant. A `with` statement waits for the lock, and raises `TimeoutError` if
+    the lock's timeout passes. Otherwise it raises what `acquire` does.
+
+    **A lost lock raises nothing.** If this process cannot renew the lock within its TTL, another gets it while your
+    block keeps running. In long work, check `held` or wait for `lost`. To protect a storage, send `fence` with each
+    write. `docs/locks.md` is the guide.
+
+    Attributes:
+        name: The name of the lock.
+
+    Example:
+        ```python
+        with cluster.lock("nightly-report", timeout=60) as lock:
+            for page in pages:
+                if not lock.held:
+                    raise RuntimeError("the lock was lost")
+                write_page(page, fence=lock.fence)
+        ```
+    """
 
     def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
-        """Wait for the lock, and report whether it was acquired. ``timeout`` defaults to that of the lock."""
+        """Wait for the lock, where a `with` block does not fit.
+
+        Waiters get the lock in the order in which they asked. Call `release` afterwards.
+
+        Args:
+            blocking: Whether to wait while another holds the lock, which is the default.
+            timeout: Seconds to wait, or -1 for no limit. The default is the timeout that the lock was made with.
+
+        Returns:
+            True if the lock was acquired. False if it was not free in time, or if no node answered in that time.
+
+        Raises:
+            ValueError: `timeout` is negative or is given with `blocking=False`, or the lock's name or TTL is invalid.
+            CommunicationError: The cluster was closed, or no node answered the first request within the connection's
+                timeout. A candidate of an election keeps waiting for the nodes instead.
+            PermissionError: The ACL does not allow this lock.
+        """
         return run(self._acquire(blocking, timeout))
 
     def release(self) -> None:
-        """Give the lock back. If no node answers, it expires instead."""
+        """Give the lock back.
+
+        This raises nothing if the lock was lost meanwhile. If no node answers, the lock expires after its TTL instead.
+
+        Raises:
+            RuntimeError: The lock was not acquired, or was released already.
+        """
         run(self._release())
 
     def __enter__(self) -> Lock:  # noqa: PYI034 (typing.Self needs Python 3.11)
+        """Wait for the lock, up to the timeout that it was made with.
+
+        Returns:
+            This lock.
+
+        Raises:
+            TimeoutError: The lock was not acquired within its timeout.
+            ValueError: The lock's name, TTL or timeout is invalid.
+            CommunicationError: The cluster was closed, or no node answered the first request within the connection's
+                timeout. A candidate of an election keeps waiting for the nodes instead.
+            PermissionError: The ACL does not allow this lock.
+        """
         run(self._enter())
         return self
 
@@ -206,17 +283,69 @@ class Lock(BaseLock[threading.Event]):
 
 
 class AsyncLock(BaseLock[asyncio.Event]):
-    """A cluster-wide lock. Tasks can share it, and it is not reentrant. A cancelled wait leaves the queue."""
+    """A cluster-wide lock for asyncio, which one holder has at a time.
+
+    You get one from `lock` or `elect` of `pyro_cluster.aio.Cluster`, and do not construct it yourself. Tasks can share
+    it, and it is not reentrant. A cancelled wait leaves the queue. `async with` waits for the lock, and raises
+    `TimeoutError` if the lock's timeout passes. Otherwise it raises what `acquire` does.
+
+    **A lost lock raises nothing.** In long work, check `held` or wait for `lost`. To protect a storage, send `fence`
+    with each write. A task renews the lock, so blocking the event loop for most of the TTL loses it.
+
+    Attributes:
+        name: The name of the lock.
+
+    Example:
+        ```python
+        async with cluster.lock("nightly-report", timeout=60) as lock:
+            for page in pages:
+                if not lock.held:
+                    raise RuntimeError("the lock was lost")
+                await write_page(page, fence=lock.fence)
+        ```
+    """
 
     async def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
-        """Wait for the lock, and report whether it was acquired. ``timeout`` defaults to that of the lock."""
+        """Wait for the lock, where `async with` does not fit. Call `release` afterwards.
+
+        Args:
+            blocking: Whether to wait while another holds the lock, which is the default.
+            timeout: Seconds to wait, or -1 for no limit. The default is the timeout that the lock was made with.
+
+        Returns:
+            True if the lock was acquired. False if it was not free in time, or if no node answered in that time.
+
+        Raises:
+            ValueError: `timeout` is negative or is given with `blocking=False`, or the lock's name or TTL is invalid.
+            CommunicationError: The cluster was closed, or no node answered the first request within the connection's
+                timeout. A candidate of an election keeps waiting for the nodes instead.
+            PermissionError: The ACL does not allow this lock.
+        """
         return await self._acquire(blocking, timeout)
 
     async def release(self) -> None:
-        """Give the lock back. If no node answers, it expires instead."""
+        """Give the lock back.
+
+        This raises nothing if the lock was lost meanwhile. If no node answers, the lock expires after its TTL instead.
+
+        Raises:
+            RuntimeError: The lock was not acquired, or was released already.
+        """
         await self._release()
 
     async def __aenter__(self) -> AsyncLock:  # noqa: PYI034
+        """Wait for the lock, up to the timeout that it was made with.
+
+        Returns:
+            This lock.
+
+        Raises:
+            TimeoutError: The lock was not acquired within its timeout.
+            ValueError: The lock's name, TTL or timeout is invalid.
+            CommunicationError: The cluster was closed, or no node answered the first request within the connection's
+                timeout. A candidate of an election keeps waiting for the nodes instead.
+            PermissionError: The ACL does not allow this lock.
+        """
         await self._enter()
         return self
 

@@ -13,13 +13,23 @@ _LIST_TIMEOUT = 5.0  # for one node: a list comes in one message, and may be lon
 
 @dataclass(frozen=True)
 class Change:
-    """A change of a name, or of a member of a group."""
+    """A change of a name, or of a member of a group. The stream of `Cluster.watch` yields these.
+
+    Attributes:
+        revision: The revision of the change. Changes that were made together have the same one.
+        time: When the change was made, in seconds since the epoch, by the leader's clock.
+        action: `"registered"`, `"tagged"` or `"removed"` for a name. `"joined"`, `"left"`, `"suspected"` or `"alive"`
+            for a member.
+        name: The name, or the name of the member's group.
+        uri: The URI of the name or of the member.
+        tags: The tags of the name.
+        member: The id of the member. It is empty for a change of a name.
+        reason: Why the change was made, such as `"the lease expired"`. It is empty if no reason is known.
+    """
 
     revision: int
     time: float
-    """Seconds since the epoch, by the leader's clock."""
     action: str
-    """registered, tagged or removed for a name; joined, left, suspected or alive for a member."""
     name: str
     uri: str
     tags: frozenset[str]

@@ -103,9 +103,23 @@ class Source(ABC, Generic[T]):
 
 
 class Stream(Generic[T]):
-    """An iterator that waits for items, also through outages. It ends when it or its cluster is closed."""
+    """An iterator over events or changes that waits for the next one, also through outages.
+
+    You get one from `Cluster.subscribe` or `Cluster.watch`, and do not construct it yourself. A `for` loop over it ends
+    when the stream or its cluster is closed, and otherwise raises what `get` does. The end of a `with` block closes the
+    stream. Threads that read one stream share its items.
+
+    Example:
+        ```python
+        with cluster.subscribe("news") as events:
+            signal.signal(signal.SIGTERM, lambda *_: events.close())  # ends the loop
+            for event in events:
+                print(event.data)
+        ```
+    """
 
     def __init__(self, source: Source[T]) -> None:
+        """Internal: use `Cluster.subscribe` or `Cluster.watch` to get a stream."""
         self._source = source
         self._error: Exception | None = None  # of a poll, whose caller may have left
         run(source.fill(math.inf))
@@ -134,7 +148,22 @@ class Stream(Generic[T]):
         await done.wait(time_left(limit))
 
     def get(self, timeout: float | None = None) -> T:
-        """Return the next item, or raise TimeoutError. Threads that call it share the items."""
+        """Wait for the next item. Threads that call this share the items.
+
+        Args:
+            timeout: Seconds to wait. With 0, it returns only an item that is available now. By default it waits without
+                a limit.
+
+        Returns:
+            The next event or change.
+
+        Raises:
+            TimeoutError: No item came within the timeout. The stream stays usable.
+            NotExecuted: The stream or its cluster is closed.
+            NamingError: The nodes no longer remember the changes that a watch needs next.
+            PermissionError: The ACL does not allow the subscription or the watch.
+            ValueError: `timeout` is negative, or the nodes refuse the subscription, as after the removal of its topic.
+        """
         deadline, source = deadline_after(timeout), self._source
         item, limit = source.take(), _reply_deadline(deadline)
         while item is None:
@@ -149,11 +178,12 @@ class Stream(Generic[T]):
         return item
 
     def close(self) -> None:
-        """End the stream. Any thread may call it, and so may a signal handler.
+        """End the stream. Any thread may call this, and so may a signal handler.
 
-        A worker of a consumer group gets no more events, and does not wait here for those that it has. It keeps each
-        until that is acknowledged, ``ack_wait`` passes, the loop that took it finds the stream closed, or the stream's
-        ``with`` block ends. An event in a ``with`` block of its own stays until the end of that block.
+        A worker of a consumer group gets no more events, and this method does not wait for those that it has. The
+        worker keeps each event until it is acknowledged, `ack_wait` passes, the loop that took it finds the stream
+        closed, or the stream's `with` block ends. An event in a `with` block of its own stays until the end of that
+        block.
         """
         run(self._source.close())
 
@@ -175,9 +205,24 @@ class Stream(Generic[T]):
 
 
 class AsyncStream(Generic[T]):
-    """Like :class:`Stream`. It begins when it is awaited, entered or first iterated. Cancelling a wait loses nothing."""
+    """An async iterator over events or changes that waits for the next one, also through outages.
+
+    You get one from `subscribe` or `watch` of `pyro_cluster.aio.Cluster`, and do not construct it yourself. It begins
+    when it is awaited, entered or first iterated. So enter it before you publish an event that it must see.
+
+    An `async for` loop ends when the stream or its cluster is closed, and otherwise raises what `get` does. Cancelling
+    a wait loses no item. The end of an `async with` block closes the stream.
+
+    Example:
+        ```python
+        async with cluster.subscribe("news") as events:
+            await cluster.publish("news", "hello")
+            event = await events.get(timeout=5)
+        ```
+    """
 
     def __init__(self, source: Source[T]) -> None:
+        """Internal: use `Cluster.subscribe` or `Cluster.watch` to get a stream."""
         self._source = source
         self._filling: asyncio.Task[None] | None = None
 
@@ -200,7 +245,22 @@ class AsyncStream(Generic[T]):
         return self
 
     async def get(self, timeout: float | None = None) -> T:
-        """Return the next item, or raise TimeoutError. Tasks that call it share the items."""
+        """Wait for the next item. Tasks that call this share the items.
+
+        Args:
+            timeout: Seconds to wait. With 0, it returns only an item that is available now. By default it waits without
+                a limit.
+
+        Returns:
+            The next event or change.
+
+        Raises:
+            TimeoutError: No item came within the timeout. The stream stays usable.
+            NotExecuted: The stream or its cluster is closed, or the stream has not begun and no node answers.
+            NamingError: The nodes no longer remember the changes that a watch needs next.
+            PermissionError: The ACL does not allow the subscription or the watch.
+            ValueError: `timeout` is negative, or the nodes refuse the subscription, as after the removal of its topic.
+        """
         deadline, source = deadline_after(timeout), self._source
         item, limit = source.take(), _reply_deadline(deadline)
         if not source.opened:
@@ -213,7 +273,13 @@ class AsyncStream(Generic[T]):
         return item
 
     async def close(self) -> None:
-        """See :meth:`pyro_cluster.Stream.close`."""
+        """End the stream. Any task of its event loop may call this.
+
+        A worker of a consumer group gets no more events, and this method does not wait for those that it has. The
+        worker keeps each event until it is acknowledged, `ack_wait` passes, the loop that took it finds the stream
+        closed, or the stream's `async with` block ends. An event in a block of its own stays until the end of that
+        block.
+        """
         await self._source.close()
 
     def __await__(self) -> Generator[Any, None, AsyncStream[T]]:

@@ -39,13 +39,10 @@ class BaseEvent(Generic[T]):
 
     topic: str
     time: float
-    """Seconds since the epoch, by the clock of a node."""
     lost: int
-    """How many events were lost before this one; -1 if some may be."""
     _codec: int = field(repr=False)
     _message: bytes = field(repr=False)
     offset: int | None = None
-    """The position in the topic. Like ``id`` and ``key``, it is known in durable subscriptions only."""
     id: str = ""
     key: str = ""
     _subscription: Durable[Any] | None = field(default=None, repr=False)
@@ -54,7 +51,13 @@ class BaseEvent(Generic[T]):
 
     @functools.cached_property
     def data(self) -> T:
-        """The message. It is decoded on first use, so an event that cannot be decoded can still be acknowledged."""
+        """The message, converted to the `type` of the subscription if that has one.
+
+        It is decoded on first use, so an event that cannot be decoded can still be acknowledged.
+
+        Raises:
+            SerializeError: The message cannot be decoded, or does not match the type.
+        """
         serializer, context = serializers.serializers_by_id[self._codec], "the event cannot be read"
         data = _values.load(serializer, self._message, context, typed=self._hint is not None)
         return cast(T, self._hint.read(data, context) if self._hint else data)
@@ -64,8 +67,8 @@ class BaseEvent(Generic[T]):
         """The number of this delivery to a consumer group, from 1. A change of leader does not restart the count.
 
         Raises:
-            RuntimeError: The subscription is not durable, or the cluster had nodes of releases before 0.5 when it
-                delivered the event.
+            RuntimeError: The event is not from a consumer group, or was delivered while the cluster had nodes of
+                releases before 0.5.
         """
         _, job = self._delivery("have attempts")
         job.check_supported()
@@ -98,54 +101,83 @@ class BaseEvent(Generic[T]):
 
 
 class Event(BaseEvent[T]):
-    """An event of a subscription.
+    """An event of a subscription. In a consumer group, it is a job that a worker must acknowledge.
 
-    In a consumer group, a ``with`` block holds the event for as long as it runs, also after the subscription is closed.
-    Its end acknowledges the event. If it raises, the event is retried with backoff, and the exception goes on to the
-    program. After :meth:`ack` or :meth:`retry` its end does nothing. Entering it raises what :meth:`extend` does, so
-    the body does not run for an event that has gone to another worker.
+    You get events from the stream of `Cluster.subscribe`, and do not construct them yourself. The message is in `data`.
 
-    Example::
+    In a consumer group, a `with` block holds the event for as long as the block runs, also after the subscription is
+    closed. The end of the block acknowledges the event. If the block raises, the event is retried with backoff, and the
+    exception goes on to your program. After `ack` or `retry`, the end of the block does nothing.
 
+    Entering the block raises what `extend` does, so the body does not run for an event that has gone to another worker.
+    A job can still run twice, for example if its worker dies just before the acknowledgement. `docs/jobs.md` is the
+    guide.
+
+    Attributes:
+        topic: The topic to which the event was published.
+        time: When it was published, in seconds since the epoch, by the clock of a node.
+        lost: How many events were lost just before this one, or -1 if an unknown number may have been lost.
+        offset: The position in the topic, from 1. It is None outside a consumer group.
+        id: The id that the publisher gave. It is empty if there is none, and outside a consumer group.
+        key: The key that the publisher gave. It is empty if there is none, and outside a consumer group.
+
+    Example:
+        ```python
         for job in cluster.subscribe("orders", durable="billing", max_attempts=5):
             try:
                 with job:
                     bill(job.data)
             except Exception:
                 log.exception("attempt %d has failed", job.attempt)
+        ```
     """
 
     def ack(self) -> None:
-        """Acknowledge the event. When this returns, no worker of the consumer group gets it again."""
+        """Acknowledge the event. When this returns, no worker of the consumer group gets it again.
+
+        Raises:
+            RuntimeError: The event is not from a consumer group.
+            NotExecuted: No node took the acknowledgement within the connection's timeout, so the event will come again.
+            OutcomeUnknown: No reply came within the connection's timeout, so the event may come again.
+        """
         run(self._ack())
 
     def extend(self) -> None:
-        """Restart the event's ``ack_wait``, and wait until the leader has confirmed that.
+        """Restart the event's `ack_wait`, and wait until the leader has confirmed that.
+
+        Call it between the steps of a long job. An event that is held in a block is extended without it.
 
         Raises:
-            TimeoutError: It is too late: the event has gone to another attempt, or its subscription gave it back.
-            NotExecuted: No leader answered within the cluster's timeout.
-            RuntimeError: The event was acknowledged or retried, its subscription is not durable, or the cluster had
-                nodes of releases before 0.5 when it delivered the event.
+            TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
+                back.
+            NotExecuted: No leader answered within the connection's timeout.
+            RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
+                the cluster had nodes of releases before 0.5.
         """
         run(self._extend())
 
     def retry(self, delay: float | None = None) -> None:
-        """Give the event back for another attempt by any worker, or after the last one to the dead-letter topic.
+        """Give the event back, for another attempt by any worker.
 
-        Example::
-
-            if job.data["customer"] not in customers:
-                job.retry(60)
+        After its last attempt, the event moves to the dead-letter topic instead.
 
         Args:
-            delay: Seconds until the next attempt, at most 86400. By default it is 1 after the first attempt, and
+            delay: Seconds until the next attempt, from 0 to 86400. By default it is 1 after the first attempt, and
                 doubles up to 300. It survives a change of leader.
 
         Raises:
             ValueError: The delay is out of range.
-            CommunicationError: No leader answered in time. The event comes again after ``ack_wait`` at the latest.
-            TimeoutError, RuntimeError: As for :meth:`extend`.
+            TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
+                back.
+            CommunicationError: No leader answered in time. The event comes again after `ack_wait` at the latest.
+            RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
+                the cluster had nodes of releases before 0.5.
+
+        Example:
+            ```python
+            if job.data["customer"] not in customers:
+                job.retry(60)
+            ```
         """
         run(self._retry(delay))
 
@@ -158,21 +190,77 @@ class Event(BaseEvent[T]):
 
 
 class AsyncEvent(BaseEvent[T]):
-    """An event of an asyncio subscription. Use it in ``async with``, as :class:`pyro_cluster.Event` describes.
+    """An event of an asyncio subscription. In a consumer group, it is a job that a worker must acknowledge.
 
-    The event loop extends the event, so a block must not stall the loop for half of ``ack_wait``.
+    You get events from the stream of `pyro_cluster.aio.Cluster.subscribe`, and do not construct them yourself. The
+    message is in `data`.
+
+    In a consumer group, an `async with` block holds the event for as long as the block runs, and acknowledges it at the
+    end. If the block raises, the event is retried with backoff, and the exception goes on to your program. Entering the
+    block raises what `extend` does. The event loop extends the event, so a block must not stall the loop for half of
+    `ack_wait`.
+
+    Attributes:
+        topic: The topic to which the event was published.
+        time: When it was published, in seconds since the epoch, by the clock of a node.
+        lost: How many events were lost just before this one, or -1 if an unknown number may have been lost.
+        offset: The position in the topic, from 1. It is None outside a consumer group.
+        id: The id that the publisher gave. It is empty if there is none, and outside a consumer group.
+        key: The key that the publisher gave. It is empty if there is none, and outside a consumer group.
+
+    Example:
+        ```python
+        async with cluster.subscribe("orders", durable="billing", max_attempts=5) as jobs:
+            async for job in jobs:
+                try:
+                    async with job:
+                        await bill(job.data)
+                except Exception:
+                    log.exception("attempt %d has failed", job.attempt)
+        ```
     """
 
     async def ack(self) -> None:
-        """Acknowledge the event. When this returns, no worker of the consumer group gets it again."""
+        """Acknowledge the event. When this returns, no worker of the consumer group gets it again.
+
+        Raises:
+            RuntimeError: The event is not from a consumer group.
+            NotExecuted: No node took the acknowledgement within the connection's timeout, so the event will come again.
+            OutcomeUnknown: No reply came within the connection's timeout, so the event may come again.
+        """
         await self._ack()
 
     async def extend(self) -> None:
-        """See :meth:`pyro_cluster.Event.extend`."""
+        """Restart the event's `ack_wait`, and wait until the leader has confirmed that.
+
+        Call it between the steps of a long job. An event that is held in a block is extended without it.
+
+        Raises:
+            TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
+                back.
+            NotExecuted: No leader answered within the connection's timeout.
+            RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
+                the cluster had nodes of releases before 0.5.
+        """
         await self._extend()
 
     async def retry(self, delay: float | None = None) -> None:
-        """See :meth:`pyro_cluster.Event.retry`."""
+        """Give the event back, for another attempt by any worker.
+
+        After its last attempt, the event moves to the dead-letter topic instead.
+
+        Args:
+            delay: Seconds until the next attempt, from 0 to 86400. By default it is 1 after the first attempt, and
+                doubles up to 300. It survives a change of leader.
+
+        Raises:
+            ValueError: The delay is out of range.
+            TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
+                back.
+            CommunicationError: No leader answered in time. The event comes again after `ack_wait` at the latest.
+            RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
+                the cluster had nodes of releases before 0.5.
+        """
         await self._retry(delay)
 
     async def __aenter__(self) -> Self:

@@ -29,9 +29,32 @@ class Source(Protocol):
 class Table(MutableMapping[K, V]):
     """A dict for a replicated object with many records: a call loads and commits only the entries that it touches.
 
-    Entries may be changed in place. Each is saved separately at the end of the call, so it must not share a
-    mutable record with another entry, or with the rest of the object. Keys are ``str``, ``bytes``, ``int``,
-    ``None``, ``UUID``, ``date``, ``datetime``, and tuples of these. Outside a server a table works like a dict.
+    A table is a mutable mapping in insertion order. Make it an attribute of your class, since it cannot be subclassed.
+    Outside a server it works like a dict, and a caller receives it as one.
+
+    You may change an entry in place. Each entry is saved separately at the end of the call, so it must not share a
+    mutable record with another entry, or with the rest of the object. A record is valid for one call, because the next
+    call loads another copy. So refer to records by their keys.
+
+    Keys are `str`, `bytes`, `int`, `None`, `UUID`, `date`, `datetime`, and plain tuples of these. A value cannot
+    contain another table. In a server, adding, replacing or deleting an entry raises `TypeError` in a `read_only`
+    method and while no call runs. `docs/tables.md` is the guide.
+
+    Args:
+        entries: The first entries, as a mapping or as pairs of a key and a value. By default the table is empty.
+
+    Example:
+        ```python
+        @pc.atomic
+        class Bank:
+            def __init__(self) -> None:
+                self.accounts: pc.Table[str, Account] = pc.Table()
+
+            def deposit(self, name: str, amount: int) -> None:
+                self.accounts[name].balance += amount  # commits only this entry
+
+        pc.serve("bank", Bank(), replicated=True)
+        ```
     """
 
     __module__ = "pyro_cluster"  # stored states have this name
@@ -92,13 +115,26 @@ class Table(MutableMapping[K, V]):
         self._version += 1
 
     def clear(self) -> None:
+        """Remove all entries, without loading them.
+
+        Raises:
+            TypeError: The table may not be changed now, as in a `read_only` method.
+        """
         self._check_writable()
         self._entries.clear()
         self._first = self._last = None
         self._version += 1
 
     def popitem(self) -> tuple[K, V]:
-        """Remove and return the entry that was added last."""
+        """Remove the entry that was added last.
+
+        Returns:
+            The key and the value of that entry.
+
+        Raises:
+            KeyError: The table is empty.
+            TypeError: The table may not be changed now, as in a `read_only` method.
+        """
         self._check_writable()
         entries = self._entries
         if not entries:
@@ -146,7 +182,11 @@ class Table(MutableMapping[K, V]):
         return ((key, self._get(key, keep)) for key in keys)
 
     def copy(self) -> Table[K, V]:
-        """Return a shallow copy, which loads all entries."""
+        """Make a shallow copy, which loads all entries.
+
+        Returns:
+            A new table that shares its records with this one.
+        """
         return Table(self)
 
     def __or__(self, other: Mapping[K, V]) -> Table[K, V]:
@@ -157,12 +197,33 @@ class Table(MutableMapping[K, V]):
         return self
 
     def keys(self) -> KeysView[K]:
+        """View the keys in insertion order. This loads no entry.
+
+        Returns:
+            A view like that of a dict, which also supports `reversed`.
+        """
         return _Keys(self)
 
     def items(self) -> ItemsView[K, V]:
+        """View the keys with their values, in insertion order.
+
+        Iterating loads each entry. A `read_only` method does that in constant memory. Any other call holds the entries
+        that it has reached until it ends.
+
+        Returns:
+            A view like that of a dict, which also supports `reversed`.
+        """
         return _Items(self)
 
     def values(self) -> ValuesView[V]:
+        """View the values in insertion order.
+
+        Iterating loads each entry. A `read_only` method does that in constant memory. Any other call holds the entries
+        that it has reached until it ends.
+
+        Returns:
+            A view like that of a dict, which also supports `reversed`.
+        """
         return _Values(self)
 
     def __reduce__(self) -> tuple[Any, ...]:
