@@ -1,0 +1,45 @@
+"""An HTTP front end for library.py: uvicorn library_web:app"""
+
+import contextlib
+from collections.abc import AsyncIterator
+
+import pyro_cluster as pc
+from fastapi import FastAPI, HTTPException, Request
+from fastapi.responses import JSONResponse
+from library import Book, Library, NewBook
+
+
+@contextlib.asynccontextmanager
+async def lifespan(app: FastAPI) -> AsyncIterator[None]:
+    async with await pc.aio.connect() as cluster:
+        app.state.library = cluster.proxy("library", Library, timeout=5)
+        yield
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+@app.post("/books")
+async def add_book(new: NewBook) -> Book:
+    book: Book = await app.state.library.add(new)
+    return book
+
+
+@app.get("/books/{book_id}")
+async def get_book(book_id: int) -> Book:
+    try:
+        book: Book = await app.state.library.get(book_id)
+    except LookupError as error:
+        raise HTTPException(404, str(error)) from error
+    return book
+
+
+@app.exception_handler(pc.NotExecuted)
+@app.exception_handler(pc.NamingError)  # no server has the name
+async def not_executed(request: Request, error: Exception) -> JSONResponse:
+    return JSONResponse({"detail": "nothing was done: try again"}, status_code=503)
+
+
+@app.exception_handler(pc.OutcomeUnknown)
+async def outcome_unknown(request: Request, error: Exception) -> JSONResponse:
+    return JSONResponse({"detail": "the request may have taken effect"}, status_code=504)
