@@ -1,0 +1,107 @@
+package secure_test
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/server"
+	"github.com/pyro-cluster/pyro-cluster/server/servertest"
+)
+
+// rules are those of docs/security.md.
+const rules = `rules:
+  - {who: ann, may: all}
+  - {who: bank, may: "register:bank"}
+  - {who: joe, may: ["lookup:bank", "call:bank.deposit"]}
+`
+
+// TestGuide runs the two programs of docs/go-security.md, and expects the output that the page shows.
+func TestGuide(t *testing.T) {
+	tier.Long(t)
+	bin := t.TempDir()
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "./server", "./client")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	pki := issue(t, "n1", "bank", "ann", "joe")
+	flags := []string{"-pki", pki, "-nodes", startNode(t, pki)}
+	startServer(t, filepath.Join(bin, "server"), flags)
+
+	for user, want := range map[string]string{
+		"joe": "joe has deposited 10\ndenied: PermissionError: joe may not call:bank.freeze (no rule allows it)\n",
+		"ann": "ann has deposited 10\nann has frozen the account of guido\n",
+	} {
+		client := exec.CommandContext(t.Context(), filepath.Join(bin, "client"), append(flags, "-user", user)...)
+		out, err := client.CombinedOutput()
+		if err != nil || string(out) != want {
+			t.Errorf("the client of %s printed %q (%v), want %q", user, out, err, want)
+		}
+	}
+}
+
+// issue returns a directory with a CA and a certificate for each name, as "pyro-cluster tls" lays it out.
+func issue(t *testing.T, names ...string) string {
+	t.Helper()
+	dir := t.TempDir()
+	move := func(file, name string) {
+		t.Helper()
+		if err := os.Rename(file, filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ca := testcert.New(t, "guide")
+	move(ca.File, "ca.pem")
+	for _, name := range names {
+		cert, key := ca.Issue(t, name, "127.0.0.1")
+		move(cert, name+".pem")
+		move(key, name+".key")
+	}
+	return dir
+}
+
+// startNode starts a node that requires client certificates, and returns its address.
+func startNode(t *testing.T, pki string) string {
+	t.Helper()
+	files, err := certs.Open(certs.Options{
+		Cert: filepath.Join(pki, "n1.pem"),
+		Key:  filepath.Join(pki, "n1.key"),
+		CA:   filepath.Join(pki, "ca.pem"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodes := servertest.Start(t, 1, func(_ int, cfg *server.Config) {
+		cfg.TLS = files.Config
+		cfg.DialTLS = files.Config
+		cfg.ACL = rules
+	})
+	return nodes.Addrs()[0]
+}
+
+// startServer returns once the program serves.  The end of the test kills it.
+func startServer(t *testing.T, program string, flags []string) {
+	t.Helper()
+	address := fmt.Sprintf("127.0.0.1:%d", testport.Reserve(t))
+	cmd := exec.CommandContext(t.Context(), program, append(flags, "-address", address)...)
+	cmd.Stderr = os.Stderr
+	stdout, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // its error only says that it was killed
+	line, err := bufio.NewReader(stdout).ReadString('\n')
+	if want := "serving PYRO:bank@" + address + "\n"; line != want {
+		t.Fatalf("the server printed %q (%v), want %q", line, err, want)
+	}
+}
