@@ -78,6 +78,12 @@ venv:
 cc:
 	@scripts/cc.sh
 
+.PHONY: docs docs-serve
+docs: ## the manual as a site with search and the Python reference, in bin/site; a broken link is an error
+	scripts/mkdocs.sh build
+docs-serve: ## that site at http://localhost:8000/, rebuilt when a page changes
+	scripts/mkdocs.sh serve --no-strict
+
 .PHONY: clean
 clean: ## remove what the other targets made
 	rm -rf bin .venv .cache

@@ -23,8 +23,8 @@ built-in `TimeoutError`. `docs/retries.md` shows how to handle each outcome.
 from __future__ import annotations
 
 import types
-from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:  # Pyro5 has no type annotations
 
@@ -61,6 +61,30 @@ else:
     )
 
 
+_Error = TypeVar("_Error", bound=type[Exception])
+
+
+def public_name(cls: _Error) -> _Error:
+    """Make tracebacks show an exported exception as ``pyro_cluster.NAME``, without its private module."""
+    cls.__module__ = "pyro_cluster"
+    return cls
+
+
+def shown_as(public: type[Exception]) -> Callable[[_Error], _Error]:
+    """Make tracebacks and pickles name an internal exception by the base class that programs can catch."""
+
+    def reduce(error: Exception) -> object:
+        return public, error.args, vars(error)
+
+    def rename(cls: _Error) -> _Error:
+        cls.__module__ = public.__module__
+        cls.__qualname__ = public.__qualname__
+        cls.__reduce__ = reduce  # type: ignore[assignment]
+        return cls
+
+    return rename
+
+
 class _CallDetails:
     object: str | None = None
     method: str | None = None
@@ -68,6 +92,7 @@ class _CallDetails:
     errors: Mapping[str, BaseException] = types.MappingProxyType({})
 
 
+@public_name
 class NotExecuted(CommunicationError, _CallDetails):
     """The call failed, and no server ran it. It is safe to make the call again.
 
@@ -91,6 +116,7 @@ class NotExecuted(CommunicationError, _CallDetails):
     """
 
 
+@public_name
 class OutcomeUnknown(CommunicationError, _CallDetails):
     """The call was sent, and no reply came. It may have run, or may still run.
 
@@ -120,6 +146,7 @@ class OutcomeUnknown(CommunicationError, _CallDetails):
     """
 
 
+@shown_as(NotExecuted)
 class Closed(NotExecuted):
     """The client was closed."""
 
@@ -127,6 +154,7 @@ class Closed(NotExecuted):
         super().__init__(message)
 
 
+@public_name
 class RemoteError(PyroError):
     """The remote method raised an exception whose class this process has not imported.
 

@@ -35,6 +35,11 @@ _MESSAGE = "_pyroMessage"
 class RemoteTraceback(Exception):
     """The ``__cause__`` of a remote exception. It makes the server's frames a part of the client's traceback."""
 
+    __module__ = "pyro_cluster"  # for tracebacks
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Exception, self.args  # the package does not export this class, so a pickle could not name it
+
 
 def dump(serializer: Serializer, error: BaseException, server: str | None = None, typed: bool = False) -> bytes:
     """Leave out the attributes that cannot be sent, such as a handle of a C library. Raise if an argument cannot."""

@@ -13,7 +13,7 @@ from Pyro5.errors import CommunicationError, NamingError
 
 from .._client._core import Client
 from .._codec._codes import Code, code_of
-from .._errors import Closed, NotExecuted
+from .._errors import Closed, NotExecuted, shown_as
 from .._io._runtime import deadline_after, log, reset_after_fork, run
 from .._io._semaphore import Semaphore
 from ._lease import BaseLease, E, Renewer
@@ -25,6 +25,7 @@ _REPLY_GRACE = 0.5  # beyond the timeout, for the reply to the last poll
 _MIN_TIME = 1.5  # for the nodes to answer, however short the timeout is
 
 
+@shown_as(TimeoutError)
 class _Unanswered(TimeoutError, NotExecuted):
     """The timeout of a lock has passed while no node answered."""
 

@@ -63,6 +63,9 @@ _STANDARD_NAMES = frozenset((module, name) for module, names in _STANDARD.items(
 _MOVED = {f"pyro_cluster.{name}": f"pyro_cluster._services.{name}" for name in ("_names", "_lock", "_subscribe")}
 sys.modules.update({old: importlib.import_module(new) for old, new in _MOVED.items()})  # for users' own pickles
 
+# Until release 0.4, pickles named these by their private module.
+_RENAMED_ERRORS = ("NotExecuted", "OutcomeUnknown", "RemoteError")
+
 
 class AllowList:
     """Resolves standard data types, the classes of the application, and what ``allow`` adds.
@@ -89,6 +92,8 @@ class AllowList:
     def resolve(self, module: str, name: str) -> Any:
         """Return what a pickle calls ``module.name``, or raise UnpicklingError."""
         module = _MOVED.get(module, module)
+        if module == "pyro_cluster._errors" and name in _RENAMED_ERRORS:
+            module = "pyro_cluster"
         if (module, name) not in self._resolved:
             self._resolved[module, name] = self._find(module, name)
         return self._resolved[module, name]

@@ -20,7 +20,14 @@ def breakages(old_path, new_path):
         # The "value" of an instance attribute is the source text that __init__ assigns.
         if (breakage.kind, breakage.obj.labels) != (griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE, {"instance-attribute"})
         and not is_moved_private_base(breakage)
+        and not is_spelled_out(breakage)
     ]
+
+
+def is_spelled_out(breakage):
+    """``aio.Server`` names the options that it used to forward.  test_docstrings.py compares them with those of ``Server``."""
+    is_removal = breakage.kind is griffe.BreakageKind.PARAMETER_REMOVED
+    return is_removal and breakage.old_value.name == "options" and breakage.obj.path.endswith("Server.__init__")
 
 
 def is_moved_private_base(breakage):

@@ -1,0 +1,158 @@
+# "make docs" builds the manual as a site.  The pages are plain Markdown, and read as well in the repository.
+site_name: pyro-cluster
+site_description: High availability for Pyro (Python Remote Objects)
+repo_url: https://github.com/pyro-cluster/pyro-cluster
+site_dir: bin/site
+use_directory_urls: false
+strict: true
+exclude_docs: requirements.txt
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false # the system's fonts, so that a page loads no font from elsewhere
+  features:
+    - content.code.copy
+    - navigation.footer
+    - navigation.sections
+    - navigation.tabs
+    - search.highlight
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+
+hooks:
+  - scripts/mkdocs_links.py
+
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
+      # The same anchors as on GitHub, since errors and alerts print them.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify { kwds: { case: lower } }
+
+plugins:
+  - search
+  - mkdocstrings:
+      handlers:
+        python:
+          paths: [python]
+          options:
+            docstring_style: google
+            docstring_section_style: list
+            filters: ["!^_", "!^after_fork$"]
+            heading_level: 2
+            inherited_members: true
+            line_length: 90
+            members_order: source
+            separate_signature: true
+            show_bases: false
+            show_root_heading: true
+            show_root_full_path: false
+            show_signature_annotations: true
+            show_source: false
+
+nav:
+  - Start:
+      - Overview: README.md
+      - concepts.md
+      - install.md
+      - glossary.md
+  - Tutorial:
+      - Set up: tutorial.md
+      - tutorial-serve.md
+      - tutorial-failures.md
+      - tutorial-state.md
+      - tutorial-jobs.md
+      - tutorial-tests.md
+      - tutorial-machines.md
+  - Python:
+      - Calls:
+          - python.md
+          - python-server.md
+          - retries.md
+          - typed.md
+          - python-security.md
+          - testing.md
+      - State:
+          - state.md
+          - tables.md
+          - class-changes.md
+          - replicated-events.md
+          - postgres.md
+      - Names, events and locks:
+          - names.md
+          - events.md
+          - jobs.md
+          - locks.md
+  - Go:
+      - objects.md
+      - go-clients.md
+      - go-replicas.md
+      - go-names.md
+      - go-events.md
+      - go-locks.md
+      - go-security.md
+      - gen.md
+      - embedding.md
+      - agents.md
+  - Stock Pyro:
+      - migrating.md
+      - router.md
+      - stock-replicas.md
+      - stock-events.md
+      - compatibility.md
+      - pyro4.md
+  - Operate:
+      - Deploy:
+          - production.md
+          - kubernetes.md
+          - security.md
+          - rights.md
+          - gateway.md
+      - Run:
+          - operating.md
+          - replicated-operations.md
+          - upgrading.md
+          - backup.md
+          - clocks.md
+      - Watch:
+          - status.md
+          - console.md
+          - metrics.md
+          - tracing.md
+      - Measure:
+          - loadtest.md
+          - loadtest-capacity.md
+          - performance.md
+  - Reference:
+      - Python API:
+          - api.md
+          - api-asyncio.md
+          - api-testing.md
+      - Exact rules:
+          - guarantees.md
+          - failover.md
+          - python-reference.md
+          - go-reference.md
+          - state-reference.md
+          - names-reference.md
+          - events-reference.md
+          - security-reference.md
+          - limits.md
+          - values.md
+      - Commands and formats:
+          - cli.md
+          - input.md
+          - formats.md
+          - loadtest-report.md
+          - node-api.md

@@ -1,0 +1,12 @@
+#!/bin/sh
+# Runs MkDocs with the given arguments, and installs it into .cache/mkdocs first if it is not there.
+set -eu
+cd "$(dirname "$0")/.."
+want=$(cksum <docs/requirements.txt)
+if [ "$(cat .cache/mkdocs/made-from 2>/dev/null || true)" != "$want" ]; then
+    python3 -m venv --clear .cache/mkdocs
+    .cache/mkdocs/bin/pip install -q --disable-pip-version-check -r docs/requirements.txt
+    echo "$want" >.cache/mkdocs/made-from
+fi
+export NO_MKDOCS_2_WARNING=1 # the theme's notice about its successor; the versions here are pinned
+PATH=$PWD/.cache/mkdocs/bin:$PATH exec mkdocs "$@"
