@@ -17,7 +17,7 @@
 // [Rand] and [Caller], and use no other outside input.  For other objects, [Options].Primary
 // selects active/standby: one replica runs the calls, and the others receive its state.
 //
-// docs/state.md has the rules, and what callers notice of failures.
+// docs/go-replicas.md has the rules, and what callers notice of failures.
 //
 // # How it works
 //

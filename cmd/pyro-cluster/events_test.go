@@ -25,7 +25,7 @@ func TestEvents(t *testing.T) {
 	must(t, "events", "pub", "NEWS", "hello, world", `{"a": [1, null]}`, "--ns", nodes[1])
 	must(t, "events", "pub", "prices.abc.eur", "12", "--string", "--ns", nodes[2])
 	must(t, "events", "pub", "other", "1", "--ns", nodes[2])
-	r := cliInput(t, "a line\n", "events", "pub", "news", "-", "--ns", nodes[1])
+	r := cliInput(t, "\n \t\na line\n\n", "events", "pub", "news", "-", "--ns", nodes[1])
 	if r.code != exitOK {
 		t.Errorf("pub from stdin: exit %d, %s", r.code, r.stderr)
 	}

@@ -446,7 +446,7 @@ already, and counts only if it says something about its methods.`,
 	cmd.Flags().StringVar(&opts.Zone, "zone", "", "`zone` in which the server runs")
 	cmd.Flags().IntVar(&opts.Weight, "weight", 1, "its share of the calls")
 	cmd.Flags().BoolVar(&opts.NewContract, "new-contract", false, "the methods of the group promise from now on what this server promises")
-	cmd.Flags().Var(&enum{&style, []string{"all", "primary"}}, "style", "who serves: all members, or one (active/standby) (docs/state.md)")
+	cmd.Flags().Var(&enum{&style, []string{"all", "primary"}}, "style", "who serves: all members, or one (active/standby) (docs/stock-replicas.md)")
 	return cmd
 }
 

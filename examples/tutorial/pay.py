@@ -4,7 +4,7 @@ import sys
 from decimal import Decimal
 
 import pyro_cluster as pc
-from payments import Payments
+from checkout import Payments
 
 with pc.connect() as cluster:
     payments = cluster.proxy("payments", Payments)

@@ -1,9 +1,12 @@
 """Ships the shop's orders. Start as many workers as you like: each order goes to one of them."""
 
+import logging
 import signal
 import time
 
 import pyro_cluster as pc
+
+log = logging.getLogger("worker")
 
 
 def ship(job: pc.Event) -> None:
@@ -21,6 +24,6 @@ with pc.connect() as cluster, cluster.subscribe("orders", durable="shipping", ma
         try:
             with job:
                 ship(job)
-        except Exception as error:
-            print("failed:", error, flush=True)
+        except Exception:
+            log.exception("the job has failed")
 print("worker stopped")

@@ -12,6 +12,7 @@ from unittest import mock
 
 import Pyro5.api
 import Pyro5.errors
+import Pyro5.protocol
 import pyro_cluster as pc
 import pytest
 from Pyro5.api import current_context
@@ -191,6 +192,23 @@ def test_size_limits(listen, monkeypatch, compression):
         dial().echo(large)
     assert dial().echo(large[:900]) == large[:900]
     assert dial(handshake="node").echo(large) == large
+
+
+def test_a_request_above_the_limit_of_pyro_is_refused(listen, monkeypatch):
+    proxy = listen()()
+    message = Pyro5.protocol.SendingMessage(Pyro5.protocol.MSG_INVOKE, 0, 1, 1, b"x" * 70_000)
+    assert proxy.echo(1) == 1
+    monkeypatch.setattr(Pyro5.config, "MAX_MESSAGE_SIZE", 10_000)  # only now, since it binds this client too
+    proxy._pyroConnection.send(message.data)
+    assert "PCNX" in Pyro5.protocol.recv_stub(proxy._pyroConnection).annotations
+    assert proxy.echo(2) == 2
+
+
+def test_a_handshake_that_is_too_large_is_not_retried(shared_cluster):
+    with pc.connect(shared_cluster.address, timeout=20) as cluster, pc.Server("greeted", Service(), cluster=cluster):
+        proxy = cluster.proxy("greeted", handshake="x" * 70_000)
+        with pytest.raises(pc.NotExecuted, match="no server admits this client.*the server takes 65536"):
+            proxy.echo(1)
 
 
 def test_a_new_connection_replaces_the_idlest_but_not_that_of_a_node(listen, monkeypatch):

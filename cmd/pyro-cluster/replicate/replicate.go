@@ -48,7 +48,7 @@ func New(p Program) *cobra.Command {
 		Short: "Make several Pyro servers of the same class one highly available object",
 		Long: `replicate makes objects of the same class, each on a server of its own, one object.  Clients call PYRONAME:NAME.  While one member lives the object
 works, and a member that returns gets the latest state.  The servers and the clients are ordinary Pyro5 programs.  The class needs two methods,
-named by --state: one that returns its state as plain data, and one that takes it.  See docs/state.md.
+named by --state: one that returns its state as plain data, and one that takes it.  See docs/stock-replicas.md.
 
 With --mode primary, which is recommended, one member runs each call and the nodes commit the resulting state.  With --mode active every member
 runs every call, so the class must be deterministic: no clock, random numbers or files.
@@ -202,7 +202,7 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			{!s.StalledSince.IsZero(), "no call has been answered since " + s.StalledSince.Format(time.RFC3339)},
 			{s.Group != "", "the members are those of the group " + s.Group},
 			{s.MaxTableBytes > 0, fmt.Sprintf("its tables have %.1f of at most %.1f MiB", float64(s.TableBytes)/(1<<20), float64(s.MaxTableBytes)/(1<<20))},
-			{s.PlainBytes > diagnosis.LargeStateBytes, fmt.Sprintf("each change saves %.1f MiB: keep records in a pc.Table (docs/state.md)", float64(s.PlainBytes)/(1<<20))},
+			{s.PlainBytes > diagnosis.LargeStateBytes, fmt.Sprintf("each change saves %.1f MiB: keep records in a pc.Table (docs/tables.md)", float64(s.PlainBytes)/(1<<20))},
 			{s.Trouble != "", s.Trouble},
 			{s.Repaired > 0, fmt.Sprintf("members had another state than the others, and got theirs: %d times", s.Repaired)},
 			{len(s.Different) > 0, "methods that members answered differently: " + strings.Join(s.Different, ", ")},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -28,7 +29,7 @@ func (p Program) pub() *cobra.Command {
 		Short:   "Publish an event for each message, or for each line of standard input",
 		Long: `pub publishes one event for each MESSAGE; with - one for each line of standard input.  It exits when a node has them all, or a quorum if the topic is durable.
 
-A message that is JSON is sent as what it means (5, true, null, [1,2], {"a":1}, "5"), every other one as text; --string sends all as text.
+A message that is JSON is sent as what it means (5, true, null, [1,2], {"a":1}, "5"), every other one as text; --string sends all as text.  Blank lines are skipped, except with --string.
 
 With --id a durable topic takes the event once, however often the command is repeated.`,
 		Example: `  pyro-cluster events pub news "hello, world"
@@ -95,6 +96,10 @@ func (f *publication) lines(ctx context.Context, c *events.Client, in io.Reader)
 					return f.Usage(fmt.Errorf("standard input: %w", err), fmt.Sprintf("give lines of UTF-8 or UTF-16 text, of at most %d bytes", events.MaxEventBytes))
 				}
 				return c.Flush(ctx)
+			}
+			// Among values, a blank line is white space.  With --string it is a line of text like any other.
+			if !f.allText && strings.TrimSpace(line) == "" {
+				continue
 			}
 			if f.key != "" {
 				if err := f.messages(ctx, c, []string{line}); err != nil {

@@ -57,7 +57,8 @@ class Dialer:
 def is_denial(error: BaseException) -> bool:
     """Report whether a failure to connect will last until somebody changes credentials or settings."""
     if isinstance(error, Refused):
-        return code_of(error) in (Code.ACCESS_DENIED, Code.TLS_REQUIRED)
+        is_too_large = str(error).startswith("the message has ")  # from pc.serve, which gives that refusal no code
+        return is_too_large or code_of(error) in (Code.ACCESS_DENIED, Code.TLS_REQUIRED)
     return isinstance(error, ssl.SSLError) and error.errno == ssl.SSL_ERROR_SSL and "EOF" not in str(error)
 
 

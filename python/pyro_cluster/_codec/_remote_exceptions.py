@@ -11,6 +11,7 @@ import builtins
 import contextlib
 import functools
 import os
+import re
 import sys
 from collections.abc import Callable
 from pathlib import Path, PurePath
@@ -30,6 +31,12 @@ E = TypeVar("E", bound=BaseException)
 
 _GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
 _MESSAGE = "_pyroMessage"
+
+# The frames of this package that lead to the application's method.  They stay if no frame of the application follows.
+_OWN_FILE = r'  File "[^"\n]*[/\\]pyro_cluster[/\\]_'
+_DISPATCH_FRAMES = re.compile(
+    rf"(?<=\(most recent call last\):\n)(?:{_OWN_FILE}.*\n(?:    .*\n)*)+(?!{_OWN_FILE})(?=  File )"
+)
 
 
 class RemoteTraceback(Exception):
@@ -160,7 +167,8 @@ def load(serializer: Serializer, payload: bytes) -> BaseException:
 def with_remote_traceback(error: BaseException, server: object) -> BaseException:
     lines = vars(error).get("_pyroTraceback")
     if lines and isinstance(lines, list | tuple) and error.__cause__ is None:
-        cause = RemoteTraceback(f"on the server {server}\n{''.join(map(str, lines)).rstrip()}")
+        text = _DISPATCH_FRAMES.sub("", "".join(map(str, lines)))
+        cause = RemoteTraceback(f"on the server {server}\n{text.rstrip()}")
         BaseException.__setattr__(error, "__cause__", cause)  # it may be a frozen dataclass
     return error
 

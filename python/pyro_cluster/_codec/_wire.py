@@ -67,14 +67,14 @@ class Message(ReceivingMessage):  # type: ignore[misc]
     data: bytes
     """Like the values of the annotations, this is usually a memoryview, as in Pyro5."""
 
-    def __init__(self, received: bytes) -> None:
-        """Parse the header at the start of the bytes."""
+    def __init__(self, received: bytes, any_size: bool = False) -> None:
+        """Parse the header at the start of the bytes. With ``any_size``, the caller applies MAX_MESSAGE_SIZE."""
         prefix, self.type, self.serializer_id, self.flags, self.seq, size, annotated, self.corr_id, magic = (
             _HEADER.unpack_from(received)
         )
         if prefix != PREFIX or magic != _MAGIC:
             raise ProtocolError("invalid message or protocol version")
-        if size + annotated > config.MAX_MESSAGE_SIZE:
+        if size + annotated > config.MAX_MESSAGE_SIZE and not any_size:
             raise _too_large(size + annotated)
         if size > _LARGE:
             _keep_heap()

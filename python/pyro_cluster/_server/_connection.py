@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from Pyro5 import errors, protocol, socketutil
+from Pyro5 import config, errors, protocol, socketutil
 from Pyro5.callcontext import current_context
 
 from .._codec._wire import HEADER_SIZE, PREFIX, Message, encode, encode_annotations
@@ -44,7 +44,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
             if not PREFIX.startswith(self._received[: len(PREFIX)]):
                 raise errors.ProtocolError("invalid message or protocol version")
             self._received += self._receive(_FIRST_READ)
-        message = Message(self._received)
+        message = Message(self._received, any_size=True)  # read_body refuses one that is too large
         if message.type not in types:
             raise errors.ProtocolError(f"unexpected message of type {message.type}")
         return message
@@ -53,7 +53,10 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         """Complete the message. After MessageTooLargeError the connection is still usable."""
         received, size = self._received, message.size - HEADER_SIZE
         self._received = received[message.size :]
-        fits = limit is None or size <= limit
+        largest = config.MAX_MESSAGE_SIZE
+        if limit is not None and limit < largest:
+            largest = limit
+        fits = size <= largest
         if (missing := message.size - len(received)) > 0:
             chunks = [received]
             while missing:  # even if it is too large: a client reads no reply before it has sent everything
@@ -62,7 +65,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
                     chunks.append(chunk)
             received = b"".join(chunks)
         if not fits:
-            raise errors.MessageTooLargeError(f"the message has {size} bytes, and the server takes {limit}")
+            raise errors.MessageTooLargeError(f"the message has {size} bytes, and the server takes {largest}")
         message.complete(received, limit)
 
     def _receive(self, size: int) -> bytes:

@@ -25,7 +25,7 @@ from ._capacity import Capacity, HandedBack, Overloaded
 from ._connection import Connection, reply_to
 from ._context import CURRENT, CallInfo
 from ._expose import Interface, Operation, Surround
-from ._failures import failure, hand_back, not_admitted, refusal, serializer_of, with_traceback
+from ._failures import failure, from_the_method, hand_back, not_admitted, refusal, serializer_of, with_traceback
 from ._guard import Guard
 from ._iterators import Iterators
 from ._request import enter
@@ -325,7 +325,7 @@ class Dispatcher:
             if now - self._logged.get(key, -math.inf) < _LOG_INTERVAL:
                 return
             self._logged[key] = now
-        log.warning("%s.%s raised %s", self.name, *key, exc_info=error)
+        log.warning("%s.%s raised %s", self.name, *key, exc_info=(type(error), error, from_the_method(error)))
 
 
 def _never() -> bool:

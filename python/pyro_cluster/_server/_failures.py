@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from types import TracebackType
 from typing import Any
 
 from Pyro5 import config, errors, protocol, serializers
@@ -43,6 +44,14 @@ def not_admitted(reason: Overloaded) -> Exception:
         error = TimeoutError(f"the object is overloaded: {reason}")
         setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)
     return error
+
+
+def from_the_method(error: Exception) -> TracebackType | None:
+    """Return a traceback without the frames of this package that lead to the method, or whole if it has no others."""
+    traceback = error.__traceback__
+    while traceback is not None and traceback.tb_frame.f_globals.get("__name__", "").startswith("pyro_cluster._"):
+        traceback = traceback.tb_next
+    return traceback or error.__traceback__
 
 
 def with_traceback(error: Exception) -> Exception:
