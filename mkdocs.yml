@@ -28,6 +28,9 @@ theme:
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
 
+extra_css:
+  - site.css
+
 hooks:
   - scripts/mkdocs_links.py
 
