@@ -144,7 +144,10 @@ class _Base:
 def _check_public(name: str) -> None:
     """Keep the probes of debuggers, notebooks and the standard library off the network."""
     if name.startswith("_"):
-        raise AttributeError(f"a proxy has no attribute {name!r}: names that begin with an underscore are not remote")
+        hint = ". Pass timeout= to cluster.proxy instead" if name == "_pyroTimeout" else ""
+        raise AttributeError(
+            f"a proxy has no attribute {name!r}: names that begin with an underscore are not remote{hint}"
+        )
 
 
 def _run(call: Coroutine[Any, Any, Any]) -> Any:
