@@ -67,3 +67,20 @@ func TestPageOfReplicatedGroup(t *testing.T) {
 		}
 	})
 }
+
+func TestFullDiskIsListedOnce(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		n.Do(fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "n1"}})
+		n.Do(fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n1"}})
+		p := n.Serve(console.Options{
+			Facts: func() console.Facts { return console.Facts{Disk: 100e9, Free: 1e9} },
+			Conditions: func() []naming.Condition {
+				return []naming.Condition{{Kind: "disk_full", What: "The disk of node1 is full", Do: "Free disk space there"}}
+			},
+		})
+		synctest.Wait()
+		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "1 problem Warning The disk of node1 is full") {
+			t.Errorf("got %s", got)
+		}
+	})
+}

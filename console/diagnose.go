@@ -23,8 +23,10 @@ func (p *Page) diagnose(ctx context.Context, now *clusterState) *diagnosis.Statu
 		}
 	}
 	s := diagnosis.Judge(rows)
+	view := p.current().LocalView()
 	for i := range now.nodes {
-		if n := &now.nodes[i]; n.Facts != nil {
+		// The leader reports a node that it knows to be full, and says more.
+		if n := &now.nodes[i]; n.Facts != nil && !(view.IsFull(n.ID) && s.MayFail >= 0) {
 			diagnoseDisk(s, n)
 		}
 	}
@@ -69,9 +71,8 @@ func (f *Facts) vitals() diagnosis.Vitals {
 func diagnoseDisk(s *diagnosis.Status, n *member) {
 	if n.Disk > 0 && float64(n.Free) < diskLeft*float64(n.Disk) {
 		s.Problems = append(s.Problems, diagnosis.Problem{
-			What:  fmt.Sprintf("%s has %s of its disk left", title(n), size(n.Free)),
-			Do:    "Free disk space, or give it a larger volume: the node stops when it cannot write its log",
-			Cause: diagnosis.TopicsFull, // if that is reported too, it says more
+			What: fmt.Sprintf("%s has %s of its disk left", title(n), size(n.Free)),
+			Do:   "Free disk space, or give it a larger volume: the node stops when it cannot write its log",
 		})
 	}
 }
