@@ -17,6 +17,8 @@ type Verdict struct {
 	Object   string
 	Problem  string // Hung, Overloaded, Raising, or empty
 	Evidence string
+	// OnlyMember is the URI of the member that gets all calls, or empty if several do.
+	OnlyMember string
 }
 
 const (
@@ -70,20 +72,27 @@ func (t *Table) Service(name string, uris []string) Verdict {
 			s.members = append(s.members, h)
 		}
 	}
-	if len(s.members) == 0 || s.past == nil {
-		return Verdict{Object: name}
+	verdict := Verdict{Object: name}
+	if len(uris) == 1 {
+		verdict.OnlyMember = uris[0]
 	}
+	if len(s.members) > 0 && s.past != nil {
+		verdict.Problem, verdict.Evidence = s.judge()
+	}
+	return verdict
+}
 
+func (s service) judge() (problem, evidence string) {
 	if evidence := s.hung(); evidence != "" {
-		return Verdict{name, Hung, evidence}
+		return Hung, evidence
 	}
 	if evidence := s.overloaded(); evidence != "" {
-		return Verdict{name, Overloaded, evidence}
+		return Overloaded, evidence
 	}
 	if evidence := s.raising(); evidence != "" {
-		return Verdict{name, Raising, evidence}
+		return Raising, evidence
 	}
-	return Verdict{Object: name}
+	return "", ""
 }
 
 // service has the histories of the members of one service.  The methods that are named after a

@@ -54,7 +54,8 @@ var _ = rows(
 		eventually(t, "the status names the member", func() bool {
 			_, wait := w.clients[0].begin(time.Second, "write", hang)
 			wait()
-			return w.statusSays(0, "hung")
+			text, well := w.nodes.status()
+			return !well && strings.Contains(text, w.name+" answers nobody") && strings.Contains(text, w.uri(0))
 		})
 	}},
 	row{rule: 3, name: "a member is drained", servers: groups | goPrimary, clients: allClients &^ stockClient, members: 2, run: func(t *testing.T, w *world) {

@@ -56,6 +56,9 @@ func (c *checker) reportVerdict(v memberstats.Verdict, details string) {
 	default:
 		return
 	}
+	if v.OnlyMember != "" {
+		condition.What += fmt.Sprintf(", at %.200s", v.OnlyMember)
+	}
 	c.report(condition)
 }
 
