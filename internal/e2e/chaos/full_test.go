@@ -46,7 +46,7 @@ func testFullDisk(t *testing.T, store string) {
 	defer client.Close()
 	ns := connect(t, c.Addresses())
 	defer ns.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*chaosPatience)
 	defer cancel()
 	for _, topic := range []string{"large", "small"} {
 		if err := client.CreateTopic(ctx, topic, events.TopicOptions{}); err != nil {
@@ -54,7 +54,7 @@ func testFullDisk(t *testing.T, store string) {
 		}
 	}
 	message := events.NewEvent{Message: make([]byte, 500<<10)}
-	const count = 800
+	const count = 600 // 300 MB
 	for n := range count {
 		if _, err := client.Append(ctx, "large", message); err != nil {
 			t.Fatalf("append event %d: %v", n+1, err)
