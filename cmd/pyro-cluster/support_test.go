@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"compress/gzip"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -56,6 +57,10 @@ func TestSupportBundle(t *testing.T) {
 	node.line("ready")
 	ns := []string{"--ns", join(uri.Host, uri.Port), "--secret-file", secret}
 	must(t, append([]string{"ns", "register", "vault", "PYRO:vault@localhost:7000", "--reason", "token=topsecret4"}, ns...)...)
+	eventually(t, "whether the node has published its address", "true", func() string {
+		members := cli(t, append([]string{"cluster", "members", "-o", "json"}, ns...)...)
+		return fmt.Sprint(strings.Contains(members.stdout, ns[1]))
+	})
 
 	for _, hide := range []bool{false, true} {
 		file := filepath.Join(dir, map[bool]string{false: "a.tar.gz", true: "b.tar.gz"}[hide])

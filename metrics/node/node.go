@@ -26,7 +26,7 @@ type Source interface {
 // Metrics are the metrics of one node.  They are safe for concurrent use.
 type Metrics struct {
 	source atomic.Pointer[Source] // nil until Follow
-	lags   backlog.Ages
+	lags   *backlog.Ages          // a pointer, so that Metrics stays comparable
 
 	written, writtenBytes, writeErrors prometheus.Counter
 	snapshotErrors                     prometheus.Counter
@@ -39,6 +39,7 @@ type Metrics struct {
 // must not block.
 func New(reg prometheus.Registerer, ready func() bool) (*Metrics, error) {
 	m := &Metrics{
+		lags:           new(backlog.Ages),
 		written:        counter("pyro_raft_log_entries_written_total", "Log entries written to this node's disk."),
 		writtenBytes:   counter("pyro_raft_log_written_bytes_total", "Bytes of commands in the log entries written to this node's disk."),
 		writeErrors:    counter("pyro_raft_log_write_errors_total", "Failed writes to the log. The node stops after one, mostly before it is scraped: see pyro_disk_free_bytes."),

@@ -251,6 +251,12 @@ func (p Program) addNodes(b *bundle, nodes []diagnosis.Node, proxy core.ProxyOpt
 			b.mu.Unlock()
 			continue
 		}
+		if n.PyroAddress == "" {
+			b.mu.Lock()
+			b.missing = append(b.missing, fmt.Sprintf("nodes/%s: the node has just started, and has not published its address yet", name))
+			b.mu.Unlock()
+			continue
+		}
 		for _, part := range support.Parts {
 			b.add("nodes/"+name+"/"+part.Name, part.About, func(ctx context.Context) ([]byte, error) {
 				uri, err := python.ParseURI("PYRO:" + support.ObjectID + "@" + n.PyroAddress)
