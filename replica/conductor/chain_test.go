@@ -26,6 +26,8 @@ type scroll struct {
 	text   []byte
 	broken bool
 	deltas deltas.Member
+
+	failingSnapshots int // how many more requests for a piece of a snapshot fail
 }
 
 func (s *scroll) lock() func() { s.mu.Lock(); return s.mu.Unlock }
@@ -51,6 +53,10 @@ func (s *scroll) Spoil() { s.Add(1); defer s.lock()(); s.broken = true }
 
 func (s *scroll) PcGetState(ctx context.Context, args ...any) (any, error) {
 	defer s.lock()()
+	if s.failingSnapshots > 0 && len(args) > 0 && args[0] == "next" {
+		s.failingSnapshots--
+		return nil, python.TypeError.New("no piece")
+	}
 	return s.deltas.GetState(ctx, args...)
 }
 
@@ -208,6 +214,32 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 					t.Errorf("after a save the log has %d bytes, want about %d", got, scrollBytes)
 				}
 			})
+		})
+	}
+}
+
+// A deployment interrupts a snapshot or two, which the leader takes again by itself.
+func TestOnlyLastingFailuresOfSnapshotsAreTrouble(t *testing.T) {
+	for failures, wantTrouble := range map[int]bool{2: false, 100: true} {
+		withScrolls(t, "p", func(w *scrolls) {
+			member := w.byHost["p"]
+			unlock := member.lock()
+			member.failingSnapshots = failures
+			unlock()
+			sawTrouble := false
+			for range 100 {
+				if err := w.client.Call(w.Context(), "rewrite", nil, scrollBytes/4); err != nil {
+					t.Fatal(err)
+				}
+				var status string
+				w.must("status", &status, "scroll")
+				sawTrouble = sawTrouble || strings.Contains(status, "no snapshot")
+				time.Sleep(300 * time.Millisecond)
+			}
+			defer member.lock()()
+			if member.failingSnapshots > failures-2 || sawTrouble != wantTrouble {
+				t.Errorf("%d snapshots have failed, and the status has trouble: %t", failures-member.failingSnapshots, sawTrouble)
+			}
 		})
 	}
 }

@@ -68,7 +68,7 @@ type primary struct {
 	changed  notify.Broadcast // woken when a member or the primary changes
 
 	sizes       stateSizes // as a member has last reported them
-	snapshotErr error      // of the last attempt to take a snapshot of a chain
+	snapshotErr error      // of the last attempt to take a snapshot of a chain, if such attempts keep failing
 
 	members     []*primaryMember
 	leavers     []*primaryMember     // former members that are still in use

@@ -62,8 +62,13 @@ func (p *primary) appendChunksLogLocked(s *span, data []byte, valid func() error
 	return nil
 }
 
+// lastingSnapshotFailures is after how many failed snapshots in a row the status reports them.  Each member
+// that stops in a deployment may interrupt one, and that needs no operator.
+const lastingSnapshotFailures = 4
+
 // keepChainShort takes a snapshot whenever the deltas outweigh the last one, until the engine stops.
 func (p *primary) keepChainShort() {
+	failures := 0 // in a row
 	for retry := backoff.New(time.Second, time.Minute); ; {
 		select {
 		case <-p.outweighed:
@@ -74,15 +79,20 @@ func (p *primary) keepChainShort() {
 		if errors.Is(err, errOutdated) { // the chain has been replaced
 			err = nil
 		}
-		p.mu.Lock()
-		repeated := p.snapshotErr != nil
-		p.snapshotErr = err
-		p.mu.Unlock()
+		failures++
+		if err == nil {
+			failures = 0
+		}
+		if err == nil || failures >= lastingSnapshotFailures {
+			p.mu.Lock()
+			p.snapshotErr = err
+			p.mu.Unlock()
+		}
 		if err == nil {
 			retry.Reset()
 			continue
 		}
-		if !repeated && p.ctx.Err() == nil {
+		if failures == 1 && p.ctx.Err() == nil {
 			p.log.Warn("conductor: take a snapshot", "object", p.object, "error", err)
 		}
 		signal(p.outweighed)

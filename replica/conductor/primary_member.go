@@ -460,6 +460,9 @@ func (m *primaryMember) statusLocked() MemberStatus {
 	if m.syncing {
 		if request, age := m.link.running(); age > max(slowResync, 4*m.syncTook) {
 			s.InStep, s.Since, s.Trouble = false, time.Now().Add(-age), request.Method()+" does not return"
+			if request.Method() == joinedSet { // a method of the package, whose name tells its users nothing
+				s.Trouble = "still loading the state, which takes longer if its classes have changed"
+			}
 		}
 	}
 	return s

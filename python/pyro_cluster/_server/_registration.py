@@ -8,6 +8,7 @@ import logging
 import os
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
@@ -173,6 +174,7 @@ class Membership:
         self._checking = threading.Lock()
         self._pause = _FIRST_PAUSE
         self.problem: str | None = _JOINING
+        self._logged: deque[str] = deque(maxlen=4)  # the latest problems since the server was last ready
         """Why the server is not ready."""
 
     def start(self) -> None:
@@ -254,7 +256,10 @@ class Membership:
             self.problem = problem
             if problem is None:
                 log.info("%s: ready", self._name)
+                self._logged.clear()
                 self._ready.set()
             else:
-                log.warning("%s: not ready: %s", self._name, problem)
+                if problem not in self._logged:  # each new attempt to load a state goes through the same ones
+                    self._logged.append(problem)
+                    log.warning("%s: not ready: %s", self._name, problem)
                 self._ready.clear()
