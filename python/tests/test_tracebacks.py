@@ -44,3 +44,16 @@ def test_the_frames_of_a_server_begin_at_its_method(shared_cluster, caplog):
     for text in remote, caplog.text:
         assert text.count('File "') == 1
         assert ", in price\n" in text
+
+
+def test_an_invalid_argument_is_one_line_in_the_log(shared_cluster, caplog):
+    @pc.typed
+    class Shelf:
+        def take(self, count: int) -> None: ...
+
+    with pc.connect(shared_cluster.address, timeout=60) as cluster, pc.Server("shelf", Shelf(), cluster=cluster):
+        shelf = cluster.proxy("shelf")
+        with pytest.raises(TypeError):
+            shelf.take("many")
+    assert "shelf.take raised TypeError: " in caplog.text
+    assert "Traceback" not in caplog.text

@@ -461,7 +461,7 @@ func (m *primaryMember) statusLocked() MemberStatus {
 		if request, age := m.link.running(); age > max(slowResync, 4*m.syncTook) {
 			s.InStep, s.Since, s.Trouble = false, time.Now().Add(-age), request.Method()+" does not return"
 			if request.Method() == joinedSet { // a method of the package, whose name tells its users nothing
-				s.Trouble = "still loading the state, which takes longer if its classes have changed"
+				s.Trouble = "still loading the state, which takes long if it is large or its classes have changed"
 			}
 		}
 	}

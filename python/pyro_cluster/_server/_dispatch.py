@@ -325,7 +325,13 @@ class Dispatcher:
             if now - self._logged.get(key, -math.inf) < _LOG_INTERVAL:
                 return
             self._logged[key] = now
-        log.warning("%s.%s raised %s", self.name, *key, exc_info=(type(error), error, from_the_method(error)))
+        frames = from_the_method(error)
+        if frames is None and isinstance(error, TypeError):  # an argument or a result that does not fit its hint
+            log.warning("%s.%s raised %s: %s", self.name, *key, error)
+        else:
+            log.warning(
+                "%s.%s raised %s", self.name, *key, exc_info=(type(error), error, frames or error.__traceback__)
+            )
 
 
 def _never() -> bool:

@@ -47,11 +47,11 @@ def not_admitted(reason: Overloaded) -> Exception:
 
 
 def from_the_method(error: Exception) -> TracebackType | None:
-    """Return a traceback without the frames of this package that lead to the method, or whole if it has no others."""
+    """Return a traceback without the frames of this package that lead to the method, or None if it has no others."""
     traceback = error.__traceback__
     while traceback is not None and traceback.tb_frame.f_globals.get("__name__", "").startswith("pyro_cluster._"):
         traceback = traceback.tb_next
-    return traceback or error.__traceback__
+    return traceback
 
 
 def with_traceback(error: Exception) -> Exception:

@@ -70,6 +70,7 @@ class Replica:
         self._reported_notes: list[str] = []
         self._has_joined_state = False  # it has run a call, or has loaded the object's state
         self._was_offered_state = False
+        self._logged_error = ""
         self._leader_lock = threading.Lock()  # a lock of its own, so that a slow call delays no handshake
         self._serials = itertools.count()
         self._leader = _Leader(self.new_token(), 0)
@@ -208,7 +209,9 @@ class Replica:
             try:
                 yield
             except (TypeError, ValueError) as error:
-                log.error("%s: %s", self._name, error)
+                if str(error) != self._logged_error:  # the leader tries again and again
+                    self._logged_error = str(error)
+                    log.error("%s: %s", self._name, error)
                 raise
 
     def _check_caller(self) -> None:
