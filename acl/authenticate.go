@@ -66,6 +66,9 @@ func (g *Guard) Authenticate(ctx context.Context, self func(id string) python.UR
 		}
 		core.SetPrincipal(ctx, c.Name)
 		core.SetConnValue(ctx, c)
+		if !g.intercepts.Load() {
+			return "hello", nil // so the status goes on warning that calls may bypass the ACL
+		}
 		return servertoken.Greeting, nil
 	}, nil
 }

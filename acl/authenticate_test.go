@@ -91,6 +91,26 @@ func TestAuthenticate(t *testing.T) {
 		t.Errorf("a server's token at a node: %v", err)
 	}
 
+	// A guard that intercepts nothing must not tell the nodes that it enforces the rules.
+	idle, err := acl.Follow(ctx, as(owner), acl.GuardOptions{})
+	check(err)
+	var open *core.Daemon
+	validate, err = idle.Authenticate(ctx, func(id string) python.URI { return open.URI(id) })
+	check(err)
+	open, err = core.Listen("127.0.0.1:0", core.DaemonOptions{ValidateHandshake: validate})
+	check(err)
+	defer open.Close()
+	openURI, err := open.Register("open", till{}, expose.Options{})
+	check(err)
+	go open.Serve(ctx)
+	_, err = as(owner).Join(ctx, "open", openURI, naming.JoinOptions{})
+	check(err)
+	unenforced, err := as(owner).Unenforced(ctx, "open")
+	check(err)
+	if len(unenforced["open"]) != 1 {
+		t.Errorf("the ACL is said not to be enforced by %v, want the member of open", unenforced)
+	}
+
 	nodes.Nodes()[0].Kill()
 	wantJoe(connect(uri, core.ProxyOptions{ServerToken: as(joe).ServerToken}))
 	if connect(uri, core.ProxyOptions{ServerToken: as(joe + "x").ServerToken}).Ping(ctx) == nil {

@@ -62,6 +62,9 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 // denies.  object is the object's name in the rules.  If [naming.Serve] serves several objects, they
 // share the function, and it judges each of them under the name that it is served by.
 func (g *Guard) Intercept(object string) func(ctx context.Context, member string, run func(context.Context) error) error {
+	if g != nil {
+		g.intercepts.Store(true)
+	}
 	return func(ctx context.Context, member string, run func(context.Context) error) error {
 		if g == nil {
 			return run(ctx)

@@ -28,6 +28,8 @@ type Guard struct {
 	nodes   *naming.Client                // set by Follow
 	clients atomic.Pointer[authenticator] // set by Authenticate
 
+	intercepts atomic.Bool // set by Intercept
+
 	mu    sync.Mutex // guards piped, and is held while the rules are reloaded
 	piped map[*piped]struct{}
 }

@@ -200,6 +200,26 @@ func TestCalibrateCompareFindsDoubledP99(t *testing.T) {
 	}
 }
 
+// A second run of the old version must not hide what one run shows.
+func TestCalibrateCompareWithOneRunOnOneSide(t *testing.T) {
+	tier.Long(t)
+	t.Parallel()
+	before := noisyRun{noisyService: paretoService, rate: 50, length: 10}
+	after := before
+	after.change = slowTail(1.3*typicalLatency, 10)
+	isWorse := func(run noisyRun) func(seed uint64) bool {
+		return func(seed uint64) bool {
+			d, err := CompareRuns([]*Report{before.report(3 * seed), before.report(3*seed + 1)}, []*Report{run.report(3*seed + 2)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return AnyWorse(d)
+		}
+	}
+	wantShare(t, "a tenfold p99 is worse", 0.9, 1, isWorse(after))
+	wantShare(t, "the same service is worse", 0, 0.05, isWorse(before))
+}
+
 // Where the calls are too few to show a doubled p99, the verdict must not be "same".
 func TestCalibrateCompareAdmitsTooFewCalls(t *testing.T) {
 	tier.Long(t)

@@ -210,11 +210,14 @@ func (m metric) equivalent(a, b []float64) bool {
 	return distance+radius <= math.Log(margin(m.figure))
 }
 
-// separated reports whether a factor of 2 lies between the sorted values of two sides with several
-// runs each.  The t-test misses that if a regression is erratic, since its variance acquits it.
+// separated reports whether a factor of 2 lies between the sorted values of two sides.  The t-test
+// misses that if a regression is erratic, since its variance acquits it, or if there are only three runs.
 func (m metric) separated(a, b []float64) bool {
 	below := func(low, high []float64) bool { return 2*(low[len(low)-1]+m.resolution) < high[0]+m.resolution }
-	return min(len(a), len(b)) > 1 && (below(a, b) || below(b, a))
+	// A single run may be an outlier.  For a quantile, the pooled calls tell whether it is.
+	_, isQuantile := quantileFigures[m.figure]
+	isReliable := min(len(a), len(b)) > 1 || isQuantile
+	return isReliable && (below(a, b) || below(b, a))
 }
 
 // confidence returns the distance between the means of the logarithms, and the radius of its

@@ -18,7 +18,7 @@ func Unenforced(ctx context.Context, c *naming.Client, group string) (notes []st
 		return []string{fmt.Sprintf("Whether servers enforce the ACL could not be checked: %v", err)}
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
-		notes = append(notes, fmt.Sprintf("Direct calls of %q may bypass the ACL: %s did not confirm enforcing it, such as %q.  Serve with acl=True, or acl.Guard.Authenticate in Go",
+		notes = append(notes, fmt.Sprintf("Direct calls of %q may bypass the ACL: %s did not confirm enforcing it, such as %q.  Serve with acl=True, or in Go with both Authenticate and Intercept of an acl.Guard",
 			name, count(len(groups[name]), "member"), groups[name][0]))
 	}
 	return notes
