@@ -200,6 +200,6 @@ func conditionsOf(ctx context.Context, a Admin) (conditions []Condition, checked
 func conditionDict(c Condition) map[string]any {
 	return map[string]any{
 		"kind": c.Kind, "node": c.Node, "object": c.Object, "topic": c.Topic, "subscription": c.Subscription,
-		"warning": c.Warning, "more": c.More, "what": c.What, "do": c.Do,
+		"warning": c.Warning, "outage": c.Outage, "cause": c.Cause, "more": c.More, "what": c.What, "do": c.Do,
 	}
 }
