@@ -66,6 +66,7 @@ func (s service) Health() health {
 // verdicts has the health of a service for each condition that judges it as a whole.
 var verdicts = map[string]health{
 	diagnosis.GroupMissing:      {"down", "bad"},
+	diagnosis.ServiceCrashing:   {"crashing", "bad"},
 	diagnosis.ServiceHung:       {"hung", "bad"},
 	diagnosis.ReplicatedStalled: {"hung", "bad"},
 	diagnosis.ServiceOverloaded: {"overloaded", "bad"},

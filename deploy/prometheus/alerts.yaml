@@ -239,6 +239,14 @@ groups:
           summary: "{{ $labels.object }} is gone, but clients still ask for it"
           description: 'Its last server has shut down. After a deployment, read the log of the new version, or roll it back. If the service is retired, stop its clients.'
 
+      - alert: PyroServiceCrashing
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="service_crashing"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the servers of {{ $labels.object }} keep dying"
+          description: 'Read their logs, and look for a call that kills them or a lack of memory. After a deployment, roll it back.'
+
       - alert: PyroServiceHung
         expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="service_hung"}) > 0
         for: 1m

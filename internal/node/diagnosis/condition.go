@@ -44,6 +44,7 @@ const (
 	WrongClock          = "wrong_clock"
 
 	GroupMissing      = "group_missing"
+	ServiceCrashing   = "service_crashing"
 	ServiceHung       = "service_hung"
 	ServiceOverloaded = "service_overloaded"
 	ServiceRaising    = "service_raising"
@@ -76,6 +77,7 @@ var Kinds = []Kind{
 	{TopicsFull, "PyroTopicsRefuseEvents"},
 	{DiskFull, "PyroNodeSparesDisk"},
 	{BackupFailing, "PyroBackupMissing"},
+	{ServiceCrashing, "PyroServiceCrashing"},
 	{GroupDown, "PyroObjectDown"},
 	{GroupExpired, "PyroObjectDown"},
 	{GroupMissing, "PyroServiceMissing"},

@@ -259,7 +259,7 @@ func (s *Status) witnesses(r *Node, rows []Node) (titles []string) {
 func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 	var dead []string
 	for name, g := range groups {
-		if g.Alive == 0 {
+		if g.Alive == 0 && !s.explainsDeadGroup(name) {
 			dead = append(dead, name)
 		}
 	}

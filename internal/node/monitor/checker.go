@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
@@ -19,6 +20,7 @@ type checker struct {
 	before, pending map[suspicion]time.Time
 
 	ended           *endedGroups
+	crashes         crashes
 	expiring        *expiringServers
 	replicatedCalls memberstats.Table
 
@@ -41,6 +43,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 	c.noteHeldFormat()
 	v := c.node.LocalView()
 	c.checkMissing(v)
+	c.crashes.followGroups(v)
 	if stats.State == "leader" {
 		c.checkClocks(v)
 		c.checkGroups(v)
@@ -51,12 +54,24 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 		c.checkReplicated()
 		c.checkTopics(v)
 		c.checkSubscriptions(ctx, v)
+		c.checkCrashes(v)
 		c.blameFullDisk(v)
+	} else {
+		c.crashes.followListed(nil) // each term resyncs the members
 	}
 	return c.found
 }
 
 func (c *checker) report(conditions ...naming.Condition) { c.found = append(c.found, conditions...) }
+
+// blame marks those conditions of an object that are among the symptoms as explained by cause.
+func (c *checker) blame(object string, symptoms []string, cause string) {
+	for i, x := range c.found {
+		if x.Object == object && slices.Contains(symptoms, x.Kind) {
+			c.found[i].Cause = cause
+		}
+	}
+}
 
 // reportAfter reports a condition once every round of the grace period has found it with the same
 // progress, which is any number that changes while the thing still moves.

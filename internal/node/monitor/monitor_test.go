@@ -231,6 +231,7 @@ func TestConditions(t *testing.T) {
 		"a hung service":               {service(memberstats.Hung), diagnosis.ServiceHung, 0, `"pyro-cluster ns members 'a shop'"`},
 		"an overloaded service":        {service(memberstats.Overloaded), diagnosis.ServiceOverloaded, 0, "a shop is overloaded"},
 		"a raising service":            {service(memberstats.Raising), diagnosis.ServiceRaising, 0, "a shop has begun to raise"},
+		"a crash loop":                 {restarting(5 * time.Second), diagnosis.ServiceCrashing, 20 * time.Second, "shop keep dying"},
 		"a sound service":              {service(""), "", 0, ""},
 		"lookups of a group that left": {askedAfter(leave, false), diagnosis.GroupMissing, askingFor, "shop have shut down"},
 		"polls of a group that left":   {askedAfter(leave, true), diagnosis.GroupMissing, idlePolling + askingFor, "shop have shut down"},
@@ -439,6 +440,39 @@ func TestFullDiskIsOneProblem(t *testing.T) {
 			if p.Cause != "" && p.Do != disk.Do {
 				t.Errorf("a symptom has a remedy of its own: %+v", p)
 			}
+		}
+	})
+}
+
+// restarting lets new processes take the place of a member that never leaves, for three minutes.
+func restarting(pause time.Duration) func(*fakeNode) {
+	return func(n *fakeNode) {
+		n.do(fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format})
+		began, last := time.Now(), time.Time{}
+		n.eachSecond = func(*Monitor) {
+			if time.Since(last) < pause || time.Since(began) > 3*time.Minute {
+				return
+			}
+			last = time.Now()
+			lease := fsm.Lease{ID: fmt.Sprint(last.Unix()), TTL: time.Hour}
+			join := fsm.Command{Kind: fsm.KindJoin, Name: "shop", Member: fsm.Member{URI: "PYRO:a@h:1"}}
+			n.do(fsm.Command{Kind: fsm.KindGrantLease, Lease: lease},
+				fsm.Command{Kind: fsm.KindTransact, Lease: lease, Steps: []fsm.Command{join}, Time: last.UnixNano()})
+		}
+	}
+}
+
+func TestCrashLoopEndsSoonAfterTheDeaths(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode(t, "n1")
+		restarting(5 * time.Second)(n)
+		m := n.run()
+		time.Sleep(3 * time.Minute)
+		during := m.Local()
+		time.Sleep(minQuiet + period)
+		if after := m.Local(); len(during) != 1 || !during[0].Outage || len(after) != 0 {
+			t.Errorf("got %+v, and after the last death %+v", during, after)
 		}
 	})
 }

@@ -128,6 +128,7 @@ func (c *checker) checkWaitingEvents(all []conductor.WaitingEvents) {
 // checkReplicated checks the replicated Python objects.
 func (c *checker) checkReplicated() {
 	stats := c.Replicated()
+	c.crashes.followListed(stats.Objects)
 	c.checkWaitingEvents(stats.Waiting)
 	c.checkReplicatedCalls(stats.Calls)
 	for _, o := range stats.Objects {

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
@@ -47,9 +48,15 @@ var errDatabase = errors.New("the database is gone")
 type shop struct {
 	service *service
 	broken  atomic.Pointer[order] // if set, it replaces the orders of the callers
+	kill    func()                // ends its process, which has no time to leave
 }
 
 func (s *shop) Work(ctx context.Context, o order) error {
+	if s.service.crashes.Load() {
+		time.Sleep(200 * time.Millisecond)
+		s.kill()
+		return nil
+	}
 	if broken := s.broken.Load(); broken != nil {
 		o = *broken
 	}
@@ -90,14 +97,19 @@ type service struct {
 	serial       bool
 	heedsContext bool // a call that hangs ends when its caller cancels it, or at its deadline
 
+	crashes      atomic.Bool   // each call kills the process that runs it
+	newPorts     bool          // a member that restarts gets another port
+	restartDelay time.Duration // of the supervisor
+
 	repaired context.Context
 	repair   context.CancelFunc
-	shops    []*shop
+	members  []*member
 	stop     func() // shuts all members down gracefully
 }
 
 func (w *world) newService(name string, k kind) *service {
 	s := &service{world: w, name: name, kind: k, size: pick(w.dice, 1, 2, 3)}
+	s.restartDelay = time.Second
 	s.repaired, s.repair = context.WithCancel(context.Background())
 	s.heedsContext = k == group && pick(w.dice, true, false)
 	return s
@@ -115,17 +127,13 @@ func (s *service) start() {
 	s.t.Cleanup(s.repair)
 
 	var uris []string
-	s.shops = nil
+	s.members = nil
 	for range s.size {
 		s.hosts++
-		ip, object := fmt.Sprint("127.0.3.", s.hosts), &shop{service: s}
-		s.shops = append(s.shops, object)
-		uris = append(uris, fmt.Sprintf("PYRO:%s@%s:%d", s.name, ip, pyroPort))
-		members.Go(func() {
-			if err := s.serve(ctx, ip, object); err != nil && ctx.Err() == nil {
-				s.t.Errorf("the member at %s has stopped: %v", ip, err)
-			}
-		})
+		m := &member{service: s, ip: fmt.Sprint("127.0.3.", s.hosts)}
+		s.members = append(s.members, m)
+		uris = append(uris, fmt.Sprintf("PYRO:%s@%s:%d", s.name, m.ip, pyroPort))
+		members.Go(func() { m.supervise(ctx) })
 	}
 	if s.kind == drivenActive || s.kind == drivenPrimary {
 		s.replicate(uris)
@@ -137,11 +145,9 @@ func (s *service) start() {
 	})
 }
 
-func (s *service) serve(ctx context.Context, ip string, object *shop) error {
-	sockets := s.net.Start(ip)
-	defer sockets.Kill()
+func (s *service) serve(ctx context.Context, sockets *simnet.Process, address string, object *shop) error {
 	ctx = host.With(ctx, &host.Simulated{Listen: sockets.Listen})
-	opts := naming.ServeOptions{Address: fmt.Sprint(ip, ":", pyroPort), Nodes: s.nodes, Group: &naming.JoinOptions{}}
+	opts := naming.ServeOptions{Address: address, Nodes: s.nodes, Group: &naming.JoinOptions{}}
 	opts.Client.Proxy.Dial = sockets.Dial
 
 	switch s.kind {

@@ -45,12 +45,50 @@ var (
 func hangAll(c *callers) { c.change(func(l *load) { l.order.Hang = true }) }
 
 func breakOne(broken order) func(*callers) {
-	return func(c *callers) { c.shops[0].broken.Store(&broken) }
+	return func(c *callers) { c.members[0].process.Load().broken.Store(&broken) }
 }
 
-func mendOne(c *callers)   { c.shops[0].broken.Store(nil) }
+func mendOne(c *callers)   { c.members[0].process.Load().broken.Store(nil) }
 func withPeers(c *callers) { c.size, c.load.rate = 3, 6 }
 func redeploy(c *callers)  { c.service.start() }
+
+// crashLoop is a version that kills its process in each call.
+func crashLoop(name string, kinds []kind, newPorts bool) fault {
+	return fault{
+		// Active replicas may die of the same call again as they replay their log, and so never return.
+		name: name, kinds: kinds, conditions: []string{"service_crashing", "replicated_down", "replicas_down", "group_expired"},
+		prepare: func(c *callers) {
+			c.size, c.newPorts = 3, newPorts
+			c.restartDelay = pick(c.dice, 100*time.Millisecond, time.Second)
+		},
+		begin: func(c *callers) {
+			c.change(func(l *load) { l.rate = 0.4 })
+			c.crashes.Store(true)
+		},
+		end: func(c *callers) { c.crashes.Store(false) },
+	}
+}
+
+// restarts ends the first members of a service that nobody calls, with a pause after each.
+func restarts(name string, kinds []kind, members int, pause time.Duration, end func(*process)) fault {
+	return fault{
+		name: name, kinds: kinds,
+		prepare: func(c *callers) {
+			c.size = 5
+			c.newPorts = slices.Contains(withMembers, c.kind) && pick(c.dice, true, false)
+		},
+		begin: func(c *callers) {
+			c.change(func(l *load) { l.rate = 0 })
+			time.Sleep(10 * time.Second)
+			for i, m := range c.members[:members] {
+				time.AfterFunc(time.Duration(i)*pause, func() { end(m.process.Load()) })
+			}
+		},
+	}
+}
+
+func kill(p *process)     { p.kill() }
+func shutDown(p *process) { p.shutDown() }
 
 var faults = []fault{
 	{name: "none", kinds: allKinds, begin: func(*callers) {}},
@@ -126,6 +164,12 @@ var faults = []fault{
 			c.change(func(l *load) { l.order.Via = []string{other.name, c.name} })
 		},
 	},
+	crashLoop("crash loop on fixed ports", allKinds, false),
+	crashLoop("crash loop on new ports", withMembers, true),
+	restarts("one crash", allKinds, 1, 0, kill),
+	restarts("a machine takes four members with it", allKinds, 4, 0, kill),
+	restarts("rolling deployment", allKinds, 5, 8*time.Second, shutDown),
+	restarts("rolling deployment without leaving", []kind{group}, 5, 8*time.Second, kill),
 }
 
 type scenario struct {
