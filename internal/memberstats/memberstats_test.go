@@ -261,3 +261,33 @@ func TestVerdicts(t *testing.T) {
 		})
 	}
 }
+
+// The calls that an outage has lost are no overload once it is over, but an overload that comes in
+// bursts stays one between them.
+func TestVerdictAfterTrouble(t *testing.T) {
+	for name, row := range map[string]struct {
+		answers, refuses func(round int) bool
+		want             string // from round 42 on
+	}{
+		"an outage has ended": {func(r int) bool { return r < 20 || r >= 40 }, func(r int) bool { return r >= 20 && r < 40 }, ""},
+		"bursts":              {func(int) bool { return true }, func(r int) bool { return r%5 == 0 }, Overloaded},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup()
+			for round := range 70 {
+				if row.answers(round) {
+					g.call(0, 5, 0, nil)
+				}
+				for i := 0; row.refuses(round) && i < 20; i++ {
+					c := g.meters[0].Begin(time.Now(), time.Time{})
+					c.End(0, true, errDatabase)
+				}
+				g.report(t)
+				if got := g.Service("g", uris); round >= 42 && got.Problem != row.want {
+					t.Errorf("%s, round %d: got %+v, want %q", name, round, got, row.want)
+					return
+				}
+			}
+		})
+	}
+}

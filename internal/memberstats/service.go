@@ -170,8 +170,23 @@ func (s service) isUnusuallyLong(seconds float64) bool {
 	return wasAlwaysQuick || keepsPilingUp
 }
 
+// hasResumed reports whether the trouble was an outage, such as a hang or a full disk, and all calls
+// have been answered since.  A pause in an overload proves less, because the next burst may follow.
+func (s service) hasResumed() bool {
+	sinceAnswer, sinceTrouble := math.Inf(1), math.Inf(1) // seconds
+	var lost float64
+	for _, h := range s.members {
+		lost += h.lostInOutage
+		sinceAnswer = min(sinceAnswer, h.latest.Uptime-h.answered.uptime)
+		if h.unansweredAt > 0 {
+			sinceTrouble = min(sinceTrouble, h.latest.Uptime-h.unansweredAt)
+		}
+	}
+	return lost >= minBad && sinceAnswer < sinceTrouble
+}
+
 func (s service) overloaded() string {
-	if !s.isTroubleLasting() || s.hasSoundMember(counts.unanswered, maxUnanswered/peerFactor) {
+	if !s.isTroubleLasting() || s.hasResumed() || s.hasSoundMember(counts.unanswered, maxUnanswered/peerFactor) {
 		return ""
 	}
 	window := s.recent(0)

@@ -17,6 +17,7 @@ const (
 	window      = 30
 	maxIdle     = 60 // after which its calls are no evidence; clients try a failing member twice as often
 	maxHistory  = 600
+	maxBacklog  = 5 // for which the calls that waited through an outage may still end late
 )
 
 // Table has the reports that a node has received.  The zero value is ready, and safe for concurrent use.
@@ -37,6 +38,9 @@ type history struct {
 	answered counts // when a call was last answered in time
 	// The uptimes between which attempts went unanswered, with no pause of maxIdle.
 	unansweredFrom, unansweredAt float64
+	// lostInOutage counts the attempts that went unanswered while it answered none, before the uptime
+	// resumedAt.  It is 0 if the trouble has gone on since.
+	lostInOutage, resumedAt float64
 }
 
 // Put records a report, and bounds its text in place.
@@ -84,9 +88,15 @@ func (h *history) record(now, growth counts) {
 		h.active = now.uptime
 	}
 	if growth.answered() > 0 {
+		if silence := now.since(h.answered); silence.uptime >= minTrouble && silence.unanswered() > 0 {
+			h.lostInOutage, h.resumedAt = silence.unanswered(), now.uptime
+		}
 		h.answered = now
 	}
 	if growth.unanswered() > 0 {
+		if now.uptime-h.resumedAt > maxBacklog {
+			h.lostInOutage = 0
+		}
 		if h.unansweredAt == 0 || now.uptime-h.unansweredAt > maxIdle {
 			h.unansweredFrom = now.uptime
 		}

@@ -54,4 +54,13 @@ func TestProbesWithAndWithoutTLS(t *testing.T) {
 			t.Errorf("a certificate that the node does not trust: got %v, want a verdict that says so", err)
 		}
 	}
+
+	later := files.Config().Clone()
+	later.Time = func() time.Time { return time.Now().AddDate(100, 0, 0) }
+	c := newProbeClient(core.ProxyOptions{TLS: later})
+	var expiry time.Time
+	c.sawCertificate = func(_ python.URI, expires time.Time) { expiry = expires }
+	if err := c.connect(t.Context(), secure); err == nil || expiry.IsZero() {
+		t.Errorf("a certificate that has expired: got %v and the expiry %v, want both", err, expiry)
+	}
 }
