@@ -38,6 +38,7 @@ var withoutRemedy = map[string]string{
 	diagnosis.FormatHeld:          "it needs the data of an earlier release; TestUpgradeWithHold follows its advice",
 	diagnosis.ReplicatedNote:      "the remedy changes a Python program",
 
+	diagnosis.MemberCertificateExpired:  "it needs TLS between the nodes and the members; package certs tests the renewal",
 	diagnosis.MemberCertificateExpiring: "it needs TLS between the nodes and the members; package certs tests the renewal",
 }
 

@@ -279,6 +279,14 @@ groups:
           summary: "the certificate of a member of {{ $labels.object }} expires within 14 days"
           description: '"pyro-cluster status" names the member. Renew the certificate, or no client can connect to it from then on.'
 
+      - alert: PyroMemberCertificateExpired
+        expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="member_certificate_expired"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "the certificate of a member of {{ $labels.object }} has expired"
+          description: '"pyro-cluster status" names the member. No client can connect to it until you renew the certificate.'
+
       - alert: PyroReplicatedObjectStuck
         expr: max by (job, cluster, namespace, pyro_cluster, condition, object) (pyro_problems{job="pyro-cluster", condition=~"replicated_stalled|replicated_error|events_waiting"}) > 0
         for: 1m

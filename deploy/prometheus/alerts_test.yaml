@@ -337,6 +337,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="PyroServiceMissing", severity="critical", pyro_cluster="bad"}', value: 1}
 
+  - name: a member's certificate has expired
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="member_certificate_expired", object="shop"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="member_certificate_expired", object="shop"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroMemberCertificateExpired", severity="critical", pyro_cluster="bad"}', value: 1}
+
   - name: servers keep dying
     interval: 1m
     input_series:

@@ -3,6 +3,7 @@ package nameserver
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"sync"
 	"time"
@@ -58,7 +59,18 @@ func (c *probeClient) ping(ctx context.Context, uri python.URI, flipTLS bool) er
 	proxy := c.proxy(uri, flipTLS)
 	// The result of the ping is all that matters.
 	defer func() { _ = proxy.Close() }()
-	return proxy.Ping(ctx)
+	err := proxy.Ping(ctx)
+	c.observeExpired(uri, err)
+	return err
+}
+
+// observeExpired reports a certificate that has failed a probe because of its dates.  Such a
+// handshake ends before observeCertificate sees it.
+func (c *probeClient) observeExpired(uri python.URI, err error) {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	if ok && invalid.Reason == x509.Expired && c.sawCertificate != nil {
+		c.sawCertificate(uri, invalid.Cert.NotAfter)
+	}
 }
 
 // registered asks a daemon for the ids of its objects.

@@ -77,7 +77,7 @@ func (s *Status) causeOf(p *Problem) *Problem {
 
 // explainsDeadGroup reports whether a problem already says why a group has no healthy member.
 func (s *Status) explainsDeadGroup(name string) bool {
-	return s.find(ServiceCrashing, name) != nil
+	return s.find(ServiceCrashing, name) != nil || s.find(MemberCertificateExpired, name) != nil
 }
 
 // find returns a problem that is no symptom itself, or nil.

@@ -52,6 +52,7 @@ const (
 	CertificateExpiring       = "certificate_expiring"
 	AuthorityExpiring         = "ca_expiring"
 	MemberCertificateExpiring = "member_certificate_expiring"
+	MemberCertificateExpired  = "member_certificate_expired"
 )
 
 // LargeStateBytes is the size from which a state that each change saves whole is [StateLarge].
@@ -77,6 +78,7 @@ var Kinds = []Kind{
 	{TopicsFull, "PyroTopicsRefuseEvents"},
 	{DiskFull, "PyroNodeSparesDisk"},
 	{BackupFailing, "PyroBackupMissing"},
+	{MemberCertificateExpired, "PyroMemberCertificateExpired"},
 	{ServiceCrashing, "PyroServiceCrashing"},
 	{GroupDown, "PyroObjectDown"},
 	{GroupExpired, "PyroObjectDown"},

@@ -47,7 +47,8 @@ func (e *expiringServers) current() map[string]seenCertificate {
 }
 
 // checkMemberCertificates notes for each group the certificate that expires first.  The members of a
-// group usually got theirs together, so they would all be marked dead at once.
+// group usually got theirs together, so they would all be marked dead at once.  It is a problem
+// once that certificate has expired.
 func (c *checker) checkMemberCertificates(v *fsm.View) {
 	servers := c.expiring.current()
 	if len(servers) == 0 {
@@ -56,18 +57,25 @@ func (c *checker) checkMemberCertificates(v *fsm.View) {
 	for g := range v.Groups("") {
 		var first string
 		var expires time.Time
-		expiring := 0
+		expiring, expired := 0, 0
 		for _, m := range g.Members {
 			uri, _ := python.ParseURI(m.URI) // a URI that is invalid was never probed
 			_, address := uri.Address()
 			certificate, ok := servers[address]
-			if !ok || time.Now().After(certificate.expires) { // the member is then reported as dead
+			if !ok {
 				continue
 			}
 			expiring++
+			if time.Now().After(certificate.expires) {
+				expired++
+			}
 			if first == "" || certificate.expires.Before(expires) {
 				first, expires = m.URI, certificate.expires
 			}
+		}
+		if expired > 0 {
+			c.reportExpired(&g, first, expired)
+			continue
 		}
 		if expiring == 0 {
 			continue
@@ -81,4 +89,20 @@ func (c *checker) checkMemberCertificates(v *fsm.View) {
 			Do: "Renew it, or no client can connect to the member from then on",
 		})
 	}
+}
+
+// reportExpired reports the members of a group whose certificates have expired, and names the first.
+func (c *checker) reportExpired(g *fsm.Group, first string, expired int) {
+	what := fmt.Sprintf("The certificate of the member %.200s of %s has expired", first, g.Name)
+	if expired > 1 {
+		what += fmt.Sprintf(", as have those of %d more of its members", expired-1)
+	}
+	isOutage := expired == len(g.Members)
+	if isOutage {
+		c.blame(g.Name, []string{diagnosis.GroupDown, diagnosis.ReplicatedDown}, diagnosis.MemberCertificateExpired)
+	}
+	c.report(naming.Condition{
+		Kind: diagnosis.MemberCertificateExpired, Object: g.Name, Outage: isOutage, What: what,
+		Do: "Renew it.  Until then no client can connect to the member",
+	})
 }

@@ -49,11 +49,11 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 		c.checkGroups(v)
 		c.checkServices()
 		c.checkMembers(v)
-		c.checkMemberCertificates(v)
 		c.checkReplicas(v)
 		c.checkReplicated()
 		c.checkTopics(v)
 		c.checkSubscriptions(ctx, v)
+		c.checkMemberCertificates(v)
 		c.checkCrashes(v)
 		c.blameFullDisk(v)
 	} else {

@@ -160,7 +160,8 @@ func (c *checker) checkReplicated() {
 			if len(o.Members) > 0 {
 				why = cmp.Or(o.Trouble, o.Members[0].Trouble)
 			}
-			do := "Start one of them, which gets the saved state, or check the network from the nodes to them"
+			do := "Start one of them, which gets the saved state, or check the network from the nodes to them.  " +
+				fmt.Sprintf(`If it is no longer needed, retire it with "pyro-cluster replicate end %s --force", which deletes its state from the cluster and saves it to a file`, shellword.Quote(o.Object))
 			if o.Suspended {
 				do = "Resume it when no other cluster uses its members"
 			}

@@ -59,12 +59,15 @@ func (c *checker) reportVerdict(v memberstats.Verdict, details string) {
 	if v.OnlyMember != "" {
 		condition.What += fmt.Sprintf(", at %.200s", v.OnlyMember)
 	}
+	// Both the members of a replicated Python object and the leader count its calls.  The leader's
+	// verdict comes later, and has seen them all.
+	c.found = slices.DeleteFunc(c.found, func(x naming.Condition) bool { return x.Kind == condition.Kind && x.Object == v.Object })
 	c.report(condition)
 }
 
 // diskSymptoms are the conditions of a replicated object that cannot write its log.
 var diskSymptoms = []string{
-	diagnosis.ReplicatedStalled, diagnosis.ReplicatedError, diagnosis.EventsWaiting,
+	diagnosis.ReplicatedDown, diagnosis.ReplicatedStalled, diagnosis.ReplicatedError, diagnosis.EventsWaiting,
 	diagnosis.ServiceHung, diagnosis.ServiceOverloaded, diagnosis.ServiceRaising,
 	diagnosis.MemberFailing, diagnosis.MemberHung, diagnosis.MemberSlow,
 }

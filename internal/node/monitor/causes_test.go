@@ -1,0 +1,92 @@
+package monitor
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+// statusAfter runs the node's monitor for a while, and returns what "pyro-cluster status" makes of it.
+func (n *fakeNode) statusAfter(wait time.Duration, groups map[string]naming.GroupHealth) *diagnosis.Status {
+	m := n.run()
+	time.Sleep(wait)
+	leader := diagnosis.Node{Conditions: m.Local()}
+	leader.ID, leader.Role, leader.Alive, leader.Ready = n.id, naming.RoleLeader, true, true
+	s := diagnosis.Judge([]diagnosis.Node{leader})
+	s.AddGroups(groups)
+	s.Conclude(nil)
+	return s
+}
+
+func TestFullDiskExplainsAnObjectThatCannotStart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode(t, "n1")
+		n.do(fsm.Command{Kind: fsm.KindPutTopic, Name: naming.ReplicatedPrefix + "bank"},
+			fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "n1"}},
+			fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n1"}})
+		n.bank("the disk is full", 0, conductor.MemberStatus{})
+		s := n.statusAfter(time.Minute, nil)
+		if causes := s.Causes(); len(s.Problems) != 2 || len(causes) != 1 || causes[0].Condition != diagnosis.TopicsFull {
+			t.Errorf("got %+v, want the disk and one symptom", s.Problems)
+		}
+	})
+}
+
+func TestExpiredCertificateExplainsADeadGroup(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode(t, "n1")
+		n.deadGroup("shop")
+		expires := time.Now().Add(10 * time.Second)
+		n.eachSecond = func(m *Monitor) { m.SawCertificate(python.URI{Protocol: "PYRO", Host: "h", Port: 1}, expires) }
+		causes := n.statusAfter(5*time.Minute, map[string]naming.GroupHealth{"shop": {}}).Causes()
+		if len(causes) != 1 || !causes[0].Outage || !strings.Contains(causes[0].What, "PYRO:a@h:1 of shop has expired") {
+			t.Errorf("got %+v, want an outage for the certificate", causes)
+		}
+	})
+}
+
+func TestAdviceForAnObjectThatWasShutDown(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode(t, "n1")
+		n.bank("", 0)
+		causes := n.statusAfter(time.Minute, nil).Causes()
+		if len(causes) != 1 || !strings.Contains(causes[0].Do, `"pyro-cluster replicate end bank --force", which deletes its state`) {
+			t.Errorf("got %+v, want the command that retires it, and a warning", causes)
+		}
+	})
+}
+
+// Both the leader and the members of a replicated Python object count its calls.
+func TestVerdictOfAReplicatedObjectAppearsOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode(t, "n1")
+		var report memberstats.Report
+		n.opts.Replicated = func() conductor.Stats {
+			report.Uptime += period.Seconds()
+			report.Calls += 50
+			if report.Uptime > 20 {
+				report.Errors += 50
+			}
+			return conductor.Stats{Calls: map[string]memberstats.Report{"bank": report}}
+		}
+		n.opts.Services = func() []memberstats.Verdict {
+			return []memberstats.Verdict{{Object: "bank", Problem: memberstats.Raising}}
+		}
+		notes := strings.Join(n.statusAfter(2*time.Minute, nil).Notes, "\n")
+		if strings.Count(notes, "begun to raise") != 1 {
+			t.Errorf("got %s, want one note", notes)
+		}
+	})
+}
