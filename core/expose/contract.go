@@ -55,9 +55,9 @@ func (c Contract) Deadline() time.Duration {
 	return time.Duration(c>>deadlineShift) * time.Millisecond
 }
 
-// Hedged returns c with hedged requests allowed: a slow call may be sent to a second replica while
-// the first still runs it.  It affects only Idempotent, since ReadOnly is always hedged and the
-// others never.
+// Hedged returns c with early hedged requests: a slow call is sent to a second replica as soon as a
+// ReadOnly one would be, while the first still runs it.  It affects only Idempotent, whose calls
+// otherwise wait longer for that.
 func (c Contract) Hedged() Contract {
 	if c.Repeat() == Idempotent {
 		c |= hedgeBit
