@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -192,6 +193,15 @@ func remedies() []remedy {
 			s.awaitAdvice()
 			b.start()
 			b.checkBalance()
+		}},
+		{name: "retire an object", kind: diagnosis.ReplicatedDown, command: "replicate end", play: func(s *site) {
+			s.replicateBank("primary").stop()
+			s.awaitAdvice()
+			file := filepath.Join(s.t.TempDir(), "bank.state")
+			s.must("replicate", "end", "bank", "--force", "--file", file)
+			if saved, err := os.ReadFile(file); len(saved) == 0 {
+				s.t.Errorf("the state was not saved: %v", err)
+			}
 		}},
 		{name: "mend a state", kind: diagnosis.ReplicatedError, play: func(s *site) {
 			b := s.replicateBank("primary")

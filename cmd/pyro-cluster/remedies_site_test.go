@@ -71,7 +71,7 @@ func (s *site) cli(args ...string) result {
 
 func (s *site) must(args ...string) string {
 	s.t.Helper()
-	r := s.cli(args...)
+	r := s.cli(append(args, "--timeout", deadline.String())...) // the other clusters may starve this one
 	if r.code != exitOK {
 		s.t.Fatalf("%v: %+v", args, r)
 	}

@@ -125,6 +125,19 @@ func (c *checker) checkWaitingEvents(all []conductor.WaitingEvents) {
 	}
 }
 
+const rollBackAdvice = "Roll the deployment back, or deploy a version that can load the state (docs/class-changes.md).  Nothing is lost"
+
+// refusalOfState returns the error of a member whose version of the class cannot load the state, or "".
+// The Python package has begun that error with these words in every release.
+func refusalOfState(members []conductor.MemberStatus) string {
+	for _, m := range members {
+		if !m.InStep && strings.Contains(m.Trouble, "cannot load the state as ") {
+			return m.Trouble
+		}
+	}
+	return ""
+}
+
 // checkReplicated checks the replicated Python objects.
 func (c *checker) checkReplicated() {
 	stats := c.Replicated()
@@ -155,6 +168,7 @@ func (c *checker) checkReplicated() {
 				"has %.1f MiB in its tables, and fails the calls that pass %.1f MiB", mebibytes(o.TableBytes), mebibytes(o.MaxTableBytes)))
 		}
 		inSync := slices.DeleteFunc(slices.Clone(o.Members), func(m conductor.MemberStatus) bool { return !m.InStep })
+		refusal := refusalOfState(o.Members)
 		if len(inSync) == 0 {
 			why := cmp.Or(o.Trouble, "its group is empty")
 			if len(o.Members) > 0 {
@@ -162,11 +176,18 @@ func (c *checker) checkReplicated() {
 			}
 			do := "Start one of them, which gets the saved state, or check the network from the nodes to them.  " +
 				fmt.Sprintf(`If it is no longer needed, retire it with "pyro-cluster replicate end %s --force", which deletes its state from the cluster and saves it to a file`, shellword.Quote(o.Object))
+			if refusal != "" {
+				why, do = refusal, rollBackAdvice
+			}
 			if o.Suspended {
 				do = "Resume it when no other cluster uses its members"
 			}
 			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", errtext.Plain(why)))
 			continue
+		}
+		if refusal != "" {
+			c.reportAfter(unreadyGrace, 0, condition(diagnosis.MemberUnready, "Do not stop its other servers.  "+rollBackAdvice,
+				"has a server that cannot take over: %.300s", errtext.Plain(refusal)))
 		}
 		if o.Trouble != "" {
 			do := "Fix the cause: until then its log grows, and calls stop when that is full"
