@@ -129,8 +129,13 @@ var faults = []fault{
 		},
 	},
 	{
-		name: "all hang, with deadlines", kinds: allKinds, conditions: hung,
-		prepare: func(c *callers) { c.stock = false }, begin: hangAll,
+		name: "all hang, with deadlines", kinds: allKinds, conditions: hung, begin: hangAll,
+		prepare: func(c *callers) {
+			c.stock = false
+			// A daemon counts deadlines from the start of the process, which simulated time precedes by
+			// decades.  So here a group's method that ignores its context would never be overdue.
+			c.heedsContext = c.heedsContext || c.kind == group
+		},
 	},
 	{
 		name: "all hang, without deadlines", kinds: allKinds, conditions: hung,
