@@ -91,11 +91,27 @@ func TestSuspendedObjectRefusesCalls(t *testing.T) {
 
 // A backup without events has no state, and the members that it lists may not admit the leader yet.
 func TestResumeWaitsForFirstState(t *testing.T) {
+	t.Run("empty log", func(t *testing.T) { testResumeWaitsForFirstState(t, nil) })
+	t.Run("log with a part of a state", func(t *testing.T) {
+		testResumeWaitsForFirstState(t, partRecord(recordChunk, 1, []byte("unfinished")))
+	})
+}
+
+// testResumeWaitsForFirstState resumes an object whose log has nothing but the record leftover, if any.
+func testResumeWaitsForFirstState(t *testing.T, leftover []byte) {
 	inWorld(t, func(w *world) {
+		apply := func(command fsm.Command) {
+			command.Name = topicOf("bank")
+			if _, err := w.nodes["a"].Apply(w.Context(), command); err != nil {
+				w.Fatal(err)
+			}
+		}
 		w.mustOperate("suspend", nil, "bank")
+		time.Sleep(time.Second) // The last records of the stopped engine may still be on their way.
 		topic, _ := w.nodes["a"].LocalView().Topic(topicOf("bank"))
-		if _, err := w.nodes["a"].Apply(w.Context(), fsm.Command{Kind: fsm.KindPurge, Name: topic.Name, Number: topic.Last + 1}); err != nil {
-			t.Fatal(err)
+		apply(fsm.Command{Kind: fsm.KindPurge, Number: topic.Last + 1})
+		if leftover != nil {
+			apply(fsm.Command{Kind: fsm.KindAppend, Events: []fsm.NewEvent{{Data: leftover}}})
 		}
 		for _, m := range w.members {
 			m.kill()

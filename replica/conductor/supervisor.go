@@ -157,18 +157,18 @@ func (v *supervisor) halt() {
 // keepRunning starts the engine of a run, and retries with backoff until that succeeds.
 func (v *supervisor) keepRunning(r *engineRun) {
 	defer close(r.ended)
-	var err error
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
-		err = v.runEngine(r, errors.Is(err, errNoCheckpoint))
+		err := v.runEngine(r, false)
+		if errors.Is(err, errNoCheckpoint) && r.ctx.Err() == nil {
+			// The first state is taken in the same attempt, so that the status names what hinders that
+			// during the whole wait for the next one.
+			v.dropEngine(r, nil)
+			err = v.runEngine(r, true)
+		}
 		if r.ctx.Err() != nil {
 			return
 		}
-		v.mu.Lock()
-		r.engine = nil
-		if !errors.Is(err, errNoCheckpoint) {
-			r.lastErr = cmp.Or(err, errors.New("its engine has stopped"))
-		}
-		v.mu.Unlock()
+		v.dropEngine(r, cmp.Or(err, errors.New("its engine has stopped")))
 		wait := retry.Next()
 		var again <-chan time.Time
 		if _, final := errors.AsType[permanentError](err); !final {
@@ -181,6 +181,13 @@ func (v *supervisor) keepRunning(r *engineRun) {
 			return
 		}
 	}
+}
+
+// dropEngine records that the engine of a run has stopped, and the cause if it is a failure.
+func (v *supervisor) dropEngine(r *engineRun, cause error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	r.engine, r.lastErr = nil, cause
 }
 
 func (v *supervisor) runEngine(r *engineRun, unsaved bool) error {
