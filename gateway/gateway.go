@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/core/python/re"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/gatewayhook"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -80,7 +80,7 @@ func (g *Gateway) Shutdown(ctx context.Context) error {
 }
 
 func init() {
-	gatewayhook.CutOff = func(gateway any) int {
+	nodehook.CutOff = func(gateway any) int {
 		g := gateway.(*Gateway)
 		g.mu.Lock()
 		defer g.mu.Unlock()

@@ -7,8 +7,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 )
@@ -52,8 +54,20 @@ func (n *Node) initMetrics() (err error) {
 
 // initMonitor creates the monitor, and registers its metric.
 func (n *Node) initMonitor() error {
-	opts := monitor.Options{Name: n.cfg.Name, Replicated: n.conductor.Stats, Subscriptions: n.events.Problems, InProgress: n.events.FirstAttempts, Certificates: n.certificates, Refusals: n.metrics.served, Members: n.statsAtLeader, Services: n.verdicts}
-	opts.HoldsFormat = n.cfg.HoldFormat
+	opts := monitor.Options{
+		Name:            n.cfg.Name,
+		Replicated:      n.conductor.Stats,
+		ReplicatedCalls: func() map[string]memberstats.Report { return nodehook.ReplicatedCalls(n.conductor) },
+		Subscriptions:   n.events.Problems,
+		InProgress: func(topic, subscription string) []uint64 {
+			return nodehook.FirstAttempts(n.events, topic, subscription)
+		},
+		Certificates: n.certificates,
+		Members:      n.statsAtLeader,
+		Services:     n.verdicts,
+		Refusals:     n.metrics.served,
+		HoldsFormat:  n.cfg.HoldFormat,
+	}
 	if n.saver != nil {
 		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/gatewayhook"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
@@ -20,7 +20,7 @@ import (
 // 30 s after which service managers kill a process.
 const (
 	stopTimeout     = 25 * time.Second       // for the whole shutdown
-	drainTimeout    = 20 * time.Second       // for the calls that the node has accepted, as in a server
+	drainTimeout    = 20 * time.Second       // for the calls that the node has accepted, as in pc.serve
 	transferReserve = 2 * time.Second        // of stopTimeout, which no call may take from the leadership transfer
 	redirectGrace   = 500 * time.Millisecond // for clients that a lookup has just sent to this node
 	handOverTimeout = 5 * time.Second        // for the leadership transfer
@@ -218,7 +218,7 @@ func (n *Node) drain(ctx context.Context) {
 	if g := n.gateway.Load(); g != nil {
 		byHTTP.Go(func() {
 			if err := g.Shutdown(ctx); err != nil {
-				n.log.Warn("calls by HTTP were cut off", "requests", gatewayhook.CutOff(g), "error", err)
+				n.log.Warn("calls by HTTP were cut off", "requests", nodehook.CutOff(g), "error", err)
 			}
 		})
 	}

@@ -299,7 +299,7 @@ func TestLongHeldJob(t *testing.T) {
 			j.must(s.Extend(j.Context(), job))
 			wantProblems(j.T, j.client)
 		}
-		if got := j.net.broker.FirstAttempts("t", "x"); !slices.Equal(got, []uint64{1}) {
+		if got := j.net.broker.firstAttempts("t", "x"); !slices.Equal(got, []uint64{1}) {
 			j.Errorf("got the first attempts %v, want event 1", got)
 		}
 		for range 15 {

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // Problem is a condition of a durable subscription that needs an operator. It is the same type as
@@ -162,9 +163,14 @@ func (c *cursor) longestHeld(now time.Time) (longest pendingDelivery, count int)
 	return longest, count
 }
 
-// FirstAttempts returns the offsets of the events of a subscription that workers are handling for
-// the first time, in order. It returns nil on a follower, and does no I/O.
-func (b *Broker) FirstAttempts(topicName, subscription string) (offsets []uint64) {
+func init() {
+	nodehook.FirstAttempts = func(broker any, topic, subscription string) []uint64 {
+		return broker.(*Broker).firstAttempts(topic, subscription)
+	}
+}
+
+// firstAttempts implements [nodehook.FirstAttempts].
+func (b *Broker) firstAttempts(topicName, subscription string) (offsets []uint64) {
 	b.cursors.mu.Lock()
 	c := b.cursors.all[cursorID{topicName, subscription}]
 	b.cursors.mu.Unlock()

@@ -271,6 +271,7 @@ func TestVerdictAfterTrouble(t *testing.T) {
 	}{
 		"an outage has ended": {func(r int) bool { return r < 20 || r >= 40 }, func(r int) bool { return r >= 20 && r < 40 }, ""},
 		"bursts":              {func(int) bool { return true }, func(r int) bool { return r%5 == 0 }, Overloaded},
+		"bursts after pauses": {func(r int) bool { return r%10 < 2 }, func(r int) bool { return r%10 == 0 }, Overloaded},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup()
@@ -290,4 +291,24 @@ func TestVerdictAfterTrouble(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A canary beside stock servers, which send no reports, does not stand for its service.
+func TestVerdictNeedsMostMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup()
+		for range 20 {
+			for range 20 {
+				c := g.meters[0].Begin(time.Now(), time.Time{})
+				c.End(0, true, errDatabase)
+			}
+			g.report(t)
+		}
+		if got := g.Service("g", uris[:1]); got.Problem == "" {
+			t.Error("the only member refuses all calls, and the service has no problem")
+		}
+		if got := g.Service("g", []string{uris[0], "a stock server", "another"}); got.Problem != "" {
+			t.Errorf("beside stock servers: got %+v, want no verdict", got)
+		}
+	})
 }

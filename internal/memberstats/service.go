@@ -76,7 +76,8 @@ func (t *Table) Service(name string, uris []string) Verdict {
 	if len(uris) == 1 {
 		verdict.OnlyMember = uris[0]
 	}
-	if len(s.members) > 0 && s.past != nil {
+	// The members without reports, such as stock servers, may be answering well.
+	if mostReport := 2*len(s.members) > len(uris); mostReport && s.past != nil {
 		verdict.Problem, verdict.Evidence = s.judge()
 	}
 	return verdict

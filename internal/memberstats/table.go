@@ -88,7 +88,9 @@ func (h *history) record(now, growth counts) {
 		h.active = now.uptime
 	}
 	if growth.answered() > 0 {
-		if silence := now.since(h.answered); silence.uptime >= minTrouble && silence.unanswered() > 0 {
+		// Idleness before a burst is no outage, so attempts must have gone unanswered before this report.
+		wasFailing := countsOf(&h.latest).since(h.answered).unanswered() > 0
+		if silence := now.since(h.answered); wasFailing && silence.uptime >= minTrouble {
 			h.lostInOutage, h.resumedAt = silence.unanswered(), now.uptime
 		}
 		h.answered = now

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -70,11 +71,15 @@ type Prober struct {
 	Timeout  time.Duration     // timeout of a probe; zero means 1 s
 	Proxy    core.ProxyOptions // options of the connections, such as TLS; Serializer and MaxMessageBytes are ignored
 	Logger   *slog.Logger      // gets each verdict, and failures to read or write the store; nil discards them
-	// SawCertificate, if not nil, gets the expiry of the certificate that a server has shown to a probe.
-	SawCertificate func(server python.URI, expires time.Time)
+
+	sawCertificate func(server python.URI, expires time.Time) // see [nodehook.ReportCertificates]; may be nil
 
 	probe func(ctx context.Context, uri python.URI) error                // for tests
 	list  func(ctx context.Context, daemon python.URI) ([]string, error) // for tests
+}
+
+func init() {
+	nodehook.ReportCertificates = func(prober any, saw func(python.URI, time.Time)) { prober.(*Prober).sawCertificate = saw }
 }
 
 // Run probes while the node is the leader, until ctx ends, and returns ctx's cause.
@@ -135,7 +140,7 @@ func (r *proberRun) setDefaults() {
 	}
 	r.Logger = loggerOr(r.Logger)
 	client := newProbeClient(r.Proxy)
-	client.sawCertificate = r.SawCertificate
+	client.sawCertificate = r.sawCertificate
 	if r.probe == nil {
 		r.probe = client.connect
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // Store holds the replicated state.  A node of package cluster implements it.
@@ -45,10 +46,7 @@ type ServerOptions struct {
 	Guard Guard
 	// Route lists prefixes of names.  A stock client that looks up such a name gets this node's
 	// address, and the node proxies its calls ([failover.Router]).
-	Route []string
-	// Missed, if not nil, is called when a client asks for a name that does not exist.  isPoll says
-	// that it was waiting for a change of a group.  It must not block.
-	Missed func(name string, isPoll bool)
+	Route  []string
 	Logger *slog.Logger // gets each change and its author at level info, rate-limited per client; nil discards
 }
 
@@ -74,13 +72,17 @@ type Server struct {
 
 	changeLog   *changeLogger
 	consistency Consistency
-	leader      func() string // may be nil
-	missed      func(name string, isPoll bool)
+	leader      func() string                  // may be nil
+	missed      func(name string, isPoll bool) // see [nodehook.ReportMissing]
 	pager       pager
 	warned      atomic.Int64 // Unix time of the last warning about a local address
 
 	draining context.Context // canceled by Drain; not used for calls
 	drain    context.CancelCauseFunc
+}
+
+func init() {
+	nodehook.ReportMissing = func(server any, missed func(string, bool)) { server.(*Server).missed = missed }
 }
 
 // NewServer returns a name server whose state is in s.  Register its [Server.Servant] with a daemon
@@ -91,12 +93,9 @@ func NewServer(s Store, opts ServerOptions) *Server {
 	if opts.Guard == nil {
 		opts.Guard = openGuard{}
 	}
-	if opts.Missed == nil {
-		opts.Missed = func(string, bool) {}
-	}
 	server := &Server{
 		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: authorizer{opts.Guard}, log: log, changeLog: newChangeLogger(log), consistency: opts.Consistency, leader: opts.Leader,
-		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain, missed: opts.Missed,
+		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain, missed: func(string, bool) {},
 	}
 	server.router.Store(&opts.URI)
 	return server

@@ -2,10 +2,12 @@ package conductor
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // Stats are the counters of a [Service] since it started, summed over all objects, and the status
@@ -17,8 +19,6 @@ type Stats struct {
 	Objects        []Status // sorted by name; empty unless this node is the leader
 	// Waiting is like [Status].Waiting for all objects, and includes those that have ended.
 	Waiting []WaitingEvents
-	// Calls counts the calls of each object since this node began to drive it.
-	Calls map[string]memberstats.Report
 }
 
 type counters struct{ changes, reads, different, repaired atomic.Uint64 }
@@ -29,19 +29,30 @@ func (s *Service) Stats() Stats {
 		Changes: s.counted.changes.Load(), Reads: s.counted.reads.Load(),
 		Different: s.counted.different.Load(), Repaired: s.counted.repaired.Load(),
 	}
-	s.mu.Lock()
-	supervisors := make([]*supervisor, 0, len(s.supervisors))
-	for _, c := range s.supervisors {
-		supervisors = append(supervisors, c)
-	}
-	s.mu.Unlock()
-	stats.Calls = make(map[string]memberstats.Report, len(supervisors))
-	for _, c := range supervisors {
-		stats.Objects = append(stats.Objects, *c.status())
-		stats.Calls[c.object] = c.meter.Report()
+	for _, v := range s.allSupervisors() {
+		stats.Objects = append(stats.Objects, *v.status())
 	}
 	slices.SortFunc(stats.Objects, func(a, b Status) int { return cmp.Compare(a.Object, b.Object) })
 	stats.Waiting = s.relays.allWaiting()
 	slices.SortFunc(stats.Waiting, func(a, b WaitingEvents) int { return cmp.Compare(a.Object, b.Object) })
 	return stats
+}
+
+func init() {
+	nodehook.ReplicatedCalls = func(service any) map[string]memberstats.Report { return service.(*Service).countCalls() }
+}
+
+// countCalls implements [nodehook.ReplicatedCalls].
+func (s *Service) countCalls() map[string]memberstats.Report {
+	calls := map[string]memberstats.Report{}
+	for _, v := range s.allSupervisors() {
+		calls[v.object] = v.meter.Report()
+	}
+	return calls
+}
+
+func (s *Service) allSupervisors() []*supervisor {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.supervisors))
 }

@@ -75,11 +75,6 @@ func (s *Status) causeOf(p *Problem) *Problem {
 	return nil
 }
 
-// explainsDeadGroup reports whether a problem already says why a group has no healthy member.
-func (s *Status) explainsDeadGroup(name string) bool {
-	return s.find(ServiceCrashing, name) != nil || s.find(MemberCertificateExpired, name) != nil
-}
-
 // find returns a problem that is no symptom itself, or nil.
 func (s *Status) find(kind, object string) *Problem {
 	i := slices.IndexFunc(s.Problems, func(p Problem) bool { return p.Condition == kind && p.Object == object && p.Cause == "" })

@@ -135,7 +135,7 @@ type Status struct {
 	Alive    int       `json:"alive"`    // number of live voters
 	MayFail  int       `json:"may_fail"` // how many more voters may fail before writes stop; -1 without a quorum
 	Problems []Problem `json:"problems"` // the worst first
-	Notes    []string  `json:"notes"`    // information that needs no action
+	Notes    []string  `json:"notes"`    // what is no problem, or not yet
 }
 
 // Problem is something that needs an operator.
@@ -222,7 +222,7 @@ func (s *Status) addNode(r *Node, rows []Node) {
 	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has said it
 	case r.Reason == AwaitsQuorum:
 		s.add(name+" was told to stop, and waits until the other nodes have a quorum without it", "Bring back the node that is down, before --quorum-wait ends")
-	case r.IsDrained():
+	case r.IsDrained() && unreachedBy == "":
 		s.note(`%s was %s.  Undo that with "pyro-cluster cluster undrain %s"`, name, r.Reason, shellword.Quote(name))
 	case !r.Alive && s.MayFail < 0: // without a quorum it can be neither replaced nor removed
 		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason), "Start it with its data directory")
@@ -258,15 +258,23 @@ func (s *Status) witnesses(r *Node, rows []Node) (titles []string) {
 // AddGroups adds a problem for the object groups that have no live member.
 func (s *Status) AddGroups(groups map[string]naming.GroupHealth) {
 	var dead []string
-	for name, g := range groups {
-		if g.Alive == 0 && !s.explainsDeadGroup(name) {
-			dead = append(dead, name)
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		if groups[name].Alive > 0 {
+			continue
 		}
+		cause := cmp.Or(s.find(ServiceCrashing, name), s.find(MemberCertificateExpired, name))
+		if cause == nil {
+			dead = append(dead, name)
+			continue
+		}
+		s.Problems = append(s.Problems, Problem{
+			What: "No healthy member in " + name, Do: GroupDownAdvice,
+			Condition: GroupDown, Object: name, Cause: cause.Condition, Outage: true,
+		})
 	}
 	if len(dead) == 0 {
 		return
 	}
-	slices.Sort(dead)
 	names := strings.Join(dead[:min(len(dead), 5)], ", ")
 	if n := len(dead) - 5; n > 0 {
 		names += fmt.Sprintf(" and %d more groups", n)

@@ -47,6 +47,11 @@ func TestStatus(t *testing.T) {
 			change(well("b"), func(r *Node) { r.UnreachedBy = []string{"c"} }),
 			change(well("c"), func(r *Node) { r.Ready, r.UnreachedBy = false, []string{"a", "b"} }),
 		}, nil, 1, "c is not ready, and is unreachable from a, b"},
+		"a drained one is cut off": {[]Node{
+			change(well("a"), func(r *Node) { r.UnreachedBy = []string{"c"} }),
+			change(well("b"), func(r *Node) { r.UnreachedBy = []string{"c"} }),
+			change(drained("c"), func(r *Node) { r.UnreachedBy = []string{"a", "b"} }),
+		}, nil, 1, "c is not ready, and is unreachable from a, b"},
 		"hosts name the nodes": {[]Node{well("a"), well("b"), change(dead("c"), func(r *Node) { r.PyroAddress = "pyro3:9090" })}, nil, 0, "pyro3 is unreachable"},
 		"a dead group": {[]Node{well("a"), well("b"), well("c")},
 			map[string]naming.GroupHealth{"bank": {Members: 2}, "shop": {Members: 2, Alive: 1}}, 1, "No healthy member in bank"},

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -48,7 +49,11 @@ func TestExpiredCertificateExplainsADeadGroup(t *testing.T) {
 		n.deadGroup("shop")
 		expires := time.Now().Add(10 * time.Second)
 		n.eachSecond = func(m *Monitor) { m.SawCertificate(python.URI{Protocol: "PYRO", Host: "h", Port: 1}, expires) }
-		causes := n.statusAfter(5*time.Minute, map[string]naming.GroupHealth{"shop": {}}).Causes()
+		status := n.statusAfter(5*time.Minute, map[string]naming.GroupHealth{"shop": {}})
+		if !slices.ContainsFunc(status.Problems, func(p diagnosis.Problem) bool { return p.Condition == diagnosis.GroupDown }) {
+			t.Errorf("got %+v, want that the symptom stays for scripts", status.Problems)
+		}
+		causes := status.Causes()
 		if len(causes) != 1 || !causes[0].Outage || !strings.Contains(causes[0].What, "PYRO:a@h:1 of shop has expired") {
 			t.Errorf("got %+v, want an outage for the certificate", causes)
 		}
@@ -73,13 +78,13 @@ func TestVerdictOfAReplicatedObjectAppearsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode(t, "n1")
 		var report memberstats.Report
-		n.opts.Replicated = func() conductor.Stats {
+		n.opts.ReplicatedCalls = func() map[string]memberstats.Report {
 			report.Uptime += period.Seconds()
 			report.Calls += 50
 			if report.Uptime > 20 {
 				report.Errors += 50
 			}
-			return conductor.Stats{Calls: map[string]memberstats.Report{"bank": report}}
+			return map[string]memberstats.Report{"bank": report}
 		}
 		n.opts.Services = func() []memberstats.Verdict {
 			return []memberstats.Verdict{{Object: "bank", Problem: memberstats.Raising}}

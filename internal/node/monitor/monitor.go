@@ -52,6 +52,8 @@ type Options struct {
 	Name          string                  // of the node; empty means its host
 	Replicated    func() conductor.Stats  // of replicated Python objects
 	Subscriptions func() []events.Problem // of durable subscriptions
+	// ReplicatedCalls counts the calls of each replicated Python object.  It may be nil.
+	ReplicatedCalls func() map[string]memberstats.Report
 	// InProgress returns the events that workers handle.  A long job is no lag.  It may be nil.
 	InProgress   func(topic, subscription string) []uint64
 	Certificates func() []metricsnode.Certificate // nil if there are none

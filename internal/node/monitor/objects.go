@@ -143,7 +143,7 @@ func (c *checker) checkReplicated() {
 	stats := c.Replicated()
 	c.crashes.followListed(stats.Objects)
 	c.checkWaitingEvents(stats.Waiting)
-	c.checkReplicatedCalls(stats.Calls)
+	c.checkReplicatedCalls()
 	for _, o := range stats.Objects {
 		condition := func(kind, do, format string, args ...any) naming.Condition {
 			return naming.Condition{

@@ -24,8 +24,12 @@ func (c *checker) checkServices() {
 }
 
 // checkReplicatedCalls does the same for replicated Python objects, whose calls the leader counts.
-func (c *checker) checkReplicatedCalls(reports map[string]memberstats.Report) {
+func (c *checker) checkReplicatedCalls() {
+	if c.ReplicatedCalls == nil {
+		return
+	}
 	c.replicatedCalls.Expire()
+	reports := c.ReplicatedCalls()
 	for _, object := range slices.Sorted(maps.Keys(reports)) {
 		const leader = "" // it stands for the only member
 		report := reports[object]
