@@ -81,7 +81,7 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	x.History = history(v, name)
 	if now := p.watch.clusterState.Load(); now != nil {
 		x.Verdict = now.verdictsByObject()[name]
-		x.VerdictLevel = verdicts[x.Verdict.Kind].Level
+		x.VerdictLevel = healthOf(x.Verdict).Level
 	}
 	switch {
 	case isEntry:

@@ -73,6 +73,15 @@ var verdicts = map[string]health{
 	diagnosis.ServiceRaising:    {"raising", "warn"},
 }
 
+// healthOf returns the health that one of the verdicts gives its service.
+func healthOf(verdict naming.Condition) health {
+	h := verdicts[verdict.Kind]
+	if verdict.Kind == diagnosis.ServiceCrashing && !verdict.Outage { // a member has survived, and answers
+		h.Level = "warn"
+	}
+	return h
+}
+
 // verdictsByObject returns the conditions that are in verdicts.  Where an object has several, the one
 // that was found last counts, which is the more specific.
 func (p *clusterState) verdictsByObject() map[string]naming.Condition {
@@ -156,7 +165,7 @@ func (p *Page) services(ctx context.Context, n Node, now *clusterState) map[stri
 	}
 	for name, c := range now.verdictsByObject() {
 		s := cmp.Or(all[name], service{Name: name, Kind: "group"}) // a group that is missing has no row yet
-		s.Verdict, s.Reason = verdicts[c.Kind], c.What
+		s.Verdict, s.Reason = healthOf(c), c.What
 		all[name] = s
 	}
 	return all

@@ -94,6 +94,23 @@ func TestServicesAtFollower(t *testing.T) {
 	})
 }
 
+func TestCrashLoopWithASurvivorIsAWarning(t *testing.T) {
+	for level, isOutage := range map[string]bool{"warn": false, "bad": true} {
+		t.Run(level, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, n *consoletest.Node) {
+				addGroup(n, "shop", fsm.Alive)
+				p := n.Serve(console.Options{Conditions: func() []naming.Condition {
+					return []naming.Condition{{Kind: "service_crashing", Object: "shop", What: "The servers of shop keep dying", Outage: isOutage}}
+				}})
+				wantText(t, p, "/services", "Failing (1)", "shop crashing")
+				if got := get(p, "/services").Body.String(); !strings.Contains(got, `"Health"><span class="state `+level+`">`) {
+					t.Errorf("got no health of the level %s in\n%s", level, got)
+				}
+			})
+		})
+	}
+}
+
 func TestServicesPagerKeepsFilter(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *consoletest.Node) {
 		for i := range 101 {

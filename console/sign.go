@@ -1,11 +1,10 @@
 package console
 
 import (
-	"net"
 	"net/http"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/peeraddr"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
 )
 
 // signPage is the sign-in form.
@@ -30,7 +29,7 @@ func (p *Page) askSecret(w http.ResponseWriter, r *http.Request, status int, nex
 	f := p.frame(r, "Sign in", "")
 	f.Here = localPath(next) // for the link "Sign in", which is on this page, too
 	f.Refresh, f.Page = 0, &signPage{
-		Next: localPath(next), Ticket: r.URL.Query().Get("ticket"), Plain: r.TLS == nil && !overLoopback(r), Failed: failed,
+		Next: localPath(next), Ticket: r.URL.Query().Get("ticket"), Plain: r.TLS == nil && !webauth.OverLoopback(r), Failed: failed,
 	}
 	p.show(w, status, "sign-in.html", f)
 }
@@ -62,9 +61,4 @@ func localPath(next string) string {
 		return "/"
 	}
 	return next
-}
-
-func overLoopback(r *http.Request) bool {
-	dialed, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	return peeraddr.OverLoopback(r.RemoteAddr, dialed)
 }
