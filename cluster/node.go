@@ -58,6 +58,7 @@ type Node struct {
 	repairer     *segments.Repairer
 	responder    *responder
 	proposals    sync.Pool // of *pooledProposal
+	warned       raftext.Warnings
 
 	leaving   atomic.Bool     // set when Shutdown has begun
 	ctx       context.Context // ends when the node stops; its cause is why
@@ -222,7 +223,8 @@ func (n *Node) connect() {
 	n.leadership.config = termConfig{
 		id: n.self.ID, opts: &n.opts, raft: n.raft, members: n.members, watch: n.watch,
 		view: n.LocalView, writing: &n.disk.Log.Writing, applying: &n.machine.applying, followers: &n.transport.Followers,
-		storesEvents: n.storesEvents,
+		storesEvents:  n.storesEvents,
+		lacksNoEvents: n.lacksNoEvents,
 	}
 	n.successor = &successor{
 		self: n.self.ID, raft: n.raft, transport: n.transport, members: n.members,
@@ -274,13 +276,14 @@ func (n *Node) handlers() map[transport.RequestKind]requestHandler {
 		requestReach: func(ctx context.Context, from *transport.Hello, _ []byte) ([]byte, error) {
 			return e.handleReach(ctx, from), nil
 		},
-		requestMessage: n.messenger.handle,
-		requestEvents:  n.handleEvents,
-		requestWanted:  n.handleWanted,
-		requestStored:  n.handleStored,
-		requestBorrow:  n.handleBorrow,
-		requestClock:   n.handleClock,
-		requestFormat:  n.handleFormat,
+		requestMessage:  n.messenger.handle,
+		requestEvents:   n.handleEvents,
+		requestWanted:   n.handleWanted,
+		requestStored:   n.confirming(n.storesEvents),
+		requestComplete: n.confirming(n.lacksNoEvents),
+		requestBorrow:   n.handleBorrow,
+		requestClock:    n.handleClock,
+		requestFormat:   n.handleFormat,
 
 		requestPromise: func(_ context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 			return nil, n.promises.handlePromise(body)

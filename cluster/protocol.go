@@ -55,6 +55,8 @@ const (
 	requestStored transport.RequestKind = 25
 	// requestBorrow asks a node to read events for one whose disk is full.
 	requestBorrow transport.RequestKind = 26
+	// requestComplete is like requestStored, but a node whose disk is full succeeds too if it lacks nothing.
+	requestComplete transport.RequestKind = 27
 )
 
 // code is the outcome of a request.

@@ -31,25 +31,36 @@ func (t *timing) storedTimeout() time.Duration { return t.request / 2 }
 
 var errLacksEvents = errors.New("cluster: this node does not store all events")
 
-// handleStored succeeds if this node has applied an entry, and stores all events up to it.
-func (n *Node) handleStored(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
-	index, err := parseUint(body)
-	if err != nil {
-		return nil, err
+// confirming returns a handler that succeeds if this node has applied an entry, and hasEvents is true then.
+func (n *Node) confirming(hasEvents func() bool) func(context.Context, *transport.Hello, []byte) ([]byte, error) {
+	return func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
+		index, err := parseUint(body)
+		if err != nil {
+			return nil, err
+		}
+		if err := n.machine.wait(ctx, index); err != nil {
+			return nil, err
+		}
+		if !hasEvents() {
+			return nil, errLacksEvents
+		}
+		return nil, nil
 	}
-	if err := n.machine.wait(ctx, index); err != nil {
-		return nil, err
-	}
-	if !n.storesEvents() {
-		return nil, errLacksEvents
-	}
-	return nil, nil
 }
 
-// storesEvents reports whether this node has all events of its state.
+// storesEvents reports whether this node has all events of its state, and will store the next ones.
 func (n *Node) storesEvents() bool {
 	// The order matters: what a node has kept off its disk is listed before it stops sparing that.
 	if n.disk.Events.IsSparing() {
+		return false
+	}
+	wanted, _ := n.repairer.Missing()
+	return wanted == 0
+}
+
+// lacksNoEvents reports whether this node has all events of its state, even if its disk is full.
+func (n *Node) lacksNoEvents() bool {
+	if n.disk.Events.Settle() != nil { // which lists what it has kept off its disk
 		return false
 	}
 	wanted, _ := n.repairer.Missing()
@@ -65,7 +76,11 @@ func (n *Node) storedElsewhere() bool {
 	others := slices.DeleteFunc(slices.Clone(voters), func(p peer) bool { return p.ID == n.self.ID })
 	ctx, cancel := context.WithTimeout(n.ctx, n.opts.timing.storedTimeout())
 	defer cancel()
-	return n.members.storeEvents(ctx, others, len(voters)/2+1)
+	isStored := n.members.confirm(ctx, requestStored, others, len(voters)/2+1)
+	if !isStored && n.warned.Due("reserve") {
+		n.opts.Logger.Warn("cluster: this node writes events into the reserve of its full disk, since no quorum of the other nodes confirms that it stores them")
+	}
+	return isStored
 }
 
 func (m *members) voters() (voters []peer) {
@@ -77,9 +92,9 @@ func (m *members) voters() (voters []peer) {
 	return voters
 }
 
-// storeEvents reports whether so many of these nodes store all events that this node knows to be
-// committed.
-func (m *members) storeEvents(ctx context.Context, nodes []peer, needed int) bool {
+// confirm reports whether so many of these nodes confirm a requestStored or a requestComplete, for all
+// events that this node knows to be committed.
+func (m *members) confirm(ctx context.Context, kind transport.RequestKind, nodes []peer, needed int) bool {
 	if needed <= 0 || len(nodes) < needed {
 		return needed <= 0
 	}
@@ -89,7 +104,7 @@ func (m *members) storeEvents(ctx context.Context, nodes []peer, needed int) boo
 	question := binary.AppendUvarint(nil, index)
 	var confirmed atomic.Int64
 	gather(nodes, func(p peer) (struct{}, error) {
-		_, err := m.call(ctx, p, requestStored, question, nil)
+		_, err := m.call(ctx, p, kind, question, nil)
 		if err == nil && confirmed.Add(1) == int64(needed) {
 			cancel() // a node that hangs must not delay the answer
 		}
@@ -135,7 +150,7 @@ func (t *term) lacksRoom(v *fsm.View) bool {
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.storedTimeout())
 	defer cancel()
-	return !t.members.storeEvents(ctx, t.otherVotersWithRoom(v), needed)
+	return !t.members.confirm(ctx, requestStored, t.otherVotersWithRoom(v), needed)
 }
 
 func (t *term) otherVotersWithRoom(v *fsm.View) []peer {
@@ -196,18 +211,18 @@ func (t *term) checkEventsStayWithout(ctx context.Context, s raft.Server) error 
 	if t.view().Format() < fsm.QuorumRoomFormat || !t.view().HasTopics() {
 		return nil
 	}
-	anyStores := func(nodes []peer) bool {
+	anyHasAll := func(nodes []peer) bool {
 		others := slices.DeleteFunc(slices.Clone(nodes), func(p peer) bool { return p.ID == t.id })
-		if includesSelf := len(others) < len(nodes); includesSelf && t.storesEvents() {
+		if includesSelf := len(others) < len(nodes); includesSelf && t.lacksNoEvents() {
 			return true
 		}
-		ctx, cancel := context.WithTimeout(ctx, t.opts.timing.storedTimeout())
+		ctx, cancel := context.WithTimeout(ctx, t.opts.timing.request) // a full node first asks the others
 		defer cancel()
-		return t.members.storeEvents(ctx, others, 1)
+		return t.members.confirm(ctx, requestComplete, others, 1)
 	}
 	leaving := peer{string(s.ID), string(s.Address)}
 	staying := slices.DeleteFunc(t.members.voters(), func(p peer) bool { return p.ID == leaving.ID })
-	if anyStores(staying) || !anyStores([]peer{leaving}) {
+	if anyHasAll(staying) || !anyHasAll([]peer{leaving}) {
 		return nil
 	}
 	return fmt.Errorf("cluster: only node %s has all events: free disk space on the other nodes, and wait until they have fetched them", s.ID)

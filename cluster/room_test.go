@@ -212,6 +212,30 @@ func TestEventsNeedAQuorumWithRoom(t *testing.T) {
 	})
 }
 
+// Disks of one size fill up one after the other.
+func TestLastNodeWithAllEventsStaysWhenItIsFull(t *testing.T) {
+	t.Parallel()
+	simulate(t, func(t *testing.T) {
+		c := newDiskCluster(t, 3)
+		leader := leaderOf(t, c.nodes...)
+		first, last := others(c.nodes, leader)[0], others(c.nodes, leader)[1]
+		c.setFull(first, true)
+		c.publish(leader, 3)
+		time.Sleep(time.Second)
+		c.setFull(last, true)
+		c.setFull(leader, true)
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		defer cancel()
+		if err := first.RemoveMember(ctx, leader.ID()); err != nil {
+			t.Fatal(err)
+		}
+		leaderOf(t, first, last)
+		if err := first.RemoveMember(ctx, last.ID()); err == nil || !strings.Contains(err.Error(), "has all events") {
+			t.Fatalf("remove the only node with all events: got %v, want a refusal", err)
+		}
+	})
+}
+
 func TestLastNodeWithAllEventsStays(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {

@@ -24,8 +24,8 @@ type termConfig struct {
 	// applying runs while the state machine applies an entry.
 	applying  *storage.Stopwatch
 	followers *raftext.Followers
-	// storesEvents reports whether this node has all events of its state.
-	storesEvents func() bool
+	// These are the node's methods of the same names.
+	storesEvents, lacksNoEvents func() bool
 }
 
 // term is the time during which this node leads.  It begins when the node has applied an entry of

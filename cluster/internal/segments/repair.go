@@ -203,6 +203,7 @@ func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
 	if done, err := r.check(topic, id); done || err != nil {
 		return err
 	}
+	before, _ := segmentOf(r.View(), topic, id)
 	last, lost := errors.New("there is no other node"), true
 	for node := range r.sources(ctx) {
 		// The first round fills the gaps.  A second one is for events that are wrong although their
@@ -220,6 +221,10 @@ func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
 				break
 			}
 			last = fmt.Errorf("node %s: wrong checksum", node)
+			// A node that spares its disk may lack only the events that have come meanwhile.
+			if now, _ := segmentOf(r.View(), topic, id); now.Bytes > before.Bytes && r.Files.IsSparing() {
+				lost = false
+			}
 		}
 	}
 	if lost {

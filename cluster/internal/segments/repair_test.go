@@ -76,3 +76,34 @@ func TestRepairer(t *testing.T) {
 		t.Errorf("answer to a short request: got %d bytes", len(b))
 	}
 }
+
+// A node that is full again keeps new events off its disk, so its repair of a busy topic cannot catch up.
+func TestGrowingSegmentOfAFullNodeIsNotLost(t *testing.T) {
+	t.Parallel()
+	full, other := newNode(t), newNode(t)
+	full.files.StoredElsewhere = func() bool { return true }
+	if err := full.files.Spare(true); err != nil {
+		t.Fatal(err)
+	}
+	published := 0
+	publish := func() {
+		published++
+		full.publish("t", published, published, 10)
+		other.publish("t", published, published, 10)
+	}
+	for _, n := range []*node{full, other} {
+		n.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
+	}
+	publish()
+
+	r := full.repairer(other)
+	ask := r.Ask
+	r.Ask = func(ctx context.Context, node string, request []byte) ([]byte, error) {
+		defer publish()
+		return ask(ctx, node, request)
+	}
+	topic, _ := full.topic("t")
+	if err := r.Repair(t.Context(), "t", ID{topic.Created, 1}); errors.Is(err, ErrLost) {
+		t.Errorf("got %v, although the other node has all events", err)
+	}
+}
