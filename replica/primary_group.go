@@ -3,11 +3,11 @@ package replica
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -68,5 +68,6 @@ func patienceAmong(members []naming.MemberHealth, own, holder string) time.Durat
 
 // isOutOfService reports whether a member runs, although it is not listed as alive.
 func isOutOfService(m naming.MemberHealth) bool {
-	return strings.HasPrefix(m.Reason, "unready: ") || strings.HasPrefix(m.Reason, "drained")
+	marked := fsm.Member{Health: fsm.Suspect, Reason: m.Reason}
+	return marked.IsUnready() || marked.IsDrained()
 }

@@ -64,7 +64,10 @@ func (p *primary) handOver(ctx context.Context, finish func()) error {
 	stopHeartbeats := p.sendHeartbeats(ctx)
 	defer stopHeartbeats()
 	began := time.Now()
+	// A read that ignores its context keeps finish from returning, and must not hold up the successor.
+	hung := time.AfterFunc(p.finishTimeout+leaveTimeout, stopHeartbeats)
 	finish()
+	hung.Stop()
 
 	// If finish has given up, the role can still change hands between two calls.
 	waiting, cancel := context.WithTimeout(ctx, max(p.finishTimeout-time.Since(began), leaveTimeout))

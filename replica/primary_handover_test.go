@@ -148,6 +148,30 @@ func TestHolderThatHangsOrHasDiedIsReplaced(t *testing.T) {
 	}
 }
 
+func TestStoppingPrimaryWithHungReadIsReplaced(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := newPair(t, 0)
+		p.a.deposit(t, "joe", 10)
+		var calls, retiring sync.WaitGroup
+		defer retiring.Wait()
+		hang := make(chan struct{})
+		defer close(hang)
+		calls.Go(func() {
+			p.a.read(t.Context(), "balance", func() (any, error) {
+				<-hang
+				return nil, nil
+			})
+		})
+		time.Sleep(time.Second)
+		retiring.Go(func() { p.a.retire(t.Context(), calls.Wait) })
+		p.chosen.Store("b")
+		if got, err := p.b.call(within(t, time.Minute), "balance", "joe"); got != 10 {
+			t.Errorf("got %v, %v, want that the successor answers", got, err)
+		}
+	})
+}
+
 func TestPatienceWithHolder(t *testing.T) {
 	t.Parallel()
 	own := naming.MemberHealth{URI: "own", Alive: true}
