@@ -83,6 +83,10 @@ func (l *Lock) unlockShared(ctx context.Context) error {
 	defer cancel()
 	ctx, cancelBounded := l.lease.client.opts.bounded(ctx)
 	defer cancelBounded()
+	// The id keeps this request from releasing the claim of a later call.
+	if release.hasFailed() && l.claim != "" {
+		return l.lease.client.write(ctx, "unlock", nil, l.withClaim(l.name, l.lease.id)...)
+	}
 	select {
 	case <-release.done:
 		return release.err
@@ -95,6 +99,16 @@ func (l *Lock) unlockShared(ctx context.Context) error {
 type lockRelease struct {
 	done chan struct{}
 	err  error // valid once done is closed
+}
+
+// hasFailed reports whether the release has ended with an error, as when the ACL has denied it.
+func (r *lockRelease) hasFailed() bool {
+	select {
+	case <-r.done:
+		return r.err != nil
+	default:
+		return false
+	}
 }
 
 // releaseLater begins to release the claim, unless it has done so before, and passes the turn on.

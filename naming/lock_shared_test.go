@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
@@ -222,6 +223,38 @@ func TestUnlockOfSharedLeaseOutlastsOutage(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		r.startNode()
 		time.Sleep(time.Minute)
+		r.expectHolder(0)
+	})
+}
+
+func TestRefusedUnlockCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	withLockRig(t, fsm.Format, func(t *testing.T, r *lockRig) {
+		var denies atomic.Bool
+		for i, m := range r.servant.Methods {
+			if m.Name != "unlock" {
+				continue
+			}
+			r.servant.Methods[i].Func = func(ctx context.Context, args []any) (any, error) {
+				if denies.Load() {
+					return nil, python.PermissionError.New("joe may not lock:x")
+				}
+				return m.Func(ctx, args)
+			}
+		}
+		r.daemon.Close()
+		r.startNode()
+
+		l := r.lock(r.shared)
+		denies.Store(true)
+		if err := l.Unlock(t.Context()); !errors.Is(err, python.PermissionError) {
+			t.Errorf("got %v, want the refusal", err)
+		}
+		r.expectHolder(l.Fence)
+		denies.Store(false)
+		if err := l.Unlock(t.Context()); err != nil {
+			t.Error(err)
+		}
 		r.expectHolder(0)
 	})
 }
