@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._server import _daemon
 from test_serve import eventually
 
 SERVER = """
@@ -69,13 +70,53 @@ def test_later_sigterm_ends_the_process(shared_cluster):
         assert isinstance(call.exception(60), pc.OutcomeUnknown)
 
 
+SIGNALLED_WHILE_LOGGING = """
+import logging, signal, sys
+import pyro_cluster as pc
+from pyro_cluster._server import _serve
+
+class Interrupted(logging.StreamHandler):
+    def emit(self, record):
+        if record.msg == "interrupted":
+            signal.raise_signal(signal.SIGTERM)
+        super().emit(record)
+
+class Worker:
+    def work(self):
+        pass
+
+def stop(*_):
+    server.close()
+    sys.exit(0)
+
+if sys.argv[1] == "warning":
+    _serve._STOP_MARGIN = 1
+    _serve.Daemon.drain = lambda *_: False  # so that the shutdown warns of calls that were cut off
+logging.basicConfig(level=logging.INFO, handlers=[Interrupted(sys.stdout)])
+with pc.Server("stop.logging." + sys.argv[1], Worker(), drain_timeout=2) as server:
+    signal.signal(signal.SIGTERM, stop)
+    logging.info("interrupted")
+"""
+
+
+@pytest.mark.faults
+@pytest.mark.parametrize("logs", ["nothing", "warning"])
+def test_close_returns_in_a_handler_that_has_interrupted_logging(shared_cluster, logs):
+    env = os.environ | {"PCLUSTER_NS": shared_cluster.address}
+    command = [sys.executable, "-c", SIGNALLED_WHILE_LOGGING, logs]
+    output = subprocess.run(command, env=env, stdout=subprocess.PIPE, text=True, timeout=60, check=True).stdout
+    assert "draining" in output
+    assert ("has not stopped" in output) == (logs == "warning")
+
+
 class Worker:
     def __init__(self):
-        self.began = threading.Event()
+        self.began, self.ended = threading.Event(), threading.Event()
 
     async def work(self):
         self.began.set()
         await asyncio.sleep(1.5)
+        self.ended.set()
         return "done"
 
 
@@ -87,6 +128,7 @@ def test_second_close_waits_for_the_first(shared_cluster):
             assert worker.began.wait(60)
             pool.submit(server.close)
             time.sleep(0.1)
+        assert worker.ended.is_set()
         assert call.result(60) == "done"
 
 
@@ -115,6 +157,27 @@ class Mailbox:
     @Pyro5.api.oneway
     def post(self, number):
         self.got.append(number)
+
+    def count(self):
+        return len(self.got)
+
+
+def test_a_pause_before_the_drain_makes_no_steady_caller(shared_cluster, monkeypatch):
+    daemons, start = [], _daemon.Daemon.start
+    monkeypatch.setattr(_daemon.Daemon, "start", lambda daemon: (daemons.append(daemon), start(daemon)))
+    monkeypatch.setattr(_daemon, "_GRACE", 60)
+    with (
+        pc.Server("stop.paused", Mailbox(), cluster=shared_cluster.address) as server,
+        Pyro5.api.Proxy(server.uri) as proxy,
+    ):
+        proxy._pyroBind()
+        for connection in daemons[0]._connections.copy():
+            if connection.idle_since is not None:
+                connection.idle_since -= 120
+        daemons[0]._stop_accepting()
+        proxy.post(1)
+        with pytest.raises(Pyro5.errors.ConnectionClosedError, match="shutting down"):
+            proxy.count()
 
 
 @pytest.mark.faults

@@ -77,6 +77,7 @@ class Daemon:
         self._validate = validate
         self._connections: set[Connection] = set()
         self._draining = False
+        self._draining_since = 0.0
         self._highest_fd = 0
         reset_after_fork(self)
 
@@ -106,6 +107,7 @@ class Daemon:
             connection.hang_up()
 
     def _stop_accepting(self) -> None:
+        self._draining_since = time.monotonic()
         self._draining = True
         REACTOR.unwatch(self._listener)
 
@@ -273,7 +275,8 @@ class Daemon:
 
         Routers and the clients of this project notice that before their next call. What they have sent is still read.
         """
-        connection.drain_pauses += time.monotonic() - (connection.idle_since or time.monotonic())
+        if connection.idle_since is not None:
+            connection.drain_pauses += time.monotonic() - max(connection.idle_since, self._draining_since)
         needs_replies = connection.credentials is not None or connection in self._iterators.readers()
         if connection.drain_pauses > _GRACE and not needs_replies:
             connection.hang_up(socket.SHUT_WR)

@@ -174,8 +174,8 @@ class Membership:
         self._checking = threading.Lock()
         self._pause = _FIRST_PAUSE
         self.problem: str | None = _JOINING
-        self._logged: deque[str] = deque(maxlen=4)  # the latest problems since the server was last ready
         """Why the server is not ready."""
+        self._logged: deque[str] = deque(maxlen=4)  # the latest problems since the server was last ready
 
     def start(self) -> None:
         """Join, or raise the reason. Later failures are logged and retried."""

@@ -7,6 +7,7 @@ import itertools
 import logging
 import secrets
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
@@ -29,6 +30,7 @@ log = logging.getLogger("pyro_cluster.serve")
 
 _DELTA = "PCTB"  # the annotation by which the leader asks for a delta: its id, and the mark of the latest commit
 _ID_BYTES = 8
+_LOG_AGAIN_AFTER = 60.0  # seconds; the leader repeats a request that has failed much more often
 _MAX_WHOLE_TABLES = 1 << 20  # the nodes take a state of this size at any --max-message-size
 
 # A table in a result arrives as a dict.
@@ -70,7 +72,7 @@ class Replica:
         self._reported_notes: list[str] = []
         self._has_joined_state = False  # it has run a call, or has loaded the object's state
         self._was_offered_state = False
-        self._logged_error = ""
+        self._logged_error, self._logged_at = "", 0.0
         self._leader_lock = threading.Lock()  # a lock of its own, so that a slow call delays no handshake
         self._serials = itertools.count()
         self._leader = _Leader(self.new_token(), 0)
@@ -209,8 +211,9 @@ class Replica:
             try:
                 yield
             except (TypeError, ValueError) as error:
-                if str(error) != self._logged_error:  # the leader tries again and again
-                    self._logged_error = str(error)
+                now = time.monotonic()
+                if str(error) != self._logged_error or now - self._logged_at >= _LOG_AGAIN_AFTER:
+                    self._logged_error, self._logged_at = str(error), now
                     log.error("%s: %s", self._name, error)
                 raise
 

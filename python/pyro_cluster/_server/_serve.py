@@ -41,6 +41,7 @@ from ._tls import choose_tls
 
 log = logging.getLogger("pyro_cluster.serve")
 
+_STOP_MARGIN = 30.0  # seconds that close() waits beyond drain_timeout, for the steps that need the nodes
 _SERVING = contextvars.ContextVar["Server"]("pyro_cluster.server")  # each call has a context of its own
 
 
@@ -412,15 +413,16 @@ class Server:
             daemon.start()
             membership.start()
             stack.callback(self._drain, membership, daemon)
-            self._shutdown = Shutdown(self.name, stack.pop_all().close)
+            self._shutdown = Shutdown(self.name, stack.pop_all().close, self._drain_timeout + _STOP_MARGIN)
         log.info("%s: serving at %s", self.name, self.uri)
 
     def close(self) -> None:
         """Shut down gracefully: leave the group, let the calls in progress end, and stop.
 
         The calls get `drain_timeout` seconds. This method returns only when the server has stopped, also in a signal
-        handler that interrupts another `close`. In one of the server's own methods it returns at once, so that the
-        method can end. It does nothing in a forked child, or if the server was not started.
+        handler that interrupts another `close`, or with a warning if the shutdown is stuck 30 seconds later. In one of
+        the server's own methods it returns at once, so that the method can end. It does nothing in a forked child, or
+        if the server was not started.
         """
         if self._shutdown is not None:
             self._shutdown.request(wait=_SERVING.get(None) is not self)
@@ -472,7 +474,6 @@ class Server:
         return _health.CheckedMember(member, self._health) if self._health else member
 
     def _drain(self, membership: Membership, daemon: Daemon) -> None:
-        log.info("%s: draining", self.name)
         deadline = time.monotonic() + self._drain_timeout
         membership.close(deadline)
         if not daemon.drain(deadline):

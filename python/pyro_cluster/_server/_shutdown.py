@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import logging
 import os
+import sys
 import threading
 import time
 from collections.abc import Callable
+
+log = logging.getLogger("pyro_cluster.serve")
 
 _POLL_INTERVAL = 0.01
 
@@ -14,10 +18,14 @@ class Shutdown:
     """Runs ``stop`` in a thread of its own, so that a signal handler which waits for it cannot have interrupted it.
 
     A handler may interrupt any line here, so no lock is used. Each request starts a thread, and the first to run stops.
+
+    The handler may also have interrupted a call of logging, whose lock then blocks every other thread that logs.
+    So the request logs the usual line itself, and waits no longer than ``patience`` seconds after the first one.
     """
 
-    def __init__(self, name: str, stop: Callable[[], object]) -> None:
-        self._name, self._stop = name, stop
+    def __init__(self, name: str, stop: Callable[[], object], patience: float) -> None:
+        self._name, self._stop, self._patience = name, stop, patience
+        self._deadline: float | None = None  # set by the first request
         self._pid = os.getpid()
         self._stopper: dict[str, threading.Thread] = {}  # its setdefault is atomic
         self._has_ended = False
@@ -27,18 +35,29 @@ class Shutdown:
         """Begin to stop. One of the callers that wait gets the exception of ``stop``. A forked child does nothing."""
         if self._pid != os.getpid():
             return
+        if self._deadline is None:
+            self._deadline = time.monotonic() + self._patience
+            log.info("%s: draining", self._name)
         if not self._stopper:
             self._begin()
         has_interrupted_the_stop = self._stopper.get("thread") is threading.current_thread() and not self._has_ended
         if not wait or has_interrupted_the_stop:
             return
         while not self._has_ended:
+            if time.monotonic() >= self._deadline:
+                log.warning(
+                    "%s: has not stopped within %g s, and goes on in the background", self._name, self._patience
+                )
+                return
             time.sleep(_POLL_INTERVAL)
         error, self._error = self._error, None
         if error is not None:
             raise error
 
     def _begin(self) -> None:
+        if sys.is_finalizing():  # before Python 3.12, the start of a thread would hang
+            self._run()
+            return
         try:
             threading.Thread(target=self._run, name=f"pyro-cluster shutdown of {self._name}", daemon=True).start()
         except RuntimeError:  # no thread can start while the interpreter exits
