@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import itertools
+import os
 import signal
 import threading
 import time
@@ -44,10 +45,10 @@ def assert_quiet(jobs, seconds=QUIET):
 def test_a_block_holds_its_job_beyond_ack_wait_and_close(cluster, topic):
     publish(cluster, topic, "long")
     with worker(cluster, topic) as other, contextlib.ExitStack() as block:
-        with worker(cluster, topic, ack_wait=3) as jobs:
+        with worker(cluster, topic, ack_wait=6) as jobs:
             job = block.enter_context(jobs.get(BOUND))
         assert job.attempt == 1
-        assert_quiet(other, 5)
+        assert_quiet(other, 8)
         block.close()
         assert_quiet(other)
     with pytest.raises(RuntimeError, match="acknowledged"):
@@ -93,14 +94,40 @@ def test_the_end_of_a_block_leaves_an_explicit_outcome(cluster, topic):
 @pytest.mark.faults
 def test_extend_keeps_a_job_and_a_lost_one_does_not_begin(cluster, topic):
     publish(cluster, topic, "job")
-    with worker(cluster, topic, ack_wait=3) as jobs, worker(cluster, topic) as other:
+    with worker(cluster, topic, ack_wait=6) as jobs, worker(cluster, topic) as other:
         job = jobs.get(BOUND)
-        for _ in range(4):
+        for _ in range(7):
             assert_quiet(other, 1)
             job.extend()
         assert other.get(BOUND).attempt == 2
         with pytest.raises(TimeoutError, match="another attempt"), job:
             pytest.fail("the job runs at two workers")
+
+
+@pytest.mark.faults
+def test_a_retry_that_comes_too_late_raises(cluster, topic):
+    publish(cluster, topic, "job")
+    with worker(cluster, topic, ack_wait=1) as jobs, worker(cluster, topic) as other:
+        job = jobs.get(BOUND)
+        time.sleep(1.5)
+        assert other.get(BOUND).attempt == 2
+        with pytest.raises(TimeoutError, match="another attempt"):
+            job.retry(60)
+
+
+@blocking_only
+@pytest.mark.faults
+@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
+def test_a_forked_child_leaves_the_outcome_of_a_block_to_its_parent(cluster, topic):
+    publish(cluster, topic, "job")
+    with worker(cluster, topic) as jobs, worker(cluster, topic) as other, jobs.get(BOUND) as job:
+        if (child := os.fork()) == 0:
+            try:
+                job.__exit__(SystemExit, SystemExit(), None)  # as sys.exit() in the block does
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        assert_quiet(other, 1 + QUIET)  # a retry would come after a second
 
 
 @pytest.mark.faults
@@ -117,7 +144,7 @@ def test_a_job_that_nobody_else_has_begins_after_its_ack_wait(cluster, topic):
 @pytest.mark.faults
 def test_close_keeps_a_job_until_its_ack_wait(cluster, topic):
     publish(cluster, topic, "job")
-    with worker(cluster, topic, ack_wait=4) as jobs, worker(cluster, topic) as other:
+    with worker(cluster, topic, ack_wait=8) as jobs, worker(cluster, topic) as other:
         jobs.get(BOUND)
         jobs.close()
         assert_quiet(other)
@@ -175,7 +202,7 @@ def test_a_job_whose_block_was_never_entered_costs_no_attempt(cluster, topic, bu
             for job in jobs:
                 if job.data == "queued last":
                     jobs.close()
-        returned = [other.get(10), other.get(10)]
+        returned = [other.get(BOUND), other.get(BOUND)]
         assert [(each.data, each.attempt) for each in returned] == [("queued", 1), ("queued last", 1)]
         with pytest.raises(TimeoutError, match="subscription ended"), job:
             pytest.fail("the job runs at two workers")
@@ -225,7 +252,7 @@ def test_close_takes_back_an_attempt_that_was_counted_in_advance(cluster, topic,
         patch.setattr(_worker.Durable, step, close_after(getattr(_worker.Durable, step)))
         assert list(jobs) == []
     with worker(cluster, topic, max_attempts=1) as jobs:
-        assert jobs.get(10).attempt == 1
+        assert jobs.get(BOUND).attempt == 1
 
 
 @blocking_only
@@ -297,7 +324,7 @@ def test_jobs_attempts_and_delays_outlast_leaders(connect, local_cluster):
         cluster.create_topic("jobs")
         publish(cluster, "jobs", "long", "failing")
         with (
-            worker(cluster, "jobs", ack_wait=3) as busy,
+            worker(cluster, "jobs", ack_wait=6) as busy,
             busy.get(BOUND),
             worker(cluster, "jobs", max_attempts=2) as jobs,
         ):

@@ -76,6 +76,9 @@ class Durable(Subscriber[V]):
 
     def after_fork(self) -> None:
         super().after_fork()
+        for job in self._jobs.values():
+            if job.in_block:
+                job.settled = True  # the outcome of the block is the parent's, however the child leaves it
         self._jobs, self._received, self._extending, self._claiming = {}, set(), {}, False
         self._not_begun = set()
 
@@ -113,6 +116,9 @@ class Durable(Subscriber[V]):
         if delay is not None and not 0 <= delay <= MAX_DELAY:
             raise ValueError(f"delay must be from 0 to {MAX_DELAY:g} seconds, got {delay!r}")
         job.check_held()
+        # The leader ignores the retry of a job that has gone to another attempt, but an extension finds that out.
+        if not job.is_pinned and time.monotonic() > job.until:
+            await self.extend(job)
         seconds = job.backoff() if delay is None else float(delay)
         with self._settle(job, End.RETRIED):
             await self._write("retry_events", holds([job.hold()]), seconds)
