@@ -457,7 +457,7 @@ func (s *site) expireGroup() {
 	s.subject = "workers"
 	ctx := s.t.Context()
 	client := s.cluster.Client()
-	lease, err := client.Grant(ctx, 2*time.Second)
+	lease, err := client.Grant(ctx, 10*time.Second)
 	if err == nil {
 		uri := python.URI{Protocol: "PYRO", Object: "workers", Host: "localhost", Port: testport.Reserve(s.t)}
 		_, err = client.Join(ctx, s.subject, uri, naming.JoinOptions{Lease: lease})
@@ -511,14 +511,14 @@ func (b *stockBank) start() {
 
 func (b *stockBank) checkBalance() {
 	b.awaitHealth()
-	if got := b.must("call", "PYRONAME:bank", "deposit", "--timeout", "1m"); got != "2" {
+	if got := b.must("call", "PYRONAME:bank", "deposit"); got != "2" {
 		b.t.Errorf("the second deposit gives a balance of %s", got)
 	}
 }
 
 func skipBlockingCall(s *site) {
 	b := s.replicateBank("active")
-	s.cli("call", "PYRONAME:bank", "block", "--timeout", "2s")
+	s.cli("call", "PYRONAME:bank", "block", "--timeout", "20s")
 	s.awaitAdvice()
 	s.followAdvice()
 	b.checkBalance()

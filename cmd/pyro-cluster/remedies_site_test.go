@@ -84,7 +84,7 @@ func (s *site) write() {
 	s.writes++
 	s.must("events", "pub", "orders", fmt.Sprint("order-", s.writes))
 	for name := range tallies {
-		s.must("call", "PYRONAME:"+name, "add", "--timeout", "1m")
+		s.must("call", "PYRONAME:"+name, "add")
 	}
 }
 

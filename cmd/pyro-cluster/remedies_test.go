@@ -169,7 +169,7 @@ func (s *site) tryAdvice(values ...string) result {
 			}
 		}
 		args = append(args, values...)
-		r := s.cli(args...)
+		r := s.cli(append(args, "--timeout", deadline.String())...) // the other clusters may starve this one
 		s.t.Logf("%v: %+v", args, r)
 		return r
 	}

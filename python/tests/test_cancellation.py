@@ -63,6 +63,23 @@ def events(served, count):
     return [served.events.get(timeout=LONG) for _ in range(count)]
 
 
+def abandon(served, call):
+    """Let call(timeout) give up while its method hangs, and return its error, if it has one.
+
+    On a busy machine a short timeout can pass before the method begins, so it is tried again with longer ones.
+    """
+    for timeout in 0.5, 2, 8, 30:
+        error = None
+        try:
+            call(timeout)
+        except (pc.NotExecuted, pc.OutcomeUnknown) as raised:
+            error = raised
+        with contextlib.suppress(queue.Empty):
+            assert served.events.get(timeout=5) == "waiting"
+            return error
+    pytest.fail("the method never began")
+
+
 @pytest.fixture
 def serve(shared_cluster, request):
     with contextlib.ExitStack() as stack:
@@ -81,9 +98,9 @@ def test_hung_calls_do_not_disable_a_method(cluster, serve):
     served = Backend()
     server = serve(served, cancel_abandoned=True, max_abandoned=2)
     for _ in range(3):
-        with pytest.raises(pc.OutcomeUnknown):
-            cluster.proxy(server.name, timeout=0.5).fetch()
-        assert events(served, 2) == ["waiting", "cancelled"]
+        error = abandon(served, lambda timeout: cluster.proxy(server.name, timeout=timeout).fetch())
+        assert isinstance(error, pc.OutcomeUnknown)
+        assert events(served, 1) == ["cancelled"]
     served.is_back.set()
     assert cluster.proxy(server.name).fetch() == "price"
 
@@ -94,7 +111,7 @@ def test_a_hang_up_cancels_a_call_without_a_deadline(shared_cluster, serve, rout
     server = serve(served, cancel_abandoned=True)
     with Pyro5.api.Proxy(f"PYRO:{server.name}@{shared_cluster.addresses[0]}" if routed else server.uri) as stock:
         stock._pyroBind()
-        stock._pyroTimeout = 0.5
+        stock._pyroTimeout = 3
         with pytest.raises(Pyro5.errors.TimeoutError):
             stock.fetch()
     assert events(served, 2) == ["waiting", "cancelled"]
@@ -120,9 +137,8 @@ def test_a_cancelled_method_keeps_its_worker_until_it_has_cleaned_up(shared_clus
     served = Backend()
     server = serve(served, cancel_abandoned=True, max_concurrency=1)
     with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
-        with pytest.raises(pc.OutcomeUnknown):
-            cluster.proxy(server.name, timeout=0.5).clean_up_slowly()
-        assert events(served, 1) == ["waiting"]
+        error = abandon(served, lambda timeout: cluster.proxy(server.name, timeout=timeout).clean_up_slowly())
+        assert isinstance(error, pc.OutcomeUnknown)
         with pytest.raises((pc.NotExecuted, pc.OutcomeUnknown)):
             cluster.proxy(server.name, timeout=0.5).time_left()
         served.is_back.set()
@@ -133,20 +149,21 @@ def test_a_cancelled_method_keeps_its_worker_until_it_has_cleaned_up(shared_clus
 def test_other_calls_run_to_their_end(shared_cluster, serve, method, options):
     served = Backend()
     server = serve(served, **options)
-    with pc.connect(shared_cluster.address, timeout=LONG) as cluster, contextlib.suppress(pc.OutcomeUnknown):
-        getattr(cluster.proxy(server.name, timeout=0.5), method)()
-    assert events(served, 1) == ["waiting"]
+    with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
+        abandon(served, lambda timeout: getattr(cluster.proxy(server.name, timeout=timeout), method)())
     time.sleep(0.3)
     served.is_back.set()
     assert events(served, 1) == ["finished"]
 
 
 class Counter:
+    backend = None  # on the class, so that it is no part of the state
+
     def __init__(self):
         self.count = 0
 
     async def add(self):
-        await asyncio.sleep(1.5)
+        await self.backend.fetch()
         self.count += 1
 
     @pc.read_only
@@ -168,12 +185,17 @@ class Replicated:
         await self.backend.fetch()
 
 
-def test_a_write_of_a_replicated_object_runs_to_its_end(shared_cluster, serve):
+def test_a_write_of_a_replicated_object_runs_to_its_end(shared_cluster, serve, monkeypatch):
+    backend = Backend()
+    monkeypatch.setattr(Counter, "backend", backend)
     server = serve(Counter(), cancel_abandoned=True, replicated=True)
     with pc.connect(shared_cluster.address, timeout=LONG) as cluster:
         assert cluster.proxy(server.name).get() == 0
-        with pytest.raises(pc.OutcomeUnknown):
-            cluster.proxy(server.name, timeout=0.7).add()
+        error = abandon(backend, lambda timeout: cluster.proxy(server.name, timeout=timeout).add())
+        time.sleep(0.5)  # in which a wrong cancellation would come
+        backend.is_back.set()
+        assert isinstance(error, pc.OutcomeUnknown)
+        assert events(backend, 1) == ["finished"]
         assert cluster.proxy(server.name).get() == 1
 
 
@@ -192,8 +214,9 @@ def test_a_replica_that_loses_its_leader_cancels_only_a_read(method, end, monkey
         pool.submit(getattr(cluster.proxy("replica", timeout=3), method))
         assert events(backend, 1) == ["waiting"]
         nodes.kill(0)
-        time.sleep(1)
-        backend.is_back.set()
+        if end == "finished":
+            time.sleep(1)  # in which a wrong cancellation would come
+            backend.is_back.set()
         assert events(backend, 1) == [end]
         nodes.start(0)
 
@@ -241,7 +264,7 @@ def test_nested_calls_get_the_remaining_time(shared_cluster, serve, cancels):
         assert served.outcomes.get(timeout=LONG) > LONG + 1
 
         with contextlib.suppress(pc.OutcomeUnknown):
-            cluster.proxy(name, timeout=0.5).nested_too_late()
+            cluster.proxy(name, timeout=3).nested_too_late()
         assert (served.outcomes.get(timeout=LONG) == "timeout") == cancels
 
 
@@ -250,7 +273,7 @@ def test_a_nested_iterator_ends_at_the_outer_deadline(shared_cluster, serve):
     with pc.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
         front = serve(Front(cluster, serve(backend).name), cancel_abandoned=True)
         with pytest.raises(pc.OutcomeUnknown):
-            cluster.proxy(front.name, timeout=2).read_nested()
+            cluster.proxy(front.name, timeout=5).read_nested()
         assert events(backend, 2) == ["waiting", "cancelled"]
 
 

@@ -19,8 +19,9 @@ ROOT = Path(__file__).parents[2]
 TIMEOUT = 90  # for what takes ten seconds on an idle machine
 SHELL_NOISE = re.compile(r"command \d+ has ended with \d+\n|bash: line \d+: +\d+ Killed.*\n")
 
-# The tutorial runs this command also while a node is down, when it must fail.
-MAY_FAIL = "pyro-cluster cluster status"
+# The tutorial runs this command also while a node is down, when it must fail.  A reader types it seconds after the step
+# before, so the test repeats it until the nodes have caught up.
+STATUS = "pyro-cluster cluster status"
 
 
 def pages():
@@ -68,9 +69,7 @@ class Terminal:
 
     def type(self, command, shown):
         """Run a command, and wait until it and the programs in the background have printed what is shown."""
-        self._commands += 1
-        self._shell.stdin.write(f"{command}\necho command {self._commands} has ended with $?\n".encode())
-        self._shell.stdin.flush()
+        self._send(command)
         deadline = time.monotonic() + TIMEOUT
         while True:
             printed = self._log.read_bytes()[self._read :]
@@ -81,10 +80,19 @@ class Terminal:
                 break
             assert time.monotonic() < deadline, "\n".join([f"$ {command}", output, "but the page shows:", *shown])
             time.sleep(0.05)
-        assert finished[1] == "0" or command == MAY_FAIL, f"$ {command}\n{output}"
+            if finished and command == STATUS:
+                self._read += len(printed)
+                time.sleep(0.5)
+                self._send(command)
+        assert finished[1] == "0" or command == STATUS, f"$ {command}\n{output}"
         # If a step shows nothing, what it has printed is compared with the next step.
         if shown:
             self._read += len(printed)
+
+    def _send(self, command):
+        self._commands += 1
+        self._shell.stdin.write(f"{command}\necho command {self._commands} has ended with $?\n".encode())
+        self._shell.stdin.flush()
 
     def close(self):
         os.killpg(self._shell.pid, signal.SIGKILL)

@@ -76,13 +76,6 @@ func TestOutageAndWarning(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var asking sync.WaitGroup
-	t.Cleanup(asking.Wait)
-	asking.Go(func() {
-		for deadline.Sleep(t.Context(), time.Second) {
-			names.Lookup(t.Context(), "shop.orders")
-		}
-	})
 
 	link, err := exec.Command(c.Program, "cluster", "page", "--ns", c.Addresses()[0]).Output()
 	if err != nil {
@@ -96,6 +89,15 @@ func TestOutageAndWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.await(patience, "#verdict.warn li.warn", "unreachable")
+
+	// The warning becomes an outage once clients have asked for the ended group for a while.
+	var asking sync.WaitGroup
+	t.Cleanup(asking.Wait)
+	asking.Go(func() {
+		for deadline.Sleep(t.Context(), time.Second) {
+			names.Lookup(t.Context(), "shop.orders")
+		}
+	})
 	x.await(time.Minute, "#verdict.bad li.bad", "shop.orders")
 	x.await(patience, "#verdict.bad li.warn", "unreachable")
 	x.shot("outage")
