@@ -89,7 +89,7 @@ func newClusterTransfer(g *globals) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&to, "to", "", "`id` or name of the new leader (default: the voter that is most up to date)")
+	cmd.Flags().StringVar(&to, "to", "", "`id`, name or host of the new leader (default: the voter that is most up to date)")
 	return cmd
 }
 

@@ -39,7 +39,7 @@ type pendingDelivery struct {
 	saved    int       // attempts that the replicated state knows to have failed
 	retried  int       // the latest attempt whose subscriber gave the event back
 	received bool      // the latest delivery is already accounted for
-	started  time.Time // when the program received it
+	started  time.Time // when the program received it, or last extended it
 	// orphaned says that a subscriber vanished without a receipt for the event. The event may have
 	// crashed it, so later subscribers send the receipt before their program gets the event.
 	orphaned bool

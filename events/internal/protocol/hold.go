@@ -27,7 +27,7 @@ type Hold struct {
 	// Attempt is the number of the delivery, from 1. It tells a subscriber that has lost the event
 	// from the one that has it now.
 	Attempt int
-	Age     time.Duration // time since the program received the event
+	Age     time.Duration // time since the program received the event, or last extended it
 	Left    time.Duration // time for which the program may keep it
 }
 

@@ -43,8 +43,8 @@ async def connect(
     context.
 
     Args:
-        address: The nodes, as a string such as `"n1:9090,n2:9090"` or as a list. The default is `PCLUSTER_NS`, then the
-            current context, and then `localhost:9090`.
+        address: The nodes, as a string such as `"n1:9090,n2:9090"` or as a list. The default is `PCLUSTER_NS`, then
+            `PYRO_NS_HOST`, then the current context, and then `localhost:9090`.
         context: The name of a context, to use in place of `address`. The default is `PCLUSTER_CONTEXT`, or the current
             context.
         tls: A client-side context for nodes and servers. By default it is made from the `PCLUSTER_TLS_*` files, if any.
@@ -254,8 +254,8 @@ class Cluster:
             name: The name to register.
             uri: The URI, as a string or as a `URI` of Pyro5.
             tags: Strings by which `list` and `watch` can select the name. By default it has none.
-            safe: Whether to refuse a name that exists. By default the registration replaces an earlier one, or joins
-                the group if the name is a group.
+            safe: Whether to refuse a name that exists. By default the registration replaces an earlier one, and even
+                a whole group with its members.
             lease: A lease with whose end the name is removed. By default the name stays until somebody removes it.
 
         Raises:

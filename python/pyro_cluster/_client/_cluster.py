@@ -43,7 +43,8 @@ def connect(
 
     Args:
         address: The nodes, as a string such as `"n1:9090,n2:9090"` or as a list. The client learns the other nodes from
-            the cluster. The default is `PCLUSTER_NS`, then the current context, and then `localhost:9090`.
+            the cluster. The default is `PCLUSTER_NS`, then `PYRO_NS_HOST`, then the current context, and then
+            `localhost:9090`.
         context: The name of a context of the command line, to use in place of `address`. The default is
             `PCLUSTER_CONTEXT`, or the current context.
         tls: A client-side context for the connections to nodes and servers. By default it is made from the files in
@@ -228,8 +229,8 @@ class Cluster:
             name: The name to register.
             uri: The URI, as a string or as a `URI` of Pyro5.
             tags: Strings by which `list` and `watch` can select the name. By default it has none.
-            safe: Whether to refuse a name that exists. By default the registration replaces an earlier one, or joins
-                the group if the name is a group.
+            safe: Whether to refuse a name that exists. By default the registration replaces an earlier one, and even
+                a whole group with its members.
             lease: A lease with whose end the name is removed. By default the name stays until somebody removes it.
 
         Raises:
@@ -421,7 +422,7 @@ class Cluster:
             ack_wait: Seconds after which an event that is not acknowledged comes again, from 1 to 86400. The default is
                 30.
             max_attempts: The number of delivery attempts after which an event moves to the dead-letter topic,
-                `dead.TOPIC.GROUP`. By default there is no limit.
+                `dead.TOPIC.GROUP`. By default the group keeps its limit, and a new one has none.
             type: A type hint to which `event.data` is converted. By default that is plain data.
 
         Returns:

@@ -162,6 +162,7 @@ class StateCodec:
         problem = describe(error)
         if isinstance(error, AttributeError | ImportError):
             problem += ": keep what stored objects have, give a renamed class an alias, or migrate in __setstate__"
+        # The status of the nodes recognizes a failed deployment by the first words, which every release has used.
         return ValueError(f"cannot load the state as {self._class.__qualname__}: {problem}")
 
     def resolver(self, writer: str) -> Resolver:
