@@ -57,11 +57,21 @@ func (s *DurableSubscription) Extend(ctx context.Context, event Event) error {
 		case isFinal(err, true):
 			return err
 		}
+		if err := s.endedBy(); err != nil {
+			return err
+		}
 		// The poll finds the new leader meanwhile, and reclaims the event there.
 		if !pause(ctx, &wait) {
 			return errors.Join(context.Cause(ctx), err)
 		}
 	}
+}
+
+// endedBy returns why the subscription has ended, or nil.
+func (s *DurableSubscription) endedBy() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.terminal
 }
 
 // renew restarts the subscriber's own timeout of an event, by which it reclaims the event from a new

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // jobs is a topic with a consumer group, in virtual time.
@@ -100,6 +101,23 @@ func TestExtend(t *testing.T) {
 		j.must(busy.Retry(j.Context(), job, 0)) // must not take the job from the second worker
 		wantQuiet(j.T, busy, 2*time.Second)
 		j.must(idle.Extend(j.Context(), second))
+	})
+}
+
+func TestExtendAfterTheSubscriptionHasEnded(t *testing.T) {
+	t.Parallel()
+	withJobs(t, 1, func(j jobs) {
+		s := j.worker(events.DurableOptions{AckWait: time.Minute})
+		job := j.next(s, 1)
+		if _, err := j.client.Unsubscribe(j.Context(), "t", "x"); err != nil {
+			j.Fatal(err)
+		}
+		if _, err := s.Next(j.Context()); !errors.Is(err, events.ErrUnknownSubscription) {
+			j.Fatalf("Next: got %v, want ErrUnknownSubscription", err)
+		}
+		if err := s.Extend(j.Context(), job); !errors.Is(err, events.ErrUnknownSubscription) {
+			j.Errorf("Extend: got %v, want ErrUnknownSubscription", err)
+		}
 	})
 }
 
@@ -299,7 +317,7 @@ func TestLongHeldJob(t *testing.T) {
 			j.must(s.Extend(j.Context(), job))
 			wantProblems(j.T, j.client)
 		}
-		if got := j.net.broker.firstAttempts("t", "x"); !slices.Equal(got, []uint64{1}) {
+		if got := nodehook.FirstAttempts(j.net.broker, "t", "x"); !slices.Equal(got, []uint64{1}) {
 			j.Errorf("got the first attempts %v, want event 1", got)
 		}
 		for range 15 {

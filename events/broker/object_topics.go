@@ -102,10 +102,10 @@ func (d *durable) checkRemoval(ctx context.Context, topic string) error {
 	if slices.ContainsFunc(group.Members, func(m fsm.Member) bool { return !m.IsDead() }) {
 		return o.refusal(topic, "its replicas are running")
 	}
-	logIsComplete := o.log.First == 1
-	if topic == o.log.Name || logIsComplete {
+	if topic == o.log.Name {
 		return nil
 	}
+	// Even a complete log does not replace the snapshots: another version may not replay its calls as they ran.
 	isSafe, err := d.isDispensable(ctx, o, topic, o.snapshots.Last+1)
 	if isSafe || err != nil {
 		return err

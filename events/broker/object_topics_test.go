@@ -25,9 +25,6 @@ func TestRemoveTopicsOfAnObject(t *testing.T) {
 				// Among the snapshots this is the only part of one that covers the first event.
 				mustAppend(t, c, topic, events.NewEvent{Key: objectlog.EventKey, Message: []byte{1, 0, 1}})
 			}
-			if n, err := c.Purge(t.Context(), log, 2); n != 1 || err != nil {
-				t.Fatalf("purge what the snapshot covers: got %d, %v", n, err)
-			}
 			changeGroup := func(kind fsm.Kind) {
 				member := fsm.Member{ID: "m", URI: "PYRO:bank@host:7000"}
 				if r, err := s.Apply(t.Context(), fsm.Command{Kind: kind, Name: object, Member: member}); err != nil || r.Code != fsm.OK {
@@ -45,6 +42,11 @@ func TestRemoveTopicsOfAnObject(t *testing.T) {
 			wantRefusal(log, "its replicas are running")
 			wantRefusal(snapshots, "its replicas are running")
 			changeGroup(fsm.KindLeave)
+			// Even a complete log does not replace them, since another version may not replay its calls as they ran.
+			wantRefusal(snapshots, "could not start without its snapshots")
+			if n, err := c.Purge(t.Context(), log, 2); n != 1 || err != nil {
+				t.Fatalf("purge what the snapshot covers: got %d, %v", n, err)
+			}
 			wantRefusal(snapshots, "could not start without its snapshots")
 			for _, topic := range []string{log, snapshots} {
 				if removed, err := c.RemoveTopic(t.Context(), topic); !removed || err != nil {
