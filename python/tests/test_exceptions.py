@@ -92,6 +92,9 @@ class Failing:
     def open(self):
         pathlib.Path("no such file").read_text()
 
+    def misspell(self):
+        raise ValueError("no file \udc80")
+
     def items(self):
         yield 1
         raise Frozen(7)
@@ -161,6 +164,13 @@ def test_foreign_objects_stay_at_the_server(cluster, server, serializer):
     error = pytest.raises(ConnectionError, cluster.proxy(server.name, serializer=serializer).request).value
     assert "the server's key" not in repr((error.args, vars(error)))
     assert (error.args[0], error.status, error.line["sku"]) == ("refused", 502, "tea")
+
+
+@pytest.mark.parametrize("serializer", ["json", "msgpack"])
+def test_a_message_that_the_serializer_refuses_fails_only_its_call(cluster, server, serializer, caplog):
+    caplog.set_level("ERROR", "pyro_cluster.serve")  # pytest-xdist cannot pass on a log with a lone surrogate
+    with pytest.raises(pc.PyroError, match=r"ValueError.*no file \\udc80"):
+        cluster.proxy(server.name, serializer=serializer).misspell()
 
 
 def test_a_generator_raises_a_frozen_exception(shared_cluster):

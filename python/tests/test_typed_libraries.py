@@ -4,9 +4,11 @@ import io
 import uuid
 from typing import Annotated, Any
 
+import Pyro5.serializers
 import pyro_cluster as pc
 import pytest
 import typed_service
+from pyro_cluster._codec import _remote_exceptions
 
 pytestmark = pytest.mark.faults
 
@@ -79,3 +81,13 @@ def test_times_of_pandas(service):
 
     assert service.result(dt.timedelta, pd.Timedelta(seconds=90)) == dt.timedelta(seconds=90)
     pytest.raises(pc.PyroError, service.result, list[dt.datetime], [pd.NaT], False).match(r"result\[0\]: NaT")
+
+
+@pytest.mark.parametrize("hides", [False, True])
+def test_the_parameters_that_sqlalchemy_hides_stay_at_the_server(hides):
+    import sqlalchemy
+
+    error = sqlalchemy.exc.StatementError("failed", "insert", ("s3cret",), None, hide_parameters=hides)
+    for each in error, RuntimeError(error):
+        sent = _remote_exceptions.dump(Pyro5.serializers.serializers["serpent"], each, None, False)
+        assert (b"s3cret" in sent) != hides

@@ -56,6 +56,11 @@ def has_foreign_objects(value: object) -> bool:
     return False
 
 
+def hides_parameters(error: BaseException) -> bool:
+    """Report whether SQLAlchemy was told to keep the parameters of a statement out of its errors."""
+    return is_subclass(type(error), "sqlalchemy.exc", "StatementError") and bool(vars(error).get("hide_parameters"))
+
+
 def _contents(value: Any) -> Iterable[object] | None:
     """Return what a serializer would write of a value, or None for a foreign object."""
     cls = type(value)
@@ -64,7 +69,7 @@ def _contents(value: Any) -> Iterable[object] | None:
     if isinstance(value, _SEQUENCES):
         return value
     if isinstance(value, BaseException):
-        return [*value.args, *vars(value).values()]
+        return None if hides_parameters(value) else [*value.args, *vars(value).values()]
     if is_subclass(cls, "numpy", "ndarray") or is_subclass(cls, "numpy", "generic"):
         return ()
     if not is_record_class(cls):

@@ -46,15 +46,15 @@ class Hint:
             return Hint(hint, name)
         return _cached(hint, name)
 
-    def pack(self, value: object) -> Packed | None:
+    def pack(self, value: object, is_result: bool = False) -> Packed | None:
         """Return a value as a part of a packed message, if that can be done in one pass."""
-        return self._one_pass.pack(value) if self._one_pass else None
+        return self._one_pass.pack(value, is_result) if self._one_pass else None
 
     def dump(self, value: object, serializer_id: int, is_result: bool = False) -> Any:
         if type(value) in SCALARS and self.sends_scalars_as_they_are:
             return value
         try:
-            data = self._one_pass.dump(value) if self._one_pass else None
+            data = self._one_pass.dump(value, is_result) if self._one_pass else None
             if data is None:
                 data = self._shape.dump(value, Writing(for_json=serializer_id == JSON, cuts=is_result))
             data = self._for_serializer(data, serializer_id)

@@ -23,7 +23,7 @@ from Pyro5 import errors, serializers
 from .._errors import RemoteError
 from .._state._graph import slots
 from . import _packed, _serpent, _values
-from ._foreign import has_foreign_objects
+from ._foreign import has_foreign_objects, hides_parameters
 from ._hints import Hint
 from ._values import Serializer
 
@@ -68,6 +68,8 @@ def _own_parts(
 ) -> dict[str, Any]:
     """Return the arguments and attributes without foreign objects."""
     attributes = {name: value for name, value in data.get("attributes", {}).items() if not has_foreign_objects(value)}
+    if hides_parameters(error):
+        attributes.pop("params", None)
     args = tuple(_text_for(each, error) if has_foreign_objects(each) else each for each in data.get("args", ()))
     return {"args": args, "attributes": select(attributes)}
 

@@ -128,7 +128,7 @@ class Signature:
             return self._async_items(result, serializer_id)
         if hasattr(kind, "__next__"):
             return (self._dump(self._item, item, serializer_id) for item in result)
-        packed = self._result.pack(result) if serializer_id == SERPENT else None
+        packed = self._result.pack(result, is_result=True) if serializer_id == SERPENT else None
         return packed or self._dump(self._result, result, serializer_id)
 
     async def _awaited(self, result: Awaitable[Any], serializer_id: int) -> Any:

@@ -71,7 +71,22 @@ def failure(
     try:
         payload = _remote_exceptions.dump(serializer, error, server, typed)
     except Exception as reason:  # noqa: BLE001 - serializers raise all kinds
-        plain = errors.PyroError(f"Error serializing exception: {reason}. Original exception: {type(error)}: {error}")
-        vars(plain)["_pyroTraceback"] = vars(error).get("_pyroTraceback")
-        payload = serializer.dumps(plain)
+        payload = serializer.dumps(_stand_in_for(error, reason))
     return reply_to(request, payload, annotations, flags=flags | protocol.FLAGS_EXCEPTION)
+
+
+def _stand_in_for(error: Exception, reason: Exception) -> Exception:
+    """Return an exception that every serializer takes, in place of one that a serializer has refused."""
+    plain: Exception = errors.PyroError(
+        f"Error serializing exception: {_text(reason)}. Original exception: {type(error)}: {_text(error)}"
+    )
+    lines = vars(error).get("_pyroTraceback")
+    vars(plain)["_pyroTraceback"] = lines and [_text(line) for line in lines]
+    return plain
+
+
+def _text(value: object) -> str:
+    try:
+        return str(value).encode(errors="backslashreplace").decode()  # json and msgpack refuse a lone surrogate
+    except Exception:  # noqa: BLE001 (from its __str__)
+        return "<unprintable>"

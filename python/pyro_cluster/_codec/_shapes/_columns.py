@@ -8,22 +8,33 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from ._containers import Entries, Items
+from ._cutting import FLAT
 from ._records import Record
 from ._shape import Shape, Wrapper
 from ._unions import Union
 
 
-def are_exact(shape: Shape, values: Collection[Any]) -> bool:
-    """Report whether each record and container within the values has exactly its hinted class."""
-    if not values or not (shape.children or shape.is_record):
-        return True
-    if isinstance(shape, Union):
-        return len(shape.alternatives) == 1 and are_exact(shape.alternatives[0], _without_none(values))
-    if isinstance(shape, Record):
-        nested = [field for field in shape.fields if field.shape.children or field.shape.is_record]
-        columns = ((field.shape, list(map(operator.attrgetter(field.name), values))) for field in nested)
-        return _are_of(shape.cls, values) and all(itertools.starmap(are_exact, columns))
-    return _holds_for_items(are_exact, shape, values)
+def are_exact(shape: Shape, values: Collection[Any], with_leaves: bool) -> bool:
+    """Report whether each record and container within the values has exactly its hinted class.
+
+    With ``with_leaves``, no record or container may take the place of a text, a number or the like.
+    """
+
+    def check(shape: Shape, values: Collection[Any]) -> bool:
+        if not values:
+            return True
+        if not _has_parts(shape):
+            return not with_leaves or all(issubclass(kind, FLAT) for kind in set(map(type, values)))
+        if isinstance(shape, Union):
+            return len(shape.alternatives) == 1 and check(shape.alternatives[0], _without_none(values))
+        if not isinstance(shape, Record):
+            return _holds_for_items(check, shape, values, with_leaves)
+
+        fields = [field for field in shape.fields if with_leaves or _has_parts(field.shape)]
+        columns = ((field.shape, list(map(operator.attrgetter(field.name), values))) for field in fields)
+        return _are_of(shape.cls, values) and all(itertools.starmap(check, columns))
+
+    return check(shape, values)
 
 
 def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape], bool] = lambda shape: False) -> bool:
@@ -39,7 +50,7 @@ def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape],
         if isinstance(shape, Union):
             return len(shape.alternatives) == 1 and check(shape.alternatives[0], _without_none(data))
         if not isinstance(shape, Record):
-            return _holds_for_items(check, shape, data)
+            return _holds_for_items(check, shape, data, with_leaves=False)
 
         keys = shape.usual_keys
         have_keys = _are_of(dict, data) and {len(keys)}.issuperset(map(len, data)) and keys >= set().union(*data)
@@ -50,7 +61,7 @@ def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape],
 
 
 def _holds_for_items(
-    check: Callable[[Shape, Collection[Any]], bool], shape: Shape, containers: Collection[Any]
+    check: Callable[[Shape, Collection[Any]], bool], shape: Shape, containers: Collection[Any], with_leaves: bool
 ) -> bool:
     if isinstance(shape, Items) and _are_of(list, containers):
         groups: Any = containers
@@ -58,8 +69,13 @@ def _holds_for_items(
         groups = map(dict.values, containers)
     else:
         return False
-    has_parts = shape.item.children or shape.item.is_record
-    return not has_parts or check(shape.item, list(itertools.chain.from_iterable(groups)))
+    if not (with_leaves or _has_parts(shape.item)):
+        return True
+    return check(shape.item, list(itertools.chain.from_iterable(groups)))
+
+
+def _has_parts(shape: Shape) -> bool:
+    return bool(shape.children) or shape.is_record
 
 
 def _are_of(cls: type, values: Collection[Any]) -> bool:

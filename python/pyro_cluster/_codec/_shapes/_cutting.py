@@ -12,7 +12,7 @@ from ._plain import BYTES, SCALARS, TEXTS
 from ._records import Record, is_dict
 from ._shape import Shape
 
-_FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedelta, Decimal, enum.Enum, uuid.UUID)
+FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedelta, Decimal, enum.Enum, uuid.UUID)
 
 
 def _field_names(cls: type) -> set[str]:
@@ -37,7 +37,7 @@ def is_flat(value: object) -> bool:
     """Report whether a value has no fields or keys, of which some might not be meant to travel."""
     if isinstance(value, list | tuple | set | frozenset) and not hasattr(value, "_fields"):
         return all(map(is_flat, value))
-    return isinstance(value, _FLAT)
+    return isinstance(value, FLAT)
 
 
 def unhinted_names(shape: Shape, value: object) -> set[str]:

@@ -56,10 +56,10 @@ class OnePass:
         except (_Unsuitable, TypeError, NameError):  # the last two say that this version of msgspec lacks the hint
             return None
 
-    def pack(self, value: object) -> Packed | None:
+    def pack(self, value: object, is_result: bool) -> Packed | None:
         """Return None for a value that needs the shapes. They then dump it, or name its fault."""
         try:
-            if not are_exact(self._shape, (value,)):
+            if not self._is_exact(value, is_result):
                 return None
             if self._has_datetimes:  # msgspec would write an instant, without its offset
                 value = msgspec.to_builtins(value, builtin_types=BYTES)
@@ -76,12 +76,16 @@ class OnePass:
         except msgspec.ValidationError:
             return msgspec.NODEFAULT
 
-    def dump(self, value: object) -> Any:
+    def dump(self, value: object, is_result: bool) -> Any:
         """Like pack, for the other encodings. It returns plain data."""
         try:
-            return plain(value) if are_exact(self._shape, (value,)) else None
+            return plain(value) if self._is_exact(value, is_result) else None
         except (AttributeError, TypeError, ValueError):
             return None
+
+    def _is_exact(self, value: object, is_result: bool) -> bool:
+        # The server refuses an argument with a record in the place of a text, but such a result must not even leave it.
+        return are_exact(self._shape, (value,), with_leaves=is_result)
 
     def load(self, data: object) -> Any:
         """Like unpack, for plain data, whose keys take the place of the fingerprint."""

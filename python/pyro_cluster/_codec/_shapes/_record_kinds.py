@@ -9,7 +9,7 @@ import typing
 from typing import Any
 
 from ._containers import as_dict, changed_items, like
-from ._records import MISSING, Record, may_have_fields
+from ._records import MISSING, Record, is_dict, may_have_fields
 from ._shape import Convert, Mismatch, Reading, Shape, Step, Writing, unexpected
 
 
@@ -117,6 +117,8 @@ class Positional(Record):
         return 1 if self.tag else 0
 
     def dump(self, value: Any, writing: Writing) -> Any:
+        if writing.cuts and is_dict(value):
+            return self._in_order(self._by_position(self._dump_dict(value, writing)))
         has_named_fields = self.holds(value) or (writing.cuts and may_have_fields(value))
         if has_named_fields:
             return like(value if self.holds(value) else [], self._in_order(self._dump_attributes(value, writing)))
@@ -129,6 +131,10 @@ class Positional(Record):
 
     def key_of(self, step: Step) -> Step:
         return self.cls._fields.index(step) if issubclass(self.cls, tuple) else step
+
+    def _by_position(self, data: dict[str, Any]) -> dict[str, Any]:
+        ordered: dict[str, Any] = dict([self.tag]) if self.tag else {}
+        return ordered | {field.key: data[field.key] for field in self.fields if field.key in data}
 
     def _in_order(self, data: dict[str, Any]) -> list[Any]:
         """Only fields at the end can be left out."""
