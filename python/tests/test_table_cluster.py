@@ -274,3 +274,22 @@ def test_server_that_refuses_the_state_does_not_create_the_object_anew():
             nodes.run("replicate", "end", "cash")
             wait_until(lambda: "cash" in nodes.run("replicate", "list").split())
             assert cluster.proxy("cash").add(1) == 6
+
+
+@pytest.mark.faults
+def test_standby_that_refuses_a_later_state_does_not_create_the_object_from_its_earlier_one(monkeypatch):
+    def refuse(state):
+        raise ValueError("cannot load the state as Cashbox: it has a newer class")
+
+    with (
+        LocalCluster(1) as nodes,
+        pc.connect(nodes.address, timeout=BOUND) as cluster,
+        serve(cluster, "cash", Cashbox(), ttl=12),  # it notices the end after the other one
+    ):
+        assert cluster.proxy("cash").add(5) == 5
+        with serve(cluster, "cash", Cashbox(), ttl=1) as standby:
+            monkeypatch.setattr(standby._replica._state, "load", refuse)
+            assert cluster.proxy("cash").add(1) == 6
+            nodes.run("replicate", "end", "cash")
+            wait_until(lambda: "cash" in nodes.run("replicate", "list").split())
+            assert cluster.proxy("cash").add(1) == 7

@@ -232,7 +232,7 @@ class Dispatcher:
     def _surround(
         self, member: str, args: Any, kwargs: Any, reply_codec: ServerCodec | None, run: Callable[[], Any]
     ) -> Any:
-        """Run an atomic method with all that may still fail its call, so that a caller's error means no change."""
+        """Run an atomic method with its interceptors and the encoding of its result, so that their errors undo it."""
         result = self._intercept(member, args, kwargs, run) if self._interceptors else run()
         if reply_codec is not None and result is not None:
             reply_codec.dumps(result)

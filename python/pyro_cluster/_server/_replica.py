@@ -195,6 +195,7 @@ class Replica:
             self._outbox.take()  # their batch is rolled back
             self._was_offered_state = True
             if not args:
+                self._has_joined_state = False  # a load that fails keeps an object which is outdated now
                 self._state.load(bytes(serpent.tobytes(state)))
             elif state == "rewind":
                 return self._state.rewind(*args)
