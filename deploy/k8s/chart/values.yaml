@@ -42,7 +42,7 @@ auth:
   secret: ""
   key: secrets
 
-# Rules as in docs/rights.md, such as [{who: local, may: all}, {who: anyone, may: lookup}]. They replace
+# Rules as in docs/rights.md, such as [{who: admin, may: all}, {who: anyone, may: lookup}]. They replace
 # the cluster's whenever a node starts. An empty list leaves the cluster's rules as they are.
 acl:
   rules: []
