@@ -96,8 +96,20 @@ func (c *request) next(ctx context.Context, s *core.Stream) ([]byte, error) {
 	if err != nil && err != io.EOF && ctx.Err() != nil {
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
+	if core.OutcomeOf(err) == core.CallNotExecuted {
+		err = interruptedStream{err}
+	}
 	return item.Data, err
 }
+
+// interruptedStream is the failure of a request for an item that did not reach the server.  The
+// method has begun nonetheless, so the client must not be told that it did not run.
+type interruptedStream struct{ error }
+
+func (e interruptedStream) Unwrap() error { return e.error }
+
+// CallOutcome is what [core.OutcomeOf] returns for the error.
+func (interruptedStream) CallOutcome() core.CallOutcome { return core.CallUnknown }
 
 // collect returns the list of all items.
 func collect(ctx context.Context, c *request, s *core.Stream, limit int) (any, error) {
