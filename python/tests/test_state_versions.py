@@ -211,3 +211,49 @@ def test_records_of_the_package_load_from_where_they_were():
 @pytest.mark.parametrize(("module", "name"), [("_names", "Change"), ("_lock", "Holder"), ("_subscribe", "Event")])
 def test_pickles_of_release_03_find_the_records_of_the_package(module, name):
     assert pickle.loads(f"cpyro_cluster.{module}\n{name}\n.".encode()) is getattr(pc, name)
+
+
+def codec_of(define, source):
+    return StateCodec(define(f"from dataclasses import *\n{source}\n{OLD}").Bank())
+
+
+FORGETFUL = """
+@dataclass
+class Account:
+    funds: int
+    limit: int = 0
+
+    def __setstate__(self, state):
+        self.funds = state.get("funds", state.get("balance"))
+"""
+
+
+def test_setstate_that_forgets_a_field_cannot_save_it(define):
+    with pytest.raises(TypeError, match="Account changes each time .*loses limit"):
+        state_with(codec_of(define, FORGETFUL), funds=10, limit=500)
+
+
+def test_slots_that_would_hide_the_stored_values_are_refused(define):
+    source = "class Mixin: pass\n@dataclass(slots={})\nclass Account(Mixin):\n    balance: int"
+    state = state_with(codec_of(define, source.format(False)), balance=10)
+    with pytest.raises(ValueError, match="has become a kind of class"):
+        codec_of(define, source.format(True)).load(state)
+
+
+BY_POSITION = """
+@dataclass(slots=True, frozen=True)
+class Account:
+    {}: int
+    {}: int
+
+def restore(self, state):
+    self.__init__(*state)
+
+Account.__setstate__ = restore
+"""
+
+
+def test_a_setstate_does_not_let_positional_fields_swap(define):
+    state = state_with(codec_of(define, BY_POSITION.format("balance", "limit")), balance=10, limit=500)
+    with pytest.raises(ValueError, match="has moved"):
+        codec_of(define, BY_POSITION.format("limit", "balance")).load(state)

@@ -149,7 +149,9 @@ def held_values(record: Any) -> dict[str, Any]:
         return {**extra, **private, **vars(record)}
     if kind == "named tuple":
         return attributes(record) | dict(zip(record._fields, record, strict=True))
-    return attributes(record)
+    # An empty slot hides the entry of the same name in the __dict__.
+    hidden = [name for name in slots(cls) if not hasattr(record, name)]
+    return {name: value for name, value in attributes(record).items() if name not in hidden}
 
 
 class _NoRecord:

@@ -7,7 +7,7 @@ from pickle import PickleError
 from typing import Any, Protocol
 
 from ._allowlist import AllowList, is_record_class
-from ._classes import examine
+from ._classes import examine, held_values
 from ._comparison import Comparison
 from ._pickling import Loaded, Pickle
 
@@ -94,8 +94,24 @@ def _unstable(saved: Pickle, copy: Loaded, suspects: Collection[type], copier: C
     # A __setstate__ may change what it is given, as when it resets a cache. It must then leave its own result alone.
     migrating = [cls for cls in suspects if examine(cls).migrates]
     if migrating and not has_same_bytes:
+        found |= _lost_fields(saved, copy, migrating)
         second_copy = copier.load(saved_again.data)
         found |= _differences(saved_again, second_copy, migrating, skips=lambda cls: examine(cls).runs_code)
+    return found
+
+
+def _lost_fields(saved: Pickle, copy: Loaded, migrating: Collection[type]) -> Unstable:
+    """Find the declared fields that a ``__setstate__`` does not restore, as when it is older than they are."""
+    found: Unstable = {}
+    copies = copy.parts()
+    for position, record in saved.parts().values():
+        cls: type = type(record)
+        if cls not in migrating or cls in found or (examined := examine(cls)).chooses_state:
+            continue
+        held, restored = held_values(record), held_values(copies[position])
+        lost = [name for name in examined.fields if name in held and name not in restored and examined.requires(name)]
+        if lost:
+            found[cls] = f"it loses {lost[0]}"
     return found
 
 

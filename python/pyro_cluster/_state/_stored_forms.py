@@ -19,6 +19,7 @@ def check_form(record: StoredRecord, now: RecordClass, written: Definition) -> N
     """Raise UnpicklingError if loading the record would drop a value, or give it to another field."""
     _check_construction(record, now, written)
     if now.migrates:
+        _check_migration_by_position(record, now, written)
         return  # the result of its code is checked after the load
 
     form = record.form()
@@ -27,6 +28,14 @@ def check_form(record: StoredRecord, now: RecordClass, written: Definition) -> N
         names = _check_positions(now, written.layout, form.length)
     if problem := _state_problem(now, form, tuple(names)):
         raise UnpicklingError(problem)
+
+
+def _check_migration_by_position(record: StoredRecord, now: RecordClass, written: Definition) -> None:
+    """A ``__setstate__`` that gets as many values as the class has fields cannot know that these have moved."""
+    if now.fields and not now.chooses_state and written.layout:
+        form = record.form()
+        if form.is_by_position and form.length == len(now.layout):
+            _check_unmoved(now, written.layout[: form.length])
 
 
 def _check_construction(record: StoredRecord, now: RecordClass, written: Definition) -> None:
@@ -66,11 +75,15 @@ def _check_positions(now: RecordClass, layout: list[str] | None, count: int) -> 
         return now.layout
 
     names = layout[:count]
+    _check_unmoved(now, names)
+    _check_kept(now, names)
+    return names
+
+
+def _check_unmoved(now: RecordClass, names: list[str]) -> None:
     for position, name in enumerate(names):
         if name in now.layout and now.layout.index(name) != position:
             raise UnpicklingError(f"{now.name} is stored by position, and {name} has moved: add fields at the end")
-    _check_kept(now, names)
-    return names
 
 
 def _check_kept(now: RecordClass, names: Collection[str]) -> None:
