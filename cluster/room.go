@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -211,18 +212,24 @@ func (t *term) checkEventsStayWithout(ctx context.Context, s raft.Server) error 
 	if t.view().Format() < fsm.QuorumRoomFormat || !t.view().HasTopics() {
 		return nil
 	}
+	// A full node first asks the others, for up to storedTimeout.  The rest of the time is for the removal.
+	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.storedTimeout()*3/2)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
 	anyHasAll := func(nodes []peer) bool {
 		others := slices.DeleteFunc(slices.Clone(nodes), func(p peer) bool { return p.ID == t.id })
 		if includesSelf := len(others) < len(nodes); includesSelf && t.lacksNoEvents() {
 			return true
 		}
-		ctx, cancel := context.WithTimeout(ctx, t.opts.timing.request) // a full node first asks the others
-		defer cancel()
 		return t.members.confirm(ctx, requestComplete, others, 1)
 	}
 	leaving := peer{string(s.ID), string(s.Address)}
 	staying := slices.DeleteFunc(t.members.voters(), func(p peer) bool { return p.ID == leaving.ID })
-	if anyHasAll(staying) || !anyHasAll([]peer{leaving}) {
+	// Both are asked at once, or a node that hangs would use up the time of the one that leaves.
+	leavingHasAll := make(chan bool, 1)
+	asking.Go(func() { leavingHasAll <- anyHasAll([]peer{leaving}) })
+	if anyHasAll(staying) || !<-leavingHasAll {
 		return nil
 	}
 	return fmt.Errorf("cluster: only node %s has all events: free disk space on the other nodes, and wait until they have fetched them", s.ID)
