@@ -65,7 +65,12 @@ func (p *primary) handOver(ctx context.Context, finish func()) error {
 	defer stopHeartbeats()
 	began := time.Now()
 	// A read that ignores its context keeps finish from returning, and must not hold up the successor.
-	hung := time.AfterFunc(p.finishTimeout+leaveTimeout, stopHeartbeats)
+	// With SaveEvery the successor does wait, since this replica may still save acknowledged changes.
+	hung := time.AfterFunc(p.finishTimeout+leaveTimeout, func() {
+		if p.saveEvery == 0 {
+			stopHeartbeats()
+		}
+	})
 	finish()
 	hung.Stop()
 
