@@ -83,7 +83,7 @@ func healthOf(verdict naming.Condition) health {
 }
 
 // verdictsByObject returns the conditions that are in verdicts.  Where an object has several, the one
-// that was found last counts, which is the more specific.
+// that was found last counts, which is the more specific, unless it is less grave.
 func (p *clusterState) verdictsByObject() map[string]naming.Condition {
 	found := map[string]naming.Condition{}
 	for _, n := range p.nodes {
@@ -91,7 +91,9 @@ func (p *clusterState) verdictsByObject() map[string]naming.Condition {
 			continue
 		}
 		for _, c := range n.Facts.Conditions {
-			if _, isVerdict := verdicts[c.Kind]; isVerdict && c.Object != "" {
+			_, isVerdict := verdicts[c.Kind]
+			hidesWorse := healthOf(found[c.Object]).Level == "bad" && healthOf(c).Level != "bad"
+			if isVerdict && c.Object != "" && !hidesWorse {
 				found[c.Object] = c
 			}
 		}

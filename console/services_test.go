@@ -111,6 +111,16 @@ func TestCrashLoopWithASurvivorIsAWarning(t *testing.T) {
 	}
 }
 
+func TestCrashLoopDoesNotHideAnOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		addGroup(n, "shop", fsm.Alive)
+		p := n.Serve(console.Options{Conditions: func() []naming.Condition {
+			return []naming.Condition{{Kind: "service_overloaded", Object: "shop"}, {Kind: "service_crashing", Object: "shop"}}
+		}})
+		wantText(t, p, "/services", "shop overloaded")
+	})
+}
+
 func TestServicesPagerKeepsFilter(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *consoletest.Node) {
 		for i := range 101 {
