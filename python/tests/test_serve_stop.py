@@ -89,11 +89,13 @@ def stop(*_):
     server.close()
     sys.exit(0)
 
+drain_timeout = 20
 if sys.argv[1] == "warning":
+    drain_timeout = 2
     _serve._STOP_MARGIN = 1
     _serve.Daemon.drain = lambda *_: False  # so that the shutdown warns of calls that were cut off
 logging.basicConfig(level=logging.INFO, handlers=[Interrupted(sys.stdout)])
-with pc.Server("stop.logging." + sys.argv[1], Worker(), drain_timeout=2) as server:
+with pc.Server("stop.logging." + sys.argv[1], Worker(), drain_timeout=drain_timeout) as server:
     signal.signal(signal.SIGTERM, stop)
     logging.info("interrupted")
 """

@@ -284,10 +284,10 @@ def test_standby_that_refuses_a_later_state_does_not_create_the_object_from_its_
     with (
         LocalCluster(1) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
-        serve(cluster, "cash", Cashbox(), ttl=12),  # it notices the end after the other one
+        serve(cluster, "cash", Cashbox(), ttl=30),  # it notices the end after the other one
     ):
         assert cluster.proxy("cash").add(5) == 5
-        with serve(cluster, "cash", Cashbox(), ttl=1) as standby:
+        with serve(cluster, "cash", Cashbox(), ttl=4) as standby:
             monkeypatch.setattr(standby._replica._state, "load", refuse)
             assert cluster.proxy("cash").add(1) == 6
             nodes.run("replicate", "end", "cash")

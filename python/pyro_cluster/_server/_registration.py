@@ -254,12 +254,18 @@ class Membership:
             if problem and self.problem == _JOINING and time.monotonic() < self._settled:
                 return
             self.problem = problem
-            if problem is None:
-                log.info("%s: ready", self._name)
-                self._logged.clear()
+
+        self._log(problem)  # without the lock: a signal handler that waits for close() may have interrupted logging
+        with self._lock:
+            if problem is None and not self._closing.is_set():
                 self._ready.set()
             else:
-                if problem not in self._logged:  # each new attempt to load a state goes through the same ones
-                    self._logged.append(problem)
-                    log.warning("%s: not ready: %s", self._name, problem)
                 self._ready.clear()
+
+    def _log(self, problem: str | None) -> None:
+        if problem is None:
+            log.info("%s: ready", self._name)
+            self._logged.clear()
+        elif problem not in self._logged:  # each new attempt to load a state goes through the same ones
+            self._logged.append(problem)
+            log.warning("%s: not ready: %s", self._name, problem)

@@ -35,16 +35,17 @@ class Shutdown:
         """Begin to stop. One of the callers that wait gets the exception of ``stop``. A forked child does nothing."""
         if self._pid != os.getpid():
             return
-        if self._deadline is None:
-            self._deadline = time.monotonic() + self._patience
-            log.info("%s: draining", self._name)
+        is_first = self._deadline is None
+        deadline = self._deadline = self._deadline or time.monotonic() + self._patience
         if not self._stopper:
             self._begin()
+        if is_first:
+            log.info("%s: draining", self._name)
         has_interrupted_the_stop = self._stopper.get("thread") is threading.current_thread() and not self._has_ended
         if not wait or has_interrupted_the_stop:
             return
         while not self._has_ended:
-            if time.monotonic() >= self._deadline:
+            if time.monotonic() >= deadline:
                 log.warning(
                     "%s: has not stopped within %g s, and goes on in the background", self._name, self._patience
                 )
