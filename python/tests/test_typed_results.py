@@ -33,7 +33,7 @@ def test_a_dict_stands_for_a_record_that_travels_as_a_list(service, cls):
         service.result(cls, {"misses": 1})
 
 
-@dataclass
+@dataclass(frozen=True)
 class User:
     name: str
     password_hash: str
@@ -50,7 +50,10 @@ class Post:
 ANN = User("ann", "hash")
 
 
-@pytest.mark.parametrize("fields", [{"author": ANN}, {"editor": ANN}, {"readers": [ANN]}, {"roles": {"owner": ANN}}])
+@pytest.mark.parametrize(
+    "fields",
+    [{"author": ANN}, {"editor": ANN}, {"readers": [ANN]}, {"roles": {"owner": ANN}}, {"roles": {ANN: "owner"}}],
+)
 def test_a_record_in_the_place_of_a_text_stays_at_the_server(service, fields):
     with pytest.raises(pc.PyroError, match=rf"cannot return its result\[0\]\.{next(iter(fields))}"):
         service.result(list[Post], [Post(**fields)], with_class=False)

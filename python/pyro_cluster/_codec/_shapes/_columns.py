@@ -66,6 +66,8 @@ def _holds_for_items(
     if isinstance(shape, Items) and _are_of(list, containers):
         groups: Any = containers
     elif isinstance(shape, Entries) and _are_of(dict, containers):
+        if with_leaves and not check(shape.key, list(itertools.chain.from_iterable(containers))):
+            return False
         groups = map(dict.values, containers)
     else:
         return False
