@@ -110,7 +110,7 @@ func (d *durable) checkRemoval(ctx context.Context, topic string) error {
 	if isSafe || err != nil {
 		return err
 	}
-	return o.refusal(topic, "it could not start without its snapshots")
+	return o.refusal(topic, "without its snapshots it could not start, or might start with another state")
 }
 
 // isDispensable reports whether an object can start without the events of a topic before an offset.

@@ -43,11 +43,11 @@ func TestRemoveTopicsOfAnObject(t *testing.T) {
 			wantRefusal(snapshots, "its replicas are running")
 			changeGroup(fsm.KindLeave)
 			// Even a complete log does not replace them, since another version may not replay its calls as they ran.
-			wantRefusal(snapshots, "could not start without its snapshots")
+			wantRefusal(snapshots, "without its snapshots")
 			if n, err := c.Purge(t.Context(), log, 2); n != 1 || err != nil {
 				t.Fatalf("purge what the snapshot covers: got %d, %v", n, err)
 			}
-			wantRefusal(snapshots, "could not start without its snapshots")
+			wantRefusal(snapshots, "without its snapshots")
 			for _, topic := range []string{log, snapshots} {
 				if removed, err := c.RemoveTopic(t.Context(), topic); !removed || err != nil {
 					t.Errorf("remove %s on purpose: got %t, %v", topic, removed, err)
