@@ -30,7 +30,7 @@ log = logging.getLogger("pyro_cluster.serve")
 
 _DELTA = "PCTB"  # the annotation by which the leader asks for a delta: its id, and the mark of the latest commit
 _ID_BYTES = 8
-_LOG_AGAIN_AFTER = 60.0  # seconds; the leader repeats a request that has failed much more often
+_LOG_AGAIN_AFTER = 60.0  # seconds between two logs of one error, since the leader tries again and again
 _MAX_WHOLE_TABLES = 1 << 20  # the nodes take a state of this size at any --max-message-size
 
 # A table in a result arrives as a dict.
