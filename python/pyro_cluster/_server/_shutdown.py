@@ -36,7 +36,8 @@ class Shutdown:
         if self._pid != os.getpid():
             return
         is_first = self._deadline is None
-        deadline = self._deadline = self._deadline or time.monotonic() + self._patience
+        if self._deadline is None:
+            self._deadline = time.monotonic() + self._patience
         if not self._stopper:
             self._begin()
         if is_first:
@@ -45,7 +46,7 @@ class Shutdown:
         if not wait or has_interrupted_the_stop:
             return
         while not self._has_ended:
-            if time.monotonic() >= deadline:
+            if time.monotonic() >= self._deadline:
                 log.warning(
                     "%s: has not stopped within %g s, and goes on in the background", self._name, self._patience
                 )

@@ -106,10 +106,13 @@ def _lost_fields(saved: Pickle, copy: Loaded, migrating: Collection[type]) -> Un
     copies = copy.parts()
     for position, record in saved.parts().values():
         cls: type = type(record)
-        if cls not in migrating or cls in found or (examined := examine(cls)).chooses_state:
+        if cls not in migrating or cls in found:
             continue
-        held, restored = held_values(record), held_values(copies[position])
-        lost = [name for name in examined.fields if name in held and name not in restored and examined.requires(name)]
+        examined = examine(cls)
+        if examined.chooses_state:  # its __getstate__ may leave a field out on purpose
+            continue
+        missing = held_values(record).keys() - held_values(copies[position]).keys()
+        lost = [name for name in examined.fields if name in missing and examined.requires(name)]
         if lost:
             found[cls] = f"it loses {lost[0]}"
     return found
