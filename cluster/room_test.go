@@ -212,16 +212,22 @@ func TestEventsNeedAQuorumWithRoom(t *testing.T) {
 	})
 }
 
+// withOneNodeLackingEvents returns three nodes, of which the full one has kept events off its disk.
+func withOneNodeLackingEvents(t *testing.T) (c *diskCluster, leader, full, third *Node) {
+	c = newDiskCluster(t, 3)
+	leader = leaderOf(t, c.nodes...)
+	followers := others(c.nodes, leader)
+	c.setFull(followers[0], true)
+	c.publish(leader, 3)
+	time.Sleep(time.Second)
+	return c, leader, followers[0], followers[1]
+}
+
 // Disks of one size fill up one after the other.
 func TestLastNodeWithAllEventsStaysWhenItIsFull(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		c := newDiskCluster(t, 3)
-		leader := leaderOf(t, c.nodes...)
-		first, last := others(c.nodes, leader)[0], others(c.nodes, leader)[1]
-		c.setFull(first, true)
-		c.publish(leader, 3)
-		time.Sleep(time.Second)
+		c, leader, first, last := withOneNodeLackingEvents(t)
 		c.setFull(last, true)
 		c.setFull(leader, true)
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
@@ -239,12 +245,7 @@ func TestLastNodeWithAllEventsStaysWhenItIsFull(t *testing.T) {
 func TestLastNodeWithAllEventsStays(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		c := newDiskCluster(t, 3)
-		leader := leaderOf(t, c.nodes...)
-		full, third := others(c.nodes, leader)[0], others(c.nodes, leader)[1]
-		c.setFull(full, true)
-		c.publish(leader, 3)
-		time.Sleep(time.Second)
+		c, leader, full, third := withOneNodeLackingEvents(t)
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
 		if err := leader.RemoveMember(ctx, third.ID()); err != nil {
