@@ -35,7 +35,7 @@ type Stats struct {
 	LogBytes      int64     // size of the log's file; 0 if that cannot be told
 	DataBytes     int64     // size of all files in the data directory, a moment ago
 	// DiskBytes and DiskFreeBytes are the size of the data directory's file system and its free
-	// part. They are 0 if that cannot be told.
+	// part, without the empty blocks that it holds back for root. They are 0 if that cannot be told.
 	DiskBytes, DiskFreeBytes int64
 
 	// SegmentsMissing are files with events of durable topics that this node still has to get from

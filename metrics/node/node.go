@@ -131,7 +131,7 @@ var (
 	lost      = desc("pyro_topic_segments_lost", "Segment files of durable topics that no node has.")
 	plain     = desc("pyro_node_plain_connections", "Open connections with other nodes that have no TLS.")
 	dataBytes = desc("pyro_data_bytes", "Size of all files in the data directory.")
-	diskBytes = desc("pyro_disk_bytes", "Size of the data directory's file system; absent if unknown.")
+	diskBytes = desc("pyro_disk_bytes", "Size of the data directory's file system, without the blocks that it holds back for root; absent if unknown.")
 	diskFree  = desc("pyro_disk_free_bytes", "Free space on the data directory's file system. The node stops when it cannot write its log.")
 	changes   = desc("pyro_registry_changes_total", "Changes of the registry that this node has applied: its revision.")
 	entries   = desc("pyro_registry_entries", "Names with an object, object groups not counted.")

@@ -197,7 +197,11 @@ func TestKill(t *testing.T) {
 	for i, address := range c.Addresses() {
 		tabs[i] = open(t, browser, pageOf(t, address), desk)
 		tabs[i].visit("/")
-		tabs[i].await(patience, "h1", "All is well")
+		// The verdict would not do here, since it also judges the disk of the machine that runs the test.
+		for _, node := range c.Addresses() {
+			host, _, _ := strings.Cut(node, ":")
+			tabs[i].await(patience, "#nodes tr:has([data-label=State] .ok)", host)
+		}
 	}
 	for _, dead := range []int{4, 3} {
 		// A stall of the machine delays one attempt.  A page that is too slow misses them all.
@@ -239,7 +243,7 @@ func killAndTime(t *testing.T, c *spawn.Cluster, others []*tab, own *tab, node i
 	t.Helper()
 	host, _, _ := strings.Cut(c.Addresses()[node], ":")
 	for _, x := range others {
-		x.note(fmt.Sprintf("[...document.querySelectorAll('#nodes tr')].some(r => r.textContent.includes(%q) && r.querySelector('.bad'))", host))
+		x.note(fmt.Sprintf("[...document.querySelectorAll('#nodes tr')].some(r => r.textContent.includes(%q) && r.querySelector('[data-label=State] .bad'))", host))
 	}
 	own.note("!document.getElementById('lost').hidden")
 	died := time.Now()
