@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
@@ -180,6 +181,9 @@ func (c *active) answer(ctx context.Context, q *leaderRequest) ([]byte, error) {
 	case requestRead:
 		return c.admitRead(ctx, q)
 	case requestMetadata:
+		if q.number == refuseInOutage && c.noMemberReachable() {
+			return nil, python.ConnectionClosedError.New("no member of %s can be reached", c.object)
+		}
 		if _, err := c.awaitMember(ctx, nil); err != nil {
 			return nil, err
 		}

@@ -56,8 +56,12 @@ func (s *Service) forward(ctx context.Context, v *core.Visitor, t *fsm.Topic, ke
 	if err := c.follow(t); err != nil {
 		return nil, err
 	}
+	withoutMember := uint64(alwaysWait) // a stock client does not retry
+	if v.IsNative() {
+		withoutMember = refuseInOutage
+	}
 	var err error
-	if c.offered, err = s.interfaceOf(ctx, v.Object); err != nil {
+	if c.offered, err = s.interfaceOf(ctx, v.Object, withoutMember); err != nil {
 		return nil, err
 	}
 	if v.IsNative() {

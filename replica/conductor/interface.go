@@ -25,15 +25,24 @@ type interfaceWatch struct {
 	clients map[*client]core.Metadata // with the interface at their handshake; guarded by Service.mu
 }
 
+// The number of a requestMetadata says what the leader does while the object has no member.  Leaders of
+// earlier releases always wait.
+const (
+	alwaysWait = 0 // it waits up to memberTimeout for one
+	// refuseInOutage fails at once if the object has been without members for memberTimeout, as a call
+	// does.  Clients that fail over give up a handshake early, and would otherwise blame the nodes.
+	refuseInOutage = 1
+)
+
 // interfaceOf asks the leader what the members of an object offer.
-func (s *Service) interfaceOf(ctx context.Context, object string) (offered core.Metadata, err error) {
+func (s *Service) interfaceOf(ctx context.Context, object string, withoutMember uint64) (offered core.Metadata, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	t, ok := s.cluster.LocalView().Topic(topicOf(object))
 	if !ok {
 		return offered, unknownObject(object)
 	}
-	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestMetadata, object: object, created: t.Created})
+	answer, err := s.callLeader(ctx, &leaderRequest{kind: requestMetadata, object: object, created: t.Created, number: withoutMember})
 	if err != nil {
 		return offered, fmt.Errorf("no member of %s can be reached: %w", object, err)
 	}
@@ -72,7 +81,7 @@ func (s *Service) pollInterface(ctx context.Context, object string, w *interface
 		s.mu.Lock()
 		clients := maps.Clone(w.clients) // later ones may know a newer interface than this poll
 		s.mu.Unlock()
-		now, err := s.interfaceOf(ctx, object)
+		now, err := s.interfaceOf(ctx, object, alwaysWait)
 		if err != nil {
 			continue
 		}

@@ -237,6 +237,9 @@ func (p *primary) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 		}
 		return nil, errOtherMode
 	case requestMetadata:
+		if err := p.checkVacancy(); err != nil && q.number == refuseInOutage {
+			return nil, err
+		}
 		return p.offered(ctx)
 	case requestGrant:
 		return p.grant(q.request)
