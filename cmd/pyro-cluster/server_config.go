@@ -9,9 +9,11 @@ import (
 	"math"
 	"net/url"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/cluster"
@@ -51,6 +53,7 @@ func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) 
 	if cfg.HTTP, err = f.configHTTP(cfg.Logger); err != nil {
 		return cfg, err
 	}
+	warnOfUnusedGatewayFlags(cmd.Flags(), &cfg)
 	if err := f.checkZeros(); err != nil {
 		return cfg, err
 	}
@@ -110,6 +113,23 @@ func (f *serverFlags) configHTTP(log *slog.Logger) (*server.HTTPConfig, error) {
 		cfg.Profiler = profiler()
 	}
 	return cfg, nil
+}
+
+// warnOfUnusedGatewayFlags names the flags that were given for a gateway that is off.  They are no
+// error, since an operator may turn the gateway off and leave its settings in place.
+func warnOfUnusedGatewayFlags(flags *pflag.FlagSet, cfg *server.Config) {
+	if cfg.HTTP != nil && cfg.HTTP.Gateway != nil {
+		return
+	}
+	cause := "--no-gateway"
+	if cfg.HTTP == nil {
+		cause = "--http-port 0"
+	}
+	flags.Visit(func(given *pflag.Flag) {
+		if strings.HasPrefix(given.Name, "gateway-") {
+			cfg.Logger.Warn(fmt.Sprintf("--%s has no effect, because %s turns the gateway off", given.Name, cause))
+		}
+	})
 }
 
 // readACL returns the text of the file at path, or nothing if path is empty.

@@ -1,0 +1,35 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+func TestUnusedGatewayFlags(t *testing.T) {
+	t.Parallel()
+	const cors = "--gateway-cors https://bank.example"
+	for given, want := range map[string]string{
+		cors:                                 "",
+		"--no-gateway":                       "",
+		"--no-gateway " + cors:               "--gateway-cors has no effect, because --no-gateway",
+		"--http-port 0 --gateway-timeout 5s": "--gateway-timeout has no effect, because --http-port 0",
+	} {
+		f := &serverFlags{secure: new(security), profile: "lan", logLevel: "warn", logFormat: "text"}
+		var log strings.Builder
+		cmd := new(cobra.Command)
+		cmd.SetErr(&log)
+		f.add(cmd)
+		if err := cmd.ParseFlags(append(strings.Fields(given), "--data-dir", t.TempDir(), "--expect", "1")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.config(cmd); err != nil {
+			t.Fatalf("%s: %v", given, err)
+		}
+		warns := log.Len() > 0
+		if warns != (want != "") || !strings.Contains(log.String(), want) {
+			t.Errorf("%s: the log has %q, want %q", given, log.String(), want)
+		}
+	}
+}
