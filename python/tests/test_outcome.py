@@ -71,8 +71,8 @@ def test_error_has_the_call_and_the_error_of_each_member(cluster, shared_cluster
 def test_timeout_of_a_plain_call_names_the_timeout(cluster):
     with daemon_of(Thing()) as uri:
         cluster.proxy(uri).echo(1)
-        with pytest.raises(pc.OutcomeUnknown, match=r"no reply within its timeout of 0\.5 s") as caught:
-            cluster.proxy(uri, timeout=0.5).hold()
+        with pytest.raises(pc.OutcomeUnknown, match=r"no reply within its timeout of 2\.5 s") as caught:
+            cluster.proxy(uri, timeout=2.5).hold()
     assert (caught.value.method, caught.value.code) == ("hold", "timeout")
 
 

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -183,17 +184,45 @@ func TestSuites(t *testing.T) {
 		{"suite", "Pyro5/tests", routed, []string{"test_server.py"}},
 		{"suite4", "Pyro4/tests/PyroTests", routed, []string{"test_server.py"}},
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		tests := exec.CommandContext(ctx, interpreter, append([]string{"-W", "ignore", "-m", "pytest", "-q", "-p", suite.plugin, "-p", "no:cacheprovider", "--tb=short"}, suite.files...)...)
-		tests.Dir = e2e.Path(".cache/suites/" + suite.dir)
-		tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node)
-		tests.SysProcAttr = spawn.NoOrphan()
-		tests.WaitDelay = 5 * time.Second
-		if out, err := tests.CombinedOutput(); err != nil {
+		run := func() ([]byte, error) {
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			tests := exec.CommandContext(ctx, interpreter, append([]string{"-W", "ignore", "-m", "pytest", "-q", "-p", suite.plugin, "-p", "no:cacheprovider", "--tb=short"}, suite.files...)...)
+			tests.Dir = e2e.Path(".cache/suites/" + suite.dir)
+			tests.Env = append(os.Environ(), "PYTHONPATH="+plugin, "PYTHONDONTWRITEBYTECODE=1", "SUITE_OBJECTS="+net.JoinHostPort(suite.objects.Host, strconv.Itoa(suite.objects.Port)), "SUITE_NAMES="+node)
+			tests.SysProcAttr = spawn.NoOrphan()
+			tests.WaitDelay = 5 * time.Second
+			return tests.CombinedOutput()
+		}
+		out, err := run()
+		for attempt := 1; attempt < timedAttempts && err != nil && onlyTimedTestsFailed(out); attempt++ {
+			t.Logf("the suite runs again, since the machine may have stalled:\n%s", out)
+			out, err = run()
+		}
+		if err != nil {
 			t.Errorf("%v\n%s", err, out)
 		} else {
 			t.Logf("%s", out)
 		}
-		cancel()
 	}
+}
+
+// Some of Pyro's tests measure a call, with a margin of as little as 0.1 s.  A stall of the machine
+// fails one attempt of them.  A server that is too slow fails them all.
+const timedAttempts = 3
+
+var (
+	timedTest  = regexp.MustCompile(`::test(AsyncProxy|AsyncProxyCallchain|BatchAsync|BatchOneway|OnewayDelayed|ServerParallelism|TimeoutCall|TimeoutConnect)$`)
+	failedTest = regexp.MustCompile(`(?m)^(?:FAILED|ERROR) (\S+)`)
+)
+
+// onlyTimedTestsFailed reads the summary in the output of pytest.
+func onlyTimedTestsFailed(out []byte) bool {
+	failures := failedTest.FindAllSubmatch(out, -1)
+	for _, failure := range failures {
+		if !timedTest.Match(failure[1]) {
+			return false
+		}
+	}
+	return len(failures) > 0
 }

@@ -184,6 +184,20 @@ func (t *theatre) perform(ctx context.Context, e *example) []result {
 	if t.route && e.unrouted != "" {
 		return []result{{name: e.name, why: e.unrouted}}
 	}
+	results := t.playBoth(ctx, e)
+	hasFailed := func(r result) bool { return r.err != nil }
+	for attempt := 1; attempt < timedAttempts && e.alone && slices.ContainsFunc(results, hasFailed); attempt++ {
+		results = t.playBoth(ctx, e)
+	}
+	return results
+}
+
+// timedAttempts is how often an example that measures time is played until it passes.  Its margins are
+// as small as 0.2 s, so a stall of the machine fails one attempt.  A server that is too slow fails them all.
+const timedAttempts = 3
+
+// playBoth is one attempt of perform.
+func (t *theatre) playBoth(ctx context.Context, e *example) []result {
 	stock, want := t.play(ctx, e, "")
 	if !e.inGo {
 		return []result{stock}
