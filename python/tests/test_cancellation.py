@@ -321,6 +321,24 @@ def test_a_hang_up_is_noticed_behind_other_bytes(sockets, requests):
         assert (request.seq, bytes(request.data)) == (seq, b"ping")
 
 
+def test_a_waiting_connection_wakes_for_bytes_and_for_a_hang_up(sockets):
+    near, far = sockets
+    connection, woken = Connection(far, "peer"), threading.Event()
+    deadline = time.monotonic() + LONG
+    near.sendall(encode(protocol.MSG_PING, 0, 0, 1, b"ping", b""))
+    connection.wait(woken, deadline)
+    assert not connection.is_lost()
+
+    soon = time.monotonic() + 0.2
+    connection.wait(woken, soon)
+    assert time.monotonic() >= soon
+
+    threading.Timer(0.2, near.close).start()
+    connection.wait(woken, deadline)
+    assert connection.is_lost()
+    assert time.monotonic() < deadline
+
+
 def test_a_cancelled_call_is_no_error_of_the_member(shared_cluster, serve):
     served = Backend()
     server = serve(served, cancel_abandoned=True)

@@ -17,6 +17,7 @@ import pyro_cluster as pc
 import pytest
 from Pyro5.api import current_context
 from pyro_cluster._codec._codes import code_of
+from pyro_cluster._server._caller import ONEWAY_CALLER
 from pyro_cluster._server._capacity import MAX_ABANDONED, Capacity, Overloaded, Stalled
 from pyro_cluster._server._context import Identity
 from pyro_cluster._server._daemon import Daemon
@@ -291,26 +292,23 @@ def test_shutdown_refuses_waiting_calls(listen, service):
         assert not dial.capacity._queue
 
 
-def acquire(capacity, method, deadline):
+def acquire(capacity, method, deadline, caller=ONEWAY_CALLER):
     call = pc.CallInfo(Identity(None), 0, deadline, b"")
     call._member = method
-    capacity.acquire(call, lambda: False)
+    capacity.acquire(call, caller)
     return call
 
 
 def test_a_stalled_queue_leaves_time_for_another_member():
     capacity = Capacity(1)
-    with (
-        mock.patch("pyro_cluster._server._capacity.threading") as threads,
-        mock.patch("pyro_cluster._server._capacity.time") as clock,
-    ):
-        decided = threads.Event()
-        decided.is_set = lambda: decided.set.called
-        clock.monotonic = lambda: sum(call.args[0] for call in decided.wait.call_args_list)
+    caller = mock.Mock(is_lost=lambda: False)
+    with mock.patch("pyro_cluster._server._capacity.time") as clock:
+        clock.monotonic = lambda: max((call.args[1] for call in caller.wait.call_args_list), default=0)
         acquire(capacity, "hang", math.inf)
         with pytest.raises(Stalled):
-            acquire(capacity, "other", 100)
+            acquire(capacity, "other", 100, caller)
         assert clock.monotonic() == 50
+    assert caller.wait.call_count < 10
 
 
 def test_a_call_returns_to_the_only_member_after_a_stall(listen, service, cluster, monkeypatch):

@@ -12,16 +12,15 @@ from concurrent.futures import Future
 from typing import Any
 
 from .._client._call import OUTER_DEADLINE
+from ._caller import Caller
 from ._context import CallInfo, is_serving
-
-_LOSS_CHECK = 0.05  # seconds
 
 
 class Watch:
     """Watches the caller of one call. Only the thread of the call's connection may use it."""
 
-    def __init__(self, call: CallInfo, is_lost: Callable[[], bool]) -> None:
-        self._call, self._is_lost = call, is_lost
+    def __init__(self, call: CallInfo, caller: Caller) -> None:
+        self._call, self._caller = call, caller
 
     def install(self) -> None:
         """Make the runner and the nested calls of the current context heed the caller."""
@@ -33,7 +32,7 @@ class Watch:
         return self._call._deadline if is_serving(self._call) else math.inf
 
     def is_abandoned(self) -> bool:
-        return time.monotonic() >= self._call._deadline or self._is_lost()
+        return time.monotonic() >= self._call._deadline or self._caller.is_lost()
 
     def wait(self, awaitable: Awaitable[Any], start: Callable[[Awaitable[Any]], Future[Any]]) -> Any:
         """Return the result of a method, or cancel it and raise TimeoutError. ``start`` runs it on the event loop."""
@@ -45,19 +44,22 @@ class Watch:
             started.set_result(task)
             return await awaitable
 
-        ended = threading.Event()
+        woken = threading.Event()
         outcome = start(run())
-        outcome.add_done_callback(lambda _: ended.set())
-        while not ended.wait(min(self._call._deadline - time.monotonic(), _LOSS_CHECK)):
+        outcome.add_done_callback(lambda _: woken.set())
+        while True:
+            self._caller.wait(woken, self._call._deadline)
+            if outcome.done():
+                return outcome.result()
             if self.is_abandoned():
                 break
-        else:
-            return outcome.result()
 
         # Cancelling the future would end this wait at once. But the call must keep its worker, and hold up a
         # graceful shutdown, until the method has cleaned up.
         started.add_done_callback(_cancel)
-        ended.wait()
+        while not outcome.done():
+            woken.wait()
+            woken.clear()
         if outcome.cancelled():
             raise TimeoutError("the method was cancelled, because its caller no longer waits")
         return outcome.result()

@@ -6,16 +6,16 @@ import collections
 import math
 import threading
 import time
-from collections.abc import Callable
 
 from .._admission import Admission, Estimate, longest_wait, margin_of
+from ._caller import Caller
 from ._context import CallInfo
 
 MAX_ABANDONED = 100  # running calls of one method whose deadlines have passed
 _STALLED_WAIT = 0.5  # the share of its time that a call waits if no call ends; the rest is for another member
 _MIN_STALLED_WAIT = 0.25  # seconds
 _SHORT_WAIT = 0.1  # seconds
-_LOSS_CHECK = 1.0  # seconds between checks that the client of a waiting call is still there
+_MIN_REVIEW_INTERVAL = 1.0  # seconds
 
 _TOO_LATE = "the call would not finish before its deadline"
 
@@ -56,7 +56,13 @@ class _Waiter:
         self.call, self.retryable = call, retryable
         self.arrived, self.finished_before = time.monotonic(), finished
         self.refusal: Overloaded | None = None
-        self.decided = threading.Event()
+        self.is_decided = False
+        self.woken = threading.Event()
+
+    def decide(self, refusal: Overloaded | None) -> None:
+        self.refusal = refusal
+        self.is_decided = True
+        self.woken.set()
 
 
 class Capacity:
@@ -72,8 +78,8 @@ class Capacity:
         self._running: dict[CallInfo, float] = {}  # with a limit, each with the time at which it got its worker
         self._admission = Admission()
 
-    def acquire(self, call: CallInfo, is_lost: Callable[[], bool], mid_batch: bool = False) -> None:
-        """Take a worker, or raise Overloaded. A call without a deadline waits until ``is_lost()`` or ``close``."""
+    def acquire(self, call: CallInfo, caller: Caller, mid_batch: bool = False) -> None:
+        """Take a worker, or raise Overloaded. A call without a deadline waits until a hang-up or ``close``."""
         if self._closed:
             raise ShuttingDown
         if len(self._running) >= self._max_abandoned and call._deadline != math.inf:
@@ -81,7 +87,7 @@ class Capacity:
         if self.limit is None:
             self._running[call] = 0.0
         else:
-            self._take_turn(call, is_lost, retryable=call._deadline != math.inf and not mid_batch)
+            self._take_turn(call, caller, retryable=call._deadline != math.inf and not mid_batch)
 
     def release(self, call: CallInfo) -> None:
         if self.limit is None:
@@ -115,7 +121,7 @@ class Capacity:
         if sum(each._deadline < now and each._member == method for each in self._running.copy()) >= self._max_abandoned:
             raise Overloaded(f"{self._max_abandoned} calls of {method} still run after their deadlines (max_abandoned)")
 
-    def _take_turn(self, call: CallInfo, is_lost: Callable[[], bool], retryable: bool) -> None:
+    def _take_turn(self, call: CallInfo, caller: Caller, retryable: bool) -> None:
         with self._lock:
             if self._closed:
                 raise ShuttingDown
@@ -127,27 +133,30 @@ class Capacity:
             waiter = _Waiter(call, retryable, self._finished)
             self._queue.append(waiter)
 
-        self._await_decision(waiter, is_lost)
+        self._await_decision(waiter, caller)
         if waiter.refusal is not None:
             raise waiter.refusal
-        if is_lost():
+        if caller.is_lost():
             with self._lock:
                 del self._running[call]
                 self._pass_turn(time.monotonic())
             raise Overloaded("the client has hung up")
 
-    def _await_decision(self, waiter: _Waiter, is_lost: Callable[[], bool]) -> None:
-        while not waiter.decided.is_set():
-            has_hung_up = is_lost()
+    def _await_decision(self, waiter: _Waiter, caller: Caller) -> None:
+        while not waiter.is_decided:
+            has_hung_up = caller.is_lost()
             with self._lock:
-                if waiter.decided.is_set():
+                if waiter.is_decided:
                     return
                 if has_hung_up:
                     self._refuse(waiter, Overloaded("the client has hung up"))
                     return
                 now = time.monotonic()
                 next_check = self._review(waiter, now)
-            waiter.decided.wait(min(next_check - now, _LOSS_CHECK))
+            # The estimates change meanwhile, and may bring the refusal forward. So a call with a deadline is also
+            # reviewed halfway, which wakes it only a few times however long it waits.
+            halfway = now + max((next_check - now) / 2, _MIN_REVIEW_INTERVAL)
+            caller.wait(waiter.woken, min(next_check, halfway))
 
     # The lock is held in the methods below.
 
@@ -207,7 +216,7 @@ class Capacity:
                 continue
             self._queue.popleft()
             self._running[waiter.call] = now
-            waiter.decided.set()
+            waiter.decide(None)
             return
         self._free += 1
 
@@ -217,8 +226,7 @@ class Capacity:
 
     def _refuse(self, waiter: _Waiter, reason: Overloaded) -> None:
         self._queue.remove(waiter)
-        waiter.refusal = reason
-        waiter.decided.set()
+        waiter.decide(reason)
 
 
 def _probable_wait(running: _Running, backlog: _Backlog, workers: int) -> float:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 import ssl
+import threading
 import time
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -14,11 +15,14 @@ from Pyro5.callcontext import current_context
 
 from .._codec._wire import HEADER_SIZE, PREFIX, Message, encode, encode_annotations
 from .._io._runtime import poller
+from ._caller import wait_until
 from ._context import Identity
+from ._watcher import WATCHER
 
 _FIRST_READ = 1 << 14  # an idle connection has this much allocated
 _CHUNK = 1 << 20
 _MAX_READ_AHEAD = 1 << 20
+_UNWATCHED = 0.05  # seconds at the start of a wait, so that a short call does not pay for the watcher
 
 
 class Connection(socketutil.SocketConnection):  # type: ignore[misc]
@@ -82,6 +86,22 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         except (OSError, ValueError, errors.ConnectionClosedError):
             return True
         return False
+
+    def wait(self, woken: threading.Event, deadline: float) -> None:
+        """Wait until the event is set, the deadline passes, or the client may have hung up. Then clear the event."""
+        watched_from = time.monotonic() + _UNWATCHED
+        if not wait_until(woken, min(watched_from, deadline)) and watched_from < deadline:
+            self._wait_watched(woken, deadline)
+        woken.clear()
+
+    def _wait_watched(self, woken: threading.Event, deadline: float) -> None:
+        if len(self._received) >= _MAX_READ_AHEAD:
+            # The socket may stay readable, and is_lost() would read no further.
+            wait_until(woken, deadline)
+            return
+        with WATCHER.watch(self.sock.fileno(), woken) as is_watched:
+            if is_watched:  # otherwise the loop around wait() polls
+                wait_until(woken, deadline)
 
     def _read_ahead(self) -> None:
         """Buffer what has arrived, without waiting.

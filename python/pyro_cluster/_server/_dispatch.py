@@ -21,6 +21,7 @@ from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from ._abandonment import Watch
+from ._caller import ONEWAY_CALLER, Caller
 from ._capacity import Capacity, HandedBack, Overloaded
 from ._connection import Connection, reply_to
 from ._context import CURRENT, CallInfo
@@ -125,8 +126,8 @@ class Dispatcher:
         context = contextvars.Context()
         call = enter(connection, request)
         outcome, reply = context.run(self._dispatch, connection, request, call, context)
-        is_lost = _never if request.flags & protocol.FLAGS_ONEWAY else connection.is_lost
-        self._count(call, outcome, request.size, len(reply), is_lost)
+        caller = ONEWAY_CALLER if request.flags & protocol.FLAGS_ONEWAY else connection
+        self._count(call, outcome, request.size, len(reply), caller)
         return reply
 
     def _dispatch(
@@ -146,15 +147,15 @@ class Dispatcher:
             if target not in self._builtins:
                 raise errors.DaemonError("unknown object")  # clients know it by its traceback of one frame
             oneway, batch = flags & protocol.FLAGS_ONEWAY, flags & protocol.FLAGS_BATCH
-            is_lost = _never if oneway else connection.is_lost
+            caller = ONEWAY_CALLER if oneway else connection
             if batch:
                 call._member = None  # its calls are counted one by one
-                result = self._batch(call, target, args, is_lost, request, None if oneway else serializer)
+                result = self._batch(call, target, args, caller, request, None if oneway else serializer)
             elif oneway and method in self._interface.methods:
                 call._member = None
-                self._spawn(lambda: self._subcall(call, "", request.size, target, method, args, kwargs, is_lost))
+                self._spawn(lambda: self._subcall(call, "", request.size, target, method, args, kwargs, caller))
             else:
-                result = self._call(call, target, method, args, kwargs, is_lost, None if oneway else serializer)
+                result = self._call(call, target, method, args, kwargs, caller, None if oneway else serializer)
             if oneway:
                 return OK, b""
             if hasattr(result, "__next__") and isinstance(result, Iterator):
@@ -187,7 +188,7 @@ class Dispatcher:
         method: str,
         args: Any,
         kwargs: Any,
-        is_lost: Callable[[], bool],
+        caller: Caller,
         reply_codec: ServerCodec | None = None,
         mid_batch: bool = False,
     ) -> Any:
@@ -203,8 +204,8 @@ class Dispatcher:
             self.guard.check(call._identity, member)
         call._permitted = True
         if self.cancels_abandoned:
-            self._watch_caller(call, is_lost)
-        self.capacity.acquire(call, is_lost, mid_batch)
+            self._watch_caller(call, caller)
+        self.capacity.acquire(call, caller, mid_batch)
         try:
             if self._run_atomic and (method, member) in self._interface.atomic:
                 surround = functools.partial(self._surround, member, arguments(method, args), kwargs, reply_codec)
@@ -218,13 +219,13 @@ class Dispatcher:
         finally:
             self.capacity.release(call)
 
-    def _watch_caller(self, call: CallInfo, is_lost: Callable[[], bool]) -> None:
+    def _watch_caller(self, call: CallInfo, caller: Caller) -> None:
         """Have the call stopped once nobody waits for it, unless it must run to its end."""
-        is_oneway = is_lost is _never
+        is_oneway = caller is ONEWAY_CALLER
         is_replicated_write = self._is_replicated and not call._reads
         if is_oneway or is_replicated_write:
             return
-        watch = Watch(call, is_lost)
+        watch = Watch(call, caller)
         if watch.is_abandoned():
             raise Overloaded("its caller no longer waits")
         watch.install()
@@ -255,15 +256,15 @@ class Dispatcher:
             outcome = NOT_EXECUTED if isinstance(error, Overloaded) else EXCEPTION
             raise
         finally:
-            self._count(call, outcome, size, 0, _never)
+            self._count(call, outcome, size, 0, ONEWAY_CALLER)
 
-    def _count(self, call: CallInfo, outcome: str, received: int, sent: int, is_lost: Callable[[], bool]) -> None:
+    def _count(self, call: CallInfo, outcome: str, received: int, sent: int, caller: Caller) -> None:
         call._has_ended = True
         if call._member is not None:
             seconds = time.monotonic() - call._began
             may_be_abandoned = outcome != OK or seconds > SLOW  # asking the connection costs a system call
             if call._permitted:  # denials and unknown methods say nothing about this member
-                if may_be_abandoned and is_lost():
+                if may_be_abandoned and caller.is_lost():
                     self.totals.count_abandoned(seconds, call._deadline - call._began)
                 else:
                     self.totals.count(outcome, seconds, call._began + seconds > call._deadline)
@@ -274,7 +275,7 @@ class Dispatcher:
         batch: CallInfo,
         target: str,
         calls: Any,
-        is_lost: Callable[[], bool],
+        caller: Caller,
         request: Any,
         reply_codec: ServerCodec | None,
     ) -> list[Any]:
@@ -282,7 +283,7 @@ class Dispatcher:
         try:
             for i, (method, args, kwargs) in enumerate(calls):
                 share = request.size // len(calls)
-                call = target, method, args, kwargs, is_lost, reply_codec, i > 0
+                call = target, method, args, kwargs, caller, reply_codec, i > 0
                 results.append(_packed.expand(self._subcall(batch, f"-{i}", share, *call)))
         except Exception as error:
             if isinstance(error, Overloaded) and not results:
@@ -332,7 +333,3 @@ class Dispatcher:
             log.warning(
                 "%s.%s raised %s", self.name, *key, exc_info=(type(error), error, frames or error.__traceback__)
             )
-
-
-def _never() -> bool:
-    return False

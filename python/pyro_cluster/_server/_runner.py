@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
+import math
 import queue
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -21,7 +22,6 @@ from ._context import task_factory, with_pyro_context
 from ._expose import Operation
 
 _DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict, Packed})
-_LOSS_CHECK = 0.1  # seconds
 _CLEANUP_WAIT = 5.0  # seconds for which an async generator is awaited when it is left; its cleanup then goes on alone
 
 
@@ -38,6 +38,18 @@ def contain(function: Callable[[Any], Any], argument: object) -> Any:
         raise Pyro5.errors.PyroError(f"{type(error).__name__} in the remote method: {error}") from error
     except (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError) as error:
         raise _as_exception(error) from error
+
+
+class _Steps:
+    """The items of an async generator, on their way to the thread of its reader. None marks the end."""
+
+    def __init__(self) -> None:
+        self.queue = queue.SimpleQueue[Any]()
+        self.woken = threading.Event()
+
+    def put(self, step: object) -> None:
+        self.queue.put(step)
+        self.woken.set()
 
 
 class Runner:
@@ -101,7 +113,7 @@ class Runner:
 
     def _iterate(self, items: AsyncIterator[Any]) -> Iterator[Any]:
         """Run all steps and the cleanup in one task, to which context variables, timeouts and locks belong."""
-        values, steps = current_context.to_global(), queue.SimpleQueue[Any]()
+        values, steps = current_context.to_global(), _Steps()
         task = self._start(_pump(items, steps), values)
         task.add_done_callback(lambda _: steps.put(None))
         while step := _next_step(steps, task):
@@ -112,23 +124,26 @@ class Runner:
             except GeneratorExit:
                 with contextlib.suppress(RuntimeError, queue.Empty):  # the loop is closed; the cleanup is slow
                     resume(False)
-                    steps.get(timeout=_CLEANUP_WAIT)
+                    steps.queue.get(timeout=_CLEANUP_WAIT)
                 raise
             values.update(current_context.to_global())
             resume(True)
         task.result()
 
 
-def _next_step(steps: queue.SimpleQueue[Any], task: Future[Any]) -> Any:
+def _next_step(steps: _Steps, task: Future[Any]) -> Any:
     """Wait for the generator, and cancel it if its reader hangs up: it would take an item that nobody gets."""
-    while not current_context.client.is_lost():
-        with contextlib.suppress(queue.Empty):
-            return steps.get(timeout=_LOSS_CHECK)
+    reader = current_context.client
+    while not reader.is_lost():
+        if steps.queue.empty():
+            reader.wait(steps.woken, math.inf)
+        if not steps.queue.empty():
+            return steps.queue.get()
     task.cancel()
     raise ReaderGone("the client has hung up")
 
 
-async def _pump(items: Any, steps: queue.SimpleQueue[Any]) -> None:
+async def _pump(items: Any, steps: _Steps) -> None:
     """Hand over each item, with a function by which any thread says whether it wants another."""
     wanted, is_generator = asyncio.Queue[bool](), hasattr(items, "athrow")
     loop = asyncio.get_running_loop()

@@ -105,7 +105,16 @@ class World:
         threads = types.SimpleNamespace(Event=lambda: Event(scheduler), Lock=_capacity.threading.Lock)
         monkeypatch.setattr(_capacity, "threading", threads)
         monkeypatch.setattr(_connection.Connection, "is_lost", lambda connection: connection.sock.has_input())
+        monkeypatch.setattr(_connection.Connection, "wait", lambda *args: self._wait(*args))
         self.daemons = [self._daemon(member) for member in range(members)]
+
+    def _wait(self, connection, woken, deadline):
+        """Stand in for the watcher, which needs real sockets."""
+        while not connection.is_lost():
+            left = deadline - self.scheduler.now
+            if woken.wait(min(left, 1)) or left <= 1:
+                break
+        woken.clear()
 
     def _daemon(self, member):
         service = Service(self, member)
