@@ -21,6 +21,7 @@ from .._client._shared_cluster import shared_cluster
 from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._contract import announce, contract_of
 from .._interceptor import Interceptor, check_interceptors
+from .._io._forks import guard_forks, unguard_forks
 from .._settings import _config
 from .._state._allowlist import Allowed
 from .._state._replica_state import MAX_TABLE_BYTES
@@ -367,6 +368,8 @@ class Server:
         if self._shutdown is not None:
             raise RuntimeError("a server can be started only once")
         with contextlib.ExitStack() as stack:
+            guard_forks(self, keep_handler=True)  # released programs may rely on their handler in a child
+            stack.callback(unguard_forks, self)
             stack.callback(self._runner.close)
             if self._replica is not None:
                 stack.callback(self._replica.close)

@@ -8,6 +8,7 @@ import threading
 import time
 from typing import Any
 
+from .._io._forks import guard_forks, unguard_forks
 from .._io._runtime import reset_after_fork
 
 REPEAT_WINDOW = 1.0
@@ -31,6 +32,7 @@ class Sigterm:
 
     def __enter__(self) -> Sigterm:  # noqa: PYI034 (typing.Self needs Python 3.11)
         if threading.current_thread() is threading.main_thread():
+            guard_forks(self, keep_handler=True)
             self._previous = signal.signal(signal.SIGTERM, self._handle) or signal.SIG_DFL
             reset_after_fork(self)
         return self
@@ -41,6 +43,7 @@ class Sigterm:
             time.sleep(max(self._ignored_until - time.monotonic(), 0))
         finally:
             self._restore()
+            unguard_forks(self)
 
     def note_stop(self) -> None:
         """Record that the server stops, perhaps for another reason, so that no SIGTERM counts as the first."""

@@ -21,6 +21,7 @@ from Pyro5.errors import CommunicationError
 from .._client._core import Client
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Reader, holds, offsets_in, ranges
 from .._errors import Closed, NotExecuted
+from .._io._forks import guard_forks, unguard_forks
 from .._io._periodic import Periodic
 from .._io._runtime import Event, log
 from ._job import MAX_DELAY, End, Job
@@ -167,9 +168,11 @@ class Durable(Subscriber[V]):
             job.unreserve()
             raise
         self._claimer.start()
+        guard_forks(job, keep_handler=False)
 
     async def finish(self, job: Job, *, failed: bool) -> None:
         """Leave the block of a job."""
+        unguard_forks(job)
         try:
             if job.settled:
                 return
