@@ -230,7 +230,10 @@ class Front:
         return self._cluster.proxy(self._backend).time_left()
 
     async def nested_async(self):
-        return await asyncio.to_thread(self.nested)
+        return self.nested()
+
+    def nested_in_own_loop(self):
+        return asyncio.run(self.nested_async())
 
     def read_nested(self):
         return list(self._cluster.proxy(self._backend).follow())
@@ -259,6 +262,7 @@ def test_nested_calls_get_the_remaining_time(shared_cluster, serve, cancels):
         front = cluster.proxy(name, timeout=LONG)
         assert (front.nested() <= LONG + 1) == cancels
         assert (front.nested_async() <= LONG + 1) == cancels
+        assert (front.nested_in_own_loop() <= LONG + 1) == cancels
 
         front.leave_task()
         assert served.outcomes.get(timeout=LONG) > LONG + 1
@@ -266,6 +270,66 @@ def test_nested_calls_get_the_remaining_time(shared_cluster, serve, cancels):
         with contextlib.suppress(pc.OutcomeUnknown):
             cluster.proxy(name, timeout=3).nested_too_late()
         assert (served.outcomes.get(timeout=LONG) == "timeout") == cancels
+
+
+class Shop:
+    """Begins a nested call in a task, and returns or waits for it."""
+
+    def __init__(self, backend, send):
+        self._backend, self._send = backend, send
+        self.task = None
+
+    async def order(self):
+        self.task = asyncio.create_task(self._send())
+        assert await asyncio.to_thread(events, self._backend, 1) == ["waiting"]
+
+    async def order_and_wait(self):
+        await asyncio.gather(self._send())
+
+    async def own_call(self):
+        return await self._send()
+
+
+class Mailer(Backend):
+    async def send(self):
+        await self.fetch()
+        return self.time_left()
+
+
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_a_task_that_is_left_behind_keeps_its_own_timeout(shared_cluster, serve, in_thread):
+    mailer = Mailer()
+    name = serve(mailer, cancel_abandoned=True).name
+
+    async def main(blocking):
+        async with await pc.aio.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
+            send = (lambda: asyncio.to_thread(blocking.proxy(name).send)) if in_thread else cluster.proxy(name).send
+            shop = Shop(mailer, send)
+            async with pc.aio.Server(f"{name}.shop", shop, cluster=cluster, cancel_abandoned=True) as server:
+                await cluster.proxy(server.name, timeout=LONG).order()
+                mailer.is_back.set()
+                assert await shop.task > LONG + 1
+                if not in_thread:
+                    assert await cluster.proxy(server.name, timeout=LONG).own_call() <= LONG + 1
+
+    with pc.connect(shared_cluster.address, timeout=10 * LONG) as blocking:
+        asyncio.run(main(blocking))
+
+
+def test_a_task_that_the_method_awaits_is_cancelled_at_the_next_server(shared_cluster, serve):
+    mailer = Mailer()
+    name = serve(mailer, cancel_abandoned=True).name
+
+    async def main():
+        async with await pc.aio.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
+            shop = Shop(mailer, cluster.proxy(name).send)
+            async with pc.aio.Server(f"{name}.shop", shop, cluster=cluster, cancel_abandoned=True) as server:
+                call = asyncio.ensure_future(cluster.proxy(server.name).order_and_wait())
+                assert await asyncio.to_thread(events, mailer, 1) == ["waiting"]
+                call.cancel()
+                assert await asyncio.to_thread(events, mailer, 1) == ["cancelled"]
+
+    asyncio.run(main())
 
 
 def test_a_nested_iterator_ends_at_the_outer_deadline(shared_cluster, serve):

@@ -7,6 +7,7 @@ import contextvars
 import math
 import threading
 import time
+import weakref
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from typing import Any
@@ -17,19 +18,37 @@ from ._context import CallInfo, is_serving
 
 
 class Watch:
-    """Watches the caller of one call. Only the thread of the call's connection may use it."""
+    """Watches the caller of one call. Only the thread of the call's connection may make it, and wait."""
 
     def __init__(self, call: CallInfo, caller: Caller) -> None:
         self._call, self._caller = call, caller
+        self._thread = threading.get_ident()
+        self._task: weakref.ref[asyncio.Task[Any]] | None = None  # weak, since the task's context has this object
 
     def install(self) -> None:
         """Make the runner and the nested calls of the current context heed the caller."""
         WATCH.set(self)
         OUTER_DEADLINE.set(self._deadline)
 
+    def adopt_task(self) -> None:
+        """Note that the current task runs the method, or its async generator."""
+        if task := _current_task():
+            self._task = weakref.ref(task)
+
+    def adopt_thread(self) -> None:
+        """Note that the current thread runs the method's iterator, whose reader may have reconnected."""
+        self._thread = threading.get_ident()
+
     def _deadline(self) -> float:
-        """A task that the call has left behind is work of its own, and has no deadline."""
-        return self._call._deadline if is_serving(self._call) else math.inf
+        """Return the limit of a nested call, which only the method's own thread and task have.
+
+        Any other task or thread may outlive the call. That is not known when its nested call begins, and a deadline
+        cannot be taken back from the next server.
+        """
+        task = _current_task()
+        is_own_task = task is not None and self._task is not None and task is self._task()
+        is_own = is_own_task or threading.get_ident() == self._thread
+        return self._call._deadline if is_own and is_serving(self._call) else math.inf
 
     def is_abandoned(self) -> bool:
         return time.monotonic() >= self._call._deadline or self._caller.is_lost()
@@ -66,6 +85,13 @@ class Watch:
 
 
 WATCH = contextvars.ContextVar[Watch | None]("pyro_cluster.watch", default=None)
+
+
+def _current_task() -> asyncio.Task[Any] | None:
+    try:
+        return asyncio.current_task()
+    except RuntimeError:  # no event loop runs in this thread
+        return None
 
 
 def _cancel(started: Future[asyncio.Task[Any]]) -> None:

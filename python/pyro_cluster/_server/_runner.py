@@ -99,6 +99,8 @@ class Runner:
                 raise _as_exception(error) from error
 
         async def in_context() -> Any:
+            if watch := WATCH.get():
+                watch.adopt_task()
             return await with_pyro_context(wait(), values)
 
         with self._lock:
