@@ -14,7 +14,7 @@ from Pyro5.core import NAMESERVER_NAME, URI
 from .._codec._values import Serializer
 from .._contract import Contract
 from .._interceptor import Interceptor, check_interceptors
-from .._io._runtime import Runtime
+from .._io._runtime import Runtime, check_seconds
 from .._settings._config import Config
 from ._call import Call, Method
 from ._direct_group import URIGroup
@@ -44,6 +44,7 @@ _PYRO_HANDSHAKE = "hello"
 
 
 def check_timeout(timeout: float) -> float:
+    check_seconds("timeout", timeout)
     if not timeout > 0:
         raise ValueError(f"timeout must be positive (math.inf for none), got {timeout!r}")
     return math.inf if timeout > 1e9 else timeout  # locks and sockets overflow on larger ones

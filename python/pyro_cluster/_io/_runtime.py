@@ -16,6 +16,7 @@ import select
 import time
 import weakref
 from collections.abc import Callable, Coroutine
+from datetime import timedelta
 from typing import Any, Protocol, TypeVar
 
 from Pyro5.errors import CommunicationError
@@ -113,11 +114,21 @@ def report(runtime: Runtime, name: str, error: BaseException) -> None:
         log.error("%s failed", name, exc_info=error)
 
 
+def check_seconds(argument: str, value: object) -> None:
+    """Raise unless a duration is a number, such as an int, a float or a Decimal."""
+    if not hasattr(value, "__float__"):
+        advice = ": pass its total_seconds()" if isinstance(value, timedelta) else ""
+        raise TypeError(f"{argument} must be a number of seconds, got {value!r}{advice}")
+
+
 def deadline_after(timeout: float | None) -> float:
     """Convert a timeout, or None for no limit, to a deadline."""
-    if timeout is not None and not timeout >= 0:
+    if timeout is None:
+        return math.inf
+    check_seconds("timeout", timeout)
+    if not timeout >= 0:
         raise ValueError(f"timeout must not be negative (None for no limit), got {timeout!r}")
-    return math.inf if timeout is None else time.monotonic() + timeout
+    return time.monotonic() + timeout
 
 
 def time_left(deadline: float) -> float | None:

@@ -22,6 +22,7 @@ from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._contract import announce, contract_of
 from .._interceptor import Interceptor, check_interceptors
 from .._io._forks import guard_forks, unguard_forks
+from .._io._runtime import check_seconds
 from .._settings import _config
 from .._state._allowlist import Allowed
 from .._state._replica_state import MAX_TABLE_BYTES
@@ -286,6 +287,8 @@ class Server:
             raise ValueError(f"the name is {name!r}: want one without spaces and @, since it is part of a URI")
         if isinstance(obj, type):
             raise TypeError(f"want an instance, not a class: {obj.__qualname__}()")
+        check_seconds("ttl", ttl)
+        check_seconds("drain_timeout", drain_timeout)
         if not (ttl >= 1 and drain_timeout >= 0):
             raise ValueError(f"ttl is {ttl} and drain_timeout {drain_timeout}: want at least 1 and 0 seconds")
         if allow and not replicated:

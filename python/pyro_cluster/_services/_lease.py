@@ -15,7 +15,7 @@ from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
 from .._errors import Closed
-from .._io._runtime import Event, log, reset_after_fork, run, time_left
+from .._io._runtime import Event, check_seconds, log, reset_after_fork, run, time_left
 
 E = TypeVar("E", threading.Event, asyncio.Event)
 
@@ -182,6 +182,7 @@ class BaseLease(Generic[E]):
 
     def __init__(self, renewer: Renewer, ttl: float, new_event: Callable[[], E], prefix: str = "") -> None:
         """Internal: use `Cluster.lease` to get a lease."""
+        check_seconds("ttl", ttl)
         self.id = prefix + secrets.token_hex(16)
         self.ttl = ttl
         self.lost = new_event()

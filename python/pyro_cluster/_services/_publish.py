@@ -17,7 +17,7 @@ from .._codec import _serpent, _values
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, sized
 from .._codec._hints import Hint
 from .._errors import NotExecuted, OutcomeUnknown
-from .._io._runtime import log, reset_after_fork, time_left
+from .._io._runtime import check_seconds, log, reset_after_fork, time_left
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
@@ -77,6 +77,8 @@ async def create_topic(
     max_events: int | None,
     timeout: float | None = None,
 ) -> None:
+    if retention is not None:
+        check_seconds("retention", retention)
     limits = (retention, max_bytes, max_events)
     if any(limit is not None and not limit > 0 for limit in limits):
         raise ValueError("retention, max_bytes and max_events must be positive, or None for no limit")

@@ -14,7 +14,7 @@ from .._client._core import Client
 from .._codec import _values
 from .._codec._event_wire import Reader
 from .._codec._hints import Hint
-from .._io._runtime import run
+from .._io._runtime import check_seconds, run
 from ._job import Job
 from ._stream import Source
 from ._subscriber import REPLY_TIMEOUT, Subscriber
@@ -166,6 +166,7 @@ class Event(BaseEvent[T]):
                 doubles up to 300. It survives a change of leader.
 
         Raises:
+            TypeError: The delay is not a number of seconds.
             ValueError: The delay is out of range.
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
@@ -254,6 +255,7 @@ class AsyncEvent(BaseEvent[T]):
                 doubles up to 300. It survives a change of leader.
 
         Raises:
+            TypeError: The delay is not a number of seconds.
             ValueError: The delay is out of range.
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
@@ -302,6 +304,8 @@ def subscription(
     offset = {None: 1, "first": 1, "new": 0}.get(start) if start is None or isinstance(start, str) else start or None
     if offset is None or offset < 0:
         raise ValueError(f"start must be 'first', 'new' or an offset from 1, got {start!r}")
+    if ack_wait is not None:
+        check_seconds("ack_wait", ack_wait)
     if ack_wait is not None and not 1 <= ack_wait <= 86400:
         raise ValueError(f"ack_wait must be from 1 to 86400 seconds, got {ack_wait!r}")
     if max_attempts is not None and max_attempts < 1:

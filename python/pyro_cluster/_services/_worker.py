@@ -23,7 +23,7 @@ from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Reader, holds, offse
 from .._errors import Closed, NotExecuted
 from .._io._forks import guard_forks, unguard_forks
 from .._io._periodic import Periodic
-from .._io._runtime import Event, log
+from .._io._runtime import Event, check_seconds, log
 from ._job import MAX_DELAY, End, Job
 from ._publish import create_on_first_use, is_unknown_topic
 from ._subscriber import REPLY_TIMEOUT, Subscriber
@@ -114,6 +114,8 @@ class Durable(Subscriber[V]):
             await self._write("ack_events", ranges([job.offset]))
 
     async def retry(self, job: Job, delay: float | None) -> None:
+        if delay is not None:
+            check_seconds("delay", delay)
         if delay is not None and not 0 <= delay <= MAX_DELAY:
             raise ValueError(f"delay must be from 0 to {MAX_DELAY:g} seconds, got {delay!r}")
         job.check_held()
