@@ -18,8 +18,9 @@ import (
 // Options configure [Serve].  The zero value is useful.
 type Options struct {
 	// ServeOptions say where the object is served, and the contracts of its methods.  Declare
-	// methods that change nothing as [expose.ReadOnly] in Object.Contracts: they run concurrently,
-	// on one replica.  All others run sequentially on all replicas, exactly once for Go clients.
+	// methods that change nothing as [expose.ReadOnly] in Object.Contracts: they run on one
+	// replica, and concurrently unless Primary is set.  All others run sequentially on all replicas,
+	// exactly once for Go clients.
 	// Object.Intercept runs on the replica that was called, before a call is replicated.
 	naming.ServeOptions
 	// Servant is the generated description of the object (docs/gen.md), such as BankServant(bank).

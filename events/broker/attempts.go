@@ -110,7 +110,8 @@ func (h *pendingSet) retain(m *member, hold protocol.Hold, now time.Time) bool {
 	}
 	x := &h.deliveries[place]
 	superseded := x.attempt() > hold.Attempt || x.retried >= hold.Attempt
-	withAnother := x.holder != m && x.isHeld(now)
+	// An awaited holder of the same attempt is this program itself, in a session whose key it never learned.
+	withAnother := x.holder != m && x.isHeld(now) && !x.holder.awaited
 	leavesForDeadLetter := x.holder == nil && x.until.After(now) && h.isExhausted(x)
 	if superseded || withAnother || leavesForDeadLetter {
 		return false

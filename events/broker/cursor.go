@@ -23,8 +23,9 @@ const (
 	leadershipPoll = 100 * time.Millisecond // delay until a node notices that it has lost the leadership
 	sweepPoll      = 10 * time.Second       // delay until it forgets removed subscriptions
 
-	// reclaimGrace is how long a new leader keeps unacknowledged events for the subscribers that
-	// got them from its predecessor.  It covers their keepalive timeout and their backoff.
+	// reclaimGrace is how long a leader keeps unacknowledged events for the subscribers that got
+	// them from its predecessor, or over a connection that has broken.  It covers their keepalive
+	// timeout and their backoff.
 	reclaimGrace = 3 * time.Second
 
 	maxTries        = 1_000_000
@@ -64,6 +65,8 @@ type cursor struct {
 	freed   notify.Broadcast // woken when an event becomes available before its deadline
 	idle    int              // subscribers that wait for events
 	health  health
+	// awaitsUntil is when the last subscriber that has lost its connection is given up.
+	awaitsUntil time.Time
 }
 
 // member is a subscriber of a durable subscription.
@@ -72,8 +75,13 @@ type member struct {
 	memberOptions
 	key   string // in cursors.members
 	grant *grant
-	gone  bool       // cursor.mu guards it
-	ahead *readAhead // nil for a subscriber that takes events in batches
+	gone  bool // cursor.mu guards it
+	// awaited says that its connection has ended, and its events are kept.  cursor.mu guards it.
+	awaited bool
+	ahead   *readAhead // nil for a subscriber that takes events in batches
+	// notBefore is when it gets its first event.  It may be the restarted program of a subscriber whose
+	// events are still kept, and would get later ones before those.  cursor.mu guards it.
+	notBefore time.Time
 }
 
 // memberOptions describe a subscriber.
@@ -82,24 +90,6 @@ type memberOptions struct {
 	receipts bool          // it reports which events its program has received; clients of earlier releases do not
 	numbered bool          // it wants the number of each attempt
 	address  string        // where it connects from; empty for a callback
-}
-
-// Close removes the subscriber, and releases its events to others. It is called when the
-// subscriber's connection ends.
-func (m *member) Close() error {
-	m.cursors.mu.Lock()
-	delete(m.members, m.key)
-	m.cursors.mu.Unlock()
-	m.cursor.mu.Lock()
-	defer m.cursor.mu.Unlock()
-	m.gone = true
-	if m.draining.Load() { // the subscriber lives, and reclaims its events from the next leader
-		return nil
-	}
-	m.syncLocked(m.cluster.LocalView()) // its last acknowledgements may have come through another node
-	m.pending.release(m, time.Now())
-	m.freed.Wake()
-	return nil
 }
 
 // join adds a subscriber to a subscription.
@@ -253,6 +243,8 @@ func (c *cursor) resume(ctx context.Context, m, previous *member, held []fsm.Ran
 	now := time.Now()
 	if previous != nil {
 		c.pending.release(previous, now) // under the same lock, so that no other subscriber gets between
+	} else {
+		m.notBefore = c.awaitsUntil
 	}
 	retained := m.retainLocked(running, now)
 	decided := make(map[uint64]bool, len(running))
@@ -335,6 +327,9 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 	from, later := c.pending.available(time.Now())
 	if from != 0 && from <= c.reserved && time.Now().Before(c.reservedUntil) {
 		from, later = 0, c.reservedUntil // later events wait too, to stay in order
+	}
+	if time.Now().Before(m.notBefore) {
+		from, later = 0, m.notBefore
 	}
 	size := c.pending.readSize(most)
 	if m.ahead != nil {

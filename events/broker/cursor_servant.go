@@ -289,7 +289,7 @@ func (cs *cursors) callLeave(ctx context.Context, args []any) (any, error) {
 func (cs *cursors) leave(ctx context.Context, key string) {
 	if m := cs.member(key); m != nil {
 		core.Untrack(ctx, m)
-		m.Close()
+		m.remove()
 	}
 }
 

@@ -158,3 +158,25 @@ func TestAcknowledgedEventIsNotLostToPurge(t *testing.T) {
 		t.Errorf("got %d lost events, want only the second one", lost)
 	}
 }
+
+// TestRetainFromAnAwaitedSession: a worker whose connection broke again before it learned its new key
+// still reclaims its job, but a worker with an earlier attempt does not.
+func TestRetainFromAnAwaitedSession(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	h := pendingSet{first: 1, last: 1}
+	unknown, returned := new(member), &member{memberOptions: memberOptions{ackWait: time.Minute}}
+	x := h.claim(1, unknown, now, now.Add(time.Minute))
+	x.attempts, x.received = 2, true
+	job := protocol.Hold{Offset: 1, Attempt: 2, Left: time.Minute}
+	if h.retain(returned, job, now) {
+		t.Error("the job was taken from a subscriber that is connected")
+	}
+	unknown.awaited = true
+	if h.retain(returned, protocol.Hold{Offset: 1, Attempt: 1}, now) {
+		t.Error("an earlier attempt has got the job")
+	}
+	if !h.retain(returned, job, now) {
+		t.Error("the job was not reclaimed")
+	}
+}
