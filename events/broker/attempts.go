@@ -135,7 +135,7 @@ func (m *member) extend(ctx context.Context, holds []protocol.Hold) ([]fsm.Range
 	}
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
-	if m.gone || !m.cluster.IsLeader() {
+	if m.gone || m.awaited || !m.cluster.IsLeader() {
 		return nil, errNotLeader
 	}
 	if !m.syncLocked(view) {

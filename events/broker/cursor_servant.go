@@ -221,7 +221,7 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 		return err
 	}
 	m := cs.member(key)
-	if m == nil {
+	if m == nil || m.isAwaited() {
 		result.Bytes([]byte{byte(protocol.NextGone)})
 		return nil
 	}

@@ -1,6 +1,9 @@
 package broker
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Close is called when the subscriber's connection ends.  The leader cannot tell a crash from a
 // broken connection.  So if the program is at work on an event, the subscriber stays for
@@ -23,14 +26,28 @@ func (m *member) awaitReturn() bool {
 	defer m.cursor.mu.Unlock()
 	m.syncLocked(m.cluster.LocalView())
 	now := time.Now()
-	for x := range m.pending.heldBy(m, allEvents) {
-		if x.received && x.isHeld(now) {
-			m.awaited = true
-			m.awaitsUntil = now.Add(reclaimGrace)
-			return true
+	held := slices.Collect(m.pending.heldBy(m, allEvents))
+	isRunning := func(x *pendingDelivery) bool { return x.received && x.isHeld(now) }
+	if !slices.ContainsFunc(held, isRunning) {
+		return false
+	}
+	m.awaited = true
+	m.awaitsUntil = now.Add(reclaimGrace)
+	// The events must be free when those that wait for that time look, even if remove comes a moment later.
+	for _, x := range held {
+		if x.until.After(m.awaitsUntil) {
+			x.until = m.awaitsUntil
 		}
 	}
-	return false
+	return true
+}
+
+// isAwaited reports whether the subscriber has lost its connection.  It must then open the subscription
+// again, although its proxy may have made a new connection unnoticed.
+func (m *member) isAwaited() bool {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	return m.awaited
 }
 
 // remove ends the subscriber, and releases its events to others.  It may be repeated.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
 // link is the network path of one worker.
@@ -70,6 +71,38 @@ func TestRunningJobOutlastsABrokenConnection(t *testing.T) {
 			j.must(busy.Ack(j.Context(), job))
 		})
 	}
+}
+
+// TestKeyOfABrokenConnection: a proxy may connect again without its subscriber noticing.  If the old key
+// still worked, the subscriber would not open the subscription again, and would lose its job.
+func TestKeyOfABrokenConnection(t *testing.T) {
+	t.Parallel()
+	withJobs(t, 1, func(j jobs) {
+		ctx, none := j.Context(), []byte{}
+		broken := core.NewProxy(nodeURI, core.ProxyOptions{Dial: j.net.Dial})
+		options := map[string]any{"from": 1, "tries": 0, "ack_wait": 60, "receipts": true, "attempts": true}
+		var opened struct{ Key string }
+		j.must(broken.Call(ctx, "open_subscription", &opened, "t", "x", options, none))
+		j.must(broken.Call(ctx, "next_events", nil, opened.Key, 1, none, 1.0))
+		first := protocol.AppendRanges(nil, protocol.RangesOf([]uint64{1}))
+		j.must(broken.Call(ctx, "confirm_receipt", nil, opened.Key, first))
+		broken.Close()
+		time.Sleep(time.Second)
+
+		fresh := core.NewProxy(nodeURI, core.ProxyOptions{Dial: j.net.Dial})
+		defer fresh.Close()
+		var polled []byte
+		j.must(fresh.Call(ctx, "next_events", &polled, opened.Key, 0, none, 0.0))
+		if status := protocol.NextStatus(polled[0]); status != protocol.NextGone {
+			j.Errorf("a poll got the status %v, want that the subscriber is gone", status)
+		}
+		var extended any
+		holds := protocol.AppendHolds(nil, []protocol.Hold{{Offset: 1, Attempt: 1, Left: time.Minute}})
+		j.must(fresh.Call(ctx, "extend_events", &extended, opened.Key, holds))
+		if extended != nil {
+			j.Errorf("an extension got %v, want None", extended)
+		}
+	})
 }
 
 // TestRestartedWorkerKeepsTheOrder: the successor of a crashed worker gets its job first, and long
