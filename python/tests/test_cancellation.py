@@ -232,6 +232,9 @@ class Front:
     async def nested_async(self):
         return self.nested()
 
+    async def nested_in_thread(self):
+        return await asyncio.to_thread(self.nested)
+
     def nested_in_own_loop(self):
         return asyncio.run(self.nested_async())
 
@@ -262,6 +265,7 @@ def test_nested_calls_get_the_remaining_time(shared_cluster, serve, cancels):
         front = cluster.proxy(name, timeout=LONG)
         assert (front.nested() <= LONG + 1) == cancels
         assert (front.nested_async() <= LONG + 1) == cancels
+        assert (front.nested_in_thread() <= LONG + 1) == cancels
         assert (front.nested_in_own_loop() <= LONG + 1) == cancels
 
         front.leave_task()
@@ -296,24 +300,20 @@ class Mailer(Backend):
         return self.time_left()
 
 
-@pytest.mark.parametrize("in_thread", [False, True])
-def test_a_task_that_is_left_behind_keeps_its_own_timeout(shared_cluster, serve, in_thread):
+def test_a_task_that_is_left_behind_keeps_its_own_timeout(shared_cluster, serve):
     mailer = Mailer()
     name = serve(mailer, cancel_abandoned=True).name
 
-    async def main(blocking):
+    async def main():
         async with await pc.aio.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
-            send = (lambda: asyncio.to_thread(blocking.proxy(name).send)) if in_thread else cluster.proxy(name).send
-            shop = Shop(mailer, send)
+            shop = Shop(mailer, cluster.proxy(name).send)
             async with pc.aio.Server(f"{name}.shop", shop, cluster=cluster, cancel_abandoned=True) as server:
                 await cluster.proxy(server.name, timeout=LONG).order()
                 mailer.is_back.set()
                 assert await shop.task > LONG + 1
-                if not in_thread:
-                    assert await cluster.proxy(server.name, timeout=LONG).own_call() <= LONG + 1
+                assert await cluster.proxy(server.name, timeout=LONG).own_call() <= LONG + 1
 
-    with pc.connect(shared_cluster.address, timeout=10 * LONG) as blocking:
-        asyncio.run(main(blocking))
+    asyncio.run(main())
 
 
 def test_a_task_that_the_method_awaits_is_cancelled_at_the_next_server(shared_cluster, serve):

@@ -22,7 +22,6 @@ class Watch:
 
     def __init__(self, call: CallInfo, caller: Caller) -> None:
         self._call, self._caller = call, caller
-        self._thread = threading.get_ident()
         self._task: weakref.ref[asyncio.Task[Any]] | None = None  # weak, since the task's context has this object
 
     def install(self) -> None:
@@ -35,20 +34,23 @@ class Watch:
         if task := _current_task():
             self._task = weakref.ref(task)
 
-    def adopt_thread(self) -> None:
-        """Note that the current thread runs the method's iterator, whose reader may have reconnected."""
-        self._thread = threading.get_ident()
-
     def _deadline(self) -> float:
-        """Return the limit of a nested call, which only the method's own thread and task have.
+        """Return the limit of a nested call."""
+        if self._is_in_other_task() or not is_serving(self._call):
+            return math.inf
+        return self._call._deadline
 
-        Any other task or thread may outlive the call. That is not known when its nested call begins, and a deadline
-        cannot be taken back from the next server.
+    def _is_in_other_task(self) -> bool:
+        """Report whether this is a task that the method has started on its event loop.
+
+        Such a task may outlive the call, and a deadline cannot be taken back from the next server. If the method
+        awaits the task, it is cancelled with the method. A thread cannot be cancelled, so it gets the deadline.
         """
+        own = self._task() if self._task else None
         task = _current_task()
-        is_own_task = task is not None and self._task is not None and task is self._task()
-        is_own = is_own_task or threading.get_ident() == self._thread
-        return self._call._deadline if is_own and is_serving(self._call) else math.inf
+        if own is None or task is None:
+            return False
+        return task is not own and task.get_loop() is own.get_loop()
 
     def is_abandoned(self) -> bool:
         return time.monotonic() >= self._call._deadline or self._caller.is_lost()

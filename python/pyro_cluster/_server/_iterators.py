@@ -14,7 +14,6 @@ from typing import Any
 from Pyro5 import config, errors
 from Pyro5.callcontext import current_context
 
-from ._abandonment import WATCH
 from ._connection import Connection
 from ._context import CURRENT, CallInfo
 from ._guard import Guard
@@ -71,8 +70,6 @@ class Iterators:
             raise PermissionError("the iterator belongs to another caller")
         entry.reader, entry.lingers_until = current_context.client, math.inf
         call._deadline = step._deadline
-        if watch := entry.context.get(WATCH):
-            watch.adopt_thread()
         try:
             if self._guard:
                 self._guard.check(step._identity, str(call._member))
