@@ -336,7 +336,7 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 		size = c.pending.readSize(pushReadAhead)
 	}
 	again.freed = c.freed.Channel()
-	gone := m.gone
+	gone := m.gone || m.awaited
 	c.mu.Unlock()
 	switch {
 	case gone || !c.cluster.IsLeader():

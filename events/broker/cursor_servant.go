@@ -150,7 +150,6 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 		return elsewhere, nil
 	}
 	left, _ := options["left"].(string)
-	defer cs.leave(ctx, left) // after resume, which moves the events of that session to the new one
 	m, err := c.join(memberOptionsOf(ctx, options, ackWait))
 	if err != nil {
 		if errors.Is(err, errNotLeader) {
@@ -165,6 +164,7 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, unavailable(err)
 	}
+	cs.leave(ctx, left) // only now, since resume has moved the events of that session to the new one
 	return map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, retained), "receipts": m.receipts, "attempts": m.numbered}, nil
 }
 

@@ -22,6 +22,9 @@ func (m *member) awaitReturn() bool {
 	if !m.numbered { // a callback, or a client of an earlier release
 		return false
 	}
+	if m.draining.Load() { // it cannot return to this node, and remove keeps its events for the next leader
+		return false
+	}
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
 	m.syncLocked(m.cluster.LocalView())
@@ -33,12 +36,14 @@ func (m *member) awaitReturn() bool {
 	}
 	m.awaited = true
 	m.awaitsUntil = now.Add(reclaimGrace)
-	// The events must be free when those that wait for that time look, even if remove comes a moment later.
+	// Others may get the events from then on, even if remove comes a moment later.
 	for _, x := range held {
+		x.orphaned = x.orphaned || !x.received
 		if x.until.After(m.awaitsUntil) {
 			x.until = m.awaitsUntil
 		}
 	}
+	m.freed.Wake() // a poll with its key, over another connection, must end
 	return true
 }
 

@@ -121,3 +121,16 @@ func TestRestartedWorkerKeepsTheOrder(t *testing.T) {
 		}
 	})
 }
+
+// TestJobStaysWhileTheLeaderDrains: a worker cannot return to a node that stops, so its job waits for the next leader.
+func TestJobStaysWhileTheLeaderDrains(t *testing.T) {
+	t.Parallel()
+	withJobs(t, 1, func(j jobs) {
+		o := events.DurableOptions{AckWait: time.Minute}
+		_, _, link := j.busyWorker(o)
+		idle := j.worker(o)
+		j.net.broker.Drain()
+		link.breakFor(time.Hour)
+		wantQuiet(j.T, idle, 20*time.Second)
+	})
+}
