@@ -129,7 +129,7 @@ func TestJobStaysWhileTheLeaderDrains(t *testing.T) {
 		o := events.DurableOptions{AckWait: time.Minute}
 		_, _, link := j.busyWorker(o)
 		idle := j.worker(o)
-		j.net.broker.Drain()
+		j.net.broker.Drain(j.Context())
 		link.breakFor(time.Hour)
 		wantQuiet(j.T, idle, 20*time.Second)
 	})
