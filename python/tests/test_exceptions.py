@@ -7,6 +7,7 @@ import pathlib
 import pickle
 import sys
 import traceback
+import types
 import urllib.error
 import uuid
 from decimal import Decimal
@@ -197,3 +198,35 @@ def test_traceback_has_the_server(cluster, server):
     text = "".join(traceback.format_exception(pytest.raises(KeyError, cluster.proxy(server.name).nested).value))
     assert f"on the server {server.uri.partition('@')[2]}" in text
     assert 'raise self.Refused("no")' in text
+
+
+PLANS = {"free": 0, "pro": 9}
+
+
+@pc.typed
+class Plans:
+    def choose(self, kind: int) -> None:
+        error = LookupError("no such plan")
+        error.valid = [PLANS.keys(), range(2), types.MappingProxyType(PLANS)][kind]
+        raise error
+
+    def wrap(self) -> None:
+        raise RuntimeError(ValueError("no number"))
+
+
+@pytest.fixture
+def plans(shared_cluster):
+    with (
+        pc.Server(str(uuid.uuid4()), Plans(), cluster=shared_cluster.address) as server,
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+    ):
+        yield cluster.proxy(server.name, Plans)
+
+
+def test_containers_of_the_standard_library_are_no_foreign_objects(plans):
+    arrived = [list(pytest.raises(LookupError, plans.choose, kind).value.valid) for kind in range(3)]
+    assert arrived == [["free", "pro"], [0, 1], ["free", "pro"]]
+
+
+def test_an_exception_that_wraps_another_prints_its_message(plans):
+    assert str(pytest.raises(RuntimeError, plans.wrap).value) == "no number"

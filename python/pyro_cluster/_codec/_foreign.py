@@ -12,8 +12,9 @@ import datetime
 import decimal
 import enum
 import numbers
+import types
 import uuid
-from collections.abc import Iterable
+from collections.abc import ItemsView, Iterable, KeysView, ValuesView
 from typing import Any
 
 import serpent
@@ -34,10 +35,13 @@ _VALUES = (
     datetime.timedelta,
     enum.Enum,
     array.array,
+    range,
+    collections.UserString,
     core.URI,
     client.Proxy,
 )
-_SEQUENCES = (list, tuple, set, frozenset, collections.deque)
+_SEQUENCES = (list, tuple, set, frozenset, collections.deque, collections.UserList, KeysView, ValuesView, ItemsView)
+_MAPPINGS = (dict, types.MappingProxyType, collections.ChainMap, collections.UserDict)  # and not any, such as headers
 
 
 def has_foreign_objects(value: object) -> bool:
@@ -64,7 +68,7 @@ def hides_parameters(error: BaseException) -> bool:
 def _contents(value: Any) -> Iterable[object] | None:
     """Return what a serializer would write of a value, or None for a foreign object."""
     cls = type(value)
-    if isinstance(value, dict):
+    if isinstance(value, _MAPPINGS):
         return [*value.keys(), *value.values()]
     if isinstance(value, _SEQUENCES):
         return value

@@ -117,11 +117,13 @@ def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str,
         data["args"] = (error.message, [_describe(each, select) for each in error.exceptions])
     elif cls.__module__.startswith("pydantic") and not error.args:
         data["args"] = (str(error),)
-    if cls.__module__ not in ("builtins", "Pyro5.errors"):
+    is_known_everywhere = cls.__module__ in ("builtins", "Pyro5.errors")
+    if not is_known_everywhere:
         bases = [base for base in cls.__mro__ if issubclass(base, Exception) and base is not Exception]
         data["classes"] = [[_importable(base.__module__), base.__qualname__] for base in bases]
-        if (message := _printed(error)) is not None:
-            data["message"] = message.encode(errors="replace").decode()
+    wraps_another = len(error.args) == 1 and isinstance(error.args[0], BaseException)  # which arrives as a dict
+    if (wraps_another or not is_known_everywhere) and (message := _printed(error)) is not None:
+        data["message"] = message.encode(errors="replace").decode()
     if "classes" in data or getattr(error, "filename", None) is not None:
         fields = {name: getattr(error, name) for name in _slots(cls) if hasattr(error, name)}
         fields = {name: os.fspath(value) if isinstance(value, PurePath) else value for name, value in fields.items()}
@@ -155,10 +157,15 @@ def load(serializer: Serializer, payload: bytes) -> BaseException:
     error = data = None
     with contextlib.suppress(Exception):  # Pyro5 calls constructors, which raise all kinds
         error = serializer.loads(payload)
-    if error is None or b"server" in payload or b"slots" in payload:
+    if error is None or b"server" in payload or b"slots" in payload or b"message" in payload:
         with contextlib.suppress(Exception):
             data = _values.parse(serializer.serializer_id, payload)
-            error = _rebuild(data) if error is None else _with_slots(error, data)
+            if error is None:
+                error = _rebuild(data)
+            elif "message" in data and "classes" not in data:
+                error = _fill(error, data)
+            else:
+                error = _with_slots(error, data)
     if not isinstance(error, BaseException):
         raise errors.SerializeError(f"the remote exception cannot be read: {payload[:200]!r}")
     if isinstance(data, dict) and data.get("__exception__") and "server" in data:
