@@ -48,6 +48,13 @@ class Size(enum.Enum):
     LARGE = "l"
 
 
+class Language(str, enum.Enum):
+    """Its members equal their text, so either may be sent for the other."""
+
+    GERMAN = "de"
+    FRENCH = "fr"
+
+
 class Level(enum.IntEnum):
     LOW = 1
     HIGH = 2
@@ -267,13 +274,64 @@ def _twins(draw, depth):
     return dataclasses.replace(_around([first], f"twins of {first.text}", hint, values), has_union=True)
 
 
+@st.composite
+def _generic_twins(draw):
+    """A union of one generic class with two type arguments. The second has a field more, or only another class."""
+    a, tagged = draw(st.sampled_from(KEYS)), draw(st.booleans())
+    first = draw(_record("model", a, a, "card" if tagged else None))
+    fields = {"a": (a.hint, ...), "b": (a.hint, ...)}
+    if tagged:
+        fields |= {"kind": (Literal["bank"], "bank"), "fee": (int, 0)}
+    second = pydantic.create_model(f"Second{next(_numbers)}", **fields)
+    seconds = st.builds(second, a=a.values, b=a.values, **({"fee": st.integers(1, 9)} if tagged else {}))
+
+    envelope = _define("dataclass", {"body": T}, default=None, generic=True, tag=None)
+    hint = envelope[first.hint] | envelope[second]
+    text = f"{'tagged ' * tagged}generic twins of {first.text}"
+    return Kind(text, hint, (seconds | first.values).map(envelope), has_union=True)
+
+
+@st.composite
+def _near_twins(draw):
+    """A model with a union of two, of which pydantic prefers the second unless an unset field is left out."""
+    a = draw(st.sampled_from([each for each in KEYS if each.hint in (Decimal, uuid.UUID, dt.date)]))
+    order = pydantic.create_model(f"Order{next(_numbers)}", a=(a.hint, ...), b=(int, 1))
+    quote = pydantic.create_model(f"Quote{next(_numbers)}", a=(str, ...), b=(float, ...))
+    outer = pydantic.create_model(f"Message{next(_numbers)}", body=(order | quote, ...))
+    values = st.builds(outer, body=a.values.map(lambda value: order(a=value)))
+    return Kind(f"near twins of {a.text}", outer, values, has_union=True)
+
+
+@st.composite
+def _patches(draw):
+    """Models with unset fields, in a container whose keys or order are others at the receiver."""
+    name = f"Patch{next(_numbers)}"
+    key = draw(st.sampled_from([uuid.UUID, pydantic.UUID4])), pydantic.Field(default_factory=uuid.uuid4)
+    patch = pydantic.create_model(name, __config__={"frozen": True}, a=(int, 0), b=(int, 0), key=key)
+    given = st.dictionaries(st.sampled_from("ab"), st.integers(0, 9))
+    patches = st.lists(given.map(lambda fields: patch(**fields)), min_size=2, max_size=5)
+
+    form = draw(st.sampled_from(["set", "text for enum", "enum for text"]))
+    if form == "set":
+        hint, values = frozenset[patch], patches.map(frozenset)
+    else:
+        hint = dict[str if form == "enum for text" else Language, patch]
+        keys = list(Language) if form == "enum for text" else [each.value for each in Language]
+        values = patches.map(lambda items: dict(zip(keys, items, strict=False)))
+    if form != "set" and draw(st.booleans()):
+        return Kind(f"patches by {form}", hint, values)
+    outer = pydantic.create_model(f"Batch{name}", __config__={"use_enum_values": True}, items=(hint, ...))
+    return Kind(f"model(patches by {form})", outer, values.map(lambda items: outer.model_construct(items=items)))
+
+
 def kinds(depth, in_model=False):
     leaves = st.sampled_from(LEAVES if in_model else LEAVES + LEAVES_OUTSIDE_MODELS)
     if depth == 0:
         return leaves
     below = kinds(depth - 1, in_model)
     records = _records(depth, in_model)
-    return st.one_of(records, _containers(below), _unions(below), _twins(depth), _aliases(below), _roots(depth), leaves)
+    composed = [records, _containers(below), _unions(below), _twins(depth), _aliases(below), _roots(depth)]
+    return st.one_of(*composed, _patches(), _generic_twins() | _near_twins(), leaves)
 
 
 @st.composite

@@ -21,7 +21,7 @@ import numpy
 import pydantic
 import pyro_cluster as pc
 import pytest
-from generated_hints import VIOLATION
+from generated_hints import VIOLATION, Language
 from typed_service import TIMEOUT, service_class
 
 COUNT = int(os.environ.get("PCLUSTER_TEST_HINTS", "150"))
@@ -69,6 +69,8 @@ class Comparison:
     has_union: bool
 
     def same(self, sent, got):
+        if Language in (type(sent), type(got)):
+            return sent == got
         if type(sent) is not type(got):
             # The one conversion of a union: no record changes its class, and nothing is lost.
             return self.has_union and not fields_of(sent) and (spelling(sent) == spelling(got) or sent == got)

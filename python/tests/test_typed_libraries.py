@@ -91,3 +91,35 @@ def test_the_parameters_that_sqlalchemy_hides_stay_at_the_server(hides):
     for each in error, RuntimeError(error):
         sent = _remote_exceptions.dump(Pyro5.serializers.serializers["serpent"], each, None, False)
         assert (b"s3cret" in sent) != hides
+
+
+def test_a_relationship_travels_only_as_a_field_of_the_hint(service, caplog):
+    import sqlmodel
+
+    class Basket(sqlmodel.SQLModel, table=True):
+        id: int | None = sqlmodel.Field(None, primary_key=True)
+        fruits: list["Fruit"] = sqlmodel.Relationship(back_populates="basket")
+
+    class Fruit(sqlmodel.SQLModel, table=True):
+        name: str = sqlmodel.Field(primary_key=True)
+        basket_id: int | None = sqlmodel.Field(None, foreign_key="basket.id")
+        basket: Basket | None = sqlmodel.Relationship(back_populates="fruits")
+
+    class FruitOut(sqlmodel.SQLModel):
+        name: str
+
+    class BasketOut(sqlmodel.SQLModel):
+        fruits: list[FruitOut]
+
+    def warnings():
+        return [record.getMessage() for record in caplog.records if record.name == "pyro_cluster.typed"]
+
+    basket = Basket(id=1, fruits=[Fruit(name="fig")])
+    assert service.result(BasketOut, basket).fruits == [FruitOut(name="fig")]
+    assert service.result(Basket, Basket(id=2)).id == 2
+    assert not warnings()
+
+    for got in service.argument(Basket, basket), service.result(Basket, basket):
+        assert (got.id, got.fruits) == (1, [])
+    [warning] = warnings()
+    assert "without its relationship 'fruits'" in warning

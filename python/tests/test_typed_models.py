@@ -1,7 +1,9 @@
 """pydantic validates what is its own, and its models keep their class and their unset fields."""
 
+import contextlib
 import datetime as dt
 import logging
+import sqlite3
 import types
 import typing
 import uuid
@@ -434,3 +436,11 @@ class Route(BaseModel):
 
 def test_a_dataclass_within_a_model_binds_its_generic_base(service):
     assert service.argument(Route, Route(legs=Legs([Leg(1)]))).legs.items == [Leg(1)]
+
+
+@pytest.mark.parametrize("hint", [Credit, make_dataclass("Sum", [("amount", int)])])
+def test_a_row_of_sqlite_is_cut_down(service, hint):
+    with contextlib.closing(sqlite3.connect(":memory:")) as database:
+        database.row_factory = sqlite3.Row
+        row = database.execute("select 'hash' as password, 5 as amount").fetchone()
+    assert service.result(hint, row, with_class=False) == {"amount": 5}

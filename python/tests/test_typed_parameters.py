@@ -6,6 +6,7 @@ import functools
 import http.client
 import json
 import typing
+import uuid
 from dataclasses import dataclass
 from decimal import Decimal
 
@@ -191,3 +192,28 @@ def test_the_gateway_converts_parameters_by_their_hints(ask):
 
 def test_a_parameter_that_is_an_integer_does_not_become_a_float():
     assert repr(Hint(float | int, "id").from_parameter("9007199254740993", Notes())) == "9007199254740993"
+
+
+def with_user(method):
+    @functools.wraps(method)
+    def wrapper(self, token, *args, **kwargs):
+        return method(self, [token], *args, **kwargs)
+
+    return wrapper
+
+
+@pc.typed
+class Till:
+    @with_user
+    def buy(self, roles: list[str], amount: int) -> str:
+        return f"{roles} {amount}"
+
+
+def test_an_argument_that_a_decorator_replaces_gets_advice(shared_cluster):
+    with (
+        pc.Server(str(uuid.uuid4()), Till(), cluster=shared_cluster.address) as server,
+        pc.connect(shared_cluster.address, timeout=60) as cluster,
+    ):
+        till = cluster.proxy(server.name, Till)
+        pytest.raises(TypeError, till.buy, "clerk", 1).match("pass the arguments by keyword")
+        assert till.buy(token="clerk", amount=1) == "['clerk'] 1"

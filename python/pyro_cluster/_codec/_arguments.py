@@ -42,10 +42,8 @@ class Arguments:
         data = self._data[place]
         if place in self._texts:
             data = hint.from_parameter(data, self._notes)
-        if place in self._unset:
-            hint.note_unset(data, self._unset[place], self._notes)
         try:
-            return hint.load(data, self._notes)
+            return hint.load(data, self._notes, unset=self._unset.get(place))
         except TypeError as error:
             raise TypeError(f"{self._method}() argument {error}") from None
 

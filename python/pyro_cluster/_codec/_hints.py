@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import json
+import sys
 from typing import Any
 
 import msgspec
@@ -12,7 +13,7 @@ from .._errors import SerializeError
 from . import _values
 from ._notes import Noted, Notes
 from ._packed import Packed, expand
-from ._shapes import _http, _plain, _unions, _unset
+from ._shapes import _arrival, _http, _plain, _unset
 from ._shapes._leaves import Leaf, is_duration
 from ._shapes._one_pass import OnePass
 from ._shapes._records import Record
@@ -50,7 +51,8 @@ class Hint:
         """Return a value as a part of a packed message, if that can be done in one pass."""
         return self._one_pass.pack(value, is_result) if self._one_pass else None
 
-    def dump(self, value: object, serializer_id: int, is_result: bool = False) -> Any:
+    def dump(self, value: object, serializer_id: int, is_result: bool = False, is_argument: bool = False) -> Any:
+        """Return the plain data of a result, of an argument, or else of an event."""
         if type(value) in SCALARS and self.sends_scalars_as_they_are:
             return value
         try:
@@ -59,7 +61,7 @@ class Hint:
                 data = self._shape.dump(value, Writing(for_json=serializer_id == JSON, cuts=is_result))
             data = self._for_serializer(data, serializer_id)
             if self._shape.needs_rehearsal:
-                self._rehearse(value, data, serializer_id, is_argument=not is_result)
+                self._rehearse(value, data, serializer_id, is_argument)
         except Mismatch as error:
             raise self._explain(error) from None
         except RecursionError:
@@ -81,14 +83,15 @@ class Hint:
         if serializer_id == JSON:
             data = _values.load_plain(JSON, json.dumps(data).encode())
         if is_argument and (unset := self.unset_fields(value)):
-            self.note_unset(data, unset, reading.notes)
+            _unset.note_unset(self._shape, data, unset, reading.notes.add_unset)
         try:
             arrived = self._shape.load(data, reading)
         except Exception:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
             return
-        _unions.check_arrival(self._shape, value, arrived)
+        _arrival.check_arrival(self._shape, value, arrived)
 
-    def load(self, data: object, notes: Notes | None = None, is_argument: bool = True) -> Any:
+    def load(self, data: object, notes: Notes | None = None, is_argument: bool = True, unset: Any = None) -> Any:
+        """``unset`` is what unset_fields() has returned at the sender."""
         if type(data) is self.scalar:
             return data
         if type(data) is Packed:
@@ -101,11 +104,18 @@ class Hint:
             if reading.notes.has_digits:
                 data = _http.with_digits(self._shape, data, reading.notes)
             value = self._one_pass.load(data) if self._one_pass else msgspec.NODEFAULT
-            return self._shape.load(data, reading) if value is msgspec.NODEFAULT else value
+            return self._load(data, reading, unset) if value is msgspec.NODEFAULT else value
         except Mismatch as error:
             raise self._explain(error) from None
         except RecursionError:
             raise TypeError(f"{self._name}: the value is nested too deeply") from None
+
+    def _load(self, data: object, reading: Reading, unset: Any) -> Any:
+        rest = unset and _unset.note_unset(self._shape, data, unset, reading.notes.add_unset)
+        value = self._shape.load(data, reading)
+        if rest:
+            _unset.mark_unset(self._shape, value, rest)
+        return value
 
     def read(self, received: object, context: str) -> Any:
         """Like load, for a result or an event."""
@@ -120,12 +130,14 @@ class Hint:
         return _http.from_parameter(self._shape, given, notes)
 
     def unset_fields(self, value: object) -> Any:
-        return _unset.unset_fields(self._shape, value)
-
-    def note_unset(self, data: object, unset: Any, notes: Notes) -> None:
-        """Take in what unset_fields() has returned at the sender."""
-        if self._shape.has_models:
-            _unset.note_unset(self._shape, data, unset, notes.add_unset)
+        # A value with parts that meets the hint of a scalar is meant for another parameter, behind a decorator.
+        says_nothing = type(self._shape) is Shape or isinstance(self._shape, Leaf)
+        try:
+            if says_nothing and type(value) not in SCALARS and "pydantic" in sys.modules:
+                return _unset.unset_fields_by_class(value)
+            return _unset.unset_fields(self._shape, value)
+        except Mismatch as error:
+            raise self._explain(error) from None
 
     def wants_a_record(self) -> bool:
         return unwrapped(self._shape).is_record

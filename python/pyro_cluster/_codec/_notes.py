@@ -27,6 +27,10 @@ class Notes:
         return bool(self._class_names or self._unset)
 
     @property
+    def has_class_names(self) -> bool:
+        return bool(self._class_names)
+
+    @property
     def has_digits(self) -> bool:
         return bool(self._digits)
 

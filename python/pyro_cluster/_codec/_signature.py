@@ -75,7 +75,7 @@ class Signature:
 
         dumped, unset = [], {}
         for place, (value, hint) in enumerate(zip((*args, *kwargs.values()), hints, strict=True)):
-            dumped.append((may_pack and hint.pack(value)) or hint.dump(value, serializer_id))
+            dumped.append((may_pack and hint.pack(value)) or hint.dump(value, serializer_id, is_argument=True))
             if found := hint.unset_fields(value):
                 unset[place] = found
         if unset:
@@ -115,7 +115,7 @@ class Signature:
             except TypeError as error:
                 errors.append(error)
         else:
-            if len(pairings) == 1:
+            if len(pairings) == 1 and not watched:
                 raise errors[0]
             raise TypeError(f"{errors[0]} (if a decorator supplies that parameter, pass the arguments by keyword)")
         return (watched or member)(*args, **kwargs)

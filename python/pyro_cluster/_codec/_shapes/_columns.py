@@ -41,7 +41,7 @@ def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape],
     """Report whether each record within the data has just the keys that a sender with the same class writes."""
 
     def check(shape: Shape, data: Collection[Any]) -> bool:
-        if not data or not (shape.has_records or shape.needs_rehearsal):
+        if not data or not shape.needs_preparation:
             return True
         if needs_care(shape):
             return False

@@ -14,7 +14,7 @@ import msgspec
 
 from ._generics import annotated
 from ._plain import BYTES, is_record_class, serpent_form
-from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, unexpected
+from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, unexpected
 
 ARRAYS = (list, tuple, set, frozenset)
 """The types in which a serializer may deliver a sequence."""
@@ -71,8 +71,10 @@ class Items(Shape):
     def holds(self, value: Any) -> bool:
         return is_sequence(value) and isinstance(value, self.cls) and all(map(self.item.holds, value))  # type: ignore[call-overload]
 
-    def fit(self, data: Any) -> int | None:
-        return self._fit_of_parts(data) if isinstance(data, ARRAYS) else None
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
+        fit = self._fit_of_parts(data, known) if isinstance(data, ARRAYS) else None
+        stays_a_list = self.make is list and type(data) is list  # that is better than to become a tuple or a set
+        return None if fit is None else fit + stays_a_list
 
     def parts(self, value: Any) -> Iterator[Part]:
         for index, item in enumerate(value if is_sequence(value) else ()):
@@ -124,8 +126,8 @@ class Row(Shape):
         has_form = isinstance(value, tuple) and self._has_form(value)
         return has_form and all(shape.holds(item) for _, shape, item in self.parts(value))
 
-    def fit(self, data: Any) -> int | None:
-        return self._fit_of_parts(data) if self._has_form(data) else None
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
+        return self._fit_of_parts(data, known) if self._has_form(data) else None
 
     def parts(self, value: Any) -> Iterator[Part]:
         if self._has_form(value):
@@ -188,8 +190,8 @@ class Entries(Shape):
             return False
         return all(map(self.key.holds, value)) and all(map(self.item.holds, value.values()))  # type: ignore[call-overload, attr-defined]
 
-    def fit(self, data: Any) -> int | None:
-        return self._fit_of_parts(data) if isinstance(data, dict) else None
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
+        return self._fit_of_parts(data, known) if isinstance(data, dict) else None
 
     def parts(self, value: Any) -> Iterator[Part]:
         for key, item in value.items() if isinstance(value, abc.Mapping) else ():
@@ -205,10 +207,11 @@ class Entries(Shape):
     def spell(self, step: Step) -> str:
         return f"[{step!r:.80}]"
 
-    def name_of(self, step: Step) -> str:
+    def name_of(self, key: Step) -> str:
+        """Return the text of the key that a key of the plain data becomes."""
         with contextlib.suppress(Mismatch):
-            return str(self.load_key(step, Reading()))
-        return str(step)
+            return str(self.load_key(key, Reading()))
+        return str(key)
 
 
 class Limited(Wrapper):

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from ._plain import ARRAY_KINDS, BYTES, SCALARS, is_subclass
-from ._shape import Mismatch, Reading, Shape, Writing, unexpected
+from ._shape import Fits, Mismatch, Reading, Shape, Writing, unexpected
 
 _EXACT, _CONVERTED, _TOLERATED = 3, 2, 1  # how well data fits a leaf
 
@@ -63,7 +63,7 @@ class Leaf(Shape):
     def holds(self, value: object) -> bool:
         return isinstance(value, self.cls)
 
-    def fit(self, data: Any) -> int | None:
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
         try:
             self.load(data, Reading())
         except Mismatch:
@@ -101,7 +101,7 @@ class Choice(Leaf):
     def __init__(self, values: Iterable[Any]) -> None:
         self.values = list(values)
         self.cls, self.hint, self.scalar = object, self.values, None
-        self._by_data = {_typed(_data_of(value)): value for value in self.values}
+        self._by_data = {tag_of(value): value for value in self.values}
         self.wire = tuple({kind for kind, _ in self._by_data})
 
     def _convert(self, data: Any) -> Any:
@@ -113,8 +113,9 @@ class Choice(Leaf):
         return any(type(value) is type(each) and value == each for each in self.values)
 
 
-def _data_of(value: object) -> object:
-    return value.value if isinstance(value, enum.Enum) else value
+def tag_of(value: object) -> tuple[type, object]:
+    """Return a key that is the same for a literal and for its data."""
+    return _typed(value.value if isinstance(value, enum.Enum) else value)
 
 
 def _typed(data: object) -> tuple[type, object]:

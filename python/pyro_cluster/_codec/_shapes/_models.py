@@ -11,7 +11,7 @@ from typing import Any
 
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
 from ._plain import SCALARS, is_model_class, is_record_class, path_of_unsendable, plain_of_pydantic
-from ._records import MISSING, Field, Record, is_dict, may_have_fields
+from ._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
 from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 
 DUMP_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True}
@@ -23,8 +23,6 @@ _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, 
 @dataclasses.dataclass(eq=False)
 class ModelField(Field):
     has_validators: bool = False
-    reads_input: bool = False
-    """Whether a validator or an AliasPath gets at the input before pydantic checks its type."""
     has_serializer: bool = False
     """Whether a method of the model serializes it."""
     is_sent_whole: bool = False
@@ -44,7 +42,8 @@ class ModelField(Field):
 
     def is_default(self, data: object) -> bool:
         """Report whether plain data is the default, so that pydantic would make the same value without it."""
-        return type(data) is type(self._default_data) and bool(data == self._default_data)
+        is_equal = type(data) is type(self._default_data) and bool(data == self._default_data)
+        return is_equal and (type(data) in SCALARS or repr(data) == repr(self._default_data))  # [True] equals [1]
 
     def load_unvalidated(self, data: object, reading: Reading) -> Any:
         """Give plain data its class, without the validators and constraints of the field."""
@@ -110,7 +109,9 @@ class Model(Record):
     def dump(self, value: Any, writing: Writing) -> Any:
         if type(value) is self.cls and (data := self._dump_at_once(self.cls.__pydantic_serializer__, value)):
             return data
+        value = row_as_dict(value)
         if self.holds(value):
+            self._warn_of_relationships(value)
             return serialized(self.cls, value) if self.has_own_form else self._dump_other_model(value, writing)
         if is_dict(value):
             if writing.cuts and not writing.is_serialized and self._needs_conversion(value):
@@ -128,6 +129,17 @@ class Model(Record):
         if self.keeps_extra_fields and is_record_class(type(value)):
             return Shape.dump(self, value, writing)
         return self._dump_attributes(value, writing)
+
+    def _warn_of_relationships(self, row: object) -> None:
+        """A table travels as its columns. Related rows lead back to it, and are loaded or not by chance."""
+        for name in getattr(self.cls, "__sqlmodel_relationships__", ()):
+            if vars(row).get(name) and self._is_first_warning(name):  # getattr() would load it
+                log.warning(
+                    "a %s is sent without its relationship %r, since a table travels as its columns. To send the "
+                    "related rows too, use a model with a field of that name as the hint. This is logged once",
+                    self.cls.__qualname__,
+                    name,
+                )
 
     def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
         if {self.cls}.issuperset(map(type, values)) and (data := self._dump_at_once(self._of_lists, list(values))):
@@ -279,6 +291,8 @@ def serialize(dump: abc.Callable[[], object]) -> Any:
 
 class Root(Wrapper):
     """A ``RootModel``, which travels as its one field."""
+
+    is_root = True
 
     def __init__(self, cls: Any) -> None:
         self.cls = cls

@@ -20,7 +20,7 @@ from ._plain import SCALARS, serpent_form
 from ._record_kinds import Dataclass, Struct
 from ._records import Field, Record, empty_for_nil
 from ._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, Writing, unwrapped
-from ._unions import Union, leaves_of_union
+from ._unions import Union, leaves_of_union, narrowed
 
 
 class Preparation:
@@ -52,9 +52,20 @@ class Preparation:
         finally:
             self._is_below_validator = before
 
+    def input_of(self, data: Any) -> Any:
+        """Return what pydantic is to validate."""
+        try:
+            return self.prepare(self._root, data)
+        except RecursionError:
+            # pydantic goes deeper than Python does. It can do without help, unless it would choose or lose something.
+            if self._root.needs_rehearsal or any(map(self._needs_instance, self._root.reachable)):
+                raise
+        self._must_settle = self._notes.has_records
+        return data
+
     def prepare(self, shape: Shape, data: Any, union: Union | None = None) -> Any:
         """``union`` is the one of which the shape is an alternative, if pydantic has a choice there."""
-        if not (self._converts or shape.has_records or shape.needs_rehearsal):
+        if not (self._converts or shape.needs_preparation):
             return data
         if isinstance(shape, Union):
             return self._prepare_union(shape, data)
@@ -91,6 +102,8 @@ class Preparation:
         """Report whether pydantic would refuse the plain data of a record, or lose a part of it."""
         if isinstance(shape, Wrapper):
             return shape.is_table
+        if isinstance(shape, Items):  # settle() could neither find the models in a set, nor change them there
+            return shape.make in (set, frozenset) and shape.has_models and self._notes.has_records
         if type(shape) is Dataclass:
             is_strict = self._is_in_strict_model and self._converts
             return is_strict or bool(shape.assigned_names) or shape.binds_a_generic_base
@@ -185,7 +198,7 @@ class Preparation:
         differing = [field for field in at_risk if field not in left_out or not field.is_default(data[field.key])]
         if differing or (left_out and union is not None):
             self._restored[id(data)] = model, differing
-        some_count_as_set = unset is not None and len(left_out) < len(unset & data.keys())
+        some_count_as_set = unset is not None and len(left_out) < len(unset)
         self._must_settle |= some_count_as_set or bool(self._restored)
         return left_out
 
@@ -203,7 +216,7 @@ class Preparation:
         fields = [field for field in wanted if not isinstance(unwrapped(field.shape), Choice)]
         keys = {field.key for field in fields}
         rest = {key: item for key, item in data.items() if key not in keys}
-        return fields if self._is_thorough or len(union.matching(rest)) == 1 else []
+        return fields if self._is_thorough or len(union.candidates(rest)) == 1 else []
 
     def _converted(self, shape: Shape, data: Any) -> Any:
         """Give data the class that its hint names, which strict validation wants."""
@@ -228,19 +241,20 @@ class Preparation:
 
     def settle(self, shape: Shape, value: Any, data: Any) -> None:
         """Give each model in a validated value the unset fields that it had at the sender."""
-        if not self._must_settle or not shape.has_models:
+        if not self._must_settle or not shape.has_models or value is None or isinstance(value, abc.Set):
             return
+        shape = narrowed(shape, Union.alternative_of, value)
         if isinstance(shape, Model) and shape.holds(value):
             self._settle_model(value, data)
+            if not shape.may_have_unset_fields_below:
+                return
         if isinstance(shape, Root):
             data = self._root_of(data)
-        if isinstance(shape, Items):
-            data = _in_order_of(value, shape.item, data)
-        sent = {shape.name_of(step): item for step, _, item in shape.data_parts(data)}
+        sent = _data_by_step(shape, value, data)
         for step, part, item in shape.parts(value):
             try:
-                if str(step) in sent:
-                    self.settle(part, item, sent[str(step)])
+                if step in sent:
+                    self.settle(part, item, sent[step])
             except Mismatch as error:
                 raise error.below(shape.spell(step)) from None
 
@@ -252,6 +266,27 @@ class Preparation:
             vars(value)[field.name] = field.load_unvalidated(data[field.key], self._reading)
         if unset := self._notes.unset(data):
             value.__pydantic_fields_set__.difference_update(unset)
+
+
+def _data_by_step(shape: Shape, value: Any, data: Any) -> dict[Step, Any]:
+    """Return the data from which each part of a validated value has come."""
+    if isinstance(shape, Items):
+        data = _in_order_of(value, shape.item, data)
+    if not (isinstance(shape, Entries) and isinstance(value, abc.Mapping) and isinstance(data, dict)):
+        return {step: item for step, _, item in shape.data_parts(data)}
+
+    # Validation may have changed keys, as it does with the case of an address. Their models are found as in a list.
+    unclaimed = {shape.name_of(key): item for key, item in data.items()}
+    if len(unclaimed) < len(data):
+        unclaimed = {str(key): item for key, item in data.items()}
+    found = {key: unclaimed.pop(str(key)) for key in value if str(key) in unclaimed}
+    changed = [key for key in value if key not in found]
+    if not changed or not unclaimed:
+        return found
+    items = _in_order_of([value[key] for key in changed], shape.item, list(unclaimed.values()))
+    if len(items) != len(changed):
+        raise Mismatch("validation has changed both keys and models, so it is unknown which fields were unset")
+    return found | dict(zip(changed, items, strict=True))
 
 
 def _in_order_of(values: Any, item: Shape, data: Any) -> Any:

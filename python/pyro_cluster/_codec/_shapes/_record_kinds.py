@@ -6,11 +6,12 @@ import dataclasses
 import functools
 import sys
 import typing
+from collections.abc import Iterator
 from typing import Any
 
 from ._containers import as_dict, changed_items, like
-from ._records import MISSING, Record, is_dict, may_have_fields
-from ._shape import Convert, Mismatch, Reading, Shape, Step, Writing, unexpected
+from ._records import MISSING, Record, is_dict, may_have_fields, row_as_dict
+from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Writing, unexpected
 
 
 class Dataclass(Record):
@@ -117,7 +118,7 @@ class Positional(Record):
         return 1 if self.tag else 0
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if writing.cuts and is_dict(value):
+        if writing.cuts and is_dict(value := row_as_dict(value)):
             return self._in_order(self._by_position(self._dump_dict(value, writing)))
         has_named_fields = self.holds(value) or (writing.cuts and may_have_fields(value))
         if has_named_fields:
@@ -153,13 +154,17 @@ class Positional(Record):
         keys += [f"[{index}]" for index in range(len(keys), len(data))]
         return super().load(dict(zip(keys, data, strict=False)), reading)
 
-    def fit(self, data: Any) -> int | None:
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
         if not isinstance(data, list | tuple):
             return None
         has_other_tag = self.tag is not None and list(data[:1]) != [self.tag[1]]
         required = sum(field.is_required for field in self.fields)
         has_length = required <= len(data) - self._start <= len(self.fields) or self.tag is not None
-        return self._fit_of_parts(data) if has_length and not has_other_tag else None
+        return self._fit_of_parts(data, known) if has_length and not has_other_tag else None
+
+    def parts(self, value: Any) -> Iterator[Part]:
+        is_in_wire_form = isinstance(value, list | tuple) and not self.holds(value)
+        return iter(self.data_parts(value)) if is_in_wire_form else super().parts(value)
 
     def map(self, data: Any, convert: Convert) -> Any:
         if not isinstance(data, list | tuple):

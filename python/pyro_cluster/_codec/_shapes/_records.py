@@ -12,9 +12,9 @@ from typing import Any
 import msgspec
 
 from ._containers import Entries, as_dict, is_sequence
-from ._leaves import Choice, Leaf, is_leaf_of
-from ._plain import BYTES, SCALARS, TEXTS, is_record_class
-from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Writing, unwrapped
+from ._leaves import Choice, Leaf, is_leaf_of, tag_of
+from ._plain import BYTES, SCALARS, TEXTS, is_record_class, is_subclass
+from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Writing, unwrapped
 
 log = logging.getLogger("pyro_cluster.typed")
 
@@ -36,6 +36,8 @@ class Field:
     factory: Callable[[], Any] | None = None
     is_in_init: bool = True
     travels: bool = True
+    reads_input: bool = False
+    """Whether a validator or an AliasPath gets at the input before pydantic checks its type."""
 
     def __post_init__(self) -> None:
         self.key = self.key or self.name
@@ -93,7 +95,16 @@ class Record(Shape):
     @functools.cached_property
     def nested_fields(self) -> list[Field]:
         """The fields that travel, and have records or unions within them."""
-        return [each for each in self.fields if each.travels and (each.shape.has_records or each.shape.needs_rehearsal)]
+        return [each for each in self.fields if each.travels and each.shape.needs_preparation]
+
+    @functools.cached_property
+    def tags(self) -> dict[str, frozenset[object]]:
+        """The keys at which only some literals can stand, with the tag_of() of each."""
+        found = {self.tag[0]: frozenset[object]([tag_of(self.tag[1])])} if self.tag else {}
+        for key, field in self.by_key.items():
+            if isinstance(field.shape, Choice) and field.travels and not field.reads_input:
+                found[key] = frozenset(map(tag_of, field.shape.values))
+        return found
 
     def holds(self, value: object) -> bool:
         return isinstance(value, self.origin)
@@ -113,7 +124,7 @@ class Record(Shape):
     # Writing
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if type(value) is not self.cls and is_dict(value):
+        if type(value) is not self.cls and is_dict(value := row_as_dict(value)):
             return self._dump_dict(value, writing)
         if self.holds(value) or (writing.cuts and may_have_fields(value)):
             return self._dump_attributes(value, writing)
@@ -128,7 +139,10 @@ class Record(Shape):
             if type(item) is field.scalar:
                 data[field.key] = item
             elif item is not MISSING:
-                data[field.key] = self._dump_field(field, item, writing)
+                try:  # without _dump_field(), since each frame less lets a tree be deeper
+                    data[field.key] = field.shape.dump(item, writing)
+                except Mismatch as error:
+                    raise error.below(f".{field.name}") from None
         if writing.cuts and len(data) != len(self.usual_keys):
             self._check_required(data, type(value))
         return data
@@ -208,9 +222,13 @@ class Record(Shape):
             if not field.is_required:
                 self._warn_once(field.name, f"without the field {field.name!r}, which has got its default")
 
+    def _is_first_warning(self, subject: str) -> bool:
+        is_first = (self.cls, subject) not in _warned
+        _warned.add((self.cls, subject))
+        return is_first
+
     def _warn_once(self, subject: str, how: str) -> None:
-        if (self.cls, subject) not in _warned:
-            _warned.add((self.cls, subject))
+        if self._is_first_warning(subject):
             log.warning(
                 "a %s has arrived %s. A program with an older version of the class resets such a field when it writes "
                 "a record back, so upgrade all writers before the field is used. This is logged once",
@@ -218,7 +236,7 @@ class Record(Shape):
                 how,
             )
 
-    def fit(self, data: Any) -> int | None:
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
         if not isinstance(data, dict):
             return None
         has_other_tag = self.tag is not None and data.get(self.tag[0]) != self.tag[1]
@@ -227,7 +245,7 @@ class Record(Shape):
         # Of two classes that fit, the one that knows more of the keys wins, and then the one with fewer left over.
         total = 1000 * len(data.keys() & self.by_key.keys()) - len(self.absent_fields(data))
         for _, shape, item in self.data_parts(data):
-            fit = shape.fit(item)
+            fit = shape.fit(item, known)
             if fit is None and isinstance(shape, Choice):
                 return None
             total += fit or 0
@@ -236,11 +254,14 @@ class Record(Shape):
     # Walking
 
     def parts(self, value: Any) -> Iterator[Part]:
-        has_keys = type(value) is not self.cls and is_dict(value)
-        for field in self.fields if has_keys or self.holds(value) else ():
-            item = value.get(field.key, MISSING) if has_keys else getattr(value, field.name, MISSING)
-            if item is not MISSING:
-                yield field.name, field.shape, item
+        if type(value) is not self.cls and is_dict(value):
+            for key, item in value.items():
+                if field := self.by_key.get(key):
+                    yield field.name, field.shape, item
+        elif self.holds(value) or is_record_class(type(value)):
+            for field in self.fields:
+                if (item := getattr(value, field.name, MISSING)) is not MISSING:
+                    yield field.name, field.shape, item
 
     def map(self, data: Any, convert: Convert) -> Any:
         if not isinstance(data, dict):
@@ -256,6 +277,11 @@ class Record(Shape):
 
 def is_dict(value: object) -> bool:
     return isinstance(value, abc.Mapping) and not is_record_class(type(value))
+
+
+def row_as_dict(value: Any) -> Any:
+    """A row of sqlite3 is a sequence, and has its columns by key and not as attributes."""
+    return dict(value) if is_subclass(type(value), "sqlite3", "Row") else value
 
 
 def may_have_fields(value: object) -> bool:

@@ -16,6 +16,12 @@ Step: TypeAlias = Any
 Part: TypeAlias = "tuple[Step, Shape, Any]"
 Convert: TypeAlias = Callable[[Step, "Shape", Any], Any]
 
+Fits: TypeAlias = dict[tuple[int, int], int | None]
+"""The results of fit() so far, by the identities of a union and its data.
+
+Without them, each alternative of a recursive union would look at all that is below it again, in exponential time.
+"""
+
 _WIRE_NAMES = {dict: "object", list: "array", tuple: "array", set: "array", type(None): "null"}
 
 
@@ -70,6 +76,8 @@ class Shape:
     """Whether pydantic loads it."""
     is_table = False
     """Whether it is a table of SQLModel, which is not validated as a part of another value."""
+    is_root = False
+    """Whether it is a RootModel."""
     reads_input = False
     """Whether a validator of the application's gets its data before pydantic does."""
     is_opaque = False
@@ -95,16 +103,28 @@ class Shape:
 
     def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
         """Dump the items of a sequence. A shape overrides this and load_all if it is faster with many at once."""
-        return _each(self.dump, values, writing)
+        dumped: list[Any] = []
+        try:
+            for value in values:
+                dumped.append(self.dump(value, writing))
+        except Mismatch as error:
+            raise error.below(f"[{len(dumped)}]") from None
+        return dumped
 
     def load_all(self, items: Collection[Any], reading: Reading) -> list[Any]:
-        return _each(self.load, items, reading)
+        loaded: list[Any] = []
+        try:
+            for item in items:
+                loaded.append(self.load(item, reading))
+        except Mismatch as error:
+            raise error.below(f"[{len(loaded)}]") from None
+        return loaded
 
     def holds(self, value: object) -> bool:
         """Report whether a value is of this shape. A union chooses its alternative by that."""
         return True
 
-    def fit(self, data: Any) -> int | None:
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
         """Return how well the data matches, more being better, or None if it cannot be of this shape."""
         return 0
 
@@ -120,10 +140,6 @@ class Shape:
         """Return a step as the path of an error has it."""
         return "" if step is None else f"[{step!r}]"
 
-    def name_of(self, step: Step) -> str:
-        """Return the text of the step of parts() that corresponds to a step of map()."""
-        return str(step)
-
     def key_of(self, step: Step) -> Step:
         """Return what stands for a step in the annotation of unset fields."""
         return step
@@ -138,10 +154,10 @@ class Shape:
         self.map(data, collect)
         return found
 
-    def _fit_of_parts(self, data: Any) -> int | None:
+    def _fit_of_parts(self, data: Any, known: Fits | None) -> int | None:
         total = 1
         for _, shape, item in self.data_parts(data):
-            fit = shape.fit(item)
+            fit = shape.fit(item, known)
             if fit is None:
                 return None
             total += fit
@@ -192,15 +208,10 @@ class Shape:
     def needs_rehearsal(self) -> bool:
         return any(shape.has_lookalikes for shape in self.reachable)
 
-
-def _each(convert: Callable[[Any, Any], Any], items: Collection[Any], how: object) -> list[Any]:
-    converted: list[Any] = []
-    try:
-        for item in items:
-            converted.append(convert(item, how))
-    except Mismatch as error:
-        raise error.below(f"[{len(converted)}]") from None
-    return converted
+    @functools.cached_property
+    def needs_preparation(self) -> bool:
+        """Whether pydantic may have to get other data than has come."""
+        return any(shape.is_record or shape.is_root or shape.has_lookalikes for shape in self.reachable)
 
 
 class Wrapper(Shape):
@@ -225,8 +236,8 @@ class Wrapper(Shape):
     def holds(self, value: object) -> bool:
         return self.inner.holds(value)
 
-    def fit(self, data: Any) -> int | None:
-        return self.inner.fit(data)
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
+        return self.inner.fit(data, known)
 
     def parts(self, value: Any) -> Iterator[Part]:
         yield None, self.inner, value
@@ -246,8 +257,8 @@ class Serialized(Wrapper):
     def dump(self, value: Any, writing: Writing) -> Any:
         return Shape.dump(self, value, writing) if writing.is_serialized else self.inner.dump(value, writing)
 
-    def fit(self, data: Any) -> int | None:
-        return self.inner.fit(data) or 0
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
+        return self.inner.fit(data, known) or 0
 
 
 class Instance(Shape):

@@ -1,21 +1,23 @@
-"""The shape of a union, and the sender's check that its values arrive as what they are."""
+"""The shape of a union."""
 
 from __future__ import annotations
 
+import collections
 import contextlib
-import datetime
+import enum
 import functools
 import itertools
+import math
 from collections import abc
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from .._notes import NAMELESS
-from ._containers import ARRAYS, Entries
-from ._leaves import Choice, Leaf, is_duration
-from ._plain import SCALARS, is_model_class, is_record_class, plain_of_pydantic, record_classes
-from ._records import Record
-from ._shape import Convert, Mismatch, Part, Reading, Shape, Writing, unexpected, unwrapped
+from .._notes import NAMELESS, Notes
+from ._containers import Entries, Items, Row, is_sequence
+from ._leaves import Choice, Leaf, is_duration, tag_of
+from ._plain import SCALARS, is_model_class, is_record_class, record_classes
+from ._records import MISSING, Record, is_dict
+from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Wrapper, Writing, unexpected, unwrapped
 
 
 class Union(Shape):
@@ -46,7 +48,7 @@ class Union(Shape):
 
     def _may_confuse(self, first: Shape, second: Shape) -> bool:
         travel_as_themselves = all(isinstance(each, Leaf) and each.cls in SCALARS for each in (first, second))
-        if travel_as_themselves:
+        if travel_as_themselves or _are_told_apart(first, second):
             return False
         return self.is_lax or look_alike(first, second)
 
@@ -54,41 +56,92 @@ class Union(Shape):
         """Return the alternative that holds a value. Of a class and its base, that is the class."""
         if len(self.alternatives) == 1:
             return self.alternatives[0]
+        if only := self._by_class.get(type(value)):
+            return only
         holders = [each for each in self.alternatives if each.holds(value)]
         if len(holders) < 2:
             return holders[0] if holders else None
-        classes = type(value).__mro__
 
-        def distance(holder: Shape) -> int:
-            cls = getattr(unwrapped(holder), "cls", None)
-            return classes.index(cls) if cls in classes else len(classes)
+        # Alternatives of one class, such as Page[Credit] and Page[Debit], differ only in what is within them.
+        least = min(_distance(each, value) for each in holders)
+        nearest = [each for each in holders if _distance(each, value) == least]
+        if len(nearest) == 1:
+            return nearest[0]
+        distances = [_whole_distance(each, value) for each in nearest]
+        return nearest[distances.index(min(distances))] if min(distances) < math.inf else None
 
-        return min(holders, key=distance)
+    @functools.cached_property
+    def _by_class(self) -> dict[type, Shape]:
+        """The alternatives that are the only ones with their class of records."""
+        records = [(each, unwrapped(each)) for each in self.alternatives]
+        classes = {each: record.cls for each, record in records if isinstance(record, Record)}
+        counts = collections.Counter(classes.values())
+        return {cls: each for each, cls in classes.items() if counts[cls] == 1}
+
+    @functools.cached_property
+    def _by_tag(self) -> dict[str, dict[object, list[Shape]]]:
+        """For each key that is a tag, and each of its values, the alternatives that may take such a dict."""
+        tags = {each: _tags(each) for each in self.alternatives if {dict, object} & {*each.wire}}
+        tables: dict[str, dict[object, list[Shape]]] = {}
+        for key, literals in itertools.chain.from_iterable(own.items() for own in tags.values()):
+            for literal in literals:
+                takers = [each for each, own in tags.items() if key not in own or literal in own[key]]
+                tables.setdefault(key, {})[literal] = takers
+        return tables
+
+    def with_tags_of(self, value: Any) -> Sequence[Shape]:
+        """Return the alternatives that the tags of a dict or an object leave. This looks at nothing below them."""
+        found = self.alternatives
+        has_keys = type(value) is dict or is_dict(value)
+        for key, table in self._by_tag.items():
+            tag = value.get(key, MISSING) if has_keys else getattr(value, key, MISSING)
+            if type(tag) in SCALARS or isinstance(tag, enum.Enum):
+                found = min(found, table.get(tag_of(tag), found), key=len)
+        return found
 
     def matching(self, data: Any) -> list[Shape]:
         """Return the alternatives that plain data fits, the best first."""
-        fits = [(each, each.fit(data)) for each in self.alternatives]
+        known: Fits = {}
+        fits = [(each, each.fit(data, known)) for each in self.with_tags_of(data)]
         ranked = sorted(fits, key=lambda pair: -(pair[1] or 0))
         return [each for each, fit in ranked if fit is not None]
 
     def candidates(self, data: Any) -> Sequence[Shape]:
         """Return the alternatives to try. If none fits, one of the right kind can say best what is wrong."""
-        if len(self.alternatives) == 1:
-            return self.alternatives
-        kind = list if isinstance(data, ARRAYS) else type(data)
-        return self.matching(data) or [each for each in self.alternatives if {kind, object} & set(each.wire)]
+        possible = self.with_tags_of(data) if len(self.alternatives) > 1 else self.alternatives
+        if len(possible) == 1:
+            return possible
+        kind = list if is_sequence(data) else type(data)
+        return self.matching(data) or [each for each in possible if {kind, object} & set(each.wire)]
 
     def named(self, data: Any, reading: Reading) -> Shape | None:
-        """Return the alternative whose class a sender without hints has named in the data."""
-        name = reading.notes.class_name(data)
-        if name == NAMELESS:
-            fits = [each.fit(data) for each in self.matching(data)]
-            if len(fits) > 1 and fits[0] == fits[1]:
-                raise Mismatch("the model came without its class, and fits several: give the proxy the typed class")
-        records = [(each, unwrapped(each)) for each in self.alternatives] if name else []
-        named = [each for each, record in records if isinstance(record, Record) and record.is_base_of(name)]
-        exact = [each for each, record in records if isinstance(record, Record) and record.cls.__name__ == name]
-        return next(iter(exact or named), None)
+        """Return the alternative whose classes a sender without hints has named in the data."""
+        notes = reading.notes
+        name = notes.class_name(data)
+        if name and name != NAMELESS:
+            records = [(each, unwrapped(each)) for each in self.alternatives]
+            named = [each for each, record in records if isinstance(record, Record) and record.is_base_of(name)]
+            exact = [each for each, record in records if isinstance(record, Record) and record.cls.__name__ == name]
+            rivals = exact or named
+            if len(rivals) < 2:
+                return rivals[0] if rivals else None
+        elif notes.has_class_names:
+            rivals = self.matching(data)
+            fits = [each.fit(data) for each in rivals] if len(rivals) > 1 else []
+            rivals = rivals[: fits.count(fits[0])] if fits else []
+            if len(rivals) < 2:
+                return None
+        else:
+            return None
+
+        # The data fits several equally well, as that of list[Credit] and list[Debit], so the names within it decide.
+        within = {each: _records_in(each, data, notes) for each in rivals}
+        first_two = zip(*list(within.values())[:2], strict=False)
+        if any(name == NAMELESS and first.cls is not second.cls for (name, first), (_, second) in first_two):
+            raise Mismatch("the model came without its class, and fits several: give the proxy the typed class")
+        if not any(within.values()):
+            return None
+        return max(rivals, key=lambda each: sum(_agreement(*pair) for pair in within[each]))
 
     def dump(self, value: Any, writing: Writing) -> Any:
         if value is None or (type(value) in SCALARS and not self.has_serializers):
@@ -97,14 +150,22 @@ class Union(Shape):
             return alternative.dump(value, writing)
         if writing.cuts and (self.has_records or record_classes(value)):
             return self._dump_as_nearest(value, writing)
-        if self.has_lookalikes and is_record_class(type(value)):
+        if is_record_class(type(value)) and (self.has_lookalikes or self._lacks_a_tag(value)):
             raise Mismatch(f"a {type(value).__qualname__} is none of the classes of the union")
         return self._dump_misfit(value, writing)
 
+    def _lacks_a_tag(self, value: object) -> bool:
+        """Report whether pydantic would fill in the tag of just any alternative."""
+        has_choice = self.is_lax and not self.is_discriminated and bool(self._by_tag)
+        return has_choice and len(self.with_tags_of(value)) > 1
+
     def _dump_as_nearest(self, value: object, writing: Writing) -> Any:
         """Cut a value that no alternative holds down to the one that keeps the most of it."""
+        possible = self.with_tags_of(value)
+        if len(possible) == 1:
+            return possible[0].dump(value, writing)
         dumps = []
-        for each in self.alternatives:
+        for each in possible:
             with contextlib.suppress(Mismatch):
                 data = each.dump(value, writing)
                 dumps.append((each.fit(data) or 0, data))
@@ -123,8 +184,12 @@ class Union(Shape):
             return None
         if len(self.alternatives) > 1 and (named := self.named(data, reading)):
             return named.load(data, reading)
+        candidates = self.candidates(data)
+        tags = [tag for each in candidates if isinstance(each, Record) and (tag := each.tag)]
+        if len(tags) > 1 and isinstance(data, dict) and tags[0][0] not in data:  # each would fill in its own
+            raise Mismatch(f"Object missing required field `{tags[0][0]}`")
         errors = []
-        for each in self.candidates(data):
+        for each in candidates:
             try:
                 return each.load(data, reading)
             except Mismatch as error:
@@ -135,11 +200,15 @@ class Union(Shape):
     def holds(self, value: object) -> bool:
         return (value is None and self.is_optional) or any(each.holds(value) for each in self.alternatives)
 
-    def fit(self, data: Any) -> int | None:
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
         if data is None and self.is_optional:
             return 1
-        fits = [each.fit(data) for each in self.alternatives]
-        return max((fit for fit in fits if fit is not None), default=None)
+        known = {} if known is None else known
+        place = id(self), id(data)
+        if place not in known:
+            fits = [each.fit(data, known) for each in self.with_tags_of(data)]
+            known[place] = max((fit for fit in fits if fit is not None), default=None)
+        return known[place]
 
     def parts(self, value: Any) -> Iterator[Part]:
         if value is not None and (alternative := self.alternative_of(value)):
@@ -148,6 +217,83 @@ class Union(Shape):
     def map(self, data: Any, convert: Convert) -> Any:
         candidates = () if data is None else self.candidates(data)
         return convert(None, candidates[0], data) if candidates else data
+
+
+def narrowed(shape: Shape, choose: Callable[[Union, Any], Shape | None], value: Any) -> Shape:
+    """Pass the shapes that only hand their value on. ``choose`` returns the alternative of a union, if it has one."""
+    while True:
+        if isinstance(shape, Wrapper) and not shape.is_root:
+            shape = shape.inner
+        elif isinstance(shape, Union) and value is not None and (alternative := choose(shape, value)):
+            shape = alternative
+        else:
+            return shape
+
+
+def _distance(shape: Shape, value: object) -> int:
+    """Return how many classes lie between that of a value and that of a shape which holds it."""
+    classes = type(value).__mro__
+    cls = getattr(unwrapped(shape), "cls", None)
+    return classes.index(cls) if cls in classes else len(classes)
+
+
+def _whole_distance(shape: Shape, value: object) -> float:
+    """Return the sum of the distances of a value and all within it, which is infinite if some part is not held."""
+    if not shape.holds(value):
+        return math.inf
+    if isinstance(shape, Union):
+        return 0 if value is None else min(_whole_distance(each, value) for each in shape.alternatives)
+    is_plain_record = isinstance(shape, Record) and type(value) is shape.cls and not _is_generic(shape.cls)
+    if is_plain_record:
+        return 0
+    below = sum(_whole_distance(part, item) for _, part, item in shape.parts(value))
+    return below if isinstance(shape, Wrapper) else below + _distance(shape, value)
+
+
+def _is_generic(cls: type) -> bool:
+    return bool(getattr(cls, "__parameters__", ()))
+
+
+def _records_in(shape: Shape, data: Any, notes: Notes) -> list[tuple[str, Record]]:
+    """Return the names of the classes within data, each with the record that a shape has in that place."""
+    if isinstance(shape, Union):  # it chooses for itself
+        is_choice = len(shape.alternatives) > 1
+        return [] if is_choice else _records_in(shape.alternatives[0], data, notes)
+    name = notes.class_name(data)
+    found = [(name, shape)] if name and isinstance(shape, Record) else []
+    for _, part, item in shape.data_parts(data) if shape.has_records and data is not None else ():
+        found += _records_in(part, item, notes)
+    return found
+
+
+def _agreement(name: str, record: Record) -> int:
+    """A class agrees with its own name best, and then with that of a subclass."""
+    return bool(record.cls.__name__ == name) + record.is_base_of(name)
+
+
+def _as_declared(shape: Shape) -> Shape | None:
+    """Return a shape without its wrappers, or None if code of the application's may give its data another form."""
+    while isinstance(shape, Wrapper):
+        if shape.is_opaque or shape.reads_input or shape.is_root:
+            return None
+        shape = shape.inner
+    return None if getattr(shape, "has_own_form", False) else shape
+
+
+def _tags(shape: Shape) -> dict[str, frozenset[object]]:
+    record = _as_declared(shape)
+    return record.tags if isinstance(record, Record) and record.wire == (dict,) else {}
+
+
+def _are_told_apart(first: Shape, second: Shape) -> bool:
+    """Report whether not even pydantic's conversions could make one shape take the data of the other."""
+    one, other = _as_declared(first), _as_declared(second)
+    if isinstance(one, Record) and isinstance(other, Record):
+        shared = one.usual_keys & other.usual_keys & _tags(one).keys() & _tags(other).keys()
+        return any(one.tags[key].isdisjoint(other.tags[key]) for key in shared)
+    has_scalar = any(isinstance(each, Leaf) and not {dict, list, tuple} & {*each.wire} for each in (one, other))
+    has_container = any(isinstance(each, Items | Row | Entries | Record) for each in (one, other))
+    return has_scalar and has_container
 
 
 def _is_root_of_none(shape: Shape) -> bool:
@@ -182,57 +328,3 @@ def check_alternatives(alternatives: Sequence[Shape]) -> None:
                 "the alternatives of a union must differ on the wire: for records, use tagged msgspec.Structs "
                 "or pydantic models with a discriminator"
             )
-
-
-def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:
-    """Raise Mismatch if a value of a union has arrived as another class of record, or has lost data."""
-    if not shape.needs_rehearsal:
-        return
-    if isinstance(shape, Union) and shape.has_lookalikes:
-        alternative = shape.alternative_of(sent)
-        has_vanished = arrived is None and sent is not None
-        if has_vanished or (alternative is not None and alternative is not shape.alternative_of(arrived)):
-            _check_nothing_is_lost(sent, arrived)
-            return
-    if isinstance(sent, abc.Set):  # its items cannot be paired by their order
-        if sent != arrived:
-            _check_nothing_is_lost(sent, arrived)
-        return
-    if isinstance(shape, Entries) and isinstance(sent, abc.Mapping) and isinstance(arrived, abc.Mapping):
-        check_arrival(shape.key, *[frozenset(each) for each in (sent, arrived)])
-
-    for (step, part, sent_part), (_, _, arrived_part) in _paired(shape, sent, arrived):
-        try:
-            check_arrival(part, sent_part, arrived_part)
-        except Mismatch as error:
-            raise error.below(shape.spell(step)) from None
-
-
-def _paired(shape: Shape, sent: Any, arrived: Any) -> Iterator[tuple[Part, Part]]:
-    if not shape.is_record:
-        return zip(shape.parts(sent), shape.parts(arrived), strict=False)
-    by_name = {part[0]: part for part in shape.parts(arrived)}
-    return ((part, by_name[part[0]]) for part in shape.parts(sent) if part[0] in by_name)
-
-
-def _check_nothing_is_lost(sent: Any, arrived: Any) -> None:
-    """Let a value change its class if it is no record, and is equal or is written the same, as a UUID and its text."""
-    if record_classes(sent) == record_classes(arrived):
-        with contextlib.suppress(TypeError, ValueError):  # numpy's arrays have no plain equality
-            if _comparable(sent) == _comparable(arrived) or sent == arrived:
-                return
-    raise Mismatch(
-        f"this {type(sent).__qualname__} would arrive as another alternative of its union, as {arrived!r:.80}: "
-        "give models a field with a discriminator, or use a hint whose alternatives differ on the wire"
-    )
-
-
-def _comparable(value: Any) -> Any:
-    """Return plain data in which neither the kind of a sequence nor the order of a set matters."""
-    if isinstance(value, abc.Set):
-        return sorted(map(_comparable, value), key=repr)
-    if isinstance(value, abc.Mapping):
-        return [(_comparable(key), _comparable(item)) for key, item in value.items()]
-    if isinstance(value, abc.Sequence) and not isinstance(value, str | bytes | bytearray):
-        return [_comparable(item) for item in value]
-    return value.total_seconds() if isinstance(value, datetime.timedelta) else plain_of_pydantic(value)

@@ -4,33 +4,75 @@ from __future__ import annotations
 
 import operator
 from collections import abc
+from collections.abc import Collection
 from typing import Any
 
-from ._containers import Items
+from ._containers import Entries, Items, Row, is_sequence
+from ._cutting import fields_as_dict
 from ._models import Model
-from ._plain import is_model_class
-from ._shape import Shape, unwrapped
+from ._plain import SCALARS, is_model_class
+from ._records import Record, is_dict
+from ._shape import Mismatch, Part, Shape, unwrapped
+from ._unions import Union, narrowed
+
+_NOTHING: Any = [[], {}]
 
 
 def unset_fields(shape: Shape, value: Any) -> Any:
-    """Return the unset fields of the models in a value: ``[names, {step: the same}]``, or None."""
-    if not shape.may_have_unset_fields:
+    """Return the unset fields of the models in a value: ``[names, {step: the same}]``, or None.
+
+    A dict that has any lists all its keys, so that their order tells those that the receiver spells otherwise.
+    """
+    if not shape.may_have_unset_fields or value is None:
         return None
+    shape = narrowed(shape, _holder_or_likeliest, value)
+    if isinstance(shape, Items | Row | Entries) and getattr(type(value), "__pydantic_root_model__", False):
+        value = value.root
     if isinstance(shape, Items) and _have_all_fields_set(shape.item, value):
         return None
-    names: list[str] = []
-    if isinstance(shape, Model) and hasattr(value, "__pydantic_fields_set__"):
-        names = sorted(type(value).__pydantic_fields__.keys() - value.__pydantic_fields_set__)
-        if not shape.may_have_unset_fields_below:
-            return [names, {}] if names else None
-    below = {}
+    names = _unset_names(value) if shape.is_model else []
+    if isinstance(shape, Model) and not shape.may_have_unset_fields_below:
+        return [names, {}] if names else None
+
+    below: dict[str, Any] = {}
     for step, part, item in shape.parts(value):
-        found = unset_fields(part, item)
-        if step is None:
-            return found
-        if found:
-            below[str(shape.key_of(step))] = found
+        try:
+            found = unset_fields(part, item) or _NOTHING
+            is_listed = found is not _NOTHING or isinstance(shape, Entries)
+            if is_listed and below.setdefault(str(shape.key_of(step)), found) != found:
+                raise Mismatch("another key has the same text, so the unset fields of their models would be confused")
+        except Mismatch as error:
+            raise error.below(shape.spell(step)) from None
+    has_any_below = any(found is not _NOTHING for found in below.values())
+    return [names, below] if names or has_any_below else None
+
+
+def unset_fields_by_class(value: Any) -> Any:
+    """Like unset_fields(), for a value of which the sender's hint says nothing. That of the receiver may."""
+    names = _unset_names(value)
+    fields = fields_as_dict(value)
+    items = fields.items() if fields is not None else enumerate(value) if is_sequence(value) else ()
+    below = {}
+    for step, item in items:
+        if type(item) not in SCALARS and (found := unset_fields_by_class(item)):
+            below[str(step)] = found
+    if below and is_dict(value):
+        below = dict.fromkeys(map(str, value), _NOTHING) | below
     return [names, below] if names or below else None
+
+
+def _unset_names(value: Any) -> list[str]:
+    if not hasattr(value, "__pydantic_fields_set__"):
+        return []
+    return sorted(type(value).__pydantic_fields__.keys() - value.__pydantic_fields_set__)
+
+
+def _likeliest(union: Union, data: Any) -> Shape | None:
+    return next(iter(union.candidates(data)), None)
+
+
+def _holder_or_likeliest(union: Union, value: Any) -> Shape | None:
+    return union.alternative_of(value) or _likeliest(union, value)
 
 
 def _have_all_fields_set(shape: Shape, values: Any) -> bool:
@@ -47,12 +89,81 @@ def _have_all_fields_set(shape: Shape, values: Any) -> bool:
     return all(_have_all_fields_set(each.shape, list(map(operator.attrgetter(each.name), values))) for each in nested)
 
 
-def note_unset(shape: Shape, data: Any, unset: Any, add: abc.Callable[[object, list[str]], None]) -> None:
-    """Find the dicts that a result of unset_fields() is about, and pass each to ``add`` with its names."""
-    names, below = unset
-    if shape.is_model and names:
+def note_unset(shape: Shape, data: Any, unset: Any, add: abc.Callable[[object, list[str]], None]) -> Any:
+    """Find the dicts that a result of unset_fields() is about, and pass each to ``add`` with its names.
+
+    Return the part of it that has no place in the data, for mark_unset(), or None.
+    """
+    shape = narrowed(shape, _likeliest, data)
+    if not shape.has_models:
+        return None
+    names, below = _with_root_as_hinted(shape, unset)
+    if names and shape.is_model and isinstance(data, dict):
         add(data, names)
-    for step, part, item in shape.data_parts(data) if below or not shape.is_record else ():
-        found = unset if step is None else below.get(shape.name_of(shape.key_of(step)))
-        if found:
-            note_unset(part, item, found, add)
+        names = []
+
+    rest = {}
+    targets = _targets(shape, shape.data_parts(data), below) if below else {}
+    for name, found in below.items():
+        if name in targets:
+            _, part, item = targets[name]
+            found = note_unset(part, item, found, add)
+        elif _has_stayed_behind(shape, name):
+            continue
+        if found and found != _NOTHING:
+            rest[name] = found
+    return [names, rest] if names or rest else None
+
+
+def mark_unset(shape: Shape, value: Any, unset: Any) -> None:
+    """Apply to a loaded value what had no place in its data, as if a serializer has changed the form of that."""
+    shape = narrowed(shape, Union.alternative_of, value)
+    if not shape.has_models or value is None:
+        return
+    names, below = _with_root_as_hinted(shape, unset)
+    if shape.is_model:
+        getattr(value, "__pydantic_fields_set__", set()).difference_update(names)
+
+    targets = _targets(shape, list(shape.parts(value)), below, may_use_order=False)
+    for name, found in below.items():
+        if name in targets:
+            step, part, item = targets[name]
+            try:
+                mark_unset(part, item, found)
+            except Mismatch as error:
+                raise error.below(shape.spell(step)) from None
+        elif found != _NOTHING and not shape.is_record:
+            raise Mismatch(
+                f"the caller says that the model at {name!r:.80} has unset fields, but no item is known by that "
+                "name here: send the keys as the hint has them"
+            )
+
+
+def _with_root_as_hinted(shape: Shape, unset: Any) -> Any:
+    """The sender may have had a RootModel where the receiver has only its content, or the reverse."""
+    _, below = unset
+    if shape.is_root:
+        return unset if "root" in below else [[], {"root": unset}]
+    return below["root"] if isinstance(shape, Items | Row) and "root" in below else unset
+
+
+def _targets(shape: Shape, parts: list[Part], names: Collection[str], may_use_order: bool = True) -> dict[str, Part]:
+    """Return the parts that the sender means by some names."""
+    found = {str(shape.key_of(part[0])): part for part in parts}
+    if all(name in found for name in names):
+        return found
+    if isinstance(shape, Record):  # the sender may have had a dict with aliases
+        by_name = {part[0]: part for part in parts}
+        return {key: by_name[field.name] for key, field in shape.by_key.items() if field.name in by_name} | found
+    if not isinstance(shape, Entries):
+        return found
+    if may_use_order and len(parts) == len(names):
+        return dict(zip(names, parts, strict=True))
+    return {shape.name_of(part[0]): part for part in parts} | found
+
+
+def _has_stayed_behind(shape: Shape, name: str) -> bool:
+    """Report whether a field that the data lacks has not been sent in any form, so that it gets its default."""
+    if not isinstance(shape, Record) or getattr(shape, "has_own_form", False):
+        return False
+    return not any(field.name == name and field.is_required for field in shape.fields)

@@ -14,7 +14,7 @@ from ._leaves import Leaf, is_duration
 from ._models import DUMP_OPTIONS, Model, ModelField, details, explained, serialize
 from ._plain import SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
 from ._preparation import Preparation
-from ._shape import Mismatch, Reading, Shape, Wrapper, Writing
+from ._shape import Fits, Mismatch, Reading, Shape, Wrapper, Writing
 from ._unions import Union
 
 # pydantic's names for the errors by which a strict field refuses plain data of another type.
@@ -35,8 +35,8 @@ class Validated(Wrapper):
     def wire(self) -> tuple[type, ...]:  # type: ignore[override]
         return (object,) if self.is_opaque else self.inner.wire
 
-    def fit(self, data: Any) -> int | None:
-        fit = self.inner.fit(data)
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
+        fit = self.inner.fit(data, known)
         return (fit or 0) if self.is_opaque else fit
 
     @functools.cached_property
@@ -132,7 +132,7 @@ class Validated(Wrapper):
         """Try the data nearly as it came, then with all forms of the wire converted, and then without strictness."""
 
         def attempt(preparation: Preparation, **options: bool) -> Any:
-            value = validate(preparation.prepare(shape, data), **options)
+            value = validate(preparation.input_of(data), **options)
             preparation.settle(shape, value, data)
             return value
 

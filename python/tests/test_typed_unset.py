@@ -1,0 +1,99 @@
+"""The unset fields of a model stay unset wherever the model stands, or the call is refused."""
+
+import enum
+import typing
+import uuid
+from typing import Annotated, Any
+
+import pydantic
+import pytest
+import typed_service
+from pydantic import BaseModel, Field, RootModel
+from pyro_cluster._codec._hints import Hint
+
+
+@pytest.fixture(scope="module")
+def service(shared_cluster):
+    with typed_service.serving(shared_cluster) as service:
+        yield service
+
+
+class Patch(BaseModel):
+    name: str | None = None
+    email: str | None = None
+    key: uuid.UUID = Field(default_factory=uuid.uuid4)
+
+
+class Language(str, enum.Enum):
+    GERMAN = "de"
+    FRENCH = "fr"
+
+
+class Aliased(BaseModel):
+    patch: Patch = Field(alias="thePatch")
+
+
+class Pair(typing.NamedTuple):
+    patch: Patch
+
+
+class Boxed(BaseModel):
+    """Its data has other keys than its fields."""
+
+    patch: Patch
+
+    @pydantic.model_serializer(mode="wrap")
+    def box(self, handler):
+        return {"box": handler(self)}
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def unbox(cls, data):
+        return data.get("box", data)
+
+
+PATCH = Patch(name="bo")
+Lower = Annotated[str, pydantic.StringConstraints(to_lower=True)]
+
+
+@pytest.mark.parametrize(
+    ("hint", "value", "find"),
+    [
+        (dict[str, Patch], {Language.FRENCH: Patch(email=""), Language.GERMAN: PATCH}, lambda got: got["de"]),
+        (dict[float, Patch], {1: PATCH}, lambda got: got[1.0]),
+        (Annotated[dict[Lower, Patch], Field(min_length=1)], {"A": PATCH}, lambda got: got["a"]),
+        (Aliased, {"thePatch": PATCH}, lambda got: got.patch),
+        (Pair, (PATCH,), lambda got: got.patch),
+        (Patch | list[Patch], (PATCH,), lambda got: got[0]),
+        (list[Patch], RootModel[list[Patch]]([PATCH]), lambda got: got[0]),
+        (Boxed, Boxed(patch=PATCH), lambda got: got.patch),
+    ],
+)
+def test_a_patch_keeps_its_unset_fields(service, hint, value, find):
+    got = find(service.argument(hint, value))
+    assert (got.key, got.model_fields_set) == (PATCH.key, {"name"})
+
+
+def test_the_caller_needs_no_hint_for_the_model(service):
+    assert service.argument(list[Patch], [PATCH], client_hint=Any)[0].model_fields_set == {"name"}
+
+
+def test_unset_fields_without_a_target_are_refused():
+    of_release_04 = [[], {"Language.GERMAN": [["email"], {}]}]  # it lists only the keys whose models have any
+    with pytest.raises(TypeError, match=r"patches: .*'Language.GERMAN' has unset fields"):
+        Hint(dict[str, Patch], "patches").load({"fr": {}, "de": {"email": None}}, unset=of_release_04)
+
+
+def test_keys_with_the_same_text_are_refused(service):
+    patches = {1: PATCH, "1": Patch(email="")}
+    pytest.raises(TypeError, service.argument, dict[int | str, Patch], patches).match(r"value\['1'\]: another key")
+
+
+class Flags(BaseModel):
+    values: list[int | bool] = [1]
+
+
+def test_a_default_that_was_changed_to_an_equal_value_keeps_its_class(service):
+    flags = Flags()
+    flags.values[0] = True
+    assert service.argument(Flags, flags).values[0] is True
