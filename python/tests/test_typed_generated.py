@@ -314,7 +314,8 @@ def results_of_other_classes(world):
             got = getattr(proxy, f"give{number}")()
         except pc.PyroError as error:
             got = error
-        if got != want:
+        has_own_order = "set[" in kind.text or "by set" in kind.text  # a copy of a set may have another
+        if spelling(got) != spelling(want) if has_own_order else got != want:
             faults.append(f"{kind.text}: {value!r} gave {got!r}")
     assert_none(faults)
 

@@ -202,3 +202,8 @@ def test_a_deep_tree_arrives(service, hint, leaf, wrap):
         while below := getattr(got, "left", None) or getattr(got, "replies", None):
             got, depth = below[0] if isinstance(below, list) else below, depth + 1
         assert (depth, got.__class__) == (168, leaf.__class__)
+
+
+def test_a_set_may_arrive_as_the_list_of_its_union(service):
+    hint = pydantic.RootModel[set[int] | list[int]]
+    assert sorted(service.argument(hint, hint({2, 10})).root) == [2, 10]

@@ -97,3 +97,14 @@ def test_a_default_that_was_changed_to_an_equal_value_keeps_its_class(service):
     flags = Flags()
     flags.values[0] = True
     assert service.argument(Flags, flags).values[0] is True
+
+
+class Change(BaseModel, frozen=True):
+    price: int = 0
+    stock: int = 0
+
+
+def test_a_root_model_with_a_set_of_models(service):
+    changes = RootModel[set[Change]]({Change(price=9), Change(stock=7)})
+    got = service.argument(type(changes), changes)
+    assert {each: each.model_fields_set for each in got.root} == {each: each.model_fields_set for each in changes.root}

@@ -71,6 +71,8 @@ def _classes_within(value: Any) -> list[type]:
 
 def _check_nothing_is_lost(sent: Any, arrived: Any) -> None:
     """Let a value change its class if it is no record, and is equal or is written the same, as a UUID and its text."""
+    if isinstance(sent, abc.Set) and is_sequence(arrived) and len(sent) == len(arrived) and _are_among(arrived, sent):
+        return  # a set has had no order to lose
     if _classes_within(sent) == _classes_within(arrived):
         with contextlib.suppress(TypeError, ValueError):  # numpy's arrays have no plain equality
             if _comparable(sent) == _comparable(arrived) or sent == arrived:

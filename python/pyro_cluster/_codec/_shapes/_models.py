@@ -303,9 +303,14 @@ class Root(Wrapper):
     def dump(self, value: Any, writing: Writing) -> Any:
         if type(value) in SCALARS or not getattr(value, "__pydantic_root_model__", False):
             return self.inner.dump(value, writing)
-        data = serialized(type(value), value)
         decorators = type(value).__pydantic_decorators__
         has_own_form = decorators.model_serializers or decorators.field_serializers
+        try:
+            data = serialized(type(value), value)
+        except Mismatch:
+            if has_own_form or type(value) is not self.cls or _overrides_dump(self.cls):
+                raise
+            return self.inner.dump(value.root, writing)  # pydantic cannot dump a set of models, but the shapes can
         return data if has_own_form else self.inner.dump(data, _SERIALIZED)
 
     def parts(self, value: Any) -> Iterator[Part]:
