@@ -11,6 +11,7 @@ import pytest
 import typed_service
 from pydantic import BaseModel, Field
 from pyro_cluster._codec._hints import Hint
+from pyro_cluster._codec._notes import Notes
 from pyro_cluster._codec._shapes._records import Record
 from pyro_cluster._codec._shapes._validated import Validated
 from pyro_cluster._codec._values import SERPENT
@@ -207,3 +208,13 @@ def test_a_deep_tree_arrives(service, hint, leaf, wrap):
 def test_a_set_may_arrive_as_the_list_of_its_union(service):
     hint = pydantic.RootModel[set[int] | list[int]]
     assert sorted(service.argument(hint, hint({2, 10})).root) == [2, 10]
+
+
+class Code(pydantic.RootModel[str]):
+    pass
+
+
+def test_a_proxy_without_a_class_names_a_root_model():
+    data, notes = {"root": "a"}, Notes()
+    notes.add_class_name(data, "Code")
+    assert Hint(Code | dict[str, str], "value").load(data, notes) == Code("a")

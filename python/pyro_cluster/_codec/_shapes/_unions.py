@@ -119,9 +119,10 @@ class Union(Shape):
         notes = reading.notes
         name = notes.class_name(data)
         if name and name != NAMELESS:
-            records = [(each, unwrapped(each)) for each in self.alternatives]
-            named = [each for each, record in records if isinstance(record, Record) and record.is_base_of(name)]
-            exact = [each for each, record in records if isinstance(record, Record) and record.cls.__name__ == name]
+            records: list[tuple[Shape, Any]] = [(each, narrowed(each, _no_choice, data)) for each in self.alternatives]
+            named = [each for each, record in records if record.is_record and record.is_base_of(name)]
+            classes = [(each, record.cls) for each, record in records if record.is_record or record.is_root]
+            exact = [each for each, cls in classes if cls.__name__ == name]
             rivals = exact or named
             if len(rivals) < 2:
                 return rivals[0] if rivals else None
@@ -228,6 +229,10 @@ def narrowed(shape: Shape, choose: Callable[[Union, Any], Shape | None], value: 
             shape = alternative
         else:
             return shape
+
+
+def _no_choice(union: Union, value: object) -> None:
+    return None
 
 
 def _distance(shape: Shape, value: object) -> int:
