@@ -1,6 +1,7 @@
 """A method's exception arrives as itself, with the server's frames."""
 
 import builtins
+import collections
 import dataclasses
 import io
 import pathlib
@@ -203,8 +204,19 @@ def test_traceback_has_the_server(cluster, server):
 PLANS = {"free": 0, "pro": 9}
 
 
+class Session(collections.UserDict):
+    def __init__(self):
+        super().__init__()
+        self.request = Request()
+
+
 @pc.typed
 class Plans:
+    def leak(self, kind: int) -> None:
+        error = LookupError("no such plan")
+        error.context = [Session(), collections.ChainMap({"a": 1}, {"a": Request()})][kind]
+        raise error
+
     def choose(self, kind: int) -> None:
         error = LookupError("no such plan")
         error.valid = [PLANS.keys(), range(2), types.MappingProxyType(PLANS)][kind]
@@ -226,6 +238,11 @@ def plans(shared_cluster):
 def test_containers_of_the_standard_library_are_no_foreign_objects(plans):
     arrived = [list(pytest.raises(LookupError, plans.choose, kind).value.valid) for kind in range(3)]
     assert arrived == [["free", "pro"], [0, 1], ["free", "pro"]]
+
+
+def test_a_container_may_hide_a_foreign_object(plans):
+    for kind in range(2):
+        assert "Authorization" not in repr(vars(pytest.raises(LookupError, plans.leak, kind).value))
 
 
 def test_an_exception_that_wraps_another_prints_its_message(plans):

@@ -218,3 +218,36 @@ def test_a_proxy_without_a_class_names_a_root_model():
     data, notes = {"root": "a"}, Notes()
     notes.add_class_name(data, "Code")
     assert Hint(Code | dict[str, str], "value").load(data, notes) == Code("a")
+
+
+class Kitten(BaseModel):
+    kind: Literal["kitten"] = "kitten"
+
+
+class Puppy(BaseModel):
+    kind: Literal["puppy"] = "puppy"
+
+
+class TersePuppy(Puppy):
+    def model_dump(self, **options):
+        return super().model_dump(**options | {"exclude_defaults": True})
+
+
+class SecretPuppy(Puppy):
+    kind: Literal["puppy"] = Field("puppy", exclude=True)
+
+
+class FalseKitten(Kitten):
+    kind: Literal["puppy"] = "puppy"
+
+
+@pytest.mark.parametrize(
+    ("hint", "pet"),
+    [(Kitten | TersePuppy, TersePuppy()), (Kitten | Puppy, SecretPuppy()), (Kitten | Puppy, FalseKitten())],
+)
+def test_a_model_that_does_not_write_its_tag_is_refused(service, hint, pet):
+    pytest.raises(TypeError, service.argument, hint, pet).match("would arrive as another alternative")
+
+
+def test_the_first_alternative_needs_no_tag(service):
+    assert service.argument(TersePuppy | Term, TersePuppy()) == TersePuppy()

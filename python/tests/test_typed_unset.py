@@ -1,5 +1,6 @@
 """The unset fields of a model stay unset wherever the model stands, or the call is refused."""
 
+import dataclasses
 import enum
 import typing
 import uuid
@@ -108,3 +109,59 @@ def test_a_root_model_with_a_set_of_models(service):
     changes = RootModel[set[Change]]({Change(price=9), Change(stock=7)})
     got = service.argument(type(changes), changes)
     assert {each: each.model_fields_set for each in got.root} == {each: each.model_fields_set for each in changes.root}
+
+
+class Filtered(BaseModel):
+    patches: list[Patch]
+
+    @pydantic.field_serializer("patches")
+    def with_names(self, patches):
+        return [patch for patch in patches if patch.name]
+
+
+class Cached(BaseModel):
+    cache: dict[str, Patch] = Field(default={}, exclude=True)
+
+    @pydantic.model_serializer(mode="wrap")
+    def unchanged(self, handler):
+        return handler(self)
+
+
+def test_models_that_stay_behind_are_no_reason_to_refuse(service):
+    assert service.argument(Filtered, Filtered(patches=[PATCH, Patch()])).patches == [PATCH]
+    assert service.argument(Cached, Cached(cache={"a": PATCH})).cache == {}
+
+
+class Order(BaseModel):
+    changes: frozenset[Change]
+
+    @pydantic.field_validator("changes", mode="before")
+    @classmethod
+    def with_price(cls, changes):
+        return [{**change, "price": 1} for change in changes]
+
+
+class CheckedOrder(BaseModel):
+    changes: frozenset[Change]
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def with_prices(cls, data):
+        return {"changes": [change for change in data["changes"] if change.get("price")]}
+
+
+@pytest.mark.parametrize("cls", [Order, CheckedOrder])
+def test_a_validator_gets_the_dicts_of_a_set(service, cls):
+    order = cls(changes=[{"price": 9}])
+    got = service.argument(cls, order)
+    assert got == order
+    assert [change.model_fields_set for change in got.changes] == [{"price"}]
+
+
+@dataclasses.dataclass
+class Training:
+    model_config: str
+
+
+def test_a_dataclass_may_have_a_field_that_pydantic_reserves(service):
+    assert service.argument(Any, Training("small.yaml"))["model_config"] == "small.yaml"

@@ -36,12 +36,13 @@ _VALUES = (
     enum.Enum,
     array.array,
     range,
-    collections.UserString,
     core.URI,
     client.Proxy,
 )
-_SEQUENCES = (list, tuple, set, frozenset, collections.deque, collections.UserList, KeysView, ValuesView, ItemsView)
-_MAPPINGS = (dict, types.MappingProxyType, collections.ChainMap, collections.UserDict)  # and not any, such as headers
+_SEQUENCES = (list, tuple, set, frozenset, collections.deque, KeysView, ValuesView, ItemsView)
+_MAPPINGS = (dict, types.MappingProxyType)  # and not any, such as headers
+# These keep their items in attributes. A subclass may keep anything there.
+_WRAPPERS = (collections.ChainMap, collections.UserDict, collections.UserList, collections.UserString)
 
 
 def has_foreign_objects(value: object) -> bool:
@@ -72,6 +73,8 @@ def _contents(value: Any) -> Iterable[object] | None:
         return [*value.keys(), *value.values()]
     if isinstance(value, _SEQUENCES):
         return value
+    if cls in _WRAPPERS:
+        return list(vars(value).values())
     if isinstance(value, BaseException):
         return None if hides_parameters(value) else [*value.args, *vars(value).values()]
     if is_subclass(cls, "numpy", "ndarray") or is_subclass(cls, "numpy", "generic"):

@@ -8,7 +8,7 @@ import uuid
 from decimal import Decimal
 from typing import Any
 
-from ._plain import BYTES, SCALARS, TEXTS
+from ._plain import BYTES, SCALARS, TEXTS, is_model_class
 from ._records import Record, is_dict
 from ._shape import Shape
 
@@ -23,7 +23,8 @@ def fields_as_dict(value: Any) -> dict[Any, Any] | None:
     """Return the fields of a dict, a dataclass or a model, or None for another object, such as a row of a database."""
     if is_dict(value):
         return dict(value)
-    names = () if getattr(value, "model_config", {}).get("table") else _field_names(type(value))
+    is_table = is_model_class(type(value)) and getattr(value, "model_config", {}).get("table")
+    names = () if is_table else _field_names(type(value))
     return {name: getattr(value, name) for name in names if hasattr(value, name)} if names else None
 
 

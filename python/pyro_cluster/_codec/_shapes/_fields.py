@@ -12,7 +12,7 @@ from typing import Annotated, Any, get_origin
 import msgspec
 
 from ._generics import annotated, bindings_by_base, substitute
-from ._models import Model, ModelField
+from ._models import Model, ModelField, overrides_dump
 from ._record_kinds import ArrayStruct, AttrsClass, Dataclass, Positional, Struct, TypedDict
 from ._records import MISSING, Field, Record
 from ._shape import Serialized, Shape
@@ -168,6 +168,7 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
             default=MISSING if info.is_required() or info.default_factory else info.default,
             factory=info.default_factory,
             travels=not info.exclude,
+            is_always_written=not (getattr(info, "exclude_if", None) or overrides_dump(cls)),
             has_validators=bool(info.metadata or {name, "*"} & validated),
             reads_input=bool({name, "*"} & read_first) or _reads_input(info),
             has_serializer=has_serializer,

@@ -85,7 +85,7 @@ class Model(Record):
         """pydantic leaves out the columns that a row has not loaded, and cuts nothing that a serializer returns."""
         models = [each for each in self.reachable if isinstance(each, Model)]
         needs_care = (each._config.get("table") or any(f.may_pass_records_on for f in each.fields) for each in models)
-        return not _overrides_dump(self.cls) and not any(needs_care)
+        return not overrides_dump(self.cls) and not any(needs_care)
 
     def _needs_conversion(self, value: Any) -> bool:
         """Report whether only the model's own code can make its fields of a result that has another class.
@@ -181,7 +181,7 @@ class Model(Record):
     def _hides_or_masks(self, model: Any) -> bool:
         """Report whether a model of another class would dump a hinted field otherwise than its attribute has it."""
         cls = type(model)
-        if cls.__pydantic_decorators__.model_serializers or _overrides_dump(cls):
+        if cls.__pydantic_decorators__.model_serializers or overrides_dump(cls):
             return True
         return any(_has_own_dump(cls, field.name) for field in self.fields)
 
@@ -191,7 +191,7 @@ class Model(Record):
         own_dump = serialized(cls, value, **self._without_nested(cls))
         if not isinstance(own_dump, dict):
             return own_dump
-        dumps_itself = _overrides_dump(cls) or bool(cls.__pydantic_decorators__.model_serializers)
+        dumps_itself = overrides_dump(cls) or bool(cls.__pydantic_decorators__.model_serializers)
         stored = cls.__pydantic_fields__.keys() & getattr(value, "__dict__", {}).keys()
 
         # A property, a relationship or an expired column is not in a dump, and an override may leave None out.
@@ -212,7 +212,7 @@ class Model(Record):
 
     def _without_nested(self, cls: Any) -> dict[str, Any]:
         """Return the option that leaves nested records out of a dump, so that their own hints read them."""
-        if _overrides_dump(cls) or cls.__pydantic_decorators__.model_serializers:
+        if overrides_dump(cls) or cls.__pydantic_decorators__.model_serializers:
             return {}
         nested = {field.name for field in self.fields if field.shape.has_records and not field.shape.is_opaque}
         unhinted = () if self.keeps_extra_fields else cls.__pydantic_fields__.keys() - self.usual_keys
@@ -260,7 +260,7 @@ class AnyModel(Shape):
         raise Mismatch("the hint BaseModel does not say which model to make")
 
 
-def _overrides_dump(cls: Any) -> bool:
+def overrides_dump(cls: Any) -> bool:
     """Report whether the application has its own model_dump. That of SQLModel only passes the call on."""
     return is_model_class(cls) and cls.model_dump.__module__ not in (
         "pydantic.main",
@@ -271,7 +271,7 @@ def _overrides_dump(cls: Any) -> bool:
 
 def serialized(cls: Any, value: Any, **options: Any) -> Any:
     """Return the plain data that a class makes of a value."""
-    dumps_itself = type(value) is cls and _overrides_dump(cls)
+    dumps_itself = type(value) is cls and overrides_dump(cls)
     dump = cls.model_dump if dumps_itself else cls.__pydantic_serializer__.to_python
     return serialize(lambda: dump(value, warnings=False, **DUMP_OPTIONS, **options))
 
@@ -308,7 +308,7 @@ class Root(Wrapper):
         try:
             data = serialized(type(value), value)
         except Mismatch:
-            if has_own_form or type(value) is not self.cls or _overrides_dump(self.cls):
+            if has_own_form or type(value) is not self.cls or overrides_dump(self.cls):
                 raise
             return self.inner.dump(value.root, writing)  # pydantic cannot dump a set of models, but the shapes can
         return data if has_own_form else self.inner.dump(data, _SERIALIZED)

@@ -14,6 +14,7 @@ from typing import Any
 
 from ._columns import are_usual
 from ._containers import ARRAYS, Entries, Items, Row
+from ._fields import reads_whole_input
 from ._leaves import Choice, Leaf, is_leaf_of
 from ._models import Model, ModelField, Root
 from ._plain import SCALARS, serpent_form
@@ -42,6 +43,12 @@ class Preparation:
     def _converts(self) -> bool:
         """A validator that reads the input must get it unconverted: it may read 150 as cents, but Decimal(150) as euros."""
         return self._wants_conversions and not self._is_below_validator
+
+    @property
+    def _is_read_by_validator(self) -> bool:
+        """Such a validator expects dicts, and not the instances that they stand for."""
+        root_class = getattr(self._root, "cls", None)
+        return self._is_below_validator or (self._root.is_model and reads_whole_input(root_class))
 
     @contextlib.contextmanager
     def _below_validator(self, is_below: bool) -> Iterator[None]:
@@ -103,7 +110,8 @@ class Preparation:
         if isinstance(shape, Wrapper):
             return shape.is_table
         if isinstance(shape, Items):  # settle() could neither find the models in a set, nor change them there
-            return shape.make in (set, frozenset) and shape.has_models and self._notes.has_records
+            is_set_of_models = shape.make in (set, frozenset) and shape.has_models
+            return is_set_of_models and self._notes.has_records and not self._is_read_by_validator
         if type(shape) is Dataclass:
             is_strict = self._is_in_strict_model and self._converts
             return is_strict or bool(shape.assigned_names) or shape.binds_a_generic_base

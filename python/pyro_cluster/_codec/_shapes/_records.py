@@ -36,6 +36,8 @@ class Field:
     factory: Callable[[], Any] | None = None
     is_in_init: bool = True
     travels: bool = True
+    is_always_written: bool = True
+    """Whether no code of the application's can leave it out of a dump."""
     reads_input: bool = False
     """Whether a validator or an AliasPath gets at the input before pydantic checks its type."""
 

@@ -148,12 +148,29 @@ class Union(Shape):
         if value is None or (type(value) in SCALARS and not self.has_serializers):
             return value
         if alternative := self.alternative_of(value):
-            return alternative.dump(value, writing)
+            data = alternative.dump(value, writing)
+            self._check_tag(alternative, value, data)
+            return data
         if writing.cuts and (self.has_records or record_classes(value)):
             return self._dump_as_nearest(value, writing)
         if is_record_class(type(value)) and (self.has_lookalikes or self._lacks_a_tag(value)):
             raise Mismatch(f"a {type(value).__qualname__} is none of the classes of the union")
         return self._dump_misfit(value, writing)
+
+    def _check_tag(self, alternative: Shape, value: object, data: object) -> None:
+        """Models with tags are not rehearsed. But a subclass may leave the tag out, or change it."""
+        relies_on_tags = self.is_lax and bool(self._by_tag) and not self.has_lookalikes
+        is_subclass = is_record_class(type(value)) and type(value) not in self._by_class
+        if not (relies_on_tags and is_subclass and isinstance(data, dict)):
+            return
+        own_tags = {key: getattr(value, key, None) for key in _tags(alternative)}
+        rivals = [each for each in self.with_tags_of(data) if each is not alternative and _tags(each)]
+        takers_of_own_tags = self.with_tags_of(own_tags)
+        if alternative not in takers_of_own_tags or any(each not in takers_of_own_tags for each in rivals):
+            raise Mismatch(
+                f"this {type(value).__qualname__} would arrive as another alternative of its union, "
+                "since it does not write the tag of its hinted class"
+            )
 
     def _lacks_a_tag(self, value: object) -> bool:
         """Report whether pydantic would fill in the tag of just any alternative."""
@@ -295,10 +312,16 @@ def _are_told_apart(first: Shape, second: Shape) -> bool:
     one, other = _as_declared(first), _as_declared(second)
     if isinstance(one, Record) and isinstance(other, Record):
         shared = one.usual_keys & other.usual_keys & _tags(one).keys() & _tags(other).keys()
-        return any(one.tags[key].isdisjoint(other.tags[key]) for key in shared)
+        written = (key for key in shared if _always_writes(one, key) and _always_writes(other, key))
+        return any(one.tags[key].isdisjoint(other.tags[key]) for key in written)
     has_scalar = any(isinstance(each, Leaf) and not {dict, list, tuple} & {*each.wire} for each in (one, other))
     has_container = any(isinstance(each, Items | Row | Entries | Record) for each in (one, other))
     return has_scalar and has_container
+
+
+def _always_writes(record: Record, key: str) -> bool:
+    field = record.by_key.get(key)  # the tag of a Struct is no field
+    return field is None or field.is_always_written
 
 
 def _is_root_of_none(shape: Shape) -> bool:

@@ -49,6 +49,8 @@ def unset_fields(shape: Shape, value: Any) -> Any:
 
 def unset_fields_by_class(value: Any) -> Any:
     """Like unset_fields(), for a value of which the sender's hint says nothing. That of the receiver may."""
+    if _has_only_scalars(value):
+        return None
     names = _unset_names(value)
     fields = fields_as_dict(value)
     items = fields.items() if fields is not None else enumerate(value) if is_sequence(value) else ()
@@ -59,6 +61,13 @@ def unset_fields_by_class(value: Any) -> Any:
     if below and is_dict(value):
         below = dict.fromkeys(map(str, value), _NOTHING) | below
     return [names, below] if names or below else None
+
+
+def _has_only_scalars(value: Any) -> bool:
+    """Report at the speed of C that a plain dict or list has no models."""
+    if type(value) is dict:
+        return SCALARS.issuperset(map(type, value.values()))
+    return type(value) is list and SCALARS.issuperset(map(type, value))
 
 
 def _unset_names(value: Any) -> list[str]:
@@ -163,7 +172,13 @@ def _targets(shape: Shape, parts: list[Part], names: Collection[str], may_use_or
 
 
 def _has_stayed_behind(shape: Shape, name: str) -> bool:
-    """Report whether a field that the data lacks has not been sent in any form, so that it gets its default."""
-    if not isinstance(shape, Record) or getattr(shape, "has_own_form", False):
+    """Report whether a part that the data lacks has not been sent in any form."""
+    if isinstance(shape, Items):
+        return name.isdecimal()  # a serializer has filtered the list
+    if not isinstance(shape, Record):
         return False
-    return not any(field.name == name and field.is_required for field in shape.fields)
+    field = next((field for field in shape.fields if field.name == name), None)
+    if field is not None and not field.travels:
+        return True
+    gets_default = field is None or not field.is_required
+    return gets_default and not getattr(shape, "has_own_form", False)
