@@ -15,13 +15,15 @@ const (
 	peerFactor = 4
 	minScore   = 4.5
 
+	minRaisedAtPeers = 3 // in a row; fewer may be their usual exceptions
+
 	maxOverdue = 10 // seconds past a call's deadline
 	minPiledUp = 3  // calls without a deadline; one may be a long job, beside which clients send none
 	maxSilent  = 60 // seconds of a call without a deadline
 )
 
 // judge sets the problems of a group's members.  What hits them all alike is left to [Table.Service].
-func judge(members []Member, evidence []counts) {
+func judge(members []Member, evidence []counts, allRaise bool) {
 	mark := func(problem, verb string, bad func(counts) float64) {
 		// The peers are those with ordinary shares, so that several bad members do not excuse each other.
 		var all, peers share
@@ -53,7 +55,9 @@ func judge(members []Member, evidence []counts) {
 		}
 	}
 	mark(Failing, "were refused or answered too late", counts.unanswered)
-	mark(Failing, "failed or were refused", func(c counts) float64 { return c.errors + c.refused })
+	if !allRaise {
+		mark(Failing, "failed or were refused", func(c counts) float64 { return c.errors + c.refused })
+	}
 
 	peerIsQuick := slices.ContainsFunc(members, func(m Member) bool { return m.Calls > 0 && m.Mean < 1000 && m.Total.Oldest < maxOverdue })
 	for i := range members {
@@ -68,6 +72,20 @@ func judge(members []Member, evidence []counts) {
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("%d calls have run for up to %.0f s, and it answers none while its peers do", m.Total.Running, m.Total.Oldest)
 		}
 	}
+}
+
+// allRaise reports whether the latest calls of each member that gets any have raised.  The evidence of a
+// member with few calls reaches back further, so it may look good only by the time before they all began to.
+func allRaise(members []Member, raisedInARow []float64) bool {
+	var total, most float64
+	for i, calls := range raisedInARow {
+		if calls == 0 && members[i].Calls > 0 {
+			return false
+		}
+		total += calls
+		most = max(most, calls)
+	}
+	return total-most >= minRaisedAtPeers
 }
 
 type share struct{ bad, calls float64 }

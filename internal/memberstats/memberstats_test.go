@@ -111,6 +111,25 @@ func TestOrdinaryExceptionsAreNoProblem(t *testing.T) {
 	}
 }
 
+// TestAllBeginToRaise: when the whole service begins to raise, the peers that get few calls look good only
+// because of their earlier ones.  If their latest calls succeed, the busy member is the one that fails.
+func TestAllBeginToRaise(t *testing.T) {
+	for want, atPeers := range map[string]error{"": errDatabase, Failing: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup()
+			g.call(1, 20, 0, nil)
+			g.call(2, 20, 0, nil)
+			g.report(t)
+			g.call(0, 18, 0, errDatabase)
+			g.call(1, 2, 0, atPeers)
+			g.call(2, 2, 0, atPeers)
+			if got := g.report(t); got[0] != want {
+				t.Errorf("the peers' latest calls end with %v: got %q, want %q for the first member", atPeers, got, want)
+			}
+		})
+	}
+}
+
 func TestFiguresRestartAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup()

@@ -35,6 +35,8 @@ type history struct {
 	active   float64  // the uptime at which the calls last grew
 	samples  []counts // the oldest first; never empty
 
+	raisedInARow float64 // calls since the last report in which one did not raise
+
 	answered counts // when a call was last answered in time
 	// The uptimes between which attempts went unanswered, with no pause of maxIdle.
 	unansweredFrom, unansweredAt float64
@@ -87,6 +89,11 @@ func (h *history) record(now, growth counts) {
 	if growth.attempts() > 0 {
 		h.active = now.uptime
 	}
+	if growth.errors < growth.calls {
+		h.raisedInARow = 0
+	} else {
+		h.raisedInARow += growth.calls
+	}
 	if growth.answered() > 0 {
 		// Idleness before a burst is no outage, so attempts must have gone unanswered before this report.
 		wasFailing := countsOf(&h.latest).since(h.answered).unanswered() > 0
@@ -135,6 +142,7 @@ func (h *history) evidence(calls float64) counts {
 // Group returns those of a group's members that report, each compared with the others.
 func (t *Table) Group(name string, uris []string) (members []Member) {
 	var evidence []counts
+	var raisedInARow []float64
 	t.mu.Lock()
 	for _, uri := range uris {
 		if h := t.members[key{name, uri}]; h != nil {
@@ -145,9 +153,10 @@ func (t *Table) Group(name string, uris []string) (members []Member) {
 				Calls: c.calls / seconds, Errors: c.errors / seconds, Refused: c.refused / seconds, Mean: 1000 * c.seconds / max(c.calls, 1),
 			})
 			evidence = append(evidence, h.evidence(minCalls)) // clients send few calls to a member that fails
+			raisedInARow = append(raisedInARow, h.raisedInARow)
 		}
 	}
 	t.mu.Unlock()
-	judge(members, evidence)
+	judge(members, evidence, allRaise(members, raisedInARow))
 	return members
 }
