@@ -310,7 +310,9 @@ func (s *DurableSubscription) end(err error) {
 }
 
 // Next returns the next event, which the program must acknowledge within AckWait. It waits while
-// the cluster has no leader.
+// the cluster has no leader. Ctx only limits that wait: a prefetched event is returned even after ctx
+// has ended. So a worker that is to stop with its context checks ctx itself, or uses
+// [DurableSubscription.All].
 //
 // The error is the cause of ctx, or [core.ErrClosed] after Close. It wraps [ErrUnknownTopic] or
 // [ErrUnknownSubscription] if either was removed. Events that retention has dropped cause no error:

@@ -2,8 +2,10 @@
 
 import asyncio
 import contextlib
+import os
 import queue
 import select
+import signal
 import socket
 import ssl
 import subprocess
@@ -423,3 +425,30 @@ def test_a_cancelled_call_is_no_error_of_the_member(shared_cluster, serve):
             time.sleep(0.2)
             total = next((member["total"] for member in admin.member_stats(server.name)), {})
     assert (total["calls"], total["errors"], total["late"]) == (1, 0, 0)
+
+
+@contextlib.contextmanager
+def forked_child():
+    if (child := os.fork()) == 0:
+        time.sleep(10 * LONG)
+        os._exit(0)
+    try:
+        yield
+    finally:
+        os.kill(child, signal.SIGKILL)
+        os.waitpid(child, 0)
+
+
+def test_a_forked_child_does_not_hide_a_hang_up(shared_cluster, serve):
+    backend = Backend()
+    name = serve(backend, cancel_abandoned=True).name
+
+    async def main():
+        async with await pc.aio.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
+            call = asyncio.ensure_future(cluster.proxy(name).fetch())
+            assert await asyncio.to_thread(events, backend, 1) == ["waiting"]
+            with forked_child():
+                call.cancel()
+                assert await asyncio.to_thread(events, backend, 1) == ["cancelled"]
+
+    asyncio.run(main())

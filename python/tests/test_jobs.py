@@ -5,12 +5,14 @@ import contextlib
 import itertools
 import os
 import signal
+import socket
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._client._nodes import Nodes
 from pyro_cluster._services import _worker
 from runtimes import blocking_only
 
@@ -341,3 +343,28 @@ def test_jobs_attempts_and_delays_outlast_leaders(connect, local_cluster):
         with cluster.subscribe("dead.jobs.workers", durable="audit") as dead:
             assert dead.get(BOUND).data == "failing"
             assert_quiet(dead)
+
+
+def test_a_worker_passes_silent_nodes_within_the_time_that_the_leader_keeps_its_jobs(shared_cluster, monkeypatch):
+    dialled = []
+    dial = Nodes.dial
+
+    async def dial_unless_silent(self, node, obj, timeout, *args):
+        if obj != "Pyro.EventService":
+            return await dial(self, node, obj, timeout, *args)
+        dialled.append((node.location, timeout))
+        if node.location in silent:
+            raise pc.NotExecuted("timed out") from TimeoutError()
+        return await dial(self, node, obj, BOUND, *args)
+
+    with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
+        silent = [f"127.0.0.1:{listener.getsockname()[1]}" for listener in (first, second)]
+        monkeypatch.setattr(Nodes, "dial", dial_unless_silent)
+        with pc.connect(",".join([*silent, shared_cluster.address]), timeout=BOUND) as cluster:
+            cluster.create_topic("job-silent-nodes")
+            for _ in range(30):
+                with worker(cluster, "job-silent-nodes"):
+                    pass
+    waits = [timeout for location, timeout in dialled if location in silent]
+    assert 0 < len(waits) <= len(silent), "each is tried at most once"
+    assert sum(waits) <= 1

@@ -45,6 +45,7 @@ class Nodes:
         self._advertised: dict[str, str] = {}  # node ids by location
         self._verified: set[tuple[str, str]] = set()  # items of that
         self._foreign: dict[str, float] = {}  # locations of other clusters, and when to check them again
+        self._silent: set[Endpoint] = set()  # those whose last subscriber has waited in vain for a connection
         self._services: dict[tuple[str, str], NodeGroup] = {}
         self._refresher = Periodic(runtime, "nodes", _REFRESH_INTERVAL, self._refresh)
         self._refresher.hurry()
@@ -70,13 +71,25 @@ class Nodes:
         return group
 
     def choose(self, tried: Collection[Endpoint | None]) -> Endpoint:
-        """Return a node, if possible one that was not tried."""
+        """Return a node, if possible one that was not tried, and that has not been silent."""
         self._refresher.start()
         if any(tried):
             self._refresher.hurry()
         configured, learned = self._endpoints()
-        untried = [node for node in configured if node not in tried] or [node for node in learned if node not in tried]
-        return random.SystemRandom().choice(untried or configured + learned)
+        self._silent &= {*configured, *learned}
+        untried = [node for node in configured + learned if node not in tried]
+        hopeful = [node for node in untried if node not in self._silent]
+        preferred = [node for node in hopeful if node in configured]
+        return random.SystemRandom().choice(preferred or hopeful or untried or configured + learned)
+
+    def was_silent(self, node: Endpoint) -> bool:
+        return node in self._silent
+
+    def note_silence(self, node: Endpoint, is_silent: bool) -> None:
+        if is_silent:
+            self._silent.add(node)
+        else:
+            self._silent.discard(node)
 
     async def find(self, location: str, timeout: float) -> Endpoint:
         """Return the node to which another one has redirected the client. Raises a CommunicationError."""

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import contextvars
 import math
+import os
 import socket
 import time
 from collections.abc import Callable, Coroutine
@@ -31,8 +32,10 @@ class AsyncioRuntime:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        # Parent and child share the loop's epoll instance, so the child must not close transports.
+        is_loop_open = self._loop is not None and not self._loop.is_closed()
         for stream in self._streams:
+            if is_loop_open:
+                stream.leave_to_parent()
             stream.transport = None
         self._loop = None
         self._streams, self._tasks, self.waiters = set(), set(), _Waiters()
@@ -251,6 +254,18 @@ class _Stream(asyncio.BufferedProtocol):
     def is_quiet(self) -> bool:
         # Ask the socket, too: the loop may not have run since the server closed it.
         return not (self.transport is None or self.transport.is_closing() or self._received or self._poll(0))
+
+    def leave_to_parent(self) -> None:
+        """Give up the socket in a forked child, or the server would not notice when the parent hangs up or dies.
+
+        Parent and child share the loop's epoll instance, so the child must not close the transport. Its descriptor
+        is pointed elsewhere instead.
+        """
+        if self.transport is None or self.transport.is_closing():
+            return
+        descriptor = self.transport.get_extra_info("socket").fileno()
+        with contextlib.suppress(OSError), socket.socket() as unconnected:  # the child may be out of files
+            os.dup2(unconnected.fileno(), descriptor, inheritable=False)
 
     def close(self) -> None:
         if self.transport is not None:

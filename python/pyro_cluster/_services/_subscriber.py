@@ -12,6 +12,7 @@ from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
 from .._client._link import GiveUp, Link
+from .._client._member import CONNECT_TIMEOUT
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER
 from .._errors import Closed, NotExecuted
 from .._io._endpoint import Endpoint
@@ -61,12 +62,17 @@ class Subscriber(Source[V]):
         failure: object = "no leader"
         redirect, self._redirect = self._redirect, None
         tried = {self._node}
+        has_reached_a_node = False
         while (left := deadline - time.monotonic()) > 0:
             redirected, left = bool(redirect), min(left, REPLY_TIMEOUT)
             try:
                 self._node = await client.nodes.find(redirect, left) if redirect else client.nodes.choose(tried)
                 tried.add(self._node)
-                self._connection = await client.nodes.dial(self._node, EVENT_SERVICE, left, SERIALIZER)
+                # A leader keeps a worker's jobs for only 3 s, so a machine that is gone must cost little of that.
+                # A node gets more time if it may be a slow one that is the only hope.
+                is_patient = redirected or (client.nodes.was_silent(self._node) and not has_reached_a_node)
+                self._connection = await self._dial(self._node, left if is_patient else min(left, CONNECT_TIMEOUT))
+                has_reached_a_node = True
                 redirect = await self._join()
             except BaseException as error:
                 self._disconnect()
@@ -81,6 +87,16 @@ class Subscriber(Source[V]):
             if redirected or not redirect:
                 await client.runtime.sleep(0.1)
         raise NotExecuted(f"{self.name} found no node within {timeout:g} s: {failure}")
+
+    async def _dial(self, node: Endpoint, timeout: float) -> Link:
+        nodes = self.client.nodes
+        try:
+            link = await nodes.dial(node, EVENT_SERVICE, timeout, SERIALIZER)
+        except NotExecuted as error:
+            nodes.note_silence(node, isinstance(error.__cause__, TimeoutError))
+            raise
+        nodes.note_silence(node, False)
+        return link
 
     def _disconnect(self) -> None:
         connection, self._connection = self._connection, None
