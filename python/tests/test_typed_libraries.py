@@ -123,3 +123,30 @@ def test_a_relationship_travels_only_as_a_field_of_the_hint(service, caplog):
         assert (got.id, got.fruits) == (1, [])
     [warning] = warnings()
     assert "without its relationship 'fruits'" in warning
+
+
+def test_a_committed_row_within_any_arrives_whole(service):
+    import sqlalchemy
+    import sqlmodel
+    from pydantic import BaseModel
+
+    class Sale(sqlmodel.SQLModel, table=True):
+        id: int | None = sqlmodel.Field(None, primary_key=True)
+        item: str
+
+    class Reply(BaseModel):
+        data: Any = None
+
+    class LongReply(Reply):
+        more: int = 0
+
+    options = {"poolclass": sqlalchemy.StaticPool, "connect_args": {"check_same_thread": False}}
+    engine = sqlalchemy.create_engine("sqlite://", **options)
+    Sale.__table__.create(engine)
+    with sqlmodel.Session(engine) as session:
+        sale = Sale(item="tea")
+        session.add(sale)
+        for hint, cls in (Reply, Reply), (Reply, LongReply), (Any, Reply):
+            session.commit()
+            assert service.result(hint, cls(data=[sale]), with_class=False) == {"data": [{"id": 1, "item": "tea"}]}
+    engine.dispose()

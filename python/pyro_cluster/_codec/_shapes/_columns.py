@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime
 import itertools
 import operator
 from collections.abc import Callable, Collection
@@ -9,6 +10,7 @@ from typing import Any
 
 from ._containers import Entries, Items
 from ._cutting import FLAT
+from ._leaves import is_leaf_of
 from ._records import Record
 from ._shape import Shape, Wrapper
 from ._unions import Union
@@ -24,7 +26,7 @@ def are_exact(shape: Shape, values: Collection[Any], with_leaves: bool) -> bool:
         if not values:
             return True
         if not _has_parts(shape):
-            return not with_leaves or all(issubclass(kind, FLAT) for kind in set(map(type, values)))
+            return not with_leaves or all(_may_stand_for(kind, shape) for kind in set(map(type, values)))
         if isinstance(shape, Union):
             return len(shape.alternatives) == 1 and check(shape.alternatives[0], _without_none(values))
         if not isinstance(shape, Record):
@@ -74,6 +76,11 @@ def _holds_for_items(
     if not (with_leaves or _has_parts(shape.item)):
         return True
     return check(shape.item, list(itertools.chain.from_iterable(groups)))
+
+
+def _may_stand_for(kind: type, leaf: Shape) -> bool:
+    """msgpack has a type of its own for a datetime, which the receiver would not take for a text."""
+    return is_leaf_of(leaf, datetime.datetime) if issubclass(kind, datetime.datetime) else issubclass(kind, FLAT)
 
 
 def _has_parts(shape: Shape) -> bool:

@@ -12,7 +12,8 @@ from typing import Annotated, Any, get_origin
 import msgspec
 
 from ._generics import annotated, bindings_by_base, substitute
-from ._models import Model, ModelField, overrides_dump
+from ._models import Model, ModelField
+from ._own_dumps import overrides_dump
 from ._record_kinds import ArrayStruct, AttrsClass, Dataclass, Positional, Struct, TypedDict
 from ._records import MISSING, Field, Record
 from ._shape import Serialized, Shape
@@ -21,6 +22,8 @@ Resolve = Callable[[Any], Shape]
 
 EARLY_VALIDATORS = frozenset({"BeforeValidator", "PlainValidator", "WrapValidator"})
 """The marks of pydantic's that get the input as it came."""
+
+_ENCODINGS = frozenset({"EncodedBytes", "EncodedStr"})
 
 
 def empty_record(cls: Any) -> Record | None:
@@ -167,10 +170,13 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
             aliases=[alias for alias in _aliases(info.validation_alias) if alias != name],
             default=MISSING if info.is_required() or info.default_factory else info.default,
             factory=info.default_factory,
+            is_in_init=not dataclasses.is_dataclass(cls)
+            or (cls.__dataclass_fields__[name].init and info.init is not False),
             travels=not info.exclude,
             is_always_written=not (getattr(info, "exclude_if", None) or overrides_dump(cls)),
             has_validators=bool(info.metadata or {name, "*"} & validated),
             reads_input=bool({name, "*"} & read_first) or _reads_input(info),
+            is_encoded=_has_mark(annotated(bare, marks), _ENCODINGS),
             has_serializer=has_serializer,
             is_sent_whole=any(type(mark).__name__ == "SerializeAsAny" for mark in marks),
         )
@@ -194,12 +200,11 @@ def _decorated_names(*tables: Any) -> set[str]:
 def _reads_input(info: Any) -> bool:
     aliases = getattr(info.validation_alias, "choices", [info.validation_alias])
     has_path = any(len(getattr(each, "path", ())) > 1 for each in aliases)
-    return has_path or _has_early_validator(annotated(info.annotation, info.metadata))
+    return has_path or _has_mark(annotated(info.annotation, info.metadata), EARLY_VALIDATORS)
 
 
-def _has_early_validator(hint: Any) -> bool:
-    is_one = type(hint).__name__ in EARLY_VALIDATORS
-    return is_one or any(map(_has_early_validator, typing.get_args(hint)))
+def _has_mark(hint: Any, names: frozenset[str]) -> bool:
+    return type(hint).__name__ in names or any(_has_mark(each, names) for each in typing.get_args(hint))
 
 
 def _aliases(alias: Any) -> list[str]:

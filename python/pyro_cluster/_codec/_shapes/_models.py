@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
+import collections
+import contextlib
 import dataclasses
 import functools
 import sys
-from collections import abc
 from collections.abc import Collection, Iterator
-from typing import Any
+from typing import Any, get_origin
 
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
-from ._plain import SCALARS, is_model_class, is_record_class, path_of_unsendable, plain_of_pydantic
+from ._own_dumps import dumps_as_a_whole, has_serializer, masked_names, overrides_dump
+from ._plain import SCALARS, is_model_class, is_record_class, load_expired_rows, plain_of_pydantic
 from ._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
+from ._serializing import DUMP_OPTIONS, serialized
 from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
-
-DUMP_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True}
 
 _SERIALIZED = Writing(cuts=True, is_serialized=True)
 _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
@@ -48,7 +49,7 @@ class ModelField(Field):
     def load_unvalidated(self, data: object, reading: Reading) -> Any:
         """Give plain data its class, without the validators and constraints of the field."""
         shape = self.shape
-        while isinstance(shape, Wrapper) and not shape.is_opaque and not isinstance(shape.inner, Model | Root):
+        while isinstance(shape, Wrapper) and not shape.is_opaque and not _is_made_by_pydantic(shape.inner):
             shape = shape.inner
         return dataclasses.replace(self, shape=shape).load(data, reading)
 
@@ -57,14 +58,19 @@ class Model(Record):
     is_model = True
     fields: list[ModelField]
 
-    def __init__(self, cls: Any) -> None:
+    def __init__(self, cls: Any, hint: Any) -> None:
         super().__init__(cls)
+        self._hint = hint
         self._config = config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
         self.is_strict = bool(config.get("strict"))
         self.keeps_extra_fields = config.get("extra") == "allow"
         self.validates_by_name = bool(config.get("validate_by_name") or config.get("populate_by_name"))
         self.has_own_form = bool(cls.__pydantic_decorators__.model_serializers)
         self.origin = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
+
+    @property
+    def takes_any(self) -> bool:
+        return self.keeps_extra_fields
 
     @functools.cached_property
     def may_have_unset_fields_below(self) -> bool:
@@ -85,7 +91,21 @@ class Model(Record):
         """pydantic leaves out the columns that a row has not loaded, and cuts nothing that a serializer returns."""
         models = [each for each in self.reachable if isinstance(each, Model)]
         needs_care = (each._config.get("table") or any(f.may_pass_records_on for f in each.fields) for each in models)
-        return not overrides_dump(self.cls) and not any(needs_care)
+        has_foreign_records = any(each.is_unknown_to_pydantic for each in self.reachable if isinstance(each, Record))
+        return not overrides_dump(self.cls) and not any(needs_care) and not has_foreign_records
+
+    @functools.cached_property
+    def _serializer(self) -> Any:
+        """The class of a generic dataclass does not know its type arguments, and would take them for Any."""
+        if get_origin(self._hint) is not None:
+            with contextlib.suppress(TypeError, RuntimeError):  # pydantic has no schema for an argument
+                return sys.modules["pydantic"].TypeAdapter(self._hint).serializer
+        return self.cls.__pydantic_serializer__
+
+    @functools.cached_property
+    def assigned_fields(self) -> list[ModelField]:
+        """The fields of a dataclass with ``init=False``, which pydantic does not take from its input."""
+        return [field for field in self.fields if not field.is_in_init]
 
     def _needs_conversion(self, value: Any) -> bool:
         """Report whether only the model's own code can make its fields of a result that has another class.
@@ -107,12 +127,14 @@ class Model(Record):
         return False
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if type(value) is self.cls and (data := self._dump_at_once(self.cls.__pydantic_serializer__, value)):
+        if type(value) is self.cls and (data := self._dump_at_once(self._serializer, value)):
             return data
         value = row_as_dict(value)
         if self.holds(value):
             self._warn_of_relationships(value)
-            return serialized(self.cls, value) if self.has_own_form else self._dump_other_model(value, writing)
+            if self.has_own_form:
+                return serialized(self.cls, value, self._serializer)
+            return self._dump_other_model(value, writing)
         if is_dict(value):
             if writing.cuts and not writing.is_serialized and self._needs_conversion(value):
                 return self._dump_converted(value, writing)
@@ -121,11 +143,11 @@ class Model(Record):
             return self._dump_misfit(value, writing)
 
         # It is an object of another class.
-        is_model = hasattr(type(value), "__pydantic_serializer__")
-        if is_model and (self.keeps_extra_fields or self._hides_or_masks(value)):
+        if has_serializer(type(value)) and (self.keeps_extra_fields or dumps_as_a_whole(type(value))):
             return self._dump_other_model(value, writing)
         if self._needs_conversion(value):
-            return self._dump_converted(value, writing)
+            dump = self._dump_converted if self._can_convert(value) else self._dump_other_model
+            return dump(value, writing)
         if self.keeps_extra_fields and is_record_class(type(value)):
             return Shape.dump(self, value, writing)
         return self._dump_attributes(value, writing)
@@ -148,12 +170,15 @@ class Model(Record):
 
     @functools.cached_property
     def _of_lists(self) -> Any:
-        return sys.modules["pydantic"].TypeAdapter(list[self.cls]).serializer  # type: ignore[name-defined]
+        item = self.cls if self._serializer is self.cls.__pydantic_serializer__ else self._hint
+        return sys.modules["pydantic"].TypeAdapter(list[item]).serializer  # type: ignore[valid-type]
 
     def _dump_at_once(self, serializer: Any, value: object) -> Any:
         """Return None unless all within the value has its declared class, so that nothing is left to cut."""
         if not self._can_dump_at_once:
             return None
+        if self.has_any:
+            load_expired_rows(value)
         try:
             return plain_of_pydantic(serializer.to_python(value, warnings="error", **DUMP_OPTIONS))
         except (TypeError, ValueError):
@@ -167,38 +192,53 @@ class Model(Record):
         can_ignore_keys = not sys.modules["pydantic"].VERSION.startswith("2.11.")
         if self._config.get("extra") == "forbid" and can_ignore_keys:
             options["extra"] = "ignore"  # the unhinted keys of a dict are to be dropped, not refused
+        source: Any = value
+        dumped: dict[str, Any] = {}
         given = fields_as_dict(value)
         if given is not None:  # a validator expects a dict, and may change it
             properties = () if is_dict(value) else self.by_key.keys() - given.keys()
             given |= {name: getattr(value, name) for name in properties if hasattr(value, name)}
-            value = copied(given)
+            dumped, hidden = self._own_dump(value)
+            value = copied({name: item for name, item in (given | dumped).items() if name not in hidden})
         try:
             instance = self.cls.__pydantic_validator__.validate_python(value, **options)
         except ValueError as error:
             raise explained(error) from None
-        return self.dump(instance, writing)
+        data = self.dump(instance, writing)
 
-    def _hides_or_masks(self, model: Any) -> bool:
-        """Report whether a model of another class would dump a hinted field otherwise than its attribute has it."""
-        cls = type(model)
-        if cls.__pydantic_decorators__.model_serializers or overrides_dump(cls):
-            return True
-        return any(_has_own_dump(cls, field.name) for field in self.fields)
+        # pydantic has read the attributes of nested models, and so has passed over their serializers.
+        for field in self.nested_fields if isinstance(data, dict) else ():
+            if is_dict(source):
+                item = next((source[name] for name in (*field.aliases, field.name) if name in source), None)
+            else:
+                item = self.attribute(source, field)
+            if field.key in data and field.name not in dumped and _has_masking_model(field.shape, item):
+                data[field.key] = self._dump_field(field, item, writing)
+        return data
+
+    def _can_convert(self, value: Any) -> bool:
+        """Report whether a conversion would keep what a model of another class masks, and not serialize it twice."""
+        cls: Any = type(value)
+        masked = masked_names(cls) if has_serializer(cls) else frozenset()
+        fields = [field for key, field in self.by_key.items() if key in masked]
+        is_read_by_attributes = fields_as_dict(value) is None
+        has_serializers = self.has_own_form or any(field.shape.has_serializers for field in fields)
+        return not (fields and (is_read_by_attributes or has_serializers))
 
     def _dump_other_model(self, value: Any, writing: Writing) -> Any:
         """Let a model dump itself, since it may hide or mask a field, and keep the hinted part of that."""
-        cls = type(value)
-        own_dump = serialized(cls, value, **self._without_nested(cls))
+        cls: Any = type(value)
+        own_dump = serialized(cls, value, self._serializer if cls is self.cls else None, **self._without_nested(cls))
         if not isinstance(own_dump, dict):
             return own_dump
-        dumps_itself = overrides_dump(cls) or bool(cls.__pydantic_decorators__.model_serializers)
+        dumps_itself = dumps_as_a_whole(cls)
         stored = cls.__pydantic_fields__.keys() & getattr(value, "__dict__", {}).keys()
 
         # A property, a relationship or an expired column is not in a dump, and an override may leave None out.
         attributes = {}
         for field in self.absent_fields(own_dump):
             item = getattr(value, field.name, MISSING)
-            is_hidden = field.name in stored and item is not None and (dumps_itself or _has_own_dump(cls, field.name))
+            is_hidden = field.name in stored and item is not None and (dumps_itself or field.name in masked_names(cls))
             if item is not MISSING and not is_hidden:
                 attributes[field.key] = self._dump_field(field, item, dataclasses.replace(writing, cuts=True))
         data = self._cut_dict(own_dump, _SERIALIZED) | attributes
@@ -212,32 +252,33 @@ class Model(Record):
 
     def _without_nested(self, cls: Any) -> dict[str, Any]:
         """Return the option that leaves nested records out of a dump, so that their own hints read them."""
-        if overrides_dump(cls) or cls.__pydantic_decorators__.model_serializers:
+        if dumps_as_a_whole(cls):
             return {}
         nested = {field.name for field in self.fields if field.shape.has_records and not field.shape.is_opaque}
         unhinted = () if self.keeps_extra_fields else cls.__pydantic_fields__.keys() - self.usual_keys
-        return {"exclude": {*unhinted, *(name for name in nested if not _has_own_dump(cls, name))}}
+        return {"exclude": {*unhinted, *(nested - masked_names(cls))}}
 
-    def attribute(self, value: object, field: Field) -> Any:
+    def attribute_names(self, value: object, field: Field) -> tuple[str, ...]:
         """As in pydantic, an attribute with the name of the field's alias comes first."""
         is_model = is_model_class(type(value))  # it has its fields by name, which may be the alias of another
         aliases = [alias for alias in field.aliases if not (is_model and alias in self.usual_keys)]
-        for name in (*aliases, field.name):
-            if (item := getattr(value, name, MISSING)) is not MISSING:
-                return item
-        return MISSING
+        return (*aliases, field.name)
 
 
-def _has_own_dump(cls: Any, name: str) -> bool:
-    """Report whether a model excludes a field, or has a serializer for it."""
-    field = cls.__pydantic_fields__.get(name)
-    if field is None:
-        return False
-    decorated = {
-        each for decorator in cls.__pydantic_decorators__.field_serializers.values() for each in decorator.info.fields
-    }
-    has_mark = any(type(mark).__name__.endswith("Serializer") for mark in field.metadata)
-    return bool(field.exclude or getattr(field, "exclude_if", None) or has_mark or {name, "*"} & decorated)
+def _is_made_by_pydantic(shape: Shape) -> bool:
+    return isinstance(shape, Model | Root) or getattr(shape, "cls", None) is collections.defaultdict
+
+
+def _has_masking_model(shape: Shape, value: object) -> bool:
+    """Report whether a value has a model of another class than its hint, which may hide or mask a hinted field."""
+    cls: Any = type(value)
+    if isinstance(shape, Record) and has_serializer(cls) and not shape.holds(value):
+        may_mask = dumps_as_a_whole(cls) or not masked_names(cls).isdisjoint(shape.by_key)
+        if may_mask:
+            return True
+    if alternatives := getattr(shape, "alternatives", None):
+        return not shape.holds(value) and any(_has_masking_model(each, value) for each in alternatives)
+    return any(_has_masking_model(part, item) for _, part, item in shape.parts(value) if part.has_records)
 
 
 def explained(error: Exception) -> Exception:
@@ -256,37 +297,12 @@ def details(error: Exception) -> list[Any]:
 class AnyModel(Shape):
     """``BaseModel`` itself, as the bound of a type variable. A model is sent whole, for a receiver that knows more."""
 
+    @property
+    def takes_any(self) -> bool:
+        return True
+
     def load(self, data: Any, reading: Reading) -> Any:
         raise Mismatch("the hint BaseModel does not say which model to make")
-
-
-def overrides_dump(cls: Any) -> bool:
-    """Report whether the application has its own model_dump. That of SQLModel only passes the call on."""
-    return is_model_class(cls) and cls.model_dump.__module__ not in (
-        "pydantic.main",
-        "pydantic.root_model",
-        "sqlmodel.main",
-    )
-
-
-def serialized(cls: Any, value: Any, **options: Any) -> Any:
-    """Return the plain data that a class makes of a value."""
-    dumps_itself = type(value) is cls and overrides_dump(cls)
-    dump = cls.model_dump if dumps_itself else cls.__pydantic_serializer__.to_python
-    return serialize(lambda: dump(value, warnings=False, **DUMP_OPTIONS, **options))
-
-
-def serialize(dump: abc.Callable[[], object]) -> Any:
-    """Run a serializer of pydantic in its mode for Python, which keeps bytes and secrets as they are."""
-    try:
-        dumped = dump()
-    except (TypeError, ValueError) as error:
-        raise Mismatch(str(error)) from None
-    try:
-        return plain_of_pydantic(dumped)
-    except (TypeError, ValueError) as error:
-        advice = "To send a class of your own, end its hint with a pydantic.PlainSerializer without when_used"
-        raise Mismatch(f"{error}. {advice}", path_of_unsendable(dumped, plain_of_pydantic)) from None
 
 
 class Root(Wrapper):

@@ -11,7 +11,7 @@ import pathlib
 import sys
 import typing
 from collections import abc
-from collections.abc import Callable
+from collections.abc import Callable, Container, Iterable
 from typing import Any
 
 import msgspec
@@ -83,12 +83,48 @@ def path_of_unsendable(value: object, convert: Callable[[object], object]) -> st
     return ""
 
 
+def load_expired_rows(value: Any, include: Container[str] | None = None, exclude: Container[str] = ()) -> None:
+    """Load the rows of SQLModel within a value that a commit has expired, since pydantic would dump them as empty.
+
+    ``include`` and ``exclude`` choose among the fields of the value itself.
+    """
+    if "sqlmodel" not in sys.modules:
+        return
+    seen: set[int] = set()
+    pending = [value]
+    while pending:
+        item = pending.pop()
+        if type(item) in SCALARS or id(item) in seen:
+            continue
+        seen.add(id(item))
+        if isinstance(item, dict):
+            pending += item.values()
+        elif isinstance(item, list | tuple | set | frozenset | collections.deque):
+            pending += item
+        elif names := getattr(type(item), "__pydantic_fields__", None) or getattr(
+            type(item), "__dataclass_fields__", None
+        ):
+            if item is value:
+                names = [name for name in names if name not in exclude and (include is None or name in include)]
+            pending += _loaded_fields(item, names)
+        if extra := is_model_class(type(item)) and getattr(item, "__pydantic_extra__", None):
+            pending.append(extra)
+
+
+def _loaded_fields(record: Any, names: Iterable[str]) -> list[Any]:
+    state = getattr(record, "__dict__", {}).get("_sa_instance_state")
+    if state is not None:  # a column that a query has deferred stays unloaded
+        names = [name for name in names if name in state.expired_attributes]
+    return [getattr(record, name, None) for name in names]
+
+
 def _convert(value: Any) -> Any:
     """Convert a value that msgspec does not know."""
     cls = type(value)
     if is_model_class(cls):
         for name in cls.model_fields if cls.model_config.get("table") else ():
             getattr(value, name)  # SQLModel loads an expired column only now, and would leave it out of the dump
+        load_expired_rows(value)
         dumped = value.model_dump(by_alias=False, round_trip=True, warnings=False)
         return in_lists_and_seconds(plain_of_pydantic(dumped))
     if is_subclass(cls, "numpy", "generic"):

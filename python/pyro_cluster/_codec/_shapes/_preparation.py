@@ -67,7 +67,7 @@ class Preparation:
             # pydantic goes deeper than Python does. It can do without help, unless it would choose or lose something.
             if self._root.needs_rehearsal or any(map(self._needs_instance, self._root.reachable)):
                 raise
-        self._must_settle = self._notes.has_records
+        self._must_settle = self._notes.has_records or any(map(_is_assigned_to, self._root.reachable))
         return data
 
     def prepare(self, shape: Shape, data: Any, union: Union | None = None) -> Any:
@@ -111,7 +111,10 @@ class Preparation:
             return shape.is_table
         if isinstance(shape, Items):  # settle() could neither find the models in a set, nor change them there
             is_set_of_models = shape.make in (set, frozenset) and shape.has_models
-            return is_set_of_models and self._notes.has_records and not self._is_read_by_validator
+            needs_settling = is_set_of_models and (
+                self._notes.has_records or any(map(_is_assigned_to, shape.reachable))
+            )
+            return needs_settling and not self._is_read_by_validator
         if type(shape) is Dataclass:
             is_strict = self._is_in_strict_model and self._converts
             return is_strict or bool(shape.assigned_names) or shape.binds_a_generic_base
@@ -121,7 +124,7 @@ class Preparation:
         """Report whether a list needs no preparation."""
 
         def needs_care(part: Shape) -> bool:
-            return self._needs_instance(part) or (isinstance(part, Model) and part.is_strict)
+            return self._needs_instance(part) or _is_assigned_to(part) or (isinstance(part, Model) and part.is_strict)
 
         return not self._converts and not self._notes.has_records and are_usual(shape, (data,), needs_care)
 
@@ -172,6 +175,9 @@ class Preparation:
             model.note_other_version(data, self._reading)
 
         unwanted = {field.key for field in self._leave_out(model, data, union)}
+        if model.assigned_fields:
+            unwanted.update(field.key for field in model.assigned_fields)
+            self._must_settle = True
         if self._notes.class_name(data):
             unwanted.add("__class__")
         given = {key: item for key, item in data.items() if key not in unwanted} if unwanted else data
@@ -254,6 +260,7 @@ class Preparation:
         shape = narrowed(shape, Union.alternative_of, value)
         if isinstance(shape, Model) and shape.holds(value):
             self._settle_model(value, data)
+            self._assign(shape, value, data)
             if not shape.may_have_unset_fields_below:
                 return
         if isinstance(shape, Root):
@@ -266,6 +273,12 @@ class Preparation:
             except Mismatch as error:
                 raise error.below(shape.spell(step)) from None
 
+    def _assign(self, model: Model, value: Any, data: Any) -> None:
+        """Give the fields with ``init=False`` the sender's values, as in a plain dataclass."""
+        for field in model.assigned_fields if isinstance(data, dict) else ():
+            if field.key in data:
+                object.__setattr__(value, field.name, field.load(data[field.key], self._reading))
+
     def _settle_model(self, value: Any, data: Any) -> None:
         model, differing = self._restored.get(id(data), (None, []))
         if model is not None and not model.holds(value):
@@ -274,6 +287,10 @@ class Preparation:
             vars(value)[field.name] = field.load_unvalidated(data[field.key], self._reading)
         if unset := self._notes.unset(data):
             value.__pydantic_fields_set__.difference_update(unset)
+
+
+def _is_assigned_to(shape: Shape) -> bool:
+    return isinstance(shape, Model) and bool(shape.assigned_fields)
 
 
 def _data_by_step(shape: Shape, value: Any, data: Any) -> dict[Step, Any]:
@@ -306,6 +323,7 @@ def _in_order_of(values: Any, item: Shape, data: Any) -> Any:
         return data
     records = [each for each in leaves_of_union(item) if isinstance(each, Record)]
     flat = [field for record in records for field in record.fields if field.travels and not field.shape.has_records]
+    flat = [field for field in flat if field.is_in_init]
     for fields in ([each for each in flat if not each.factory], [each for each in flat if each.is_required]):
         by_fields = collections.defaultdict(list)
         for each in reversed(data):

@@ -52,6 +52,8 @@ class Dataclass(Record):
 
 
 class AttrsClass(Dataclass):
+    is_unknown_to_pydantic = True
+
     def _begin(self, record: Any) -> None:
         if hasattr(self.cls, "__attrs_pre_init__"):
             record.__attrs_pre_init__()
@@ -78,6 +80,8 @@ class TypedDict(Record):
 
 
 class Struct(Record):
+    is_unknown_to_pydantic = True
+
     def __init__(self, cls: Any) -> None:
         super().__init__(cls)
         self._config = cls.__struct_config__

@@ -6,14 +6,16 @@ import dataclasses
 import functools
 import logging
 from collections import abc
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any
 
 import msgspec
 
 from ._containers import Entries, as_dict, is_sequence
 from ._leaves import Choice, Leaf, is_leaf_of, tag_of
+from ._own_dumps import has_serializer
 from ._plain import BYTES, SCALARS, TEXTS, is_record_class, is_subclass
+from ._serializing import own_dump
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Writing, unwrapped
 
 log = logging.getLogger("pyro_cluster.typed")
@@ -40,6 +42,8 @@ class Field:
     """Whether no code of the application's can leave it out of a dump."""
     reads_input: bool = False
     """Whether a validator or an AliasPath gets at the input before pydantic checks its type."""
+    is_encoded: bool = False
+    """Whether pydantic decodes its input, as for Base64Bytes. A dict is such input, and is not to be encoded again."""
 
     def __post_init__(self) -> None:
         self.key = self.key or self.name
@@ -72,6 +76,8 @@ class Record(Shape):
     """The key and the value that tell it from others in a union."""
     keeps_extra_fields = False
     always_sends_all_fields = True
+    is_unknown_to_pydantic = False
+    """Whether pydantic passes its instances on as they are, and so does not cut them down."""
 
     def __init__(self, cls: Any) -> None:
         self.cls = cls
@@ -136,21 +142,50 @@ class Record(Shape):
         if writing.is_serialized:  # pydantic has passed over an object that it does not know
             writing = dataclasses.replace(writing, is_serialized=False)
         data: dict[str, Any] = dict([self.tag]) if self.tag else {}
+        dumped, hidden = self._own_dump(value)
         for field in self.fields:
-            item = self.attribute(value, field) if field.travels else MISSING
+            if not field.travels:
+                continue
+            item, how = self.attribute(value, field), writing
+            if dumped or hidden:
+                name = self._name_in(value, field, dumped)
+                if name in hidden:
+                    continue
+                if name in dumped:
+                    item, how = dumped[name], dataclasses.replace(writing, is_serialized=True)
             if type(item) is field.scalar:
                 data[field.key] = item
             elif item is not MISSING:
                 try:  # without _dump_field(), since each frame less lets a tree be deeper
-                    data[field.key] = field.shape.dump(item, writing)
+                    data[field.key] = field.shape.dump(item, how)
                 except Mismatch as error:
                     raise error.below(f".{field.name}") from None
         if writing.cuts and len(data) != len(self.usual_keys):
             self._check_required(data, type(value))
         return data
 
+    def _own_dump(self, value: object) -> tuple[dict[str, Any], Collection[str]]:
+        """A model of another class may mask or hide a field. Return what it dumps itself, and the names that it hides."""
+        if not has_serializer(type(value)):
+            return {}, ()
+        fields = [field for field in self.fields if field.travels]
+        return own_dump(value, {name: field.shape for field in fields for name in self.attribute_names(value, field)})
+
+    def _name_in(self, value: object, field: Field, dumped: dict[str, Any]) -> str:
+        """Return the name under which a model or its dump has a field."""
+        names = self.attribute_names(value, field)
+        return next((name for name in names if name in dumped or hasattr(value, name)), field.key)
+
+    def attribute_names(self, value: object, field: Field) -> tuple[str, ...]:
+        return (field.name,)
+
     def attribute(self, value: object, field: Field) -> Any:
-        return getattr(value, field.name, MISSING)
+        if not field.aliases:
+            return getattr(value, field.name, MISSING)
+        for name in self.attribute_names(value, field):
+            if (item := getattr(value, name, MISSING)) is not MISSING:
+                return item
+        return MISSING
 
     def _dump_dict(self, value: abc.Mapping[Any, Any], writing: Writing) -> dict[Any, Any]:
         data = self._cut_dict(value, writing)
@@ -163,7 +198,8 @@ class Record(Shape):
         for key, item in value.items():
             field = self.by_key.get(key)
             if field is not None and (field.travels or not writing.cuts):
-                data[key] = self._dump_field(field, item, writing)
+                how = dataclasses.replace(writing, is_serialized=True) if field.is_encoded else writing
+                data[key] = self._dump_field(field, item, how)
             elif not writing.cuts or key in self.usual_keys or (self.keeps_extra_fields and field is None):
                 data[key] = Shape.dump(self, item, writing)
         return data

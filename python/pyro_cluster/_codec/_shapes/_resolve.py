@@ -19,6 +19,7 @@ from ._containers import Entries, Items, Limited, Row
 from ._generics import alias_value, annotated, is_alias
 from ._leaves import Array, Choice, Leaf, Text, is_duration
 from ._models import AnyModel, Model, Root
+from ._own_dumps import KEEP_THE_FORM
 from ._plain import TEXTS, is_model_class, is_subclass
 from ._records import Record
 from ._shape import Instance, Shape, Wrapper
@@ -44,8 +45,6 @@ _DICTS: dict[Any, Callable[[dict[Any, Any]], Any]] = {
     abc.MutableMapping: dict,
 }
 _CONSTRAINTS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
-# These marks of pydantic's have a schema of their own, but do not change what a value is written as.
-_KEEP_THE_FORM = frozenset({"AfterValidator", "BeforeValidator", "WrapValidator", "Discriminator", "Tag"})
 _SERIALIZERS = frozenset({"PlainSerializer", "WrapSerializer", "EncodedBytes", "EncodedStr", "Json"})
 
 
@@ -136,6 +135,8 @@ class _Resolver:
             if not within_pydantic:
                 self.checks.append(lambda: _check_key(entries.key))
             return entries
+        if origin is collections.defaultdict and within_pydantic:  # only pydantic can choose its factory
+            return Validated(hint, Entries(origin, dict, part(0), part(1)))
         if origin is not tuple:
             return None
         is_bare = hint is tuple or hint is typing.Tuple  # noqa: UP006
@@ -175,7 +176,7 @@ class _Resolver:
 
     def _model(self, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
         _fields.check_model(cls)
-        model = Root(cls) if getattr(cls, "__pydantic_root_model__", False) else Model(cls)
+        model = Root(cls) if getattr(cls, "__pydantic_root_model__", False) else Model(cls, hint)
         shape = Validated(hint, model, reads_input=_fields.reads_whole_input(cls))
 
         def complete() -> None:
@@ -265,7 +266,7 @@ def _is_discriminator(mark: object) -> bool:
 def _changes_the_form(mark: object) -> bool:
     if any(map(_changes_the_form, getattr(mark, "metadata", ()))):  # those within a Field()
         return True
-    return hasattr(mark, "__get_pydantic_core_schema__") and type(mark).__name__ not in _KEEP_THE_FORM
+    return hasattr(mark, "__get_pydantic_core_schema__") and type(mark).__name__ not in KEEP_THE_FORM
 
 
 def _is_limit(mark: object) -> bool:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Collection, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeAlias
 
 from .._notes import Notes
+from ._own_dumps import dumps_as_a_whole, masked_names, names_with_own_types
 from ._plain import SCALARS, path_of_unsendable, plain, record_classes
 
 Step: TypeAlias = Any
@@ -165,7 +166,11 @@ class Shape:
 
     def _dump_misfit(self, value: object, writing: Writing) -> Any:
         """Dump a value of another form than the hinted one. It cannot be cut down, so a result must not have it."""
-        if getattr(type(value), "__pydantic_root_model__", False):
+        cls: Any = type(value)
+        if getattr(cls, "__pydantic_root_model__", False):
+            has_own_types = names_with_own_types(cls) and not self.has_serializers
+            if dumps_as_a_whole(cls) or masked_names(cls) or has_own_types:
+                return self.dump(Shape.dump(self, value, Writing()), replace(writing, is_serialized=True))
             return self.dump(getattr(value, "root", None), writing)
         if writing.cuts and (record_classes(value) or (self.has_records and type(value) not in SCALARS)):
             raise Mismatch(f"a {type(value).__qualname__} does not have the form of its hint")
@@ -186,6 +191,15 @@ class Shape:
     @functools.cached_property
     def has_records(self) -> bool:
         return any(shape.is_record for shape in self.reachable)
+
+    @functools.cached_property
+    def has_any(self) -> bool:
+        """Whether there is a place for values of which the hint says nothing."""
+        return any(shape.takes_any for shape in self.reachable)
+
+    @property
+    def takes_any(self) -> bool:
+        return type(self) is Shape
 
     @functools.cached_property
     def has_models(self) -> bool:

@@ -11,9 +11,10 @@ from typing import Any
 
 from ._containers import Entries, Items
 from ._leaves import Leaf, is_duration
-from ._models import DUMP_OPTIONS, Model, ModelField, details, explained, serialize
+from ._models import Model, ModelField, details, explained
 from ._plain import SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
 from ._preparation import Preparation
+from ._serializing import DUMP_OPTIONS, serialize
 from ._shape import Fits, Mismatch, Reading, Shape, Wrapper, Writing
 from ._unions import Union
 

@@ -1,0 +1,76 @@
+"""Runs the serializers of pydantic's."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from typing import Any
+
+from ._own_dumps import computed_fields, dumps_as_a_whole, masked_names, names_with_own_types, overrides_dump
+from ._plain import SCALARS, load_expired_rows, path_of_unsendable, plain_of_pydantic, record_classes
+from ._shape import Mismatch, Shape
+
+DUMP_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True}
+
+
+def serialized(cls: Any, value: Any, serializer: Any = None, **options: Any) -> Any:
+    """Return the plain data that a class makes of a value. ``serializer`` takes the place of that of the class."""
+    load_expired_rows(value, options.get("include"), options.get("exclude", ()))
+    dumps_itself = type(value) is cls and overrides_dump(cls)
+    dump = cls.model_dump if dumps_itself else (serializer or cls.__pydantic_serializer__).to_python
+    return serialize(lambda: dump(value, warnings=False, **(DUMP_OPTIONS | options)))
+
+
+def serialize(dump: Callable[[], object]) -> Any:
+    """Run a serializer of pydantic in its mode for Python, which keeps bytes and secrets as they are."""
+    try:
+        dumped = dump()
+    except (TypeError, ValueError) as error:
+        raise Mismatch(str(error)) from None
+    try:
+        return plain_of_pydantic(dumped)
+    except (TypeError, ValueError) as error:
+        advice = "To send a class of your own, end its hint with a pydantic.PlainSerializer without when_used"
+        raise Mismatch(f"{error}. {advice}", path_of_unsendable(dumped, plain_of_pydantic)) from None
+
+
+def own_dump(model: Any, wanted: Mapping[str, Shape]) -> tuple[dict[str, Any], Collection[str]]:
+    """Let a model dump those of the wanted fields whose attributes would not do for their shapes.
+
+    Return the data of these fields, and the names of those that the model hides.
+    """
+    cls = type(model)
+    if dumps_as_a_whole(cls):
+        names = wanted.keys() & cls.__pydantic_fields__.keys()
+        data = serialized(cls, model)
+        if not isinstance(data, dict):
+            raise Mismatch(f"a {cls.__qualname__} does not dump itself as a dict, so it has not the form of its hint")
+    else:
+        names = {name for name, shape in wanted.items() if _needs_own_dump(model, name, shape)}
+        if not names:
+            return {}, ()
+        computed = names.intersection(computed_fields(cls))
+        for name in names - computed:
+            getattr(model, name, None)  # a row loads a deferred column only now
+        data = serialized(cls, model, include=names - computed) if names - computed else {}
+        if computed:
+            data |= serialized(cls, model, include=computed, round_trip=False)
+
+    # A dump may leave None out, which hides nothing.
+    return data, {name for name in names - data.keys() if getattr(model, name, None) is not None}
+
+
+def _needs_own_dump(model: Any, name: str, shape: Shape) -> bool:
+    cls: Any = type(model)
+    if name in masked_names(cls):
+        return True
+    if shape.has_serializers:  # these want the attribute, and may mask it themselves
+        return False
+    if name in names_with_own_types(cls):
+        return True
+    if shape.has_records or name not in cls.__pydantic_fields__:
+        return False
+
+    # A record in the place of a text is to be refused, so it must not become a dict here.
+    item = getattr(model, name, None)
+    is_plain = type(item) in SCALARS or (shape.holds(item) and not shape.has_any)
+    return not is_plain and (shape.has_any or not record_classes(item))
