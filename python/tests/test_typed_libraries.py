@@ -150,3 +150,31 @@ def test_a_committed_row_within_any_arrives_whole(service):
             session.commit()
             assert service.result(hint, cls(data=[sale]), with_class=False) == {"data": [{"id": 1, "item": "tea"}]}
     engine.dispose()
+
+
+def test_a_row_that_is_not_sent_may_be_detached(service):
+    import sqlalchemy
+    import sqlmodel
+    from pydantic import BaseModel, Field
+
+    class Refund(sqlmodel.SQLModel, table=True):
+        id: int | None = sqlmodel.Field(None, primary_key=True)
+
+    class Note(BaseModel):
+        extra: dict[str, Any] = {}
+        hidden: Any = Field(None, exclude=True)
+
+    class LongNote(Note):
+        unhinted: Refund
+
+    class Notes(BaseModel):
+        items: list[Note]
+
+    engine = sqlalchemy.create_engine("sqlite://")
+    Refund.__table__.create(engine)
+    with sqlmodel.Session(engine) as session:
+        session.add(refund := Refund())
+        session.commit()
+    engine.dispose()
+    assert service.result(Note, Note(hidden=refund)) == Note()
+    assert service.result(Notes, Notes(items=[LongNote(unhinted=refund)])) == Notes(items=[Note()])

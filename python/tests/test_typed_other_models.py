@@ -218,3 +218,24 @@ def test_the_dump_of_a_model_is_not_encoded_again(service):
     cls = create_model("File", data=(pydantic.Base64Bytes, ...), texts=(list[pydantic.Base64Str] | None, ...))
     file = cls(data=b"YWJjZA==", texts=["YWJjZA=="])
     assert service.result(cls, file.model_dump()) == service.argument(cls, file.model_dump()) == file
+
+
+class Square(BaseModel):
+    width: int
+
+    @pydantic.computed_field
+    @property
+    def area(self) -> int:
+        return self.width**2
+
+
+@dataclasses.dataclass
+class SquareOut:
+    width: int
+    area: int = 0
+
+
+@pytest.mark.parametrize("mark", [pydantic.SerializeAsAny, pydantic.SkipValidation, pydantic.InstanceOf])
+def test_a_nested_model_keeps_its_computed_fields(service, mark):
+    returned = source(mark[Square], Square(width=2))
+    assert service.result(KINDS["dataclass"](SquareOut), returned).card == SquareOut(2, 4)

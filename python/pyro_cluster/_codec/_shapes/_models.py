@@ -178,7 +178,10 @@ class Model(Record):
         if not self._can_dump_at_once:
             return None
         if self.has_any:
-            load_expired_rows(value)
+            try:
+                load_expired_rows(value)
+            except Exception:  # noqa: BLE001 - a detached row may be in a field that is cut off; the shapes find out
+                return None
         try:
             return plain_of_pydantic(serializer.to_python(value, warnings="error", **DUMP_OPTIONS))
         except (TypeError, ValueError):

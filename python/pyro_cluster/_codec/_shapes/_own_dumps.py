@@ -16,6 +16,9 @@ from ._plain import is_model_class
 # These marks of pydantic's have a schema of their own, but do not change what a value is written as.
 KEEP_THE_FORM = frozenset({"AfterValidator", "BeforeValidator", "WrapValidator", "Discriminator", "Tag"})
 
+# These leave the dump of a record to its class.
+_DUMP_BY_CLASS = frozenset({"InstanceOf", "SerializeAsAny", "SkipValidation"})
+
 
 def has_serializer(cls: Any) -> bool:
     """Report whether a class is a model or a dataclass of pydantic's."""
@@ -65,7 +68,7 @@ def _may_mask(part: Any) -> bool:
 def _has_own_schema(part: Any) -> bool:
     if get_origin(part) is not None or has_serializer(part) or isinstance(part, enum.EnumMeta):
         return False
-    return hasattr(part, "__get_pydantic_core_schema__") and type(part).__name__ not in KEEP_THE_FORM
+    return hasattr(part, "__get_pydantic_core_schema__") and type(part).__name__ not in KEEP_THE_FORM | _DUMP_BY_CLASS
 
 
 def _parts_by_field(cls: Any) -> dict[str, list[Any]]:

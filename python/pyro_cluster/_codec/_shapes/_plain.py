@@ -101,14 +101,17 @@ def load_expired_rows(value: Any, include: Container[str] | None = None, exclude
             pending += item.values()
         elif isinstance(item, list | tuple | set | frozenset | collections.deque):
             pending += item
-        elif names := getattr(type(item), "__pydantic_fields__", None) or getattr(
-            type(item), "__dataclass_fields__", None
-        ):
+        elif names := _dumped_names(type(item)):
             if item is value:
                 names = [name for name in names if name not in exclude and (include is None or name in include)]
             pending += _loaded_fields(item, names)
         if extra := is_model_class(type(item)) and getattr(item, "__pydantic_extra__", None):
             pending.append(extra)
+
+
+def _dumped_names(cls: type) -> list[str]:
+    fields = getattr(cls, "__pydantic_fields__", None) or getattr(cls, "__dataclass_fields__", {})
+    return [name for name, field in fields.items() if not getattr(field, "exclude", None)]
 
 
 def _loaded_fields(record: Any, names: Iterable[str]) -> list[Any]:
