@@ -45,7 +45,7 @@ class Nodes:
         self._advertised: dict[str, str] = {}  # node ids by location
         self._verified: set[tuple[str, str]] = set()  # items of that
         self._foreign: dict[str, float] = {}  # locations of other clusters, and when to check them again
-        self._silent: set[Endpoint] = set()  # those whose last subscriber has waited in vain for a connection
+        self._silent: set[Endpoint] = set()  # the nodes at which the last attempt to connect timed out
         self._services: dict[tuple[str, str], NodeGroup] = {}
         self._refresher = Periodic(runtime, "nodes", _REFRESH_INTERVAL, self._refresh)
         self._refresher.hurry()

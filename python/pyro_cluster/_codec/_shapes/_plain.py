@@ -103,7 +103,8 @@ def load_expired_rows(value: Any, include: Container[str] | None = None, exclude
             pending += item
         elif names := _dumped_names(type(item)):
             if item is value:
-                names = [name for name in names if name not in exclude and (include is None or name in include)]
+                included = [name for name in names if include is None or name in include]
+                names = [name for name in included if name not in exclude]
             pending += _loaded_fields(item, names)
         if extra := is_model_class(type(item)) and getattr(item, "__pydantic_extra__", None):
             pending.append(extra)

@@ -166,7 +166,9 @@ class Union(Shape):
         own_tags = {key: getattr(value, key, None) for key in _tags(alternative)}
         rivals = [each for each in self.with_tags_of(data) if each is not alternative and _tags(each)]
         takers_of_own_tags = self.with_tags_of(own_tags)
-        if alternative not in takers_of_own_tags or any(each not in takers_of_own_tags for each in rivals):
+        has_changed_a_tag = alternative not in takers_of_own_tags
+        has_left_out_a_tag = any(each not in takers_of_own_tags for each in rivals)
+        if has_changed_a_tag or has_left_out_a_tag:
             raise Mismatch(
                 f"this {type(value).__qualname__} would arrive as another alternative of its union, "
                 "since it does not write the tag of its hinted class"
