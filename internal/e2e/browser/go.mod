@@ -5,8 +5,8 @@ module github.com/pyro-cluster/pyro-cluster/internal/e2e/browser
 go 1.26.0
 
 require (
-	github.com/chromedp/cdproto v0.160.1
-	github.com/chromedp/chromedp v0.24.0
+	github.com/chromedp/cdproto v0.162.7
+	github.com/chromedp/chromedp v0.25.0
 	go.uber.org/goleak v1.3.0
 )
 
