@@ -22,15 +22,16 @@ type Config struct {
 	Command []string
 	Version string
 
-	spawn  *Spawn // nil: the target is ref
-	ref    python.Reference
-	method string // of --call
-	args   *arguments.List
-	works  []Work
-	steps  []traffic.Step
-	faults []fault.Spec
-	exec   commands // that break what runs elsewhere
-	slo    report.SLO
+	spawn    *Spawn     // nil: the target is ref
+	programs []*program // of the user, in the order of --spawn
+	ref      python.Reference
+	method   string // of --call
+	args     *arguments.List
+	works    []Work
+	steps    []traffic.Step
+	faults   []fault.Spec
+	exec     commands // that break what runs elsewhere
+	slo      report.SLO
 
 	proxied bool // use the fault-injecting proxy even without network faults
 }

@@ -16,10 +16,7 @@ import (
 )
 
 // worldInjector breaks what the run started.
-type worldInjector struct {
-	*world
-	names *naming.Client
-}
+type worldInjector struct{ *world }
 
 var _ fault.Injector = worldInjector{}
 
@@ -28,7 +25,13 @@ func (w worldInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand
 	if s.Target == targetLeader || s.Target == targetFollower {
 		return w.byRole(ctx, s.Target, rng)
 	}
-	var servers, nodes []string
+	for _, p := range w.cfg.programs {
+		if s.Target == p.name {
+			return oneOf(w.running(namesOf(w.copiesOf(p))), rng, "no copy of "+p.name+" runs")
+		}
+	}
+	var nodes []string
+	servers := namesOf(w.copies)
 	for _, srv := range w.servers {
 		servers = append(servers, srv.name)
 	}
@@ -37,6 +40,9 @@ func (w worldInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand
 	}
 	switch s.Target {
 	case targetPrimary:
+		if w.cfg.hasPrograms() {
+			return w.primaryCopy(ctx)
+		}
 		return w.primary(ctx)
 	case targetReplica:
 		return oneOf(w.running(servers), rng, "no object server runs")
@@ -65,7 +71,7 @@ func someOf(names []string, none string) ([]string, error) {
 }
 
 // running returns those that are neither down nor paused.
-func (w worldInjector) running(names []string) []string {
+func (w *world) running(names []string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return w.down[n] || w.paused[n] })
@@ -90,11 +96,11 @@ func (w worldInjector) byRole(ctx context.Context, role string, rng *rand.Rand) 
 func (w worldInjector) Inject(ctx context.Context, s fault.Spec, name string) (func(context.Context) error, error) {
 	switch s.Kind {
 	case fault.Kill:
-		return w.endAndStart(s, name, syscall.SIGKILL)
+		return w.endAndStart(ctx, s, name, syscall.SIGKILL)
 	case fault.Stop:
-		return w.endAndStart(s, name, syscall.SIGTERM)
+		return w.endAndStart(ctx, s, name, syscall.SIGTERM)
 	case fault.Restart:
-		start, err := w.endAndStart(s, name, syscall.SIGTERM)
+		start, err := w.endAndStart(ctx, s, name, syscall.SIGTERM)
 		if err != nil {
 			return nil, err
 		}
@@ -106,13 +112,16 @@ func (w worldInjector) Inject(ctx context.Context, s fault.Spec, name string) (f
 }
 
 // endAndStart ends a process and returns how it is started again.
-func (w worldInjector) endAndStart(s fault.Spec, name string, sig syscall.Signal) (func(context.Context) error, error) {
+func (w worldInjector) endAndStart(ctx context.Context, s fault.Spec, name string, sig syscall.Signal) (func(context.Context) error, error) {
 	w.mark(w.down, name, true)
-	if err := w.end(name, sig); err != nil {
+	if err := w.end(ctx, name, sig); err != nil {
 		return nil, err
 	}
 	if s.Duration == 0 && s.Kind != fault.Restart {
 		return nil, nil
+	}
+	if c := w.copyNamed(name); c != nil {
+		return func(ctx context.Context) error { return w.restart(ctx, c) }, nil
 	}
 	return func(ctx context.Context) error {
 		if err := w.start(ctx, name); err != nil {
@@ -123,7 +132,10 @@ func (w worldInjector) endAndStart(s fault.Spec, name string, sig syscall.Signal
 	}, nil
 }
 
-func (w worldInjector) end(name string, sig syscall.Signal) error {
+func (w worldInjector) end(ctx context.Context, name string, sig syscall.Signal) error {
+	if c := w.copyNamed(name); c != nil {
+		return c.end(ctx, sig)
+	}
 	if i, ok := numbered(name, prefixNode); ok {
 		return w.nodes.End(i-1, sig)
 	}
@@ -140,11 +152,31 @@ func (w worldInjector) start(ctx context.Context, name string) error {
 	return w.startServer(ctx, w.server(name))
 }
 
+// restart starts a copy of a program again, and waits until it serves.
+func (w worldInjector) restart(ctx context.Context, c *programCopy) error {
+	if w.programExit() != nil {
+		return nil // the run has failed, and says why
+	}
+	if err := w.launch(ctx, c); err != nil {
+		return err
+	}
+	w.mark(w.down, c.name, false)
+	err := w.awaitProgram(ctx, c.program)
+	if w.programExit() != nil {
+		return nil
+	}
+	return err
+}
+
 func (w worldInjector) server(name string) *server {
 	return w.servers[slices.IndexFunc(w.servers, func(s *server) bool { return s.name == name })]
 }
 
 func (w worldInjector) signal(name string, sig syscall.Signal) error {
+	if c := w.copyNamed(name); c != nil {
+		c.latest.Load().SignalAll(sig)
+		return nil
+	}
 	if i, ok := numbered(name, prefixNode); ok {
 		return w.nodes.Signal(i-1, sig)
 	}

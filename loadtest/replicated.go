@@ -148,7 +148,12 @@ func (t *target) servers(ctx context.Context) ([]failover.Member, error) {
 	case err != nil:
 		return nil, fmt.Errorf("get the replicas of %s: %w", c.ref.Object, err)
 	}
-	members = nil
+	return membersOf(status)
+}
+
+// membersOf returns the members of a replicated object.  Those that are in sync count as alive.
+func membersOf(status *conductor.Status) ([]failover.Member, error) {
+	var members []failover.Member
 	for _, m := range status.Members {
 		uri, err := python.ParseURI(m.URI)
 		if err != nil {

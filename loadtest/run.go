@@ -36,7 +36,8 @@ type Progress interface {
 type run struct {
 	cfg      *Config
 	progress Progress
-	id       uint64 // of the run, in the ids of its calls
+	id       uint64                  // of the run, in the ids of its calls
+	abort    context.CancelCauseFunc // cuts the run short
 
 	world   *world // nil: the target runs elsewhere
 	target  *target
@@ -69,8 +70,11 @@ func Run(ctx context.Context, cfg *Config, progress Progress) (*report.Report, e
 
 // warn reports settings that are valid, but look like a typo.
 func (c *Config) warn(progress Progress) {
-	if c.args != nil && c.args.Suspect != nil {
-		progress.Stage(fmt.Sprintf("warning: the {{ in %q is sent as text; placeholders are {{counter}}, {{random:N}} and {{line:FILE}}", c.args.Suspect))
+	if c.args == nil {
+		return
+	}
+	for _, warning := range c.args.Warnings() {
+		progress.Stage("warning: " + warning)
 	}
 }
 
@@ -80,6 +84,8 @@ func newRun(cfg *Config, progress Progress) *run {
 
 func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
 	cfg := r.cfg
+	ctx, r.abort = context.WithCancelCause(ctx)
+	defer r.abort(nil)
 	defer func() {
 		if err != nil && ctx.Err() != nil { // what was cut off has nothing more to say
 			err = fmt.Errorf("stopped before calls could be recorded: %w", context.Cause(ctx))
@@ -159,11 +165,14 @@ func (r *run) start(ctx context.Context) error {
 	nodes := c.NS
 	var err error
 	if c.spawn != nil {
-		r.stage("starting nodes: %d, object servers: %d", c.spawn.Nodes, c.spawn.Replicas+c.spawn.Python)
-		if r.world, err = startWorld(ctx, c); err != nil {
+		r.stage("starting %s", c.describeSpawn())
+		if r.world, err = startWorld(ctx, c, r.abort); err != nil {
 			return err
 		}
-		c.ref, nodes = r.world.reference(), r.world.nodes.Addresses()
+		nodes = r.world.nodes.Addresses()
+		if c.hasTestServers() {
+			c.ref = r.world.reference()
+		}
 	}
 	if r.target, err = c.open(c.ref, nodes); err != nil {
 		return err
@@ -346,7 +355,7 @@ func (r *run) breakThings(ctx context.Context, rec *traffic.Recorder, cancel con
 	}
 	var in fault.Injector
 	if r.world != nil {
-		in = worldInjector{r.world, r.target.names}
+		in = worldInjector{r.world}
 	} else {
 		in = newElsewhere(r.target)
 	}
@@ -416,6 +425,7 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 		r.problem(false, "%v", err)
 	}
 	if r.world != nil {
+		r.stopPrograms(ctx)
 		if err := r.world.stopNodes(); err != nil {
 			r.problem(true, "a node did not shut down gracefully: %v", err)
 		}

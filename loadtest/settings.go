@@ -28,6 +28,8 @@ type Settings struct {
 	Target       string        `yaml:"target"`
 	Call         string        `yaml:"call"`
 	Spawn        string        `yaml:"spawn"`
+	Commands     []string      `yaml:"command"`
+	Ready        []string      `yaml:"ready"`
 	Replicated   bool          `yaml:"replicated"`
 	NS           []string      `yaml:"ns"`
 	Work         string        `yaml:"work"`
@@ -185,6 +187,9 @@ func (c *Config) checkSecurity() error {
 }
 
 func (c *Config) parseTarget(value func(string) any) error {
+	if err := c.parseSpawn(true); err != nil {
+		return err
+	}
 	given := 0
 	for _, t := range []string{c.Target, c.Call, c.Spawn} {
 		if t != "" {
@@ -192,17 +197,15 @@ func (c *Config) parseTarget(value func(string) any) error {
 		}
 	}
 	switch {
+	case c.hasPrograms() && (c.Call == "" || c.Target != ""):
+		return errors.New("--spawn starts your programs: say what to call with --call 'PYRONAME:NAME METHOD [ARG...]', and give no TARGET")
+	case c.hasPrograms():
 	case given == 0 && !strings.Contains(c.Work, workPublish): // even if its size is invalid
 		return errors.New("there is no target: name an object or a group (PYRONAME:bank), or start one with --spawn nodes=3,replicas=3")
 	case given > 1:
-		return errors.New("TARGET, --call and --spawn exclude each other: give one of them")
-	}
-	if c.Spawn != "" {
-		s, err := ParseSpawn(c.Spawn)
-		if err == nil {
-			c.spawn = &s
-		}
-		return err
+		return errors.New("TARGET, --call and the test servers of --spawn exclude each other: give one of them, or start your own program with --spawn NAME=3 --command 'NAME=COMMAND'")
+	case c.Spawn != "":
+		return nil
 	}
 	var err error
 	address := cmp.Or(c.Target, eventService)
@@ -220,6 +223,9 @@ func (c *Config) parseTarget(value func(string) any) error {
 		return fmt.Errorf("target %q is not a URI: give one such as PYRONAME:bank or PYRO:bank@host:port", address)
 	}
 	if len(c.ref.Locations) > 0 && c.ref.Protocol != "PYRO" {
+		if c.Spawn != "" {
+			return fmt.Errorf("--call has %s, and --spawn starts other nodes: leave out their addresses", address)
+		}
 		c.NS = c.ref.Locations
 	}
 	return nil
@@ -287,8 +293,14 @@ func (c *Config) canApplySpawned() error {
 	}
 	for _, f := range c.faults {
 		isAny := f.Kind == fault.Random && f.Target == fault.Any
-		if !fault.IsWord(f.Target) && f.Target != targetPrimary && !isAny {
-			errs = append(errs, fmt.Errorf("--fault %s: there is no target %q: use one of %s", f, f.Target, fault.Words()))
+		if !fault.IsWord(f.Target) && f.Target != targetPrimary && !isAny && !c.isProgramTarget(f.Target) {
+			errs = append(errs, fmt.Errorf("--fault %s: there is no target %q: use one of %s", f, f.Target, c.targetWords()))
+			continue
+		}
+		if c.spawn != nil && !c.hasTestServers() {
+			errs = append(errs, c.canApplyWithoutTestServers(f))
+		}
+		if c.isProgramTarget(f.Target) {
 			continue
 		}
 		n, isNode := numbered(f.Target, prefixNode)
@@ -297,7 +309,7 @@ func (c *Config) canApplySpawned() error {
 		switch {
 		case c.spawn == nil: // which is an error of its own
 		case isNode && n > c.spawn.Nodes, isReplica && r > c.spawn.Replicas, isPython && p > c.spawn.Python,
-			f.Target == targetFollower && c.spawn.Nodes == 1, f.Target == targetPrimary && c.spawn.Mode != modePrimary:
+			f.Target == targetFollower && c.spawn.Nodes == 1, f.Target == targetPrimary && c.hasTestServers() && c.spawn.Mode != modePrimary:
 			errs = append(errs, fmt.Errorf("--fault %s: --spawn %s has no %s", f, c.Spawn, f.Target))
 		case isAny && c.spawn.Nodes == 1:
 			errs = append(errs, fmt.Errorf("--fault %s: --spawn %s has no follower: target replica or leader", f, c.Spawn))

@@ -48,11 +48,18 @@ type spawnKeys struct {
 	state                                                 int64
 }
 
+// spawnKeyNames are the keys of --spawn.  Any other name is that of a program.
+var spawnKeyNames = []string{"nodes", "replicas", "python", "replicated", "replicated-python", "mode", "library", "state"}
+
+func newSpawnKeys() *spawnKeys {
+	return &spawnKeys{nodes: 3, replicas: -1, python: -1, replicated: -1, replicatedPython: -1}
+}
+
 // ParseSpawn parses "nodes=3,replicas=3,python=1" for stateless servers, and "replicated=3" or
 // "replicated-python=3,mode=active,state=1KiB" for a counter.  "library=pyro_cluster" sets
 // [Spawn].Package.  Without nodes there are three, without object servers three in Go.
 func ParseSpawn(text string) (Spawn, error) {
-	k := spawnKeys{nodes: 3, replicas: -1, python: -1, replicated: -1, replicatedPython: -1}
+	k := newSpawnKeys()
 	for part := range strings.SplitSeq(text, ",") {
 		name, value, _ := strings.Cut(strings.TrimSpace(part), "=")
 		if err := k.set(name, value); err != nil {
@@ -92,8 +99,19 @@ func (k *spawnKeys) set(name, value string) (err error) {
 	return nil
 }
 
+func (k *spawnKeys) nodesAlone() (Spawn, error) {
+	if k.nodes < 1 || k.nodes > maxNodes {
+		return Spawn{}, fmt.Errorf("nodes=%d: give 1 to %d", k.nodes, maxNodes)
+	}
+	return Spawn{Nodes: k.nodes}, nil
+}
+
 func (k *spawnKeys) spawn() (Spawn, error) {
-	s := Spawn{Nodes: k.nodes, Package: k.library == libraryPackage, StateBytes: int(k.state)}
+	s, err := k.nodesAlone()
+	if err != nil {
+		return s, err
+	}
+	s.Package, s.StateBytes = k.library == libraryPackage, int(k.state)
 	most := maxMembers
 	switch stateless := k.replicas >= 0 || k.python >= 0; {
 	case k.replicated >= 0 && k.replicatedPython >= 0, stateless && max(k.replicated, k.replicatedPython) >= 0:
@@ -110,8 +128,6 @@ func (k *spawnKeys) spawn() (Spawn, error) {
 		s.Replicas, s.Python, most = max(k.replicas, 0), max(k.python, 0), maxReplicas
 	}
 	switch servers := s.Replicas + s.Python; {
-	case s.Nodes < 1 || s.Nodes > maxNodes:
-		return s, fmt.Errorf("nodes=%d: give 1 to %d", s.Nodes, maxNodes)
 	case servers < 1 || servers > most:
 		return s, fmt.Errorf("has %d object servers: give 1 to %d", servers, most)
 	case k.library != "" && s.Python == 0:
@@ -120,6 +136,21 @@ func (k *spawnKeys) spawn() (Spawn, error) {
 		return s, errors.New("has mode=active, and pyro_cluster serves in primary mode: leave out mode or library")
 	}
 	return s, nil
+}
+
+// hasTestServers reports whether the run starts object servers of its own.
+func (c *Config) hasTestServers() bool { return c.spawn != nil && c.spawn.Replicas+c.spawn.Python > 0 }
+
+// describeSpawn lists what the run starts.
+func (c *Config) describeSpawn() string {
+	text := fmt.Sprintf("nodes: %d", c.spawn.Nodes)
+	if c.hasTestServers() {
+		text += fmt.Sprintf(", object servers: %d", c.spawn.Replicas+c.spawn.Python)
+	}
+	for _, p := range c.programs {
+		text += fmt.Sprintf(", %s: %d", p.name, p.copies)
+	}
+	return text
 }
 
 // replicated reports whether the target is a replicated counter.

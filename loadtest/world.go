@@ -19,21 +19,29 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // spawnedGroup is the object group of a spawned target.
 const spawnedGroup = "loadtest"
 
-// world is a target that the run started: nodes and object servers as child processes, their data
-// in a directory of its own.
+// world is a target that the run started: nodes, and test servers or the user's programs, as child
+// processes.  Their data is in a directory of its own.
 type world struct {
 	cfg   *Config
 	dir   *spawn.Dir
 	nodes *spawn.Cluster
+	names *naming.Client
 
-	mu       sync.Mutex // protects the maps and nodeLink; not held while a process starts or ends
+	copies       []*programCopy // of the user's programs
+	replicated   *program       // the one that has a primary; nil unless a fault aims at that
+	readyTimeout time.Duration
+	abort        func(error) // cuts the run short
+
+	mu       sync.Mutex // protects the maps, exited and nodeLink; not held while a process starts or ends
 	down     map[string]bool
 	paused   map[string]bool
+	exited   error       // of the first program that has exited by itself
 	nodeLink []nodeLinks // in front of the nodes; empty without faults of connections
 	servers  []*server
 }
@@ -60,9 +68,10 @@ func (s *server) address() string {
 // nodeLinks are the proxies in front of a node's two ports.
 type nodeLinks struct{ clients, nodes *link.Proxy }
 
-// startWorld starts everything.  The caller calls close, also after an error.
-func startWorld(ctx context.Context, cfg *Config) (*world, error) {
-	w := &world{cfg: cfg, down: map[string]bool{}, paused: map[string]bool{}}
+// startWorld starts everything.  The caller calls close, also after an error.  abort is called when
+// a program exits by itself.
+func startWorld(ctx context.Context, cfg *Config, abort func(error)) (*world, error) {
+	w := &world{cfg: cfg, abort: abort, readyTimeout: readyTimeout, down: map[string]bool{}, paused: map[string]bool{}}
 	var err error
 	if w.dir, err = spawn.TempDir("pyro-cluster-loadtest-"); err != nil {
 		return w, err
@@ -80,6 +89,12 @@ func startWorld(ctx context.Context, cfg *Config) (*world, error) {
 	defer cancel()
 	if err := w.nodes.Start(starting, cfg.spawn.Nodes); err != nil {
 		return w, err
+	}
+	if w.names, err = naming.NewClient(w.nodes.Addresses(), naming.ClientOptions{Timeout: cfg.Timeout}); err != nil {
+		return w, err
+	}
+	if !cfg.hasTestServers() {
+		return w, w.startPrograms(ctx)
 	}
 	if err := writeScripts(w.dir.Path); err != nil {
 		return w, err
@@ -223,7 +238,10 @@ func (w *world) close() error {
 			ps = append(ps, s.process)
 		}
 	}
-	errs := []error{spawn.EndAll(syscall.SIGKILL, ps...)}
+	errs := []error{spawn.EndAll(syscall.SIGKILL, ps...), w.endPrograms(context.Background(), syscall.SIGKILL)}
+	if w.names != nil {
+		w.names.Close()
+	}
 	if w.nodes != nil {
 		errs = append(errs, w.nodes.Stop(syscall.SIGKILL))
 	}

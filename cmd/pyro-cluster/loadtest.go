@@ -54,8 +54,13 @@ counts from when a call was due, which avoids coordinated omission.
 Workloads: add, echo:SIZE, oneway, and the name server's lookup and register; or a weighted mix: add=3,echo:1KiB=1.
 publish[:SIZE] needs no TARGET: it publishes to a temporary durable topic, and measures the latency to a subscriber.
 
-Arguments of --call may contain {{counter}} (0, 1, 2, ...), {{random:N}} (0 to N-1) and {{line:FILE}} (the file's lines in turn).
-Spaces separate them, except inside a JSON value or single quotes.
+Arguments of --call may contain {{counter}} (0, 1, 2, ...), {{uuid}} (new in every call and run), {{random:N}} (0 to N-1) and {{line:FILE}} (the
+file's lines in turn). Spaces separate them, except inside a JSON value or single quotes.
+
+Your own programs: --spawn nodes=3,bank=3 --command 'bank=python bank.py' runs three copies of a shell command, with the nodes' address in
+PCLUSTER_NS. Programs start in the order of --spawn. One is ready when the group, replicated object or consumer group of its name has that
+many servers or workers, or else when the URL of --ready NAME=URL answers. In both flags, {copy} is the number of the copy. As a fault's
+target, bank is any one copy, and bank2 the second. A program that exits by itself fails the run.
 
 Replicated objects: --spawn replicated-python=3 starts a counter on stock Pyro5 servers, and replicated=3 one in Go. Further keys are
 mode=primary or active, state=SIZE, and library=pyro_cluster for pc.serve. In your own deployment, start "loadtest serve --replicated MODE"
@@ -70,8 +75,8 @@ Faults: KIND:TARGET@WHEN[+DURATION][,every=INTERVAL][,delay=TIME]
   partition        drops all traffic for DURATION
   reset, cut       resets connections; cut does so in mid-message
   random           kill or pause for up to DURATION, one at a time; its target may be "any". Needs --spawn
-Targets: replica (any object server), primary, leader, follower, replicas, nodes, all, a spawned process (replica2, python1, node3), or the id
-of your member or node.
+Targets: replica (any object server), primary, leader, follower, replicas, nodes, all, a spawned process (replica2, python1, node3, bank2), or
+the id of your member or node.
 
 In your own deployment, network faults affect only the generator's connections, and process faults run your shell commands:
 --fault-exec 'ssh {host} systemctl kill -s {signal} pyro'. Placeholders are {host}, {port}, {name}, {kind} (node or server), {signal} (KILL,
@@ -85,10 +90,11 @@ sustained, or if the ledger shows lost or duplicated calls that neither --contra
 --control localhost:9094 serves PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a phase and returns
 the results of the previous one, and stop() ends the load.
 
-A scenario file has the flags' names as keys; fault and baseline are lists. Flags override it.`,
+A scenario file has the flags' names as keys; fault, command, ready and baseline are lists. Flags override it.`,
 		Example: `  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
   pyro-cluster loadtest run PYRONAME:loadtest --rate 1000:10s,5000:10s --work add=3,echo:1KiB --html report.html
   pyro-cluster loadtest run --call 'PYRONAME:bank balance irmen' --callers 16 --contract read-only --slo 'p99<5ms,errors<0.01%'
+  pyro-cluster loadtest run --call 'PYRONAME:bank open {{uuid}}' --spawn nodes=3,bank=3 --command 'bank=python bank.py' --fault kill:bank@3s+2s
   pyro-cluster loadtest run --scenario loadtest/scenarios/failover.yaml --json after.json
   pyro-cluster loadtest run PYRONAME:loadtest --fault kill:leader@3s+2s --dry-run \
       --fault-exec 'ssh {host} systemctl kill -s {signal} pyro-{kind}' --fault-exec 'start=ssh {host} systemctl start pyro-{kind}'`,
@@ -119,9 +125,11 @@ func (f *runFlags) add(flags *pflag.FlagSet) {
 func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.scenario, "scenario", "", "YAML `file` with settings")
 	flags.StringVar(&f.Name, "name", "", "name of the run in the report")
-	flags.StringVar(&f.Call, "call", "", "call `'OBJECT METHOD [ARG...]'` instead of a test server; ARG may contain {{counter}}, {{random:N}}, {{line:FILE}}")
+	flags.StringVar(&f.Call, "call", "", "call `'OBJECT METHOD [ARG...]'` instead of a test server; ARG may contain {{counter}}, {{uuid}}, {{random:N}}, {{line:FILE}}")
 	flags.BoolVar(&f.allText, "string", false, "send all arguments of --call as text")
-	flags.StringVar(&f.Spawn, "spawn", "", "start the target: `nodes=3,replicas=3,python=1` (object servers in Go, and stock Pyro5 ones), or a counter: replicated=3, replicated-python=3")
+	flags.StringVar(&f.Spawn, "spawn", "", "start the target: `nodes=3,replicas=3,python=1` (object servers in Go, and stock Pyro5 ones), or a counter: replicated=3, replicated-python=3; or your programs: bank=3,worker=2")
+	flags.StringArrayVar(&f.Commands, "command", nil, "`NAME=COMMAND`: the shell command of a program that --spawn names; may be repeated")
+	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL` that answers once a program is ready, if the nodes cannot tell; may be repeated")
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the replicated counter, whose state holds the ledger")
 	flags.StringVar(&f.Work, "work", f.Work, "`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
 	flags.StringSliceVar(&f.Client, "client", nil, "`libraries` that make the calls, in turn: go, python-threads, python-asyncio (default: go)")

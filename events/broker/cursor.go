@@ -73,9 +73,10 @@ type cursor struct {
 type member struct {
 	*cursor
 	memberOptions
-	key   string // in cursors.members
-	grant *grant
-	gone  bool // cursor.mu guards it
+	key    string // in cursors.members
+	joined time.Time
+	grant  *grant
+	gone   bool // cursor.mu guards it
 	// awaited says that its connection has ended, and its events are kept.  cursor.mu guards it.
 	awaited bool
 	ahead   *readAhead // nil for a subscriber that takes events in batches
@@ -96,7 +97,7 @@ type memberOptions struct {
 func (c *cursor) join(o memberOptions) (*member, error) {
 	var random [16]byte
 	rand.Read(random[:])
-	m := &member{cursor: c, key: hex.EncodeToString(random[:]), memberOptions: o, grant: &grant{topics: []string{c.id.topic}}}
+	m := &member{cursor: c, key: hex.EncodeToString(random[:]), memberOptions: o, joined: time.Now(), grant: &grant{topics: []string{c.id.topic}}}
 	c.cursors.mu.Lock()
 	defer c.cursors.mu.Unlock()
 	switch {

@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -32,6 +34,7 @@ func (cs *cursors) methods() []expose.Method {
 		{Name: "next_events", Params: append(params("subscriber", "most", "kept", "wait"), optional("received", []byte{})), Direct: cs.callNext},
 		{Name: "confirm_receipt", Params: append(params("subscriber", "received"), optional("withdrawn", []byte{})), Contract: expose.Idempotent, Func: cs.callReceipt},
 		{Name: "subscription_problems", Contract: expose.ReadOnly, Func: cs.callProblems},
+		{Name: "subscribers_since", Params: params("name"), Contract: expose.ReadOnly, Func: cs.callSubscribersSince},
 		{Name: "leave_subscription", Params: params("subscriber"), Contract: expose.Idempotent, Func: cs.callLeave},
 		{Name: "ack_events", Params: params("topic", "name", "events"), Contract: expose.Idempotent, Func: cs.callAck},
 		{Name: "extend_events", Params: params("subscriber", "events"), Contract: expose.Idempotent, Func: cs.callExtend},
@@ -291,6 +294,30 @@ func (cs *cursors) leave(ctx context.Context, key string) {
 		core.Untrack(ctx, m)
 		m.remove()
 	}
+}
+
+// callSubscribersSince returns when each subscriber of the subscriptions with a name has joined this
+// node, in microseconds since 1970. Only the leader has subscribers. It omits the topics that the
+// caller may not subscribe to.
+func (cs *cursors) callSubscribersSince(ctx context.Context, args []any) (any, error) {
+	allowed, err := cs.auth.Allowed(ctx, subscribeAction)
+	if err != nil {
+		return nil, err
+	}
+	name, ok := args[0].(string)
+	if !ok {
+		return nil, python.TypeError.New("name: want a string")
+	}
+	cs.mu.Lock()
+	members := slices.Collect(maps.Values(cs.members))
+	cs.mu.Unlock()
+	times := []any{}
+	for _, m := range members {
+		if m.id.name == name && allowed(m.id.topic) && !m.isAwaited() {
+			times = append(times, m.joined.UnixMicro())
+		}
+	}
+	return times, nil
 }
 
 func (cs *cursors) callAck(ctx context.Context, args []any) (any, error) {

@@ -182,7 +182,7 @@ type Intercept = func(ctx context.Context, member string, run func(ctx context.C
 
 // untraced are the commands that get no span of their own: servers, where each served call is a
 // trace, and load tests, whose calls would form one trace with millions of spans.
-var untraced = []string{"server", "dev", "keeper", "loadtest serve", "loadtest run"}
+var untraced = []string{"server", "dev", "keeper", "loadtest serve", "loadtest run", "loadtest capacity"}
 
 // Command runs a command, such as "pyro-cluster ns list", in a span of its own.  If TRACEPARENT is
 // set, the command's calls join that trace, even if t is nil.

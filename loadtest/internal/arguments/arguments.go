@@ -1,6 +1,7 @@
 // Package arguments expands the placeholders in the arguments of "loadtest run --call":
 //
 //	{{counter}}    0, 1, 2, …: the number of the call
+//	{{uuid}}       a random UUID, which no other call or run has, whatever the seed
 //	{{random:N}}   a uniformly distributed integer from 0 to N-1
 //	{{line:FILE}}  the next line of FILE that is not blank; after the last one, the first
 //
@@ -18,6 +19,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/google/uuid"
+
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
@@ -25,7 +28,7 @@ import (
 const maxFileBytes = 256 << 20
 
 var (
-	placeholderPattern = regexp.MustCompile(`\{\{ *(?:counter|random|line) *(?::[^{}]*)?\}\}`)
+	placeholderPattern = regexp.MustCompile(`\{\{ *(?:counter|uuid|random|line) *(?::[^{}]*)?\}\}`)
 	escapePattern      = regexp.MustCompile(`\\.`)
 )
 
@@ -52,7 +55,7 @@ type template struct {
 type placeholder func(call uint64, rng *rand.Rand) string
 
 // Parse parses arguments, and reads the files that they name.  value converts an expanded argument
-// into the value that is sent.  The same seed gives the same sequence.
+// into the value that is sent.  The same seed gives the same sequence, except for UUIDs.
 func Parse(words []string, seed uint64, value func(string) any) (*List, error) {
 	l := &List{constants: make([]any, len(words)), value: value, seed: seed}
 	for i, word := range words {
@@ -115,6 +118,8 @@ func parsePlaceholder(text string) (placeholder, error) {
 	switch option = strings.TrimSpace(option); {
 	case text == "counter":
 		return func(call uint64, _ *rand.Rand) string { return strconv.FormatUint(call, 10) }, nil
+	case text == "uuid":
+		return func(uint64, *rand.Rand) string { return uuid.NewString() }, nil
 	case name == "random":
 		n, err := parse.Uint(option)
 		if err != nil || n == 0 {
@@ -132,7 +137,16 @@ func parsePlaceholder(text string) (placeholder, error) {
 		}
 		return func(call uint64, _ *rand.Rand) string { return lines[call%uint64(len(lines))] }, nil
 	}
-	return nil, errors.New("malformed placeholder: use {{counter}}, {{random:N}} or {{line:FILE}}")
+	return nil, errors.New("malformed placeholder: use {{counter}}, {{uuid}}, {{random:N}} or {{line:FILE}}")
+}
+
+// Warnings returns a sentence for each thing that is valid, but looks like a mistake.
+func (l *List) Warnings() []string {
+	var warnings []string
+	if l.Suspect != nil {
+		warnings = append(warnings, fmt.Sprintf("the {{ in %q is sent as text; placeholders are {{counter}}, {{uuid}}, {{random:N}} and {{line:FILE}}", l.Suspect))
+	}
+	return warnings
 }
 
 // Next returns the arguments of the next call.  The caller must not modify them.

@@ -1,5 +1,5 @@
 // Package proctree runs a command under a lease, so that neither the command nor any process that
-// it starts outlives the lease.
+// it starts outlives the lease.  [Start] runs one without a lease, for as long as the caller lives.
 //
 // On Linux a supervisor stands between the caller and the command.  It is a second process of this
 // program and a child subreaper (prctl(2)), so every descendant of the command stays its descendant,

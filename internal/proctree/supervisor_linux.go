@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -53,6 +54,10 @@ type subprocess struct {
 	decoder *gob.Decoder
 }
 
+// starting is held while a supervisor's end of the socket is open in this process.  Another supervisor
+// would inherit it, and the caller would then miss the death of the first.
+var starting sync.Mutex
+
 // newSupervisor starts a supervisor, and returns when it is ready.
 func newSupervisor(cmd *exec.Cmd, s settings) (supervisor, error) {
 	// Without /proc, or with that of another PID namespace, descendants cannot be found.
@@ -62,6 +67,8 @@ func newSupervisor(cmd *exec.Cmd, s settings) (supervisor, error) {
 	if cmd.Err != nil {
 		return nil, cmd.Err
 	}
+	starting.Lock()
+	defer starting.Unlock()
 	socket, theirs, err := socketPair()
 	if err != nil {
 		return nil, fmt.Errorf("connect to the supervisor: %w", err)

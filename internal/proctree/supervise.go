@@ -16,10 +16,11 @@ type settings struct {
 	Linger, LeftoverGrace time.Duration
 }
 
-// request is a message to the supervisor.  One of its fields is set.
+// request is a message to the supervisor.  It has a deadline, a signal, or Stop.
 type request struct {
 	Deadline time.Duration  // when the lease is lost without another renewal, by monotonic
 	Signal   syscall.Signal // to forward
+	All      bool           // the signal is for every process
 	Stop     bool           // the lease is lost
 }
 
@@ -73,7 +74,9 @@ func supervise(start func() (tree, error), s settings, requests <-chan request, 
 				lost = time.After(s.Grace)
 			case r.Signal == 0:
 				watchdog.Reset(r.Deadline - monotonic() + s.Grace)
-			case ended:
+			case r.All && r.Signal == syscall.SIGKILL:
+				kill()
+			case r.All, ended:
 				t.signalAll(r.Signal, false)
 			default:
 				t.signalCommand(r.Signal)

@@ -1,0 +1,245 @@
+package loadtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+const (
+	readyTimeout = time.Minute // for a program to serve
+	readyPoll    = 100 * time.Millisecond
+	probeTimeout = 2 * time.Second // of one question to a node or program
+)
+
+// awaitPrograms returns when every copy of a program serves, except those that a fault keeps down.
+func (w *world) awaitPrograms(ctx context.Context) error {
+	for _, p := range w.cfg.programs {
+		if err := w.awaitProgram(ctx, p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *world) awaitProgram(ctx context.Context, p *program) error {
+	began := time.Now()
+	for {
+		if err := w.programExit(); err != nil {
+			return err
+		}
+		copies := slices.DeleteFunc(w.copiesOf(p), func(c *programCopy) bool { return len(w.running([]string{c.name})) == 0 })
+		suspect, err := w.checkCopies(ctx, p, copies)
+		if err == nil {
+			return nil
+		}
+		if time.Since(began) > w.readyTimeout {
+			return fmt.Errorf("%s is not ready after %v: %w; %s", p.name, w.readyTimeout, err, suspect.logEnd())
+		}
+		if !deadline.Sleep(ctx, readyPoll) {
+			return fmt.Errorf("%s is not ready: %w", p.name, context.Cause(ctx))
+		}
+	}
+}
+
+// checkCopies returns an error unless all the copies serve, and with it the copy whose log may say why.
+func (w *world) checkCopies(ctx context.Context, p *program, copies []*programCopy) (*programCopy, error) {
+	if p.ready != "" || len(copies) == 0 {
+		for _, c := range copies {
+			if err := askURL(ctx, c.readyURL()); err != nil {
+				return c, fmt.Errorf("waited for the URL of --ready: %w", err)
+			}
+		}
+		return nil, nil
+	}
+	slices.SortFunc(copies, func(a, b *programCopy) int { return b.latest.Load().at.Compare(a.latest.Load().at) })
+	service, err := w.service(ctx, p.name)
+	servers := countAnswering(ctx, service.members)
+	if servers >= len(copies) {
+		return nil, nil
+	}
+	workers := countWorking(copies, w.workers(ctx, p.name))
+	if workers >= len(copies) {
+		return nil, nil
+	}
+	found := fmt.Sprintf("found %d", max(servers, workers))
+	if err != nil {
+		found += fmt.Sprintf(" (%v)", err)
+	}
+	return copies[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s. "+
+		"Name the program after what it serves, or give --ready %[2]s=URL", len(copies), p.name, found)
+}
+
+// askURL returns nil if a GET succeeds.  A redirect counts as success, as in a probe of Kubernetes.
+func askURL(ctx context.Context, url string) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return fmt.Errorf("%s: %w", url, err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode >= http.StatusBadRequest {
+		return fmt.Errorf("%s: %s", url, response.Status)
+	}
+	return nil
+}
+
+// service is what the nodes know of the servers behind a name.
+type service struct {
+	members    []failover.Member // for a replicated object, those that are in sync count as alive
+	hasPrimary bool              // one member at a time runs the calls
+}
+
+// service returns no members for an unknown name.
+func (w *world) service(ctx context.Context, name string) (service, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	status, err := w.askReplicator(ctx, "status", name)
+	if err == nil {
+		members, err := membersOf(status)
+		return service{members, status.Mode == conductor.ModePrimary}, err
+	}
+	if !errors.Is(err, python.NamingError) {
+		return service{}, err
+	}
+	group, err := w.names.Group(ctx, name)
+	if errors.Is(err, python.NamingError) {
+		return service{}, nil
+	}
+	if err != nil {
+		return service{}, err
+	}
+	groups, err := w.names.Groups(ctx, name)
+	return service{group.Members, groups[name].Primary}, err
+}
+
+// countAnswering counts the members that accept a connection now.  The nodes still list a killed
+// member until its lease runs out.
+func countAnswering(ctx context.Context, members []failover.Member) int {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var answering atomic.Int32
+	var wg sync.WaitGroup
+	for _, m := range members {
+		if !m.Alive {
+			continue
+		}
+		wg.Go(func() {
+			proxy := core.NewProxy(m.URI, core.ProxyOptions{})
+			defer proxy.Close()
+			_, err := proxy.Metadata(ctx)
+			if _, refused := errors.AsType[*python.Exception](err); err == nil || refused {
+				answering.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	return int(answering.Load())
+}
+
+// workers returns when each worker of a consumer group has joined it, the latest first.  Only the
+// leader knows them, so it asks every node, and returns the longest answer.
+func (w *world) workers(ctx context.Context, group string) []time.Time {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	addresses := w.nodes.Addresses()
+	answers := make([][]time.Time, len(addresses))
+	var wg sync.WaitGroup
+	for i, address := range addresses {
+		uri, err := python.ParseURI("PYRO:" + events.ObjectID + "@" + address)
+		if err != nil || len(w.running([]string{nodeName(i)})) == 0 {
+			continue
+		}
+		wg.Go(func() {
+			proxy := core.NewProxy(uri, core.ProxyOptions{})
+			defer proxy.Close()
+			var joined []int64
+			_ = proxy.Call(ctx, "subscribers_since", &joined, group) // a node that does not answer has no workers
+			for _, micros := range joined {
+				answers[i] = append(answers[i], time.UnixMicro(micros))
+			}
+		})
+	}
+	wg.Wait()
+	longest := slices.MaxFunc(answers, func(a, b []time.Time) int { return len(a) - len(b) })
+	slices.SortFunc(longest, func(a, b time.Time) int { return b.Compare(a) })
+	return longest
+}
+
+// countWorking counts the copies that have a worker.  Both lists have the latest first.  The leader
+// may need seconds to notice that a worker was killed, so a worker only counts for a copy that was
+// started before the worker joined.
+func countWorking(copies []*programCopy, joined []time.Time) int {
+	working := 0
+	for _, c := range copies {
+		if working < len(joined) && joined[working].After(c.latest.Load().at) {
+			working++
+		}
+	}
+	return working
+}
+
+// findReplicated finds the program that the target "primary" refers to.
+func (w *world) findReplicated(ctx context.Context) error {
+	var all, replicated []string
+	for _, p := range w.cfg.programs {
+		var s service
+		err := poll(ctx, func(ctx context.Context) (err error) {
+			s, err = w.service(ctx, p.name)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("find the primary: %w", err)
+		}
+		all = append(all, p.name)
+		if s.hasPrimary {
+			replicated = append(replicated, p.name)
+			w.replicated = p
+		}
+	}
+	switch len(replicated) {
+	case 0:
+		return fmt.Errorf("--fault has the target primary, but no replicated object with a primary has the name of a program (%s): target a program by its name", strings.Join(all, ", "))
+	case 1:
+		return nil
+	}
+	return fmt.Errorf("--fault has the target primary, but several programs have one (%s): target a program by its name", strings.Join(replicated, ", "))
+}
+
+// primaryCopy returns the name of the copy that is the primary.  It waits while another member takes
+// over from one that a fault has hit.
+func (w *world) primaryCopy(ctx context.Context) (names []string, err error) {
+	err = poll(ctx, func(ctx context.Context) error {
+		s, err := w.service(ctx, w.replicated.name)
+		if err != nil {
+			return fmt.Errorf("find the primary: %w", err)
+		}
+		id, ok := primaryOf(s.members)
+		if !ok {
+			return errors.New("no primary runs")
+		}
+		uri := s.members[slices.IndexFunc(s.members, func(m failover.Member) bool { return m.ID == id })].URI
+		listening := slices.DeleteFunc(w.copiesOf(w.replicated), func(c *programCopy) bool { return !c.latest.Load().Listens(uri.Port) })
+		names, err = someOf(w.running(namesOf(listening)), fmt.Sprintf("no running copy of %s listens on the port of the primary, %s", w.replicated.name, uri))
+		return err
+	})
+	return names, err
+}
