@@ -125,7 +125,7 @@ func TestCompareGapOfAFault(t *testing.T) {
 func TestCompareReportsOfReleases(t *testing.T) {
 	t.Parallel()
 	files, _ := filepath.Glob("testdata/releases/*.json")
-	if len(files) < 4 {
+	if len(files) < 5 {
 		t.Fatalf("got the files %q", files)
 	}
 	var reports []*Report

@@ -19,7 +19,7 @@ import (
 const module = "github.com/pyro-cluster/pyro-cluster"
 
 // releases are commits, the oldest first.
-var releases = []string{firstRelease, "541cb90b", "b8caa184", "6e1f8536"}
+var releases = []string{firstRelease, "541cb90b", "b8caa184", "6e1f8536", "aae3759f"}
 
 const firstRelease = "e8fa523"
 

@@ -34,7 +34,7 @@ func TestUpgradeRolling(t *testing.T) {
 	for _, release := range []struct {
 		commit string
 		format uint8 // its log format
-	}{{"541cb90b", 3}, {"b8caa184", 4}, {"6e1f8536", 6}} {
+	}{{"541cb90b", 3}, {"b8caa184", 4}, {"6e1f8536", 6}, {"aae3759f", 7}} {
 		t.Run(release.commit, func(t *testing.T) { rollingUpgrade(t, release.commit, release.format) })
 	}
 }

@@ -26,38 +26,43 @@ const shopPackage = "internal/e2e/chaos/testdata/shop"
 // one at a time and on the same ports.  After each step every earlier call is retried.
 func TestUpgradeGoReplicas(t *testing.T) {
 	present := e2e.Build(t, shopPackage)
-	for _, commit := range []string{"541cb90b", "b8caa184", "6e1f8536"} {
-		old := buildShopAt(t, commit)
-		for _, mode := range []string{"active", "primary"} {
-			t.Run(commit+"/"+mode, func(t *testing.T) {
-				t.Parallel()
-				s := openShop(t, mode)
-				for i := range s.replicas {
-					s.start(i, old)
-				}
-				s.sell(20)
-
-				// The old primary stays to the end of the upgrade, and the new one to the end of the
-				// rollback.  Each then crashes, so that the other version has only its log.
-				s.replace(1, syscall.SIGTERM, present)
-				s.replace(0, syscall.SIGKILL, present)
-				s.awaitSmallWrites()
-				s.replace(0, syscall.SIGTERM, old)
-				s.replace(1, syscall.SIGKILL, old)
-
-				// All replicas stop gracefully before the rollback.
-				s.replace(1, syscall.SIGTERM, present)
-				s.replace(0, syscall.SIGTERM, present)
-				s.awaitSmallWrites()
-				s.stop(1, syscall.SIGTERM)
-				s.replace(0, syscall.SIGTERM, old)
-
-				// Today's nodes must let the replicas of a release trim their topics.
-				s.awaitTrimming()
-				s.replace(0, syscall.SIGTERM, old)
-			})
-		}
+	for _, commit := range []string{"541cb90b", "b8caa184", "6e1f8536", "aae3759f"} {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			old := buildShopAt(t, commit)
+			for _, mode := range []string{"active", "primary"} {
+				t.Run(mode, func(t *testing.T) { upgradeAndRollBackShop(t, mode, old, present) })
+			}
+		})
 	}
+}
+
+func upgradeAndRollBackShop(t *testing.T, mode, old, present string) {
+	t.Parallel()
+	s := openShop(t, mode)
+	for i := range s.replicas {
+		s.start(i, old)
+	}
+	s.sell(20)
+
+	// The old primary stays to the end of the upgrade, and the new one to the end of the
+	// rollback.  Each then crashes, so that the other version has only its log.
+	s.replace(1, syscall.SIGTERM, present)
+	s.replace(0, syscall.SIGKILL, present)
+	s.awaitSmallWrites()
+	s.replace(0, syscall.SIGTERM, old)
+	s.replace(1, syscall.SIGKILL, old)
+
+	// All replicas stop gracefully before the rollback.
+	s.replace(1, syscall.SIGTERM, present)
+	s.replace(0, syscall.SIGTERM, present)
+	s.awaitSmallWrites()
+	s.stop(1, syscall.SIGTERM)
+	s.replace(0, syscall.SIGTERM, old)
+
+	// Today's nodes must let the replicas of a release trim their topics.
+	s.awaitTrimming()
+	s.replace(0, syscall.SIGTERM, old)
 }
 
 // buildShopAt builds today's testdata/shop with the library of a release.

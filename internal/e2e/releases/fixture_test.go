@@ -33,6 +33,7 @@ type fixture struct {
 	*testing.T
 	dir     string
 	env     []string
+	address string              // of the latest node
 	answers map[string][]answer // by section, see make.py
 
 	restored bool // the node runs on a backup, so replicated objects are suspended
@@ -142,6 +143,7 @@ func (f *fixture) startNode(dir string, flags ...string) *spawn.Process {
 	node := f.start(e2e.Program(f), nodeArgs(dir, flags...)...)
 	_, address, _ := strings.Cut(f.await(node, "URI = "), "@")
 	f.await(node, "ready")
+	f.address = address
 	host, port, _ := strings.Cut(address, ":")
 	f.env = append(f.env, "PCLUSTER_NS="+address, "PYRO_NS_HOST="+host, "PYRO_NS_PORT="+port, "PCLUSTER_TIMEOUT="+timeout.String())
 	return node

@@ -29,6 +29,7 @@ func TestDataDirectory(t *testing.T) {
 		f.run("ns", "lookup", "added")
 		f.compare("names", "state", "directory")
 		f.comparePrograms()
+		f.compareJobs()
 	})
 }
 
@@ -81,6 +82,7 @@ func TestBackup(t *testing.T) {
 		f.compare("names", "state")
 		f.restored = true
 		f.comparePrograms()
+		f.compareJobs()
 	})
 }
 
@@ -109,7 +111,11 @@ func (f *fixture) comparePrograms() {
 	if f.answers["tables"] != nil {
 		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served_tables.py")), "serving")
 	}
+	if f.answers["outbox"] != nil {
+		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served_events.py")), "serving")
+	}
 	f.compare("objects", "served", "tables")
+	f.compareOutbox()
 	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
 		var agents []struct{ At string }
 		must(f.T, json.Unmarshal(f.run("agent", "list", "-o", "json"), &agents))

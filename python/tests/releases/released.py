@@ -11,8 +11,8 @@ from pyro_cluster.testing import LocalCluster
 
 ROOT = Path(__file__).parents[3]
 TODAY = "today"
-PACKAGES = ["b8caa184", "6e1f8536"]  # the releases that have the package
-RECORDED = ["6e1f8536"]  # those whose typed calls and states record.py has recorded
+PACKAGES = ["b8caa184", "6e1f8536", "aae3759f"]  # the releases that have the package
+RECORDED = ["6e1f8536", "aae3759f"]  # those whose typed calls and states record.py has recorded
 
 
 @functools.cache

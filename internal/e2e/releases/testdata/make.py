@@ -180,6 +180,26 @@ def store_tables(r: Release) -> None:
     r.record("tables", "call", "PYRONAME:shelf", "contents")
 
 
+def store_outbox(r: Release) -> None:
+    """Leaves committed events of an atomic object: two in their topic, and three that wait for theirs."""
+    r.run("events", "create", "sales")
+    r.run("events", "create", "invoices")
+    r.start(sys.executable, str(HERE / "served_events.py"), until="serving")
+    r.run("call", "PYRONAME:shop", "order", "sales", *WORDS[:2])
+    wait_for("the delivered events", lambda: r.ask("events", "info", "sales")[0]["last"] == 2)
+    r.record("state", "events", "replay", "sales")
+    r.run("call", "PYRONAME:shop", "order_and_lose_topic", r.program, "invoices", *WORDS[-3:])
+    wait_for("the waiting events", lambda: "waiting" in r.ask("replicate", "status", "shop")[0])
+    r.record("outbox", "call", "PYRONAME:shop", "orders")
+
+
+def store_jobs(r: Release) -> None:
+    """Leaves failed attempts, the delays of retries, and a dead letter."""
+    waiting = subprocess.check_output([sys.executable, HERE / "worker.py"], env=r.env)
+    r.answers["jobs"] = [{"args": [], "output": json.loads(waiting)}]
+    r.record("state", "events", "replay", "dead.jobs.workers")
+
+
 def store_agents(r: Release) -> None:
     r.run("agent", "keygen", "signer")
     r.start(r.program, "agent", "host", "site", "--signers", "signer.pub", "--host", "127.0.0.1", "--ttl", "2s")
@@ -227,10 +247,13 @@ def store(r: Release) -> None:
         store_served(r)
     if any(r.source.glob("python/pyro_cluster/**/_table.py")):
         store_tables(r)
+    if any(r.source.glob("python/pyro_cluster/**/_outbox.py")):
+        store_outbox(r)
+        store_jobs(r)
     store_agents(r)
     # A node probes the members of groups, and in a test their ports would belong to somebody else.
     r.kill(but=others)
-    groups = {"tally", "standby", "journal.members", "shelf.members"}
+    groups = {"tally", "standby", "journal.members", "shelf.members", "shop.members"}
     wait_for("the replicas' leases", lambda: not groups & {e["name"] for e in r.ask("ns", "list")[0]})
     r.record("state", "events", "topics")
     r.run("backup", "save", "pyro.backup")
