@@ -164,6 +164,7 @@ func TestCommands(t *testing.T) {
 		{"leave, all that are dead", []string{"ns", "leave", "jokegen", "--dead"}, 0, `0 dead members left jokegen\n`, ""},
 		{"leave, one and all that are dead", []string{"ns", "leave", "jokegen", "x", "--dead"}, 2, ``, "?"},
 		{"leave again", []string{"ns", "leave", "jokegen", "d1"}, 4, ``, "pyro-cluster: ns leave: group jokegen has no member d1: see \"pyro-cluster ns members jokegen\"\n"},
+		{"leave, with a name that needs quotes", []string{"ns", "leave", "a b", "d1"}, 4, ``, "pyro-cluster: ns leave: group a b has no member d1: see \"pyro-cluster ns members 'a b'\"\n"},
 		{"remove", []string{"ns", "remove", "jokegen", "--ns", unused, "--timeout", "300ms"}, 3, ``, "?"},
 
 		{"call a group", []string{"call", jokegen, "joke", "Irmen", "--ns", unused}, 0, `Irmen .*\n`, ""},

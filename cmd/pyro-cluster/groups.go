@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -142,7 +143,8 @@ func (g *globals) leave(cmd *cobra.Command, group, member string) error {
 			return err
 		}
 		if !left {
-			return &failure{exitNotFound, fmt.Errorf("group %s has no member %s", group, member), fmt.Sprintf(`see "pyro-cluster ns members %s"`, group)}
+			hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, shellword.Quote(group))
+			return &failure{exitNotFound, fmt.Errorf("group %s has no member %s", group, member), hint}
 		}
 		value := map[string]string{"group": group, "member": member}
 		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", member, group) })

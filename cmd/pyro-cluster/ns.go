@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -262,7 +263,7 @@ func (rm remover) removeName(name string) error {
 		if !removed {
 			if isReplicated(ctx, c, name) {
 				return &failure{exitNotFound, fmt.Errorf("%s is a replicated object, and no registered name", name),
-					fmt.Sprintf(`"pyro-cluster replicate end %s" ends it, and deletes its saved state`, name)}
+					fmt.Sprintf(`"pyro-cluster replicate end %s" ends it, and deletes its saved state`, shellword.Quote(name))}
 			}
 			return &failure{exitNotFound, fmt.Errorf("unknown name: %s", name), `see "pyro-cluster ns list"`}
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -36,7 +37,7 @@ func newNSResume(g *globals) *cobra.Command {
 func (g *globals) setDrained(drained bool, said string) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		group, member := args[0], args[1]
-		hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, group)
+		hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, shellword.Quote(group))
 		return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
 			switch known, err := c.SetDrained(ctx, group, member, drained); {
 			case errcode.Of(err) == errcode.ConditionFailed:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
@@ -104,7 +105,7 @@ func (s *Service) obstacleTo(ctx context.Context, view *fsm.View, topic, who str
 	if _, exists := view.Topic(topic); !exists {
 		return &obstacle{
 			reason: fmt.Sprintf("the durable topic %s does not exist", topic),
-			remedy: fmt.Sprintf(`Create it again with "pyro-cluster events create %s"`, topic),
+			remedy: fmt.Sprintf(`Create it again with "pyro-cluster events create %s"`, shellword.Quote(topic)),
 		}
 	}
 	if guard, ok := s.opts.Guard.(identities); ok {

@@ -161,6 +161,16 @@ func TestEventsWaitForTheirTopic(t *testing.T) {
 	})
 }
 
+func TestRemediesQuoteNames(t *testing.T) {
+	const name = "a b;c"
+	missingTopic := new(Service).obstacleTo(t.Context(), new(fsm.View), name, "")
+	for _, remedy := range []string{missingTopic.remedy, suspendedText(name)} {
+		if want := ` 'a b;c'"`; !strings.Contains(remedy, want) {
+			t.Errorf("got %s, want %s in it", remedy, want)
+		}
+	}
+}
+
 // load replaces the state.
 func (w *office) load(orders string) {
 	w.Helper()

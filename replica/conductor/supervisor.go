@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 )
 
 const (
@@ -335,7 +336,7 @@ func (v *supervisor) isOutdated() bool {
 }
 
 func suspendedText(object string) string {
-	return fmt.Sprintf(`suspended, as after a restore: "pyro-cluster replicate resume %s" sets its members to the saved state`, object)
+	return fmt.Sprintf(`suspended, as after a restore: "pyro-cluster replicate resume %s" sets its members to the saved state`, shellword.Quote(object))
 }
 
 func (v *supervisor) status() *Status {

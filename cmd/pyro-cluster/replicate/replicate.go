@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -187,7 +188,7 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\n", m.URI, state, m.Since.Format(time.RFC3339), m.Behind, errtext.Plain(m.Trouble))
 		}
 		if b := s.Blocked; b != nil {
-			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), s.Object)
+			fmt.Fprintf(w, "a call of %s has blocked the object since %s: \"pyro-cluster replicate skip %s\" drops it\n", b.Method, b.Since.Format(time.RFC3339), shellword.Quote(s.Object))
 		}
 		if e := s.Waiting; e != nil {
 			fmt.Fprintf(w, "committed events wait (%d), because %s.  %s\n", e.Count, e.Reason, e.Remedy)

@@ -228,7 +228,7 @@ func (s *Status) addNode(r *Node, rows []Node) {
 		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason), "Start it with its data directory")
 	case !r.Alive:
 		s.add(fmt.Sprintf("%s is unreachable: %s", name, reason),
-			fmt.Sprintf(`Start it.  If it is permanently lost, start a replacement with --join, or run "pyro-cluster cluster remove %s"`, r.ID))
+			fmt.Sprintf(`Start it.  If it is permanently lost, start a replacement with --join, or run "pyro-cluster cluster remove %s"`, shellword.Quote(r.ID)))
 	case !r.Ready && unreachedBy != "":
 		s.add(fmt.Sprintf("%s is not ready, and is unreachable from %s", name, unreachedBy), checkNetwork)
 	case !r.Ready:
