@@ -162,7 +162,7 @@ func (f *Files) readLocked() error {
 	// No session resumption: a resumed session would outlive the removal of its client's CA.
 	c := &tls.Config{MinVersion: tls.VersionTLS12, SessionTicketsDisabled: true}
 	if f.opts.Cert != "" {
-		pair, err := readKeyPair(f.opts.Cert, f.opts.Key)
+		pair, err := textfile.ReadKeyPair(f.opts.Cert, f.opts.Key)
 		if err != nil {
 			return fmt.Errorf("core: TLS: certificate %s with key %s: %w", f.opts.Cert, f.opts.Key, err)
 		}
@@ -186,18 +186,6 @@ func (f *Files) readLocked() error {
 	}
 	f.seen, f.current, f.authorities = seen, c, authorities
 	return nil
-}
-
-func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, err := textfile.ReadPEM(certFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	key, err := textfile.ReadPEM(keyFile)
-	if err != nil {
-		return tls.Certificate{}, err
-	}
-	return tls.X509KeyPair(cert, key)
 }
 
 // authorityFiles returns path, or the files in it if it is a directory.

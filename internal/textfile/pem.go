@@ -2,6 +2,7 @@ package textfile
 
 import (
 	"bytes"
+	"crypto/tls"
 	"fmt"
 	"os"
 	"regexp"
@@ -34,4 +35,17 @@ func ReadPEM(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return b, nil
+}
+
+// ReadKeyPair is [tls.LoadX509KeyPair] with [ReadPEM].
+func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := ReadPEM(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := ReadPEM(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }

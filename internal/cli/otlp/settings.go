@@ -9,11 +9,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
 const (
@@ -133,7 +134,7 @@ func (v variables) timeout() time.Duration {
 func (v variables) tlsConfig() (*tls.Config, error) {
 	config := new(tls.Config)
 	if name, file := v.exporter("CERTIFICATE"); file != "" {
-		pem, err := os.ReadFile(file)
+		pem, err := textfile.ReadPEM(file)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -152,7 +153,7 @@ func (v variables) tlsConfig() (*tls.Config, error) {
 	}
 	// The files are read for each connection, because a node outlives its certificates.
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+		pair, err := textfile.ReadKeyPair(certFile, keyFile)
 		if err != nil {
 			return nil, fmt.Errorf("%s and %s: %w", certName, keyName, err)
 		}

@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -99,6 +101,22 @@ func TestCollectorWithMutualTLS(t *testing.T) {
 	v[prefix+"CLIENT_CERTIFICATE"], v[prefix+"CLIENT_KEY"] = ca.Issue(t, "node")
 	if lost := exportSpan(t, Options{Variables: v}, nil); lost != nil || requests.Load() != 1 {
 		t.Errorf("with all files: got %d requests, and the reports %q", requests.Load(), lost)
+	}
+
+	// The files may have every form that docs/input.md allows.
+	for _, name := range []string{"CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"} {
+		text, err := os.ReadFile(v[prefix+name])
+		if err != nil {
+			t.Fatal(err)
+		}
+		edited := "\ufeff" + strings.ReplaceAll(string(text), "\n", "\r  ")
+		v[prefix+name] = filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(v[prefix+name], []byte(edited), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if lost := exportSpan(t, Options{Variables: v}, nil); lost != nil || requests.Load() != 2 {
+		t.Errorf("with a byte order mark, CR and indentation: got %d requests, and the reports %q", requests.Load(), lost)
 	}
 }
 
