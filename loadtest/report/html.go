@@ -10,6 +10,9 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 )
 
 //go:embed assets/*.html.tmpl assets/page.css assets/page.js assets/uPlot.iife.min.js assets/uPlot.min.css assets/LICENSE.uPlot
@@ -87,8 +90,16 @@ func (p pageParts) write(w io.Writer, name string, data any) error {
 	if err := p.template.ExecuteTemplate(&b, name, data); err != nil {
 		return fmt.Errorf("report: write HTML: %w", err)
 	}
-	_, err := io.WriteString(w, b.String())
+	_, err := io.WriteString(w, strings.Map(withoutReordering, b.String()))
 	return err
+}
+
+// withoutReordering replaces a character by which a name or an error could reverse the text around it.
+func withoutReordering(r rune) rune {
+	if errtext.Reorders(r) {
+		return unicode.ReplacementChar
+	}
+	return r
 }
 
 // page is the data of a run's page.

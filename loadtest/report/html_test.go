@@ -144,6 +144,16 @@ func TestWriteHTMLNamesAreInert(t *testing.T) {
 	}
 }
 
+func TestWriteHTMLNamesReorderNothing(t *testing.T) {
+	t.Parallel()
+	r := fullSample(t)
+	setTexts(r, "a\u202eb\u2066c")
+	page := html(t, r)
+	if strings.ContainsAny(page, "\u202e\u2066") || !strings.Contains(page, "a\ufffdb\ufffdc") {
+		t.Error("the characters that change the direction of text were not replaced")
+	}
+}
+
 func TestWriteHTMLHasBothColorSchemes(t *testing.T) {
 	t.Parallel()
 	page := html(t, fullSample(t))
