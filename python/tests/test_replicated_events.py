@@ -223,6 +223,13 @@ def test_events_wait_for_their_topic(shared_cluster, cluster, name):
         until(lambda: f"events create {name}" not in cluster_status(nodes))
 
 
+def test_call_that_publishes_too_much_learns_the_limit(cluster, name):
+    with serve(cluster, name, Shop()):
+        sizes = r"this call needs 4\d,\d{3},\d{3} bytes, and 41,943,040 are free, of at most 40 MiB"
+        with pytest.raises(BufferError, match=sizes):
+            cluster.proxy(name).flood(name, 45)
+
+
 def test_notes_are_in_the_status(shared_cluster, cluster, name):
     with serve(cluster, name, Shop(dict)):
         cluster.proxy(name).order(name)

@@ -104,7 +104,7 @@ class CallInfo:
             PermissionError: The ACL does not let this server publish to the topic.
             TypeError: The call is read-only, `topic`, `id` or `key` is not a string, or `data` does not match `type`.
             SerializeError: The data cannot be encoded in a form that subscribers can read.
-            BufferError: Too many events of the object wait for their topics.
+            BufferError: The events of this call, and those that still wait for their topics, exceed 30 to 40 MiB.
             RuntimeError: The object is not replicated, the call has ended, or the nodes are too old or do not answer.
 
         Example:

@@ -12,6 +12,7 @@ from typing import NamedTuple, TypeAlias
 from .._services._publish import encode_event
 
 _MAX_DATA_BYTES = (1 << 20) + (1 << 10) + 1  # as in a durable topic, with the id of the serializer
+_MAX_OUTBOX_MIB = 40  # for messages only: the nodes set the limit, as maxOutboxBytes in replica/conductor/outbox.go
 _EVENT_OVERHEAD = 128  # about what the nodes store with each event
 
 Event: TypeAlias = tuple[str, str, str, bytes]
@@ -84,10 +85,13 @@ class CallEvents:
             if room is not None:
                 outbox.room = room
                 outbox.topics.add(topic)
-            if outbox.used + self._bytes + size > outbox.room:
+            needed = self._bytes + size
+            free = max(outbox.room - outbox.used, 0)
+            if needed > free:
                 raise BufferError(
-                    f"too many events of {outbox.name} wait for their topics: "
-                    'publish fewer at once, or see "pyro-cluster cluster status" for what holds them up'
+                    f"too many events for {outbox.name}: this call needs {needed:,} bytes, and {free:,} are free, "
+                    f"of at most {_MAX_OUTBOX_MIB} MiB. Publish fewer in one call. If little is free, "
+                    'see "pyro-cluster cluster status" for what holds up the events of earlier calls'
                 )
             self._events.append((topic, id, key, encoded))
             self._bytes += size
