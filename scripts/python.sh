@@ -1,18 +1,18 @@
 #!/bin/sh
 # Makes the venv .cache/python-oldest or .cache/python-newest, unless it is up to date.  The first has the
 # lowest versions of Python and of the dependencies that pyproject.toml allows, the second the highest.
+# Both have the extra "pydantic".
 set -eu
 cd "$(dirname "$0")/.."
-dependencies=$(sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' | tr -d '"')
+dependencies=$(sed -n -e 's/^dependencies = //p' -e 's/^pydantic = //p' pyproject.toml | grep -o '"[^"]*"' | tr -d '"')
 case ${1:-} in
 oldest)
     version=$(sed -n 's/^requires-python = ">=\(.*\)"/\1/p' pyproject.toml)
-    # The bound of serpent is that of the oldest Pyro5, and that of pydantic is the one of docs/typed.md.
-    dependencies="$(echo "$dependencies" | sed 's/>=/==/') serpent==1.41 pydantic==2.11.0"
+    # The bound of serpent is that of the oldest Pyro5.
+    dependencies="$(echo "$dependencies" | sed 's/>=/==/') serpent==1.41"
     ;;
 newest)
     version=${NEWEST_PYTHON:-3.15}
-    dependencies="$dependencies pydantic"
     ;;
 *)
     echo "usage: python.sh oldest|newest" >&2
