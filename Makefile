@@ -17,6 +17,7 @@ BENCHTIME ?= 1s
 DURATION ?= 30m
 SEED ?= 0
 PROFILE ?= lan
+RELEASES ?= all
 # Runs a command as root of namespaces of its own, which needs no root.
 NAMESPACE := unshare --map-root-user --mount
 # The pattern "work" below stands for the packages of all modules in go.work, "./..." for those of the module here.
@@ -88,12 +89,15 @@ docs-serve: ## that site at http://localhost:8000/, rebuilt when a page changes
 clean: ## remove what the other targets made
 	rm -rf bin .venv .cache
 
-##@ Slower tests, which .ci/run has too
+##@ Slower tests, which .ci/run has too, some of them in part
 
-.PHONY: test-race
+.PHONY: test-race race-core
 test-race: cc venv ## the Go tests of "make test" and the quick end-to-end suites, with the race detector
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 \
 	  $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED) ./internal/e2e/simulation)")
+# This leaves out the tools, the examples, and what mostly computes.  The suite of agents in FAULTS has the race detector.
+race-core: UNRACED += ./cmd/... ./internal/cli/... ./loadtest/... ./examples/... ./agents/... ./fsm ./core/python/...
+race-core: test-race
 
 # What these test needs Linux, or a Python installation as Unix has it.
 UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
@@ -107,12 +111,15 @@ cross: ## check that the program and the tests compile for macOS and Windows
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
 BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
-.PHONY: test-long
-test-long: cc venv ## the tests that "make test" shortens or leaves out, at their full size
+.PHONY: test-long long-bulky long-unraced
+test-long: cc venv long-bulky ## the tests that "make test" shortens or leaves out, at their full size
 	$(RACE) scripts/test-long.sh Long $(RACEFLAGS) -skip '$(BULKY)'
 	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test-race" has a tenth of them under the race detector
-	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest ./loadtest/report
 	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
+long-bulky: venv
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest ./loadtest/report
+long-unraced: venv
+	GOGC=400 scripts/test-long.sh Long $(TESTFLAGS) -timeout 20m -skip '$(BULKY)'
 
 .PHONY: test-conformance
 test-conformance: build venv ## what every call can rely on, for each kind of server and client (CONFORMANCE='-run ... -v')
@@ -122,11 +129,19 @@ test-conformance: build venv ## what every call can rely on, for each kind of se
 test-stopping: ## every way to stop with every kind of server, with and without mTLS; test-conformance runs half of it
 	$(MAKE) test-conformance CONFORMANCE='-conformance.full -run /rule3/^stop_by $(CONFORMANCE)'
 
-.PHONY: test-pythons test-python-oldest test-python-newest
+PYTHON_TESTS = --ignore python/tests/releases/test_signatures.py --ignore python/tests/replicate --ignore python/tests/postgres
+# These tests depend most on the versions of Python and of the libraries: on hints, pickles, tracebacks, asyncio and TLS.
+VERSION_TESTS = $(filter-out %_generated.py,$(wildcard python/tests/test_typed*.py)) \
+  $(patsubst %,python/tests/test_%.py,config encoding exceptions observe proxy record_migrations replicated serve state table tracebacks wire) \
+  python/tests/releases/test_recorded_calls.py python/tests/releases/test_saved_states.py
+
+.PHONY: test-pythons test-python-oldest test-python-newest pythons-core
 test-pythons: test-python-oldest test-python-newest ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
 test-python-oldest test-python-newest: test-python-%: build
 	@scripts/python.sh $*
-	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) --ignore python/tests/releases/test_signatures.py --ignore python/tests/replicate --ignore python/tests/postgres
+	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) $(PYTHON_TESTS)
+pythons-core: PYTHON_TESTS = $(VERSION_TESTS)
+pythons-core: test-pythons
 
 .PHONY: test-faults faults-go faults-simulation faults-python
 test-faults: faults-go ## nodes, servers and hosts of agents as real processes that are killed and paused
@@ -148,13 +163,22 @@ test-tools: cc venv ## the release tools, the Kubernetes manifests and the bench
 test-install: venv ## the README's Python quick start in new venvs, installed from a wheel and from git
 	$(PYTEST) -m install
 
+# With RELEASES=recent, the tests that are repeated for each release leave these out.
+OLD_RELEASES = e8fa523|541cb90b|b8caa184
+ifeq ($(RELEASES),recent)
+GO_RELEASES = -skip '/^($(OLD_RELEASES))$$'
+PYTHON_RELEASES = -k 'not (test_mixed and ($(subst |, or ,$(OLD_RELEASES))))'
+else ifneq ($(RELEASES),all)
+$(error RELEASES is "$(RELEASES)": want all or recent)
+endif
+
 .PHONY: api api-go api-python
 api: api-go api-python ## programs of each release keep working: the Go and Python APIs, the releases' examples and clients, commands, flags, routes, JSON, metrics
 api-go:
 	go vet -tags api ./internal/e2e/api
-	go test -tags api -count=1 -v -timeout 20m ./internal/e2e/api
+	go test -tags api -count=1 -v -timeout 20m $(GO_RELEASES) ./internal/e2e/api
 api-python: build venv
-	scripts/in-memory.sh $(PYTEST) -n 3 -m releases
+	scripts/in-memory.sh $(PYTEST) -n 3 -m releases $(PYTHON_RELEASES)
 
 .PHONY: test-applications
 test-applications: ## the applications of examples/README.md, while parts of them are killed, two minutes
@@ -192,7 +216,7 @@ test-million: ## a node loads a million names, is killed, and lists them in boun
 .PHONY: test-upgrade
 test-upgrade: ## clusters of the releases are upgraded while clients write, needs the history of git
 	go vet -tags upgrade ./internal/e2e/chaos
-	go test -tags upgrade -count=1 -timeout 20m -v -run TestUpgrade ./internal/e2e/chaos
+	go test -tags upgrade -count=1 -timeout 20m -v -run TestUpgrade $(GO_RELEASES) ./internal/e2e/chaos
 
 .PHONY: test-machines
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2
@@ -235,6 +259,10 @@ test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node, a Go ser
 	go test -tags packages -count=1 -timeout 10m -run TestSuites ./internal/e2e/packages
 
 ##@ Long runs, outside of CI
+
+.PHONY: before-release
+before-release: ## the whole of the targets that .ci/run runs in part
+	$(MAKE) --keep-going test-race test-long test-pythons api test-upgrade test-stopping
 
 # One core is fastest, since simulated time advances only when all goroutines wait.  Start several for more.
 .PHONY: simulate
