@@ -78,6 +78,9 @@ func (r *Report) Trial(rate float64) Trial {
 	if !r.Generator.Kept {
 		t.Missed = append(t.Missed, "rate not sustained")
 	}
+	if !r.OK && r.Generator.Saturated {
+		t.Missed = append(t.Missed, "the generator was saturated")
+	}
 	if !r.OK && len(t.Missed) == 0 {
 		t.Missed = append(t.Missed, r.Problems...)
 	}

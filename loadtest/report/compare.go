@@ -127,6 +127,13 @@ func sameKind(a, b *Report, nameA, nameB string) error {
 			return fmt.Errorf("schema is %q, want %q", r.Schema, Schema)
 		}
 	}
+	if a.Generator.Saturated || b.Generator.Saturated {
+		name := nameA
+		if b.Generator.Saturated {
+			name = nameB
+		}
+		return fmt.Errorf("the generator was saturated in %s, so its figures are not the target's: repeat it with more --processes, or a lower --rate", name)
+	}
 	for _, c := range []struct {
 		what string
 		a, b any

@@ -58,6 +58,7 @@ var pageFuncs = template.FuncMap{
 	"int":       formatInt,
 	"ratio":     formatRatio,
 	"cells":     Latency.cells,
+	"taskCells": Work.taskCells,
 	"gap":       Counts.gapCell,
 	"firstGood": Phase.firstGoodCell,
 	"recovery":  Fault.recoveryCell,
@@ -71,7 +72,7 @@ var pageFuncs = template.FuncMap{
 // frame is the data of the top and bottom of every page.
 type frame struct {
 	Style    template.CSS
-	Script   template.JS
+	Code     template.JS
 	Policy   string
 	Title    string
 	Headline string
@@ -81,7 +82,7 @@ type frame struct {
 }
 
 func (p pageParts) frame(title, headline, verdict string) frame {
-	return frame{Style: p.style, Script: p.script, Policy: p.policy, Title: title, Headline: headline, Verdict: verdict}
+	return frame{Style: p.style, Code: p.script, Policy: p.policy, Title: title, Headline: headline, Verdict: verdict}
 }
 
 // write executes a template, and writes nothing if that fails.
@@ -141,6 +142,9 @@ func (r *Report) title() string {
 	if r.Name != "" {
 		return r.Name
 	}
+	if r.Script != nil {
+		return r.Script.Path
+	}
 	return r.Target.Kind + " " + r.Target.Name
 }
 
@@ -148,7 +152,7 @@ func (r *Report) verdict() string {
 	switch {
 	case !r.OK:
 		return "missed"
-	case len(r.SLO) == 0:
+	case len(r.SLO) == 0, r.Generator.Saturated:
 		return "plain"
 	}
 	return "ok"
@@ -184,6 +188,9 @@ func (r *Report) tiles() []tile {
 	if a := r.Attempts; a != nil && a.Hedges > 0 {
 		tiles = append(tiles, tile{Label: "hedges", Value: formatInt(a.Hedges), Note: "hide slow members"})
 	}
+	if s := r.Script; s != nil {
+		tiles = append(tiles, tile{Label: "wrong answers", Value: formatInt(s.wrongCount()), Bad: s.wrongCount() > 0})
+	}
 	if l := r.Ledger; l != nil {
 		tiles = append(tiles,
 			tile{Label: "ran twice", Value: formatInt(l.Twice), Bad: l.Twice > 0}, tile{Label: "lost", Value: formatInt(l.Lost), Bad: l.Lost > 0})
@@ -193,7 +200,7 @@ func (r *Report) tiles() []tile {
 
 func (r *Report) facts() []fact {
 	e, unledgered := r.Environment, ""
-	if r.Ledger == nil {
+	if r.Ledger == nil && r.Script == nil {
 		unledgered = "The target has no ledger, so duplicated and lost calls are not counted."
 	}
 	facts := []fact{

@@ -68,7 +68,13 @@ func (r *Report) complete() *Report {
 	c.SLO, c.Members, c.Messages = notNil(c.SLO), notNil(c.Members), notNil(c.Messages)
 	c.Total.complete()
 	c.Phases = completed(c.Phases, func(p *Phase) { p.complete() })
-	c.Works = completed(c.Works, func(w *Work) { w.complete() })
+	c.Works = completed(c.Works, func(w *Work) {
+		w.complete()
+		if w.Phases != nil {
+			w.Phases = completed(w.Phases, func(p *Phase) { p.complete() })
+		}
+	})
+	c.Script = c.Script.completed()
 	c.Baselines = completed(c.Baselines, func(b *Baseline) { b.complete() })
 	c.Intervals = completed(c.Intervals, func(i *Interval) { i.complete() })
 	c.Faults = completed(c.Faults, func(f *Fault) { f.Targets = notNil(f.Targets) })

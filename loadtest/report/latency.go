@@ -13,6 +13,7 @@ type Latency struct {
 	Mean  float64 `json:"mean_us"`
 	P50   float64 `json:"p50_us"`
 	P90   float64 `json:"p90_us"`
+	P95   float64 `json:"p95_us"`
 	P99   float64 `json:"p99_us"`
 	P999  float64 `json:"p999_us"`
 	P9999 float64 `json:"p9999_us"`
@@ -28,11 +29,11 @@ func LatencyOf(h *hdrhistogram.PackedHistogram, encode bool) Latency {
 	if h == nil || h.TotalCount() == 0 {
 		return Latency{}
 	}
-	at := h.ValueAtPercentilesSlice([]float64{50, 90, 99, 99.9, 99.99})
+	at := h.ValueAtPercentilesSlice([]float64{50, 90, 95, 99, 99.9, 99.99})
 	l := Latency{
 		Count: h.TotalCount(),
 		Mean:  math.Round(h.Mean()) / nanosPerMicro,
-		P50:   micros(at[0]), P90: micros(at[1]), P99: micros(at[2]), P999: micros(at[3]), P9999: micros(at[4]),
+		P50:   micros(at[0]), P90: micros(at[1]), P95: micros(at[2]), P99: micros(at[3]), P999: micros(at[4]), P9999: micros(at[5]),
 		Max: micros(h.Max()),
 	}
 	if encode {

@@ -43,7 +43,7 @@ func Merge(reports ...*Report) (*Report, error) {
 	m.ledgers()
 	m.faults()
 	m.problems()
-	if err := errors.Join(m.counts(), m.deliveries(), m.breakdown()); err != nil {
+	if err := errors.Join(m.counts(), m.deliveries(), m.breakdown(), m.scripts()); err != nil {
 		return nil, fmt.Errorf("report: merge: %w", err)
 	}
 	m.sum.MeasureRecovery()
@@ -120,6 +120,7 @@ func (m *merger) load() {
 		g.Begun += o.Begun
 		g.Unsent += o.Unsent
 		g.Kept = g.Kept && o.Kept
+		g.Saturated = g.Saturated || o.Saturated
 		g.Growth = max(g.Growth, o.Growth)
 		g.CPUS += o.CPUS
 		g.CPUFrac = max(g.CPUFrac, o.CPUFrac) // each has a machine of its own, and the busiest tells
@@ -239,17 +240,39 @@ func (m *merger) counts() error {
 		}
 	}
 	for i := range s.Works {
-		w := &s.Works[i]
-		parts := collect(m.reports, func(r *Report) Counts { return r.Works[i].Counts })
-		if w.Counts, err = sumCounts(parts); err != nil {
-			return fmt.Errorf("work %q: %w", w.Name, err)
-		}
-		w.Rate = 0
-		for _, r := range m.reports {
-			w.Rate += r.Works[i].Rate
+		parts := collect(m.reports, func(r *Report) Work { return r.Works[i] })
+		if s.Works[i], err = sumWorks(parts); err != nil {
+			return fmt.Errorf("work %q: %w", parts[0].Name, err)
 		}
 	}
 	return m.intervals()
+}
+
+// sumWorks adds workloads of one name.  The sum has phases if all parts have them.
+func sumWorks(parts []Work) (Work, error) {
+	sum := Work{Name: parts[0].Name}
+	var counts []Counts
+	phases := len(parts[0].Phases)
+	for _, w := range parts {
+		sum.Rate += w.Rate
+		sum.Expected += w.Expected
+		counts = append(counts, w.Counts)
+		phases = min(phases, len(w.Phases))
+	}
+	for i := range phases {
+		var same []Phase
+		for _, w := range parts {
+			same = append(same, w.Phases[i])
+		}
+		phase, err := sumPhases(same)
+		if err != nil {
+			return sum, err
+		}
+		sum.Phases = append(sum.Phases, phase)
+	}
+	var err error
+	sum.Counts, err = sumCounts(counts)
+	return sum, err
 }
 
 func collect[T any](reports []*Report, of func(*Report) T) []T {
@@ -384,6 +407,7 @@ func sumLags(parts []Latency) Latency {
 		worst.Mean = max(worst.Mean, l.Mean)
 		worst.P50 = max(worst.P50, l.P50)
 		worst.P90 = max(worst.P90, l.P90)
+		worst.P95 = max(worst.P95, l.P95)
 		worst.P99 = max(worst.P99, l.P99)
 		worst.P999 = max(worst.P999, l.P999)
 		worst.P9999 = max(worst.P9999, l.P9999)

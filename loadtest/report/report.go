@@ -36,6 +36,7 @@ type Report struct {
 	Faults      []Fault     `json:"faults"`
 	Ledger      *Ledger     `json:"ledger,omitempty"`   // nil: the target has none
 	Delivery    *Delivery   `json:"delivery,omitempty"` // nil unless the workload is publish
+	Script      *Script     `json:"script,omitempty"`   // nil unless the workloads are the tasks of a script
 	Baselines   []Baseline  `json:"baselines"`
 	SLO         []Check     `json:"slo"`
 	// Problems are reasons to distrust all or part of the run: the generator missed its rate, a
@@ -59,7 +60,7 @@ type Environment struct {
 
 // Target describes what was called.
 type Target struct {
-	Kind    string   `json:"kind"`    // "object", "group" or "spawned"
+	Kind    string   `json:"kind"`    // "object", "group", "spawned" or "script"
 	Name    string   `json:"name"`    // as it was given
 	Members []string `json:"members"` // URIs
 	Proxied bool     `json:"proxied"` // calls went through the proxy that breaks links, which costs time
@@ -102,6 +103,9 @@ type Generator struct {
 	// part that is of all CPUs, 0 to 1.
 	CPUS    float64 `json:"cpu_s"`
 	CPUFrac float64 `json:"cpu_share"`
+	// Saturated says that a Python process of a script could not keep up, so that rates and latencies are
+	// the generator's, and only bounds for the target.
+	Saturated bool `json:"saturated,omitempty"`
 }
 
 // Counts are numbers of calls, and the latency of the successful ones.
@@ -141,6 +145,11 @@ type Work struct {
 	Name string  `json:"name"`
 	Rate float64 `json:"rate"`
 	Counts
+	// Expected are those of the good runs of a task that raised an exception which the script has declared.
+	Expected int64 `json:"expected,omitempty"`
+	// Phases are the workload's part of each phase of the run.  They are left out if the run has one phase
+	// or one workload, and have no FirstGoodMS.
+	Phases []Phase `json:"phases,omitempty"`
 }
 
 // Interval is a short span; all but those at the edge of a phase are of equal length.

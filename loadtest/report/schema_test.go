@@ -28,7 +28,7 @@ func TestSchemaDocument(t *testing.T) {
 	}
 	for _, v := range []any{
 		Report{}, Environment{}, Target{}, Load{}, Step{}, Generator{}, Latency{}, Counts{}, Phase{}, Work{}, Interval{}, Fault{}, Ledger{}, Baseline{}, Check{},
-		Member{}, Message{}, Attempts{}, Delivery{}, Capacity{}, Search{}, Trial{},
+		Member{}, Message{}, Attempts{}, Delivery{}, Capacity{}, Search{}, Trial{}, Script{}, Task{}, WrongAnswer{},
 	} {
 		typ := reflect.TypeOf(v)
 		if got, want := documented[typ.Name()], jsonFields(typ); !reflect.DeepEqual(got, want) {

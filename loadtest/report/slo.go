@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -25,8 +26,9 @@ type SLO []Condition
 type Condition struct {
 	text   string
 	figure *figure
+	work   string // the workload or task that it is about; empty: all together
 	phase  string // the beginning of the names of the phases it is about
-	all    bool   // it is about the whole run
+	all    bool   // it is about the whole length of the run
 	op     string
 	limit  float64 // in the unit of the figure
 	share  bool    // of errors: limit is a part of all calls, not a number
@@ -62,6 +64,7 @@ const (
 var figures = []figure{
 	latencyFigure("p50", func(l Latency) float64 { return l.P50 }),
 	latencyFigure("p90", func(l Latency) float64 { return l.P90 }),
+	latencyFigure("p95", func(l Latency) float64 { return l.P95 }),
 	latencyFigure("p99", func(l Latency) float64 { return l.P99 }),
 	latencyFigure("p99.9", func(l Latency) float64 { return l.P999 }),
 	latencyFigure("p99.99", func(l Latency) float64 { return l.P9999 }),
@@ -110,13 +113,14 @@ func findFigure(name string) (*figure, error) {
 	return nil, fmt.Errorf("there is no %q: there are %s", name, strings.Join(names, ", "))
 }
 
-// ParseSLO parses "p99<5ms,errors<0.01%,twice=0,lost=0": conditions on p50, p90, p99, p99.9,
+// ParseSLO parses "p99<5ms,errors<0.01%,twice=0,lost=0": conditions on p50, p90, p95, p99, p99.9,
 // p99.99, max, gap (times), errors (a number of calls, or with % a share of all calls that ended),
 // rate (successful calls a second), twice, lost, phantom (numbers of calls), each with <, <=, =, >= or >.
 // A name can be limited to the phases whose name begins with a text: "p99[before]<1ms",
 // "gap[during]<1s"; the condition then has to hold in each of these phases.  Without that it is on
 // the whole run, as the times recovery (the slowest), delivery-p50, delivery-p99 and delivery-max
-// always are.
+// always are.  Likewise it can be limited to one workload or task: "p95{pay}<50ms",
+// "errors{pay}[before]=0".
 //
 // The error is one line that says what can be written instead.
 func ParseSLO(s string) (SLO, error) {
@@ -154,11 +158,14 @@ func splitConditions(s string) []string {
 func parseCondition(text string) (Condition, error) {
 	c := Condition{text: text, all: true}
 	name, rest := text, ""
-	if i := strings.IndexAny(text, "[<>="); i >= 0 {
+	if i := strings.IndexAny(text, "{[<>="); i >= 0 {
 		name, rest = strings.TrimSpace(text[:i]), text[i:]
 	}
 	var err error
 	if c.figure, err = findFigure(name); err != nil {
+		return c, err
+	}
+	if rest, err = c.parseWork(rest); err != nil {
 		return c, err
 	}
 	if phase, found := strings.CutPrefix(rest, "["); found {
@@ -170,6 +177,9 @@ func parseCondition(text string) (Condition, error) {
 		if c.figure.phase == nil {
 			return c, fmt.Errorf("%s is counted over the whole run: leave out %q", name, "["+c.phase+"]")
 		}
+		if strings.HasPrefix(rest, "{") {
+			return c, errors.New("write the task before the phase, such as p95{pay}[before]<50ms")
+		}
 	}
 	rest = strings.TrimSpace(rest)
 	for _, op := range []string{"<=", ">=", "<", ">", "="} {
@@ -179,6 +189,23 @@ func parseCondition(text string) (Condition, error) {
 		}
 	}
 	return c, errors.New("there is no comparison: write <, <=, =, >= or > and a value, such as p99<5ms")
+}
+
+// parseWork takes the name of a workload in braces from the beginning of text, if it has one.
+func (c *Condition) parseWork(text string) (rest string, err error) {
+	inside, found := strings.CutPrefix(text, "{")
+	if !found {
+		return text, nil
+	}
+	name, rest, closed := strings.Cut(inside, "}")
+	c.work = strings.TrimSpace(name)
+	switch {
+	case !closed || c.work == "":
+		return "", errors.New("write the name of one task in braces, such as p95{pay}<50ms")
+	case c.figure.phase == nil, c.figure.name == "gap":
+		return "", fmt.Errorf("%s is measured over all tasks together: leave out %q", c.figure.name, "{"+name+"}")
+	}
+	return rest, nil
 }
 
 func (c *Condition) parseLimit(value string) error {
@@ -256,12 +283,17 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 			return unknown, false
 		}
 		return c.format(v), c.holds(v)
-	case c.all:
-		got, _, ok := c.judgePhase(r.Total)
+	}
+	total, phases, found := r.part(c.work)
+	if !found {
+		return "there is no such task or workload", false
+	}
+	if c.all {
+		got, _, ok := c.judgePhase(total)
 		return got, ok
 	}
 	var worst float64
-	for _, p := range r.Phases {
+	for _, p := range phases {
 		if !strings.HasPrefix(p.Name, c.phase) {
 			continue
 		}
@@ -274,6 +306,53 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 		return "no phase name has this prefix: there are " + phaseNames(r), false
 	}
 	return got, ok
+}
+
+// part returns what a workload has contributed to the whole run and to its phases.  The empty name
+// stands for all workloads.
+func (r *Report) part(work string) (total Phase, phases []Phase, found bool) {
+	if work == "" {
+		return r.Total, r.Phases, true
+	}
+	i := slices.IndexFunc(r.Works, func(w Work) bool { return w.Name == work })
+	if i < 0 {
+		return Phase{}, nil, false
+	}
+	w := r.Works[i]
+	total = Phase{Rate: w.Rate, Counts: w.Counts}
+	switch {
+	case len(r.Works) == 1:
+		return total, r.Phases, true
+	case len(r.Phases) == 1:
+		total.Name = r.Phases[0].Name
+		return total, []Phase{total}, true
+	}
+	return total, w.Phases, true
+}
+
+// CheckWorks returns an error for each condition on a workload or task that is not among those named.
+func (s SLO) CheckWorks(names []string) error {
+	var errs []error
+	for _, c := range s {
+		if c.work != "" && !slices.Contains(names, c.work) {
+			errs = append(errs, fmt.Errorf("SLO has %q: there is no task or workload %s: there are %s", c, c.work, strings.Join(names, ", ")))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// CheckPhases returns an error for each condition that covers none of the phases named.
+func (s SLO) CheckPhases(names []string) error {
+	const maxListed = 8
+	listed := strings.Join(names[:min(len(names), maxListed)], `", "`)
+	var errs []error
+	for _, c := range s {
+		covers := func(name string) bool { return strings.HasPrefix(name, c.phase) }
+		if !c.all && !slices.ContainsFunc(names, covers) {
+			errs = append(errs, fmt.Errorf(`SLO has %q: no phase name has this prefix: the run has phases such as "%s"`, c, listed))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 func phaseNames(r *Report) string {

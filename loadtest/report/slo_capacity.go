@@ -28,7 +28,7 @@ func (s SLO) ForCapacity(faults bool) (SLO, error) {
 		}
 		slo = append(slo, c)
 	}
-	if slices.ContainsFunc(slo, func(c Condition) bool { return c.all && c.figure.name == "errors" }) {
+	if slices.ContainsFunc(slo, func(c Condition) bool { return c.isOnAll() && c.figure.name == "errors" }) {
 		return slo, nil
 	}
 	c, err := parseCondition("errors<1%")
@@ -44,6 +44,9 @@ func (s SLO) NeedsFaults() (Condition, bool) {
 	return Condition{}, false
 }
 
+// isOnAll reports whether a condition is on all calls of the run.
+func (c Condition) isOnAll() bool { return c.all && c.work == "" }
+
 func (c Condition) onFaults() bool {
 	return c.figure.name == figureRecovery || strings.HasPrefix(c.phase, "during") || strings.HasPrefix(c.phase, "after")
 }
@@ -53,7 +56,7 @@ func (c Condition) onFaults() bool {
 func (s SLO) Deadline() (time.Duration, bool) {
 	var limits []float64
 	for _, c := range s {
-		if c.all && c.figure.latency && strings.HasPrefix(c.op, "<") {
+		if c.isOnAll() && c.figure.latency && strings.HasPrefix(c.op, "<") {
 			limits = append(limits, c.limit)
 		}
 	}

@@ -174,7 +174,7 @@ func TestParseSLOKeepsTheOrder(t *testing.T) {
 func TestParseSLORefuses(t *testing.T) {
 	t.Parallel()
 	const (
-		names      = "there are p50, p90, p99, p99.9, p99.99, max, gap, errors, rate, twice, lost, phantom, recovery, delivery-p50, delivery-p99, delivery-max"
+		names      = "there are p50, p90, p95, p99, p99.9, p99.99, max, gap, errors, rate, twice, lost, phantom, recovery, delivery-p50, delivery-p99, delivery-max"
 		aTime      = " is a time: write it like 5ms or 1.5s"
 		comparison = "there is no comparison: write <, <=, =, >= or > and a value, such as p99<5ms"
 		brackets   = "write a prefix of the phase's name in brackets, such as p99[before]<1ms"

@@ -25,6 +25,7 @@ func (r *Report) WriteText(w io.Writer) error {
 	r.textDelivery(&b)
 	r.textLedger(&b)
 	r.textBaselines(&b)
+	r.textChecks(&b)
 	r.textSLO(&b)
 	for _, p := range r.Problems {
 		writeWrapped(&b, "problem    ", plain(p))
@@ -36,13 +37,22 @@ func (r *Report) WriteText(w io.Writer) error {
 
 // headline is the outcome in a few words.
 func (r *Report) headline() string {
+	if r.Generator.Saturated {
+		return r.outcome() + "; THE GENERATOR WAS SATURATED, so the target may be faster than this"
+	}
+	return r.outcome()
+}
+
+func (r *Report) outcome() string {
 	missed := 0
 	for _, c := range r.SLO {
 		if !c.OK {
 			missed++
 		}
 	}
-	switch {
+	switch failure := r.Script.failure(); {
+	case failure != "":
+		return "FAILED: " + plain(failure)
 	case missed > 0:
 		return fmt.Sprintf("MISSED: %d of %d conditions of the SLO do not hold", missed, len(r.SLO))
 	case !r.OK:
@@ -130,6 +140,9 @@ func (g Generator) describe(mode string) string {
 	} else {
 		text = fmt.Sprintf("%s calls; ", formatInt(g.Begun))
 	}
+	if g.Saturated {
+		text = "SATURATED; " + text
+	}
 	return text + fmt.Sprintf("%.1f s of CPU, %s of the machine", g.CPUS, formatShare(g.CPUFrac))
 }
 
@@ -196,6 +209,10 @@ func (p Phase) firstGoodCell() string {
 }
 
 func (r *Report) textWorks(b *strings.Builder) {
+	if r.Script != nil {
+		r.textTasks(b)
+		return
+	}
 	if len(r.Works) < 2 {
 		return
 	}

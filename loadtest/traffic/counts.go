@@ -93,6 +93,8 @@ type Phase struct {
 	// FirstGood is the time from the start of the phase to the end of the first successful call that was
 	// begun in it; negative if there was none.
 	FirstGood time.Duration
+	// Works are the parts of the phase's Counts, by the name of the work.  The total has none.
+	Works map[string]Counts
 }
 
 // Record is the final result of a Recorder.

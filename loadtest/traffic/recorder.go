@@ -57,6 +57,7 @@ type Recorder struct {
 	phase     tally
 	total     tally
 	works     []tally
+	inPhase   []tally // by work
 	scratch   *hdrhistogram.PackedHistogram
 	phases    []Phase
 	intervals []Interval
@@ -87,6 +88,7 @@ func NewRecorder(opts RecorderOptions) *Recorder {
 	}
 	for range opts.Works {
 		r.works = append(r.works, newTally())
+		r.inPhase = append(r.inPhase, newTally())
 	}
 	return r
 }
@@ -316,6 +318,7 @@ func (r *Recorder) addUpLocked(now time.Duration) Interval {
 			spare.clear()
 		}
 		r.works[w].add(&work)
+		r.inPhase[w].add(&work)
 		in.merge(&work)
 	}
 	in.Hist.Compact()
@@ -331,6 +334,13 @@ func (r *Recorder) endPhaseLocked(now, first time.Duration) {
 	p.Rate = p.replies.rate(p.From, p.To, r.end)
 	if first != never {
 		p.FirstGood = first - r.phaseFrom
+	}
+	p.Works = make(map[string]Counts)
+	for i, name := range r.opts.Works {
+		work := r.inPhase[i].counts()
+		work.Rate = work.replies.rate(p.From, p.To, r.end)
+		p.Works[name] = work
+		r.inPhase[i].clear()
 	}
 	r.phases = append(r.phases, p)
 	r.phase.clear()

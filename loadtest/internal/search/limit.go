@@ -23,7 +23,8 @@ func limit(trials []report.Trial, high float64, opts Options) (report.Limit, str
 	var failed report.Trial
 	var unloaded float64 // lowest p50 of a passing trial, in microseconds
 	for _, t := range trials {
-		if t.Rate == high && !t.OK {
+		// If only one of the repeated trials found the generator saturated, that one tells.
+		if t.Rate == high && !t.OK && !failed.Generator.Saturated {
 			failed = t
 		}
 		if t.OK && (unloaded == 0 || t.Latency.P50 < unloaded) {
@@ -35,6 +36,8 @@ func limit(trials []report.Trial, high float64, opts Options) (report.Limit, str
 	// queueing.
 	inFlight := high * unloaded / 1e6
 	switch g := failed.Generator; {
+	case g.Saturated:
+		return report.LimitGenerator, missed + ": raise --processes, up to the number of idle cores"
 	case g.CPUFrac >= saturated:
 		return report.LimitGenerator, fmt.Sprintf("%s, where the generator used %.0f%% of its CPUs: run it on a larger machine", missed, 100*g.CPUFrac)
 	case inFlight >= saturated*float64(opts.Callers):
