@@ -69,10 +69,14 @@ func (o CapacityOptions) Check(c *Config) error {
 	refuse(len(c.Baseline) > 0, "a capacity search measures no baseline: remove that setting")
 	refuse(c.Control != "", "a capacity search has no control object: remove that setting")
 	for _, f := range c.faults {
-		permanent := (f.Kind == fault.Kill || f.Kind == fault.Stop) && f.Duration == 0
-		refuse(permanent && c.spawn == nil, "--fault %s would take down one more process in each trial: add +DURATION to restart it", f)
+		refuse(isPermanent(f) && c.spawn == nil, "--fault %s would take down one more process in each trial: add +DURATION to restart it", f)
 	}
 	return errors.Join(errs...)
+}
+
+// isPermanent reports whether a fault leaves its process down.
+func isPermanent(f fault.Spec) bool {
+	return (f.Kind == fault.Kill || f.Kind == fault.Stop) && f.Duration == 0
 }
 
 // FindCapacity searches for the highest rate at which the SLO holds: first without faults, and then
@@ -85,6 +89,10 @@ func (o CapacityOptions) Check(c *Config) error {
 func FindCapacity(ctx context.Context, cfg *Config, opts CapacityOptions, progress Progress) (*report.Capacity, error) {
 	cfg.warn(progress)
 	if err := opts.Check(cfg); err != nil {
+		return nil, err
+	}
+	withFaults, _ := cfg.slo.ForCapacity(len(cfg.faults) > 0) // Check has seen its error
+	if err := errors.Join(cfg.checkWorksOfSLO(), cfg.checkPhasesOfSLO(withFaults)); err != nil {
 		return nil, err
 	}
 	var between *rest
@@ -222,6 +230,7 @@ func (c *capacitySearch) trial(cfg Config, title string, rate float64) (report.T
 // is an error: a search must not hide a lost call by settling for a lower rate.
 func (c *capacitySearch) measure(cfg Config, rate float64) (report.Trial, error) {
 	cfg.steps = []traffic.Step{{Rate: rate, For: cfg.Length()}}
+	cfg.trial = c.trials
 	r, rep, err := c.execute(&cfg)
 	if err != nil {
 		return report.Trial{}, err

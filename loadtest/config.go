@@ -34,6 +34,7 @@ type Config struct {
 	slo      report.SLO
 
 	proxied bool // use the fault-injecting proxy even without network faults
+	trial   int  // the number of earlier trials of a capacity search
 }
 
 // object returns options for the connections to objects.

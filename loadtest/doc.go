@@ -6,6 +6,9 @@
 // faults on a schedule (packages fault and link), and checks what the callers observed against what
 // the servants executed (package ledger).
 //
+// The load may also be the tasks of a user's Python script (package internal/script), against the user's
+// own programs.
+//
 // A Config comes from [Settings], which are the flags of the command line and the keys of a
 // scenario file.
 package loadtest

@@ -49,6 +49,9 @@ func (c *Config) checkPython(ctx context.Context) error {
 	if c.pythonClients() || c.spawn != nil && c.spawn.Package {
 		imports, wanted = "from pyro_cluster import connect", "the package pyro_cluster (see docs/python.md)"
 	}
+	if c.hasScript() {
+		imports, wanted = "from pyro_cluster import load", "the package pyro_cluster of version 0.6 or later (see docs/python.md)"
+	}
 	out, err := exec.CommandContext(ctx, c.Python, "-B", "-c", imports).CombinedOutput()
 	if err == nil {
 		return nil

@@ -33,8 +33,10 @@ type phases struct {
 }
 
 // nameLocked is what the phase is called now.
-func (p *phases) nameLocked() string {
-	parts := slices.DeleteFunc([]string{p.step, p.mark, p.fault}, func(part string) bool { return part == "" })
+func (p *phases) nameLocked() string { return phaseName(p.step, p.mark, p.fault) }
+
+func phaseName(step, mark, fault string) string {
+	parts := slices.DeleteFunc([]string{step, mark, fault}, func(part string) bool { return part == "" })
 	return cmp.Or(strings.Join(parts, ", "), "run")
 }
 

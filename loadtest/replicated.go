@@ -136,7 +136,7 @@ func callReplicator(ctx context.Context, addresses []string, proxy core.ProxyOpt
 func (t *target) servers(ctx context.Context) ([]failover.Member, error) {
 	members, err := t.members(ctx)
 	c := t.cfg
-	if err != nil || c.ref.Protocol != "PYRONAME" || !c.Replicated && c.Call == "" {
+	if err != nil || c.ref.Protocol != "PYRONAME" || !c.Replicated && c.Call == "" && !c.hasScript() {
 		return members, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)

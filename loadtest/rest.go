@@ -31,6 +31,15 @@ func newRest(cfg *Config, progress Progress) *rest {
 	}}
 }
 
+// newFinalRest is for the checks after a single run.  They must not wait long, since a fault may have left
+// the target down for good.
+func newFinalRest(cfg *Config, progress Progress) *rest {
+	patience := max(startTimeout, 3*cfg.Timeout)
+	return &rest{patience: patience, unloaded: map[Work]time.Duration{}, waiting: func() {
+		progress.Stage(fmt.Sprintf("waiting for the target to recover from the load, for up to %v", patience))
+	}}
+}
+
 // learn measures the unloaded latency of a work, unless it is known.
 func (r *rest) learn(ctx context.Context, timeout time.Duration, w Work, members int, call func(context.Context, ledger.ID) error) error {
 	// Each trial has its own topic, and removes the names that it registers.
@@ -78,7 +87,7 @@ func (r *rest) await(ctx context.Context, w Work, call func(context.Context, led
 			if err == nil {
 				err = fmt.Errorf("a call took %v, and %v before the first trial", took.Round(time.Millisecond), unloaded.Round(time.Millisecond))
 			}
-			return fmt.Errorf("the target did not recover from the previous trial within %v: %w", r.patience, err)
+			return fmt.Errorf("the target did not recover from the load within %v: %w", r.patience, err)
 		}
 		if !told {
 			r.waiting()

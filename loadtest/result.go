@@ -41,8 +41,7 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		rep.Intervals = append(rep.Intervals, interval(i))
 	}
 	for _, w := range c.works {
-		counts := m.record.Works[w.String()]
-		rep.Works = append(rep.Works, report.Work{Name: w.String(), Rate: counts.Rate, Counts: countsOf(counts)})
+		rep.Works = append(rep.Works, work(w.String(), m.record))
 	}
 	if r.target.breakdown.Fill(rep); rep.Attempts == nil && c.pythonClients() {
 		r.problem(false, "the Python package did not report its attempts, so members and retries are left out: install that of this version")
@@ -75,6 +74,8 @@ func (r *run) doubts(m *measurement) {
 		r.overload("no call succeeded in the last %v", (last.To - last.From).Round(10*time.Millisecond))
 	}
 	switch s := m.summary; {
+	case !s.Kept() && r.script != nil && r.script.Usage().Saturated:
+		r.overload("the generator could not offer the rate: %d of %d tasks had begun when the load ended", s.Begun, s.Due)
 	case s.Growth > 0:
 		why := "lower --rate"
 		if s.Begun < s.Due {
@@ -125,6 +126,9 @@ func (r *run) load() report.Load {
 	if c.pythonClients() {
 		l.Clients = c.Client
 	}
+	if c.hasScript() {
+		l.Contract = "" // the script's methods have their own
+	}
 	for _, s := range c.steps {
 		l.Mode = "open"
 		l.Steps = append(l.Steps, report.Step{Rate: s.Rate, ForS: s.For.Seconds()})
@@ -149,6 +153,18 @@ func generator(m *measurement, warmup time.Duration) report.Generator {
 		g.CPUFrac = m.cpu.Seconds() / (warmup + length).Seconds() / float64(runtime.GOMAXPROCS(0))
 	}
 	return g
+}
+
+func work(name string, record traffic.Record) report.Work {
+	counts := record.Works[name]
+	w := report.Work{Name: name, Rate: counts.Rate, Counts: countsOf(counts)}
+	if len(record.Works) == 1 || len(record.Phases) == 1 {
+		return w // its phases would only repeat other figures
+	}
+	for _, p := range record.Phases {
+		w.Phases = append(w.Phases, phase(traffic.Phase{Name: p.Name, From: p.From, To: p.To, Counts: p.Works[name], FirstGood: -1}))
+	}
+	return w
 }
 
 func phase(p traffic.Phase) report.Phase {

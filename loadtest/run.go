@@ -43,6 +43,7 @@ type run struct {
 	target  *target
 	client  caller // makes the calls to target
 	pythons []*pyclient.Process
+	script  *scriptRun // nil without a script
 	started time.Time
 	journal *ledger.Journal // nil: the servers keep no ledger files
 	counter *counter.Client // nil unless the target is a replicated counter, which has its own journal
@@ -65,6 +66,9 @@ type run struct {
 // nothing.
 func Run(ctx context.Context, cfg *Config, progress Progress) (*report.Report, error) {
 	cfg.warn(progress)
+	if err := errors.Join(cfg.checkWorksOfSLO(), cfg.checkPhasesOfSLO(cfg.slo)); err != nil {
+		return nil, err
+	}
 	return newRun(cfg, progress).execute(ctx)
 }
 
@@ -119,6 +123,9 @@ func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
 	}
 	rep := r.report(ctx, m, members)
 	rep.Baselines = compareBaselines(baselines, rep.Phases)
+	if r.script != nil {
+		r.concludeScript(ctx, m, rep)
+	}
 	r.judge(ctx, rep)
 	return rep, nil
 }
@@ -180,6 +187,9 @@ func (r *run) start(ctx context.Context) error {
 	if c.spawn != nil {
 		r.target.kind, r.target.name = kindSpawned, c.Spawn
 	}
+	if c.hasScript() {
+		return r.startScript(ctx)
+	}
 	if c.publishes() {
 		return r.createTopic(ctx, nodes)
 	}
@@ -194,7 +204,10 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 	t := r.target
 	on := endpoints{
 		object: r.client, counter: r.counter, python: len(r.pythons) > 0, failed: r.onFailure, names: t.names, run: r.id, method: r.cfg.method, args: r.cfg.args,
-		topic: r.topic, breakdown: &t.breakdown,
+		topic: r.topic, script: r.script, breakdown: &t.breakdown,
+	}
+	if r.script != nil {
+		return on, nil, r.prepareScript(ctx)
 	}
 	if r.rest != nil {
 		for _, w := range r.cfg.works {
@@ -306,6 +319,9 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 	before := cpuTime()
 	summary, err := traffic.Run(load, c.load(), works, rec, r.journal)
 	m.cpu = cpuTime() - before
+	if r.script != nil {
+		m.cpu += r.script.Usage().CPU
+	}
 	r.phases.end()
 	stopFaults()
 	broken := <-faults
@@ -529,6 +545,10 @@ func (r *run) close() error {
 	for _, p := range r.pythons {
 		p.Close()
 	}
+	var err error
+	if r.script != nil {
+		err = r.script.close()
+	}
 	if r.events != nil {
 		r.events.Close()
 	}
@@ -536,9 +556,9 @@ func (r *run) close() error {
 		r.target.close()
 	}
 	if r.world != nil {
-		return r.world.close()
+		return errors.Join(err, r.world.close())
 	}
-	return nil
+	return err
 }
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
@@ -550,5 +570,5 @@ func (c *Config) needsPython() bool {
 			return true
 		}
 	}
-	return c.pythonClients() || c.spawn != nil && c.spawn.Python > 0
+	return c.hasScript() || c.pythonClients() || c.spawn != nil && c.spawn.Python > 0
 }

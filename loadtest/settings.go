@@ -26,6 +26,8 @@ import (
 type Settings struct {
 	Name         string        `yaml:"name"`
 	Target       string        `yaml:"target"`
+	Script       string        `yaml:"script"`
+	Processes    int           `yaml:"processes"` // that run the script; 0 means 1
 	Call         string        `yaml:"call"`
 	Spawn        string        `yaml:"spawn"`
 	Commands     []string      `yaml:"command"`
@@ -137,7 +139,7 @@ func ParseRate(text string, duration time.Duration) ([]traffic.Step, error) {
 func (s Settings) Config(value func(string) any) (*Config, error) {
 	c := &Config{Settings: s}
 	err := errors.Join(s.checkNumbers(), c.parseTarget(value), c.checkSecurity(), c.parseLoad(), c.parseFaults(), c.parseChecks(),
-		c.checkReplicated(), c.checkClients(), c.checkPublish())
+		c.checkReplicated(), c.checkClients(), c.checkPublish(), c.checkScript())
 	if err != nil {
 		return nil, err
 	}
@@ -169,8 +171,8 @@ func (s Settings) checkNumbers() error {
 	if s.Connections < 0 {
 		errs = append(errs, fmt.Errorf("--connections is %d: give the maximum for each server, or 0 for no limit", s.Connections))
 	}
-	if s.Logs != "" && s.Spawn == "" {
-		errs = append(errs, errors.New("--logs keeps the output of the processes that --spawn starts: give both, or neither"))
+	if s.Logs != "" && s.Spawn == "" && s.Script == "" {
+		errs = append(errs, errors.New("--logs keeps the output of a script, and of the processes that --spawn starts: give one of them, or leave it out"))
 	}
 	if s.Control != "" {
 		errs = append(errs, checkControl(s.Control))
@@ -187,8 +189,11 @@ func (c *Config) checkSecurity() error {
 }
 
 func (c *Config) parseTarget(value func(string) any) error {
-	if err := c.parseSpawn(true); err != nil {
+	if err := c.parseSpawn(!c.hasScript()); err != nil {
 		return err
+	}
+	if c.hasScript() {
+		return c.parseScriptTarget()
 	}
 	given := 0
 	for _, t := range []string{c.Target, c.Call, c.Spawn} {
@@ -198,10 +203,10 @@ func (c *Config) parseTarget(value func(string) any) error {
 	}
 	switch {
 	case c.hasPrograms() && (c.Call == "" || c.Target != ""):
-		return errors.New("--spawn starts your programs: say what to call with --call 'PYRONAME:NAME METHOD [ARG...]', and give no TARGET")
+		return errors.New("--spawn starts your programs: name a script, or say what to call with --call 'PYRONAME:NAME METHOD [ARG...]', and give no TARGET")
 	case c.hasPrograms():
 	case given == 0 && !strings.Contains(c.Work, workPublish): // even if its size is invalid
-		return errors.New("there is no target: name an object or a group (PYRONAME:bank), or start one with --spawn nodes=3,replicas=3")
+		return errors.New("there is no target: name a script (bank_load.py), an object or a group (PYRONAME:bank), or start one with --spawn nodes=3,replicas=3")
 	case given > 1:
 		return errors.New("TARGET, --call and the test servers of --spawn exclude each other: give one of them, or start your own program with --spawn NAME=3 --command 'NAME=COMMAND'")
 	case c.Spawn != "":
@@ -354,6 +359,9 @@ func (c *Config) parseChecks() error {
 
 // unledgered tells why there is no ledger for the works, if that is known before anything starts.
 func (c *Config) unledgered() string {
+	if c.hasScript() {
+		return "a script has none, and checks its service with @load.around"
+	}
 	for _, w := range c.works {
 		if !w.kind().ledger && w.Kind != workRead && w.Kind != workPublish {
 			return fmt.Sprintf("the workload %s has none; these do: %s, publish", w.Kind, strings.Join(ledgerWorks(), ", "))

@@ -40,6 +40,7 @@ const (
 	kindObject  = "object"
 	kindGroup   = "group"
 	kindSpawned = "spawned"
+	kindScript  = "script"
 )
 
 // open makes a target of a reference; nodes are those of the name server.

@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/breakdown"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/counter"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyclient"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/script"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/topic"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
@@ -36,10 +37,15 @@ type Work struct {
 	Kind   string // add, read, echo, oneway, publish, lookup, register, call
 	Size   int    // payload size for echo and publish, in bytes
 	Weight int
+
+	task string // the name of a script's function, if that is the workload
 }
 
 // String returns the text that ParseWorks reads, without a weight.
 func (w Work) String() string {
+	if w.Kind == workTask {
+		return w.task
+	}
 	if w.Kind != workEcho && w.Kind != workPublish {
 		return w.Kind
 	}
@@ -67,6 +73,7 @@ const (
 	workLookup   = "lookup"
 	workRegister = "register"
 	workCall     = "call"
+	workTask     = "task"
 )
 
 // workKind says what a kind of work is.
@@ -87,6 +94,7 @@ var workKinds = []workKind{
 	{name: workLookup, names: true, make: makeLookup},
 	{name: workRegister, names: true, make: makeRegister},
 	{name: workCall, make: makeCall},
+	{name: workTask, make: makeTask},
 }
 
 // futureWorks need what the object layer does not have, or not yet.
@@ -135,7 +143,7 @@ func parseWork(text string) (Work, error) {
 	if why, ok := futureWorks[kind]; ok {
 		return w, errors.New(why)
 	}
-	if kind == workCall || !slices.ContainsFunc(workKinds, func(k workKind) bool { return k.name == kind }) {
+	if kind == workCall || kind == workTask || !slices.ContainsFunc(workKinds, func(k workKind) bool { return k.name == kind }) {
 		return w, errors.New("workloads are add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register; --call calls a method of any object")
 	}
 	var err error
@@ -172,6 +180,9 @@ func parseSize(text string) (int, error) {
 }
 
 func (c *Config) parseWorks() ([]Work, error) {
+	if c.hasScript() {
+		return nil, nil // its tasks are known when it has been imported
+	}
 	if c.Call != "" {
 		if c.Work != Defaults().Work {
 			return nil, errors.New("--work and --call exclude each other: give one of them")
@@ -194,6 +205,7 @@ type endpoints struct {
 	method    string // of --call
 	args      *arguments.List
 	topic     *topic.Topic // nil unless the workload is publish
+	script    *scriptRun   // nil unless the workloads are its tasks
 }
 
 // errWrongAnswer is the answer of a servant that does not do what it should.
@@ -355,6 +367,9 @@ func errorKind(err error) string {
 	}
 	if errors.Is(err, errWrongAnswer) || errors.Is(err, counter.ErrStale) {
 		return err.Error()
+	}
+	if e, ok := errors.AsType[*script.Error](err); ok {
+		return e.Kind()
 	}
 	if servant.NotRun(err) {
 		return errorNoLedger

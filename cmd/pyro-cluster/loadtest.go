@@ -23,8 +23,8 @@ import (
 
 func newLoadtest(g *globals) *cobra.Command {
 	return newGroup("loadtest", "Run load tests with fault injection",
-		`loadtest generates load on an object, a group or a durable topic, and injects faults on a schedule. It reports throughput, latency, errors,
-recovery time, and whether any call ran twice or was lost. "loadtest capacity" finds the highest rate that meets an SLO.
+		`loadtest generates load with your Python script, or on an object, a group or a durable topic, and injects faults on a schedule. It reports
+throughput, latency, errors, recovery time, and whether an answer was wrong, or a call ran twice or was lost. "loadtest capacity" finds the highest rate that meets an SLO.
 
 With --spawn it starts its own cluster and object servers, so it needs no deployment.
 See docs/loadtest.md.`,
@@ -43,10 +43,14 @@ type runFlags struct {
 func newLoadtestRun(g *globals) *cobra.Command {
 	f := &runFlags{Settings: loadtest.Defaults()}
 	cmd := &cobra.Command{
-		Use:   "run [TARGET]",
+		Use:   "run [SCRIPT.py] [TARGET]",
 		Short: "Generate load and report the results",
-		Long: `run generates load and prints a report. It calls TARGET, a test server of "loadtest serve" (PYRONAME:loadtest, PYRO:loadtest@host:port);
-or any method of any object with --call; or servers that it starts with --spawn. --timeout applies to each call, retries included.
+		Long: `run generates load and prints a report. It runs the tasks of a Python script; or it calls any method of any object with --call; or it calls
+test servers, which are a TARGET of "loadtest serve" (PYRONAME:loadtest, PYRO:loadtest@host:port) or which it starts with --spawn. --timeout
+applies to each call, retries included.
+
+Scripts: each function under @load.task is a workload, and one under @load.around checks the service before and after the load. A failed assert
+fails the run. A TARGET after the script names the service whose servers the faults hit, if you do not use --spawn. See docs/loadtest.md.
 
 Load: without --rate it is a closed loop, in which each of --callers makes one call after another. With --rate it is an open loop: latency
 counts from when a call was due, which avoids coordinated omission.
@@ -83,15 +87,16 @@ In your own deployment, network faults affect only the generator's connections, 
 TERM, STOP, CONT) and {action} (kill, stop, start, restart, pause, resume). Actions without a signal need their own command:
 'start=ssh {host} systemctl start pyro'. A fault with a duration is healed even if the run ends early. --dry-run prints the commands.
 
-SLO: p50 p90 p99 p99.9 p99.99 max gap errors rate, for the whole run or for phases (p99[before]<1ms); and twice lost phantom recovery
-delivery-p50 delivery-p99 delivery-max. Each takes < <= = >= or >. The exit code is 1 if a condition fails, if the rate is not
+SLO: p50 p90 p95 p99 p99.9 p99.99 max gap errors rate, for the whole run, for phases (p99[before]<1ms) or for a task (p95{pay}<50ms); and twice
+lost phantom recovery delivery-p50 delivery-p99 delivery-max. Each takes < <= = >= or >. The exit code is 1 if a condition fails, if the rate is not
 sustained, or if the ledger shows lost or duplicated calls that neither --contract nor a condition allows.
 
 --control localhost:9094 serves PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a phase and returns
 the results of the previous one, and stop() ends the load.
 
 A scenario file has the flags' names as keys; fault, command, ready and baseline are lists. Flags override it.`,
-		Example: `  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
+		Example: `  pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' --rate 200 --fault kill:bank@3s+2s --slo 'p95{pay}<50ms'
+  pyro-cluster loadtest run --spawn nodes=3,replicas=3 --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
   pyro-cluster loadtest run PYRONAME:loadtest --rate 1000:10s,5000:10s --work add=3,echo:1KiB --html report.html
   pyro-cluster loadtest run --call 'PYRONAME:bank balance irmen' --callers 16 --contract read-only --slo 'p99<5ms,errors<0.01%'
   pyro-cluster loadtest run --call 'PYRONAME:bank open {{uuid}}' --spawn nodes=3,bank=3 --command 'bank=python bank.py' --fault kill:bank@3s+2s
@@ -106,10 +111,21 @@ A scenario file has the flags' names as keys; fault, command, ready and baseline
 }
 
 func optionalTarget(cmd *cobra.Command, args []string) error {
-	if len(args) > 1 {
-		return usageError(fmt.Errorf("got %s, want at most TARGET", count(len(args), "argument")), seeHelp(cmd))
+	if _, targets := splitScript(args); len(targets) > 1 {
+		return usageError(fmt.Errorf("got %s, want at most SCRIPT.py and TARGET", count(len(args), "argument")), seeHelp(cmd))
 	}
 	return nil
+}
+
+// splitScript separates the script, if the first argument is one, from the other arguments.
+func splitScript(args []string) (script string, rest []string) {
+	if len(args) == 0 || !strings.HasSuffix(strings.ToLower(args[0]), ".py") {
+		return "", args
+	}
+	if _, err := python.ParseReference(args[0]); err == nil {
+		return "", args // the name of an object may end like that of a file
+	}
+	return args[0], args[1:]
 }
 
 func (f *runFlags) add(flags *pflag.FlagSet) {
@@ -133,7 +149,8 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the replicated counter, whose state holds the ledger")
 	flags.StringVar(&f.Work, "work", f.Work, "`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
 	flags.StringSliceVar(&f.Client, "client", nil, "`libraries` that make the calls, in turn: go, python-threads, python-asyncio (default: go)")
-	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum calls in flight")
+	flags.IntVar(&f.Callers, "callers", f.Callers, "maximum calls or tasks in flight")
+	flags.IntVar(&f.Processes, "processes", 0, "`number` of Python processes that run the tasks of a script (default 1)")
 	flags.IntVar(&f.Connections, "connections", 0, "maximum connections to each server; 0: no limit")
 	flags.DurationVar(&f.Warmup, "warmup", f.Warmup, "length of the warm-up, which is not measured")
 	flags.DurationVar(&f.Silence, "silence-timeout", 0, "keepalive timeout, after which calls fail over (default 1s; 2s for publish)")
@@ -151,8 +168,8 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")
 	flags.DurationVar(&f.Settle, "settle", f.Settle, "time after a fault's end that still belongs to its phase")
 	flags.StringVar(&f.SLO, "slo", "", "`conditions` that must hold: p99<5ms,errors<0.01%,twice=0,lost=0")
-	flags.StringVar(&f.Python, "python", f.Python, "`program` for Python servers and clients; it needs Pyro5, and for some pyro_cluster")
-	flags.StringVar(&f.Logs, "logs", "", "keep the output of the processes that --spawn starts in this `directory`")
+	flags.StringVar(&f.Python, "python", f.Python, "`program` for scripts, and for Python test servers and clients; it needs Pyro5, and for some pyro_cluster")
+	flags.StringVar(&f.Logs, "logs", "", "keep the output of a script and of the processes that --spawn starts in this `directory`")
 	flags.StringVar(&f.json, "json", "", "write the report to this `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
 	recordSingleFlags(flags)
@@ -263,8 +280,15 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 		}
 		cmd.Flags().Visit(func(flag *pflag.Flag) { override(&s, &f.Settings, flag.Name) })
 	}
-	if len(args) == 1 {
-		s.Target = args[0]
+	script, targets := splitScript(args)
+	if script != "" {
+		s.Script = script
+	}
+	if len(targets) == 1 {
+		s.Target = targets[0]
+	}
+	if s.Script != "" && f.allText {
+		return nil, errors.New("--string has no effect on a script, which makes its own calls: leave it out")
 	}
 	if s.Seed == 0 {
 		s.Seed = loadtest.NewSeed()

@@ -23,7 +23,7 @@ type capacityFlags struct {
 func newLoadtestCapacity(g *globals) *cobra.Command {
 	f := &capacityFlags{runFlags: runFlags{Settings: loadtest.Defaults()}}
 	cmd := &cobra.Command{
-		Use:   "capacity [TARGET]",
+		Use:   "capacity [SCRIPT.py] [TARGET]",
 		Short: "Find the highest rate that meets an SLO, with and without faults",
 		Long: `capacity searches for the highest rate at which --slo holds: first without faults, then with those of --fault. Targets, workloads, faults and
 scenario files are those of "loadtest run".

@@ -13,8 +13,8 @@ clients find the servers by name. Programs import the package as `pc`.
 - **Coordinate programs:** `Cluster.lock` and `Cluster.elect` return a `Lock`, and `Cluster.lease` a `Lease`.
 - **Send events and jobs:** `Cluster.publish` sends them, and `Cluster.subscribe` returns a `Stream` of `Event`.
 
-`pyro_cluster.aio` has the same for asyncio, `pyro_cluster.testing` starts a cluster for tests, and `pyro_cluster.otel`
-adds tracing. The manual begins with `docs/tutorial.md`.
+`pyro_cluster.aio` has the same for asyncio, `pyro_cluster.testing` starts a cluster for tests, `pyro_cluster.load`
+declares load tests, and `pyro_cluster.otel` adds tracing. The manual begins with `docs/tutorial.md`.
 
 Example:
     ```python

@@ -9,11 +9,11 @@ import textwrap
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster import _errors, otel, testing
+from pyro_cluster import _errors, load, otel, testing
 from pyro_cluster._client._iterator import AsyncRemoteIterator, RemoteIterator
 from pyro_cluster._client._proxy import _AsyncMember
 
-MODULES = [pc, pc.aio, otel, testing]
+MODULES = [pc, pc.aio, load, otel, testing]
 
 # Users reach these through a proxy, and no module exports them.
 UNEXPORTED = {

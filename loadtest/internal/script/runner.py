@@ -1,0 +1,214 @@
+"""Imports the script of a load test, and runs its tasks and checks when the generator asks for them.
+
+Requests come on standard input and replies go to standard output, a line of JSON each; see process.go.
+"""
+
+import contextlib
+import importlib.machinery
+import importlib.util
+import inspect
+import json
+import os
+import queue
+import random
+import sys
+import threading
+import time
+import traceback
+from collections.abc import Generator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pyro_cluster as pc
+from pyro_cluster import load
+
+Message = dict[str, Any]
+
+SCRIPT = Path(sys.argv[1]).absolute()
+IMPORT_TIMEOUT = float(sys.argv[2])
+MAX_TEXT = 1000
+
+# The script may print or read, so the generator's pipes move out of its way.
+requests = os.fdopen(os.dup(0), "rb")
+replies = os.fdopen(os.dup(1), "wb")
+os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+os.dup2(2, 1)
+writing = threading.Lock()
+
+
+def send(reply: Message) -> None:
+    line = json.dumps(reply).encode() + b"\n"
+    with writing:
+        replies.write(line)
+        replies.flush()
+
+
+def is_users(frame: traceback.FrameSummary) -> bool:
+    path = Path(frame.filename)
+    return SCRIPT.parent in path.parents and "site-packages" not in path.relative_to(SCRIPT.parent).parts
+
+
+def place(stack: traceback.StackSummary) -> Message:
+    """Return the innermost line of the user's own files."""
+    frames = [frame for frame in stack if is_users(frame)]
+    if not frames:
+        return {}
+    frame = frames[-1]
+    file = Path(frame.filename).relative_to(SCRIPT.parent).as_posix()
+    return {"file": file, "line": frame.lineno, "code": frame.line}
+
+
+def describe(error: BaseException) -> Message:
+    try:
+        text = str(error)
+    except Exception:  # noqa: BLE001 (the class is the user's, and the reply must be sent)
+        text = ""
+    return {"class": type(error).__name__, "text": text[:MAX_TEXT]} | place(traceback.extract_tb(error.__traceback__))
+
+
+def import_script() -> None:
+    """Import the script as ``python SCRIPT`` would run it, but not as ``__main__``."""
+    sys.argv = [str(SCRIPT)]
+    sys.path = [str(SCRIPT.parent), *filter(None, sys.path)]
+    name = SCRIPT.stem if SCRIPT.stem not in sys.modules else "__load_script__"
+    loader = importlib.machinery.SourceFileLoader(name, str(SCRIPT))
+    spec = importlib.util.spec_from_file_location(name, SCRIPT, loader=loader)
+    assert spec is not None
+    sys.modules[name] = importlib.util.module_from_spec(spec)
+    loader.exec_module(sys.modules[name])
+
+
+def report_hung_import() -> None:
+    main_frame = sys._current_frames()[threading.main_thread().ident or 0]
+    text = f"the import still runs after {IMPORT_TIMEOUT:g} s: does a server lack the guard if __name__ == '__main__'?"
+    send(
+        {"id": 0, "outcome": "raised", "class": "TimeoutError", "text": text}
+        | place(traceback.extract_stack(main_frame))
+    )
+
+
+def announce() -> None:
+    """Import the script, and tell the generator what it has declared."""
+    watchdog = threading.Timer(IMPORT_TIMEOUT, report_hung_import)
+    watchdog.start()
+    try:
+        import_script()
+    except BaseException as error:  # noqa: BLE001 (also sys.exit)
+        send({"id": 0, "outcome": "raised"} | describe(error))
+        return
+    finally:
+        watchdog.cancel()
+    tasks = [{"name": name, "weight": task.weight} for name, task in load._tasks.items()]
+    send({"id": 0, "outcome": "ok", "tasks": tasks, "checks": [check.__name__ for check in load._checks]})
+
+
+def classify(error: BaseException, expected: tuple[type[BaseException], ...]) -> Message:
+    # An assert that fails in a server is an exception of the service, and no verdict of the script.
+    is_remote = hasattr(error, "_pyroTraceback")
+    if isinstance(error, AssertionError) and not is_remote:
+        return {"outcome": "wrong"} | describe(error)
+    if isinstance(error, expected):
+        return {"outcome": "expected"}
+    if isinstance(error, pc.NotExecuted):
+        return {"outcome": "not executed", "cause": error.code} | describe(error)
+    if isinstance(error, pc.OutcomeUnknown):
+        return {"outcome": "unknown", "cause": error.code} | describe(error)
+    return {"outcome": "raised"} | describe(error)
+
+
+def run_task(name: str, seed: int) -> Message:
+    task = load._tasks[name]
+    try:
+        result = task.function(random.Random(seed))
+        if result is not None and inspect.iscoroutine(result):
+            result.close()
+            raise TypeError(f"the task {name} returned a coroutine, which nobody awaits: tasks cannot be async")
+    except BaseException as error:  # noqa: BLE001 (the generator counts every failure)
+        return classify(error, task.expected)
+    return {"outcome": "ok"}
+
+
+class Threads:
+    """Starts each task at once. The generator limits their number, and a task that it has given up keeps its thread."""
+
+    def __init__(self) -> None:
+        self._requests: queue.SimpleQueue[Message] = queue.SimpleQueue()
+        self._idle = threading.Semaphore(0)
+
+    def submit(self, request: Message) -> None:
+        self._requests.put(request)
+        if not self._idle.acquire(blocking=False):
+            threading.Thread(target=self._work, daemon=True).start()
+
+    def _work(self) -> None:
+        while True:
+            request = self._requests.get()
+            began = time.perf_counter()
+            reply = run_task(request["task"], request["seed"])
+            reply["seconds"] = time.perf_counter() - began
+            reply["cpu"] = time.process_time()
+            reply["id"] = request["id"]
+            self._idle.release()
+            send(reply)
+
+
+class Counts(NamedTuple):
+    ok: int
+    expected: int
+    unknown: int
+    failed: int
+
+
+class Checks:
+    """The generators of ``@load.around``. Both halves of each run in the main thread."""
+
+    def __init__(self) -> None:
+        self._open: dict[int, Generator[None, Any, None]] = {}
+
+    def advance(self, request: Message) -> Message:
+        try:
+            if "counts" in request:
+                self._finish(request["check"], request["counts"])
+            else:
+                self._begin(request["check"])
+        except BaseException as error:  # noqa: BLE001 (the report names it)
+            return {"id": request["id"], "outcome": "raised"} | describe(error)
+        return {"id": request["id"], "outcome": "ok"}
+
+    def _begin(self, index: int) -> None:
+        generator = load._checks[index]()
+        try:
+            next(generator)
+        except StopIteration:
+            raise RuntimeError("it returned before its yield") from None
+        self._open[index] = generator
+
+    def _finish(self, index: int, counts: Message) -> None:
+        run = {name: Counts(**numbers) for name, numbers in counts.items()}
+        try:
+            self._open[index].send(run)
+        except StopIteration:
+            return
+        raise RuntimeError("it has a second yield")
+
+    def close(self) -> None:
+        """Run the ``finally`` blocks of the checks whose run has ended early."""
+        with contextlib.ExitStack() as stack:
+            for generator in self._open.values():
+                stack.callback(generator.close)
+
+
+def main() -> None:
+    announce()
+    threads, checks = Threads(), Checks()
+    for line in requests:
+        request = json.loads(line)
+        if "task" in request:
+            threads.submit(request)
+        else:
+            send(checks.advance(request))
+    checks.close()
+
+
+if __name__ == "__main__":
+    main()
