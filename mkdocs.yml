@@ -78,6 +78,7 @@ nav:
       - tutorial-jobs.md
       - tutorial-tests.md
       - tutorial-machines.md
+      - tutorial-load.md
   - Python:
       - Calls:
           - python.md
@@ -157,5 +158,6 @@ nav:
           - cli.md
           - input.md
           - formats.md
+          - loadtest-reference.md
           - loadtest-report.md
           - node-api.md

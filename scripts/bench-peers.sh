@@ -3,7 +3,7 @@
 # Peers that are not on the PATH are installed into .cache/peers.  "make bench-peers" runs it.
 set -eu
 cd "$(dirname "$0")/.."
-usage='usage: bench-peers.sh [grpc] [python] [etcd] [nats] [restate] [-rounds 5] [-duration 3s]'
+usage='usage: bench-peers.sh [grpc] [python] [etcd] [nats] [restate] [locust] [-rounds 5] [-duration 3s]'
 cache=$PWD/.cache/peers
 python=${PCLUSTER_PYTHON:-$PWD/.venv/bin/python}
 restate_version=1.7.12
@@ -59,10 +59,17 @@ prepare_restate() {
 }
 run_restate() { isolated env PYTHONPATH="$PWD/python:$restate/python" bin/bench-objects -python "$python" "$@"; }
 
+prepare_locust() {
+    [ -d "$cache/locust" ] || "$python" -m venv "$cache/locust"
+    sed -n 's/^dependencies = //p' pyproject.toml | grep -o '"[^"]*"' |
+        xargs "$cache/locust/bin/pip" install -q --disable-pip-version-check --upgrade locust
+}
+run_locust() { PYTHONPATH=$PWD/python PCLUSTER_PROGRAM=$PWD/bin/pyro-cluster "$cache/locust/bin/python" python/bench/generators.py "$@"; }
+
 peers='' rounds=5 duration=3s
 while [ $# -gt 0 ]; do
     case $1 in
-    grpc | python | etcd | nats | restate) peers="$peers $1" ;;
+    grpc | python | etcd | nats | restate | locust) peers="$peers $1" ;;
     -rounds | --rounds) rounds=${2:?$usage}; shift ;;
     -duration | --duration) duration=${2:?$usage}; shift ;;
     -h | --help) echo "$usage"; exit ;;
@@ -70,7 +77,7 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-: "${peers:=grpc python etcd nats restate}"
+: "${peers:=grpc python etcd nats restate locust}"
 [ -x bin/pyro-cluster ] || fail "no bin/pyro-cluster: run make build"
 
 # Install and compile first, so that nothing else runs during a measurement.

@@ -112,7 +112,7 @@ def test_tutorial(local_cluster, tmp_path):
         "PYTHONUNBUFFERED": "1",
     }
 
-    assert len(pages()) == 7
+    assert len(pages()) == 8
     with contextlib.closing(Terminal(directory, env)) as terminal:
         for page in pages():
             page_steps = list(steps(page.read_text(encoding="utf-8").replace("10.0.0.", network)))

@@ -1,0 +1,61 @@
+"""The accounts: a replicated object, which commits a job with each transfer."""
+
+import logging
+from decimal import Decimal
+
+import pyro_cluster as pc
+
+HOUSE = "house"  # the account that gets the fees
+
+
+class NoFunds(Exception):
+    """The payer has too little money."""
+
+
+@pc.atomic
+@pc.typed
+class Bank:
+    def __init__(self) -> None:
+        self.accounts: pc.Table[str, Decimal] = pc.Table()
+        self.transfers = 0
+        self.without_receipt: pc.Table[int, str] = pc.Table()
+
+    def deposit(self, name: str, amount: Decimal) -> None:
+        self.accounts[name] = self.balance(name) + amount
+
+    def transfer(self, payer: str, payee: str, amount: Decimal, fee: Decimal) -> int:
+        if self.balance(payer) < amount + fee:
+            raise NoFunds(f"{payer} cannot pay {amount}")
+        self.accounts[payer] -= amount + fee
+        self.deposit(payee, amount)
+        self.deposit(HOUSE, fee)
+        self.transfers += 1
+        self.without_receipt[self.transfers] = payer
+        pc.current_call().publish("transfers", {"number": self.transfers, "payer": payer})
+        return self.transfers
+
+    def note_receipt(self, number: int) -> None:
+        self.without_receipt.pop(number, None)  # a job may run twice
+
+    @pc.read_only
+    def balance(self, name: str) -> Decimal:
+        return self.accounts.get(name, Decimal(0))
+
+    @pc.read_only
+    def total(self) -> Decimal:
+        return sum(self.accounts.values(), Decimal(0))
+
+    @pc.read_only
+    def count_transfers(self) -> int:
+        return self.transfers
+
+    @pc.read_only
+    def count_missing_receipts(self) -> int:
+        return len(self.without_receipt)
+
+
+if __name__ == "__main__":
+    logging.basicConfig(level=logging.INFO)
+    with pc.connect(timeout=60) as cluster:
+        cluster.create_topic("transfers")
+    pc.serve("bank", Bank(), replicated=True)

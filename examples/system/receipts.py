@@ -1,0 +1,33 @@
+"""A worker that sends the receipt of each transfer, and tells the bank."""
+
+import logging
+import signal
+
+import pyro_cluster as pc
+from bank import Bank
+
+log = logging.getLogger("receipts")
+
+
+def send_receipt(job: pc.Event, bank: Bank) -> None:
+    log.info("receipt %(number)d goes to %(payer)s", job.data)  # stands for an email
+    bank.note_receipt(job.data["number"])
+
+
+def main() -> None:
+    with pc.connect(timeout=60) as cluster:
+        cluster.create_topic("transfers")
+        bank = cluster.proxy("bank", Bank)
+        with cluster.subscribe("transfers", durable="receipts") as jobs:
+            signal.signal(signal.SIGTERM, lambda *_: jobs.close())
+            for job in jobs:
+                try:
+                    with job:
+                        send_receipt(job, bank)
+                except Exception:
+                    log.exception("the job has failed, and will be retried")
+
+
+if __name__ == "__main__":
+    logging.basicConfig(level=logging.INFO)
+    main()
