@@ -50,8 +50,8 @@ func TestElsewhereTLS(t *testing.T) {
 	}
 }
 
-// script is the one by which an operator steers a server: start returns when it serves.
-const script = `#!/bin/sh
+// faultScript is the one by which an operator steers a server: start returns when it serves.
+const faultScript = `#!/bin/sh
 cd "$(dirname "$0")"
 echo "$1 $2" >>actions
 case $1 in
@@ -77,7 +77,7 @@ func TestFaultExec(t *testing.T) {
 	}
 	t.Cleanup(func() { claim.Close() })
 	steer := filepath.Join(dir, "steer")
-	if err := os.WriteFile(steer, fmt.Appendf(nil, script, e2e.Program(t)), 0o700); err != nil {
+	if err := os.WriteFile(steer, fmt.Appendf(nil, faultScript, e2e.Program(t)), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	do := func(action string) {

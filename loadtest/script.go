@@ -69,7 +69,7 @@ func (r *run) startScript(ctx context.Context) error {
 	}
 	c.works = nil
 	for _, task := range s.Tasks {
-		c.works = append(c.works, Work{Kind: workTask, Weight: task.Weight, task: task.Name})
+		c.works = append(c.works, Work{Kind: workTask + ":" + task.Name, Weight: task.Weight})
 		s.expected[task.Name] = new(atomic.Int64)
 	}
 	return c.checkWorksOfSLO()
@@ -144,7 +144,7 @@ func (r *run) prepareScript(ctx context.Context) error {
 // it, since they show that the service answers.  A wrong answer fails the run all the same.
 func (r *run) probeTask(w Work, answers ...script.Outcome) func(context.Context, ledger.ID) error {
 	return func(ctx context.Context, _ ledger.ID) error {
-		result := r.script.Run(ctx, w.task)
+		result := r.script.Run(ctx, w.String())
 		if slices.Contains(answers, result.Outcome) {
 			return nil
 		}
@@ -153,14 +153,15 @@ func (r *run) probeTask(w Work, answers ...script.Outcome) func(context.Context,
 }
 
 func makeTask(w Work, on endpoints) func(context.Context, ledger.ID) error {
-	expected := on.script.expected[w.task]
+	task := w.String()
+	expected := on.script.expected[task]
 	return func(ctx context.Context, _ ledger.ID) error {
-		result := on.script.Run(ctx, w.task)
+		result := on.script.Run(ctx, task)
 		if result.Outcome == script.Expected && !traffic.InWarmup(ctx) {
 			expected.Add(1)
 		}
 		if err := result.Err(); err != nil {
-			return fmt.Errorf("%s: %w", w.task, err)
+			return fmt.Errorf("%s: %w", task, err)
 		}
 		return nil
 	}

@@ -34,17 +34,15 @@ import (
 
 // Work is one workload in a mix: a kind of call.
 type Work struct {
-	Kind   string // add, read, echo, oneway, publish, lookup, register, call
+	Kind   string // add, read, echo, oneway, publish, lookup, register, call; or task:NAME for a task of a script
 	Size   int    // payload size for echo and publish, in bytes
 	Weight int
-
-	task string // the name of a script's function, if that is the workload
 }
 
 // String returns the text that ParseWorks reads, without a weight.
 func (w Work) String() string {
-	if w.Kind == workTask {
-		return w.task
+	if task, isTask := strings.CutPrefix(w.Kind, workTask+":"); isTask {
+		return task
 	}
 	if w.Kind != workEcho && w.Kind != workPublish {
 		return w.Kind
@@ -104,7 +102,8 @@ var futureWorks = map[string]string{
 }
 
 func (w Work) kind() workKind {
-	return workKinds[slices.IndexFunc(workKinds, func(k workKind) bool { return k.name == w.Kind })]
+	name, _, _ := strings.Cut(w.Kind, ":")
+	return workKinds[slices.IndexFunc(workKinds, func(k workKind) bool { return k.name == name })]
 }
 
 func ledgerWorks() []string {
