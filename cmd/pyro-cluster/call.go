@@ -22,6 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
 )
 
 // callFlags are the flags of one call.
@@ -105,12 +106,13 @@ func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	calling := f.withDigits(ctx, values, kwargs)
 	if len(kwargs) > 0 {
 		values = append(values, kwargs)
 	}
 	members := &members{known: &target, ask: func(ctx context.Context) (failover.Group, error) { return f.target(ctx, g, ref) }}
 	var receipt failover.Receipt
-	err = f.call(failover.WithReceipt(ctx, &receipt), cmd.OutOrStdout(), g, target.Name, members, member, values)
+	err = f.call(failover.WithReceipt(calling, &receipt), cmd.OutOrStdout(), g, target.Name, members, member, values)
 	if f.receipt {
 		fmt.Fprintln(cmd.ErrOrStderr(), &receipt)
 	}
@@ -120,6 +122,17 @@ func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 		}
 	}
 	return f.explain(cmd.ErrOrStderr(), target.Name, member, err)
+}
+
+// withDigits returns a context for the call that keeps the digits of its numbers for a Decimal.
+func (f *callFlags) withDigits(ctx context.Context, args []any, kwargs python.Kwargs) context.Context {
+	if f.attr {
+		args = append([]any{nil}, args...) // the name of the attribute travels as the first argument
+	}
+	if digits := verbatim.Digits(args, kwargs); digits != nil {
+		return core.WithAnnotation(ctx, verbatim.DigitsAnnotation, digits)
+	}
+	return ctx
 }
 
 // hintReference suggests the URI that s may have meant.
@@ -298,11 +311,16 @@ func (f *callFlags) value(arg string) any {
 	if f.allText {
 		return arg
 	}
-	return jsonValue(arg)
+	return parseJSON(arg, numberWithDigits)
 }
 
 // jsonValue parses s as JSON, or returns s if it is not JSON.
-func jsonValue(s string) any {
+func jsonValue(s string) any { return parseJSON(s, exactNumber) }
+
+// numberReader returns the value of a number, or false if it has none.
+type numberReader func(json.Number) (any, bool)
+
+func parseJSON(s string, number numberReader) any {
 	if !utf8.ValidString(s) { // the decoder would replace the bytes silently
 		return s
 	}
@@ -313,28 +331,27 @@ func jsonValue(s string) any {
 	if err := d.Decode(&v); err != nil || d.InputOffset() != int64(len(text)) {
 		return s
 	}
-	v, ok := exactNumbers(v)
+	v, ok := readNumbers(v, number)
 	if !ok {
 		return s
 	}
 	return v
 }
 
-// exactNumbers replaces JSON's numbers by int64, *big.Int or float64, as Python reads them.  It is
-// false for a number that no float64 holds.
-func exactNumbers(v any) (_ any, ok bool) {
+// readNumbers replaces JSON's numbers by their values.  It is false if one has none.
+func readNumbers(v any, number numberReader) (_ any, ok bool) {
 	switch v := v.(type) {
 	case json.Number:
-		return exactNumber(v)
+		return number(v)
 	case []any:
 		for i := range v {
-			if v[i], ok = exactNumbers(v[i]); !ok {
+			if v[i], ok = readNumbers(v[i], number); !ok {
 				return nil, false
 			}
 		}
 	case map[string]any:
 		for key := range v {
-			if v[key], ok = exactNumbers(v[key]); !ok {
+			if v[key], ok = readNumbers(v[key], number); !ok {
 				return nil, false
 			}
 		}
@@ -342,6 +359,19 @@ func exactNumbers(v any) (_ any, ok bool) {
 	return v, true
 }
 
+// numberWithDigits is exactNumber, but returns a [verbatim.Number] for a float that Python would write
+// with other digits.
+func numberWithDigits(n json.Number) (any, bool) {
+	value, ok := exactNumber(n)
+	if _, isFloat := value.(float64); !ok || !isFloat {
+		return value, ok
+	}
+	value, err := verbatim.ParseJSON([]byte(n))
+	return value, err == nil
+}
+
+// exactNumber returns an int64, *big.Int or float64, as Python reads the number.  It is false for one
+// that no float64 holds.
 func exactNumber(n json.Number) (any, bool) {
 	if i, err := n.Int64(); err == nil {
 		return i, true

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
+	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -36,7 +37,8 @@ func TestArguments(t *testing.T) {
 		{"05", "05"},
 		{"5 6", "5 6"},
 		{"5.0", 5.0},
-		{"1e3", 1000.0},
+		{"1e3", verbatim.Number("1e3")},
+		{"[1.10]", []any{verbatim.Number("1.10")}},
 		{"1e999", "1e999"},
 		{"[1e999]", "[1e999]"},
 		{"123456789012345678901234567890", huge},

@@ -1,4 +1,4 @@
-// Package verbatim lets the gateway pass on a number of JSON as its client wrote it.
+// Package verbatim lets the gateway and the command line pass on a number of JSON as it was written.
 package verbatim
 
 import "strconv"

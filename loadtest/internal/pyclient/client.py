@@ -22,7 +22,7 @@ current: contextvars.ContextVar[Message] = contextvars.ContextVar("request")
 
 
 def trace_attempts(name: str) -> None:
-    """Adds each attempt at the object to the "tries" of the current request.
+    """Adds each attempt at the object to the "tries" of the current request, and gives it the request's digits.
 
     The package's interceptors see only whole calls, so this wraps two private methods. If the installed
     version lacks them, calls have no tries, and the report says so.
@@ -33,11 +33,17 @@ def trace_attempts(name: str) -> None:
         return
     send_attempt, conclude = group._send, group._conclude
 
-    def tries(self: Any, call: Any) -> list[Message]:
+    def request_of(self: Any, call: Any) -> Message:
         request = current.get(None)  # the package's own calls, such as lookups, are not the request's
-        return request["tries"] if request and (self.name, call.name) == (name, request["method"]) else []
+        return request if request and (self.name, call.name) == (name, request["method"]) else {"tries": []}
+
+    def tries(self: Any, call: Any) -> list[Message]:
+        so_far: list[Message] = request_of(self, call)["tries"]
+        return so_far
 
     async def traced_send(self: Any, call: Any, member: Any, *args: Any) -> Any:
+        if digits := request_of(self, call).get("digits"):
+            call.annotations["PCDG"] = digits.encode()
         uri = member.uri
         entry = {"host": uri.host, "port": uri.port, "address": uri.sockname, "began": time.monotonic()}
         entry |= {"location": member.location, "outcome": "failed"}

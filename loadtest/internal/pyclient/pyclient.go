@@ -26,6 +26,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
 )
 
 //go:embed client.py
@@ -69,6 +70,7 @@ type request struct {
 	Method      string          `json:"method"`
 	Args        json.RawMessage `json:"args"`
 	Correlation string          `json:"correlation,omitempty"`
+	Digits      string          `json:"digits,omitempty"` // see [verbatim.Digits]
 	WantResult  bool            `json:"want_result"`
 }
 
@@ -205,6 +207,7 @@ func (p *Process) Call(ctx context.Context, method string, out any, args ...any)
 	raw, _ := out.(*core.Raw)
 	q := request{Method: method, WantResult: out != nil && raw == nil}
 	q.Correlation, _ = ctx.Value(correlationKey{}).(string)
+	q.Digits = string(verbatim.Digits(args, nil))
 	var err error
 	if q.Args, err = (python.JSON{}).AppendValue(nil, args); err != nil {
 		return &Error{p.name, core.CallNotExecuted, "bad arguments", err.Error()}

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import functools
 import json
+import operator
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -14,6 +16,7 @@ from ._parameters import Unsendable
 
 UNSET = "PCUS"
 _TEXTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
+_DIGITS = "PCDG"  # the command line gives the text of the numbers that it has sent as floats
 
 
 class Arguments:
@@ -32,6 +35,8 @@ class Arguments:
         if texts := annotations.pop(_TEXTS, None):
             names = json.loads(bytes(texts))
             self._texts = {place for place, name in enumerate(kwargs, len(args)) if name in names}
+        if digits := annotations.pop(_DIGITS, None):
+            _note_digits(bytes(digits), dict([*enumerate(args), *kwargs.items()]), notes)
 
     def load(self, hints: Sequence[Hint]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
         values = [self._load(place, hint) for place, hint in enumerate(hints)]
@@ -67,6 +72,17 @@ def encode_unset(by_place: Mapping[int, Any], count: int, names: Sequence[str]) 
     of_kwargs = {names[place - count]: unset for place, unset in by_place.items() if place >= count}
     below = {key: [[], found] for key, found in (("0", of_args), ("1", of_kwargs)) if found}
     return json.dumps([[], below], separators=(",", ":")).encode()
+
+
+def _note_digits(annotation: bytes, arguments: Mapping[Any, Any], notes: Notes) -> None:
+    """Each entry has the indexes and keys that lead to a float, and then its text."""
+    for *path, text in json.loads(annotation):
+        try:
+            number: Any = functools.reduce(operator.getitem, path, arguments)
+        except (LookupError, TypeError):
+            continue  # a dict that stands for a class or for bytes has been converted
+        if type(number) is float and number == float(text):
+            notes.add_digits(number, text)
 
 
 def _decode_unset(annotation: bytes, count: int, names: Sequence[str]) -> dict[int, Any]:

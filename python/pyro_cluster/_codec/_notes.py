@@ -52,8 +52,11 @@ class Notes:
         """Read a number of JSON, and keep its text for a Decimal unless the float has the same digits."""
         number = float(text)
         if repr(number) != text:
-            self._digits[id(number)] = number, text
+            self.add_digits(number, text)
         return number
+
+    def add_digits(self, number: float, text: str) -> None:
+        self._digits[id(number)] = number, text
 
     def digits(self, data: object) -> str:
         return self._digits.get(id(data), (data, ""))[1]
