@@ -64,12 +64,16 @@ type elsewhere struct {
 	mu        sync.Mutex // protects what follows
 	processes map[string]process
 	broken    map[string]bool // by name: killed, stopped or paused by this run
+	abandoned map[string]bool // those of broken that this run will not start again
 }
 
 var _ fault.Injector = (*elsewhere)(nil)
 
 func newElsewhere(t *target) *elsewhere {
-	return &elsewhere{target: t, exec: t.cfg.exec, timeout: t.cfg.FaultTimeout, processes: map[string]process{}, broken: map[string]bool{}}
+	return &elsewhere{
+		target: t, exec: t.cfg.exec, timeout: t.cfg.FaultTimeout, processes: map[string]process{}, broken: map[string]bool{},
+		abandoned: map[string]bool{},
+	}
 }
 
 // Resolve implements [fault.Injector].
@@ -117,6 +121,7 @@ func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, err
 		}
 		found = append(found, nodes...)
 	}
+	e.noticeRestarts(ctx, found)
 	names := e.intact(found)
 	switch {
 	case len(found) == 0 && (fault.IsWord(s.Target) || s.Target == targetPrimary):
@@ -167,6 +172,29 @@ func meansNode(target string, n naming.NodeInfo) bool {
 	return target == n.ID
 }
 
+// noticeRestarts makes an abandoned process a candidate again if it accepts connections.  Its own
+// supervisor, such as systemd, has then restarted it.
+func (e *elsewhere) noticeRestarts(ctx context.Context, found []process) {
+	var wg sync.WaitGroup
+	for _, p := range found {
+		e.mu.Lock()
+		abandoned := e.abandoned[p.name]
+		e.mu.Unlock()
+		if !abandoned {
+			continue
+		}
+		wg.Go(func() {
+			dialer := net.Dialer{Timeout: probeTimeout}
+			conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(p.host, strconv.Itoa(p.port)))
+			if err == nil {
+				conn.Close()
+				e.mark(p.name, false)
+			}
+		})
+	}
+	wg.Wait()
+}
+
 // intact remembers where processes are, and returns the names of those that this run has not
 // broken, in order.
 func (e *elsewhere) intact(found []process) []string {
@@ -198,6 +226,9 @@ func (e *elsewhere) Inject(ctx context.Context, s fault.Spec, name string) (func
 	// A command that failed may have done its work all the same: what can be undone is undone.
 	err := e.act(ctx, do, name)
 	if undo == "" {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.abandoned[name] = e.broken[name]
 		return nil, err
 	}
 	return func(ctx context.Context) error {
@@ -226,6 +257,7 @@ func (e *elsewhere) mark(name string, broken bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.broken[name] = broken
+	delete(e.abandoned, name)
 }
 
 func (t *target) uri(id string) python.URI {

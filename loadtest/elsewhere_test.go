@@ -269,3 +269,41 @@ func TestIntact(t *testing.T) {
 		t.Errorf("got %v, %v, want %v again", again, err, names)
 	}
 }
+
+// TestRestartedBySupervisor: a process that was killed for good can be hit again once it is back.
+func TestRestartedBySupervisor(t *testing.T) {
+	t.Parallel()
+	port, claim, err := spawn.ClaimPort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer claim.Close()
+	address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
+	c := config(t, func(s *Settings) {
+		s.Target, s.Fault, s.FaultExec = "PYRO:shop@"+address, []string{"kill:replica@1s"}, []string{"true"}
+	})
+	target, err := c.open(c.ref, c.NS)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer target.close()
+	e, kill := newElsewhere(target), c.faults[0]
+	names, err := e.candidates(t.Context(), kill)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := e.Inject(t.Context(), kill, names[0]); err != nil {
+		t.Fatal(err)
+	}
+	if again, err := e.candidates(t.Context(), kill); err == nil {
+		t.Errorf("%v can be killed while it is down", again)
+	}
+	restarted, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer restarted.Close()
+	if again, err := e.candidates(t.Context(), kill); err != nil || !slices.Equal(again, names) {
+		t.Errorf("got %v, %v, want %v again", again, err, names)
+	}
+}

@@ -105,11 +105,11 @@ func Words() string {
 // maxNameBytes bounds the name of a target.
 const maxNameBytes = 255
 
-// isName reports whether target can be a name: letters, digits, and some signs that mean nothing in
-// the text of a [Spec].
+// isName reports whether target can be a name: letters, digits, and the signs of a URI such as
+// PYRO:shop@[::1]:7000.
 func isName(target string) bool {
 	return len(target) <= maxNameBytes && !strings.ContainsFunc(target, func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-:", r)
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-:@[]", r)
 	})
 }
 

@@ -42,10 +42,11 @@ func Parse(s string) (Spec, error) {
 }
 
 func parseSpec(s string) (Spec, error) {
-	aim, times, ok := strings.Cut(s, "@")
-	if !ok {
+	last := strings.LastIndex(s, "@") // the id of a member may have one too
+	if last < 0 {
 		return Spec{}, errors.New("no time: write " + form)
 	}
+	aim, times := s[:last], s[last+1:]
 	kind, target, _ := strings.Cut(aim, ":")
 	spec := Spec{Kind: Kind(kind), Target: target}
 	if spec.Kind == Slow {

@@ -29,6 +29,8 @@ func TestParse(t *testing.T) {
 		{"restart", "restart:nodes@1s", Spec{Kind: Restart, Target: "nodes", At: time.Second}, ""},
 		{"cut", "cut:replica@1s", Spec{Kind: Cut, Target: "replica", At: time.Second}, ""},
 		{"a name", "pause:n1.example.org:9090@1s+1s", Spec{Kind: Pause, Target: "n1.example.org:9090", At: time.Second, Duration: time.Second}, ""},
+		{"a URI", "kill:PYRO:shop@127.0.0.1:7000@2s", Spec{Kind: Kill, Target: "PYRO:shop@127.0.0.1:7000", At: 2 * time.Second}, ""},
+		{"a URI with IPv6", "kill:PYRO:shop@[::1]:7000@2s", Spec{Kind: Kill, Target: "PYRO:shop@[::1]:7000", At: 2 * time.Second}, ""},
 		{"partition", "partition:leader@1s+1s", Spec{Kind: Partition, Target: "leader", At: time.Second, Duration: time.Second}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

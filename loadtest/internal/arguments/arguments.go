@@ -38,7 +38,8 @@ type List struct {
 	// no error: releases send such text as it is.
 	Suspect []string
 
-	constants []any // nil in the place of each template
+	mixed     []string // the arguments that are text for some lines of a file, and not for others
+	constants []any    // nil in the place of each template
 	templates []template
 	value     func(string) any
 	seed      uint64
@@ -50,6 +51,7 @@ type template struct {
 	index        int
 	literals     []string // text around the placeholders: one element more
 	placeholders []placeholder
+	lines        int // of its longest file
 }
 
 type placeholder func(call uint64, rng *rand.Rand) string
@@ -61,11 +63,12 @@ func Parse(words []string, seed uint64, value func(string) any) (*List, error) {
 	for i, word := range words {
 		t := template{index: i, literals: placeholderPattern.Split(word, -1)}
 		for _, text := range placeholderPattern.FindAllString(word, -1) {
-			p, err := parsePlaceholder(strings.Trim(text, "{} "))
+			p, lines, err := parsePlaceholder(strings.Trim(text, "{} "))
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", text, err)
 			}
 			t.placeholders = append(t.placeholders, p)
+			t.lines = max(t.lines, lines)
 		}
 		if slices.ContainsFunc(t.literals, func(s string) bool { return strings.Contains(s, "{{") }) {
 			l.Suspect = append(l.Suspect, word)
@@ -77,6 +80,9 @@ func Parse(words []string, seed uint64, value func(string) any) (*List, error) {
 				t = t.escaped()
 			}
 			l.templates = append(l.templates, t)
+			if t.isMixed(value) {
+				l.mixed = append(l.mixed, word)
+			}
 		}
 	}
 	return l, nil
@@ -105,6 +111,22 @@ func (t template) escaped() template {
 	return e
 }
 
+// maxCheckedLines keeps the start quick with a large file.
+const maxCheckedLines = 100_000
+
+// isMixed reports whether only some lines make the argument a text.  Postal codes do: 10115 is a
+// number of JSON, and 01067 is none.
+func (t template) isMixed(value func(string) any) bool {
+	checked, texts := min(t.lines, maxCheckedLines), 0
+	rng := rand.New(rand.NewPCG(0, 0))
+	for call := range checked {
+		if _, isText := value(t.expand(uint64(call), rng)).(string); isText {
+			texts++
+		}
+	}
+	return texts > 0 && texts < checked
+}
+
 func (t template) expand(call uint64, rng *rand.Rand) string {
 	text := t.literals[0]
 	for i, p := range t.placeholders {
@@ -113,31 +135,32 @@ func (t template) expand(call uint64, rng *rand.Rand) string {
 	return text
 }
 
-func parsePlaceholder(text string) (placeholder, error) {
+// parsePlaceholder also returns the number of lines, if the placeholder has a file.
+func parsePlaceholder(text string) (placeholder, int, error) {
 	name, option, _ := strings.Cut(text, ":")
 	switch option = strings.TrimSpace(option); {
 	case text == "counter":
-		return func(call uint64, _ *rand.Rand) string { return strconv.FormatUint(call, 10) }, nil
+		return func(call uint64, _ *rand.Rand) string { return strconv.FormatUint(call, 10) }, 0, nil
 	case text == "uuid":
-		return func(uint64, *rand.Rand) string { return uuid.NewString() }, nil
+		return func(uint64, *rand.Rand) string { return uuid.NewString() }, 0, nil
 	case name == "random":
 		n, err := parse.Uint(option)
 		if err != nil || n == 0 {
-			return nil, errors.New("give the number of distinct values, such as {{random:1000}}")
+			return nil, 0, errors.New("give the number of distinct values, such as {{random:1000}}")
 		}
-		return func(_ uint64, rng *rand.Rand) string { return strconv.FormatUint(rng.Uint64N(n), 10) }, nil
+		return func(_ uint64, rng *rand.Rand) string { return strconv.FormatUint(rng.Uint64N(n), 10) }, 0, nil
 	case name == "line" && option != "":
 		b, err := textfile.ReadFile(option, maxFileBytes)
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 		lines := slices.DeleteFunc(strings.Split(string(b), "\n"), func(line string) bool { return textfile.Trim(line) == "" })
 		if len(lines) == 0 {
-			return nil, errors.New("the file is empty")
+			return nil, 0, errors.New("the file is empty")
 		}
-		return func(call uint64, _ *rand.Rand) string { return lines[call%uint64(len(lines))] }, nil
+		return func(call uint64, _ *rand.Rand) string { return lines[call%uint64(len(lines))] }, len(lines), nil
 	}
-	return nil, errors.New("malformed placeholder: use {{counter}}, {{uuid}}, {{random:N}} or {{line:FILE}}")
+	return nil, 0, errors.New("malformed placeholder: use {{counter}}, {{uuid}}, {{random:N}} or {{line:FILE}}")
 }
 
 // Warnings returns a sentence for each thing that is valid, but looks like a mistake.
@@ -145,6 +168,9 @@ func (l *List) Warnings() []string {
 	var warnings []string
 	if l.Suspect != nil {
 		warnings = append(warnings, fmt.Sprintf("the {{ in %q is sent as text; placeholders are {{counter}}, {{uuid}}, {{random:N}} and {{line:FILE}}", l.Suspect))
+	}
+	for _, word := range l.mixed {
+		warnings = append(warnings, fmt.Sprintf(`%s is sent as text for some lines, and as a number or other JSON for others: to send all as text, write "{{line:FILE}}" with the double quotes`, word))
 	}
 	return warnings
 }

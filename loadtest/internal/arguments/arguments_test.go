@@ -151,3 +151,53 @@ func TestSplitKeepsAnyJSONWhole(t *testing.T) {
 		}
 	}
 }
+
+func TestUUIDsDifferBetweenRuns(t *testing.T) {
+	t.Parallel()
+	seen := map[any]bool{}
+	for range 2 {
+		l, err := parseText("{{uuid}}", 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 100 {
+			id := l.Next()[0]
+			if seen[id] || len(id.(string)) != 36 {
+				t.Fatalf("got %q, want a new UUID", id)
+			}
+			seen[id] = true
+		}
+	}
+}
+
+func TestWarnsOfMixedLines(t *testing.T) {
+	t.Parallel()
+	asJSON := func(text string) (value any) {
+		if json.Unmarshal([]byte(text), &value) != nil {
+			return text
+		}
+		return value
+	}
+	for _, test := range []struct {
+		word, lines string
+		warnings    int
+	}{
+		{`LINE`, "10115\n01067", 1},
+		{`{"zip":LINE}`, "10115\n01067", 1},
+		{`"LINE"`, "10115\n01067", 0},
+		{`LINE`, "10115\n80331", 0},
+		{`LINE`, "ann\nbob", 0},
+	} {
+		file := filepath.Join(t.TempDir(), "lines")
+		if err := os.WriteFile(file, []byte(test.lines), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		l, err := Parse([]string{strings.ReplaceAll(test.word, "LINE", "{{line:"+file+"}}")}, 1, asJSON)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := l.Warnings(); len(got) != test.warnings {
+			t.Errorf("%s with %q: got %q, want %d warnings", test.word, test.lines, got, test.warnings)
+		}
+	}
+}
