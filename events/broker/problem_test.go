@@ -213,6 +213,31 @@ func TestProblemDenied(t *testing.T) {
 	})
 }
 
+func TestSubscribersSince(t *testing.T) {
+	t.Parallel()
+	inGuardedWorld(t, `["subscribe:t"]`, func(t *testing.T, w *guarded) {
+		ann := w.clientOf("ann")
+		mustCreate(t, ann, "t", events.TopicOptions{})
+		sub, err := ann.SubscribeDurable(t.Context(), "t", "x", events.DurableOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer sub.Close()
+		joe := w.proxy("joe", events.ObjectID)
+		want := func(name string, subscribers int) {
+			t.Helper()
+			var times []int64
+			if err := joe.Call(t.Context(), "subscribers_since", &times, name); err != nil || len(times) != subscribers {
+				t.Errorf("%s: got %v, %v, want %d subscribers", name, times, err, subscribers)
+			}
+		}
+		want("x", 1)
+		want("y", 0)
+		w.allow(`["subscribe:other"]`)
+		want("x", 0)
+	})
+}
+
 // unreadable is a cluster that has lost its event files.
 type unreadable struct{ *broker.Standalone }
 
