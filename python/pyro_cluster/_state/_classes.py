@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ._graph import attributes, slots
+from ._graph import attributes, slot_values, slots
 from ._pickling import dumps
 
 Default = Callable[[Any], object]
@@ -150,8 +150,8 @@ def held_values(record: Any) -> dict[str, Any]:
     if kind == "named tuple":
         return attributes(record) | dict(zip(record._fields, record, strict=True))
     # An empty slot hides the entry of the same name in the __dict__.
-    hidden = [name for name in slots(cls) if not hasattr(record, name)]
-    return {name: value for name, value in attributes(record).items() if name not in hidden}
+    in_dict = {name: value for name, value in getattr(record, "__dict__", {}).items() if name not in slots(cls)}
+    return slot_values(record) | in_dict
 
 
 class _NoRecord:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import collections
 import copyreg
 import functools
 import inspect
@@ -12,6 +11,7 @@ from typing import Any
 
 from ._allowlist import is_record_class
 from ._classes import examine, held_values
+from ._graph import slots
 from ._table import Table
 
 _SCALARS = frozenset({str, bytes, bytearray, int, bool, type(None)})
@@ -20,6 +20,7 @@ _KINDS_WITH_ONLY_ATTRIBUTES = "object", "dataclass", "attrs", "pydantic"
 _PROTOCOL = 4  # the latest in which arrays reduce to bytes, which can be compared
 
 _Contents = Callable[[Any], list[Any]]
+_Pairs = list[tuple[Any, Any]]
 
 
 def declared_difference(one: object, other: object) -> str | None:
@@ -49,34 +50,39 @@ class Comparison:
         self._is_apart = is_apart  # whether records of a class are compared on their own, or not at all
 
     def difference(self, copy: object) -> str | None:
-        pairs = [(self._record, copy)]
+        records = [(self._record, copy)]
+        while records:
+            original, copied = records.pop()
+            example = self._own_difference(original, copied, self._contents, records)
+            if not example:
+                continue
+            # What a record chooses to save may differ each time, by a timestamp, a nonce or the order of a set.
+            if not _chooses_state(original) or self._own_difference(original, copied, _held_contents, records):
+                return example
+        return None
+
+    def _own_difference(self, record: object, copy: object, contents: _Contents, later: _Pairs) -> str | None:
+        """Compare a record without those within it that choose their state. If it is the same, add these to ``later``."""
+        seen: dict[int, object] = {}
+        within: _Pairs = []
+        pairs = [(record, copy)]
         while pairs:
             original, copied = pairs.pop()
-            if original is copied or id(original) in self._seen or self._skips(original):
+            is_seen = id(original) in seen or id(original) in self._seen
+            if original is copied or is_seen or self._skips(original):
                 continue
-            if _may_save_set_in_order(original) and self._has_same_attributes(original, copied):
+            if original is not record and _chooses_state(original):
+                within.append((original, copied))
                 continue
-            parts = _paired_parts(original, copied, self._contents)
+            parts = _paired_parts(original, copied, contents)
             if parts is None:
                 return f"{reprlib.repr(original)} becomes {reprlib.repr(copied)}"
             if parts:
-                self._seen[id(original)] = original
+                seen[id(original)] = original
                 pairs += parts
-        return None
-
-    def _has_same_attributes(self, record: object, copy: object) -> bool:
-        if type(record) is not type(copy):
-            return False
-        own, other = held_values(record), held_values(copy)
-        if own.keys() != other.keys():
-            return False
-        seen: dict[int, object] = {id(record): record}  # it counts only if all is equal
-        contents = functools.partial(_contents_if_savable, self._contents)
-        comparison = Comparison(own, collections.ChainMap(seen, self._seen), self._is_apart, contents)
-        if comparison.difference(other):
-            return False
         self._seen.update(seen)
-        return True
+        later += within
+        return None
 
     def _skips(self, value: object) -> bool:
         cls = type(value)
@@ -85,19 +91,9 @@ class Comparison:
         return value is not self._record and is_record_class(cls) and self._is_apart(cls)
 
 
-def _may_save_set_in_order(value: object) -> bool:
-    """Report whether a record has a set, and code that may save it as a list, whose order depends on the process."""
+def _chooses_state(value: object) -> bool:
     cls: type = type(value)
-    if cls in _BUILT_INS or not is_record_class(cls):
-        return False
-    examined = examine(cls)
-    if not examined.chooses_state or examined.kind not in _KINDS_WITH_ONLY_ATTRIBUTES:
-        return False
-    held = list(held_values(value).values())
-    for each in held.copy():
-        if isinstance(each, dict | list | tuple):
-            held += each.values() if isinstance(each, dict) else each
-    return any(isinstance(each, set | frozenset) for each in held)
+    return cls not in _BUILT_INS and is_record_class(cls) and examine(cls).chooses_state
 
 
 def _paired_parts(one: Any, other: Any, contents: _Contents) -> list[tuple[Any, Any]] | None:
@@ -137,19 +133,32 @@ def _contents(value: Any) -> list[Any]:
     if isinstance(value, set | frozenset):  # it reduces to a list, in no fixed order
         contents[0] = set(value)
     if is_record_class(cls) and examine(cls).may_drop_attributes:
-        contents.append({name: each for name, each in held_values(value).items() if not _is_cached(cls, name)})
+        contents.append(_without_caches(value))
     return contents
 
 
-def _contents_if_savable(contents: _Contents, value: Any) -> list[Any]:
-    """Return nothing for what cannot be saved, such as a lock, so that the values beside it are still compared."""
+def _held_contents(value: Any) -> list[Any]:
+    """Return the attributes and items of a record that chooses its state, in place of that state."""
+    if _chooses_state(value):
+        if examine(type(value)).kind in _KINDS_WITH_ONLY_ATTRIBUTES:
+            return [_without_caches(value)]
+        for container in dict, list, set:
+            if isinstance(value, container):
+                return [_without_caches(value), container(value)]
     try:
-        return contents(value)
-    except TypeError:
+        return _contents(value)
+    except Exception:  # noqa: BLE001 - a lock cannot be saved, but the values beside it are still compared
         return []
 
 
+def _without_caches(record: object) -> dict[str, Any]:
+    return {name: each for name, each in held_values(record).items() if not _is_cached(type(record), name)}
+
+
 def _is_cached(cls: type, name: str) -> bool:
+    examined = examine(cls)
+    if examined.kind == "attrs" and name in slots(cls):  # attrs fills the slot of a cached property in __getattr__
+        return hasattr(cls, "__getattr__") and name not in examined.fields
     return isinstance(inspect.getattr_static(cls, name, None), functools.cached_property)
 
 

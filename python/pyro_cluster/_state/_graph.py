@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import gc
 import logging
@@ -17,8 +18,17 @@ GLOBAL = (type, types.ModuleType, types.FrameType, logging.Logger)  # these lead
 
 def attributes(obj: object) -> dict[str, Any]:
     """Return the instance attributes, from ``__dict__`` and from slots."""
+    return slot_values(obj) | getattr(obj, "__dict__", {})
+
+
+def slot_values(obj: object) -> dict[str, Any]:
     cls: type = type(obj)
-    return {name: getattr(obj, name) for name in slots(cls) if hasattr(obj, name)} | getattr(obj, "__dict__", {})
+    found = {}
+    for name in slots(cls):
+        # For an empty slot, getattr() would run a __getattr__, by which attrs computes a cached property.
+        with contextlib.suppress(AttributeError):
+            found[name] = object.__getattribute__(obj, name)
+    return found
 
 
 @functools.cache

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import io
 import pickle
+from collections.abc import Mapping
 from typing import Any, ClassVar, NamedTuple
 
 from ._pickling import Name
@@ -15,30 +16,14 @@ class Form(NamedTuple):
 
     style: str
     """One of "attributes", "slots", "pydantic", "list", "tuple" and "unknown"."""
-    groups: tuple[tuple[str, ...], ...] = ()
-    """The names in each of the dicts that the style has."""
+    names: tuple[str, ...] = ()
+    """The names of the values, if they are stored by name."""
     length: int = 0
     """The number of values, if they are stored by position."""
 
     @property
     def is_by_position(self) -> bool:
         return self.style in ("list", "tuple")
-
-    @property
-    def names(self) -> list[str]:
-        return [name for group in self.groups for name in group]
-
-    def state_of(self, values: dict[str, object]) -> object:
-        """Return the state that a record with these values would have."""
-        dicts = [{name: values[name] for name in group} for group in self.groups]
-        match self.style:
-            case "attributes":
-                return dicts[0]
-            case "slots":
-                return dicts[0] or None, dicts[1]
-            case "pydantic":
-                return dict(zip(_PYDANTIC_DICTS, dicts, strict=True)) | {_PYDANTIC_FIELDS_SET: set()}
-        return list(values.values()) if self.style == "list" else tuple(values.values())
 
 
 _PYDANTIC_DICTS = "__dict__", "__pydantic_extra__", "__pydantic_private__"
@@ -54,6 +39,7 @@ class StoredRecord:
     is_called = False  # pickle has called the class, in place of only its __new__
     has_items = False
     state: Any = None
+    state_position: int | None = None  # in the memo, which has no scalars
 
     def __new__(cls, *arguments: Any, **keywords: Any) -> Any:
         record = super().__new__(cls)
@@ -86,23 +72,34 @@ class StoredRecord:
         """The names of the fields of a Struct that has keyword-only fields."""
         return list(self.arguments[1]) if self.name == _STRUCT_BY_KEYWORDS else None
 
+    def loaded_state(self, parts: Mapping[int, Any]) -> Any:
+        """Return the state with its real values, given the objects of a real load."""
+        return self.state if self.state_position is None else parts[self.state_position]
+
     def form(self) -> Form:
-        state = {} if self.state is None else self.state
-        if _has_names(state):
-            if _PYDANTIC_FIELDS_SET in state:
-                return Form("pydantic", tuple(tuple(state.get(name) or ()) for name in _PYDANTIC_DICTS))
-            return Form("attributes", (tuple(state),))
-        if type(state) is tuple and len(state) == 2:
-            attributes, slots = state[0] or {}, state[1]
-            if _has_names(attributes) and _has_names(slots) and slots:
-                return Form("slots", (tuple(attributes), tuple(slots)))
-        if type(state) in (list, tuple):
-            return Form(type(state).__name__, length=len(state))
-        return Form("unknown")
+        style, values = named_values(self.state)
+        if style == "unknown" and type(self.state) in (list, tuple):
+            return Form(type(self.state).__name__, length=len(self.state))
+        return Form(style, tuple(values))
+
+
+def named_values(state: Any) -> tuple[str, dict[str, Any]]:
+    """Return the style of a record's state, and the values that it has by name."""
+    if state is None:
+        return "attributes", {}
+    if _has_names(state):
+        if _PYDANTIC_FIELDS_SET not in state:
+            return "attributes", state
+        return "pydantic", {name: value for key in _PYDANTIC_DICTS for name, value in (state.get(key) or {}).items()}
+    if type(state) is tuple and len(state) == 2:
+        attributes, slots = state[0] or {}, state[1]
+        if _has_names(attributes) and _has_names(slots) and slots:
+            return "slots", attributes | slots
+    return "unknown", {}
 
 
 def _has_names(state: Any) -> bool:
-    return type(state) is dict and all(type(key) is str for key in state)
+    return isinstance(state, dict) and all(type(key) is str for key in state)
 
 
 @functools.cache
@@ -124,7 +121,12 @@ def _memo(pickled: bytes) -> dict[int, Any]:
 
 def stored_records(pickled: bytes) -> dict[int, StoredRecord]:
     """Return the objects by their position in the memo, where a real load of the same bytes has them too."""
-    return {position: part for position, part in _memo(pickled).items() if isinstance(part, StoredRecord)}
+    memo = _memo(pickled)
+    positions = {id(part): position for position, part in memo.items()}
+    records = {position: part for position, part in memo.items() if isinstance(part, StoredRecord)}
+    for record in records.values():
+        record.state_position = positions.get(id(record.state))
+    return records
 
 
 def stored_names(pickled: bytes) -> list[Name]:

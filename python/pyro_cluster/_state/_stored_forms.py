@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import inspect
 from collections.abc import Collection
 from pickle import UnpicklingError
@@ -10,7 +9,7 @@ from typing import Any
 
 from ._classes import Definition, RecordClass, held_values
 from ._graph import slots
-from ._stored import Form, StoredRecord
+from ._stored import StoredRecord, named_values
 
 _OTHER_KIND = "keep the class as it was, give the new one a new name, and convert the records in a method"
 
@@ -22,12 +21,14 @@ def check_form(record: StoredRecord, now: RecordClass, written: Definition) -> N
         _check_migration_by_position(record, now, written)
         return  # the result of its code is checked after the load
 
+    if now.is_positional:
+        return  # its constructor has got all fields
+
     form = record.form()
-    names = form.names
     if form.is_by_position and now.fields:
-        names = _check_positions(now, written.layout, form.length)
-    if problem := _state_problem(now, form, tuple(names)):
-        raise UnpicklingError(problem)
+        _check_positions(now, written.layout, form.length)
+    elif form.style != "pydantic" and not now.has_dict and not now.chooses_state:
+        _check_kept(now, [name for name in form.names if name not in slots(now.cls)])
 
 
 def _check_migration_by_position(record: StoredRecord, now: RecordClass, written: Definition) -> None:
@@ -64,20 +65,18 @@ def _check_construction(record: StoredRecord, now: RecordClass, written: Definit
             )
 
 
-def _check_positions(now: RecordClass, layout: list[str] | None, count: int) -> list[str]:
-    """Return the names of values that are stored by position."""
+def _check_positions(now: RecordClass, layout: list[str] | None, count: int) -> None:
     if layout is None:
         if count != len(now.layout):
             raise UnpicklingError(
                 f"{now.name} has {len(now.layout)} fields, and an earlier release has stored {count} without their "
                 "names: first run the previous version of the class with this package, and let it commit a call"
             )
-        return now.layout
+        return
 
     names = layout[:count]
     _check_unmoved(now, names)
     _check_kept(now, names)
-    return names
 
 
 def _check_unmoved(now: RecordClass, names: list[str]) -> None:
@@ -92,39 +91,36 @@ def _check_kept(now: RecordClass, names: Collection[str]) -> None:
             raise UnpicklingError(_would_drop(now, name))
 
 
-@functools.lru_cache(maxsize=1024)
-def _state_problem(now: RecordClass, form: Form, names: tuple[str, ...]) -> str | None:
-    """Let the class load a record whose values are markers, and look for each marker under its name.
+def check_state(state: Any, now: RecordClass, written: Definition) -> None:
+    """Let the class read the real state of a record, and look for each value under its name.
 
-    The real records cannot show this, since the ``__setstate__`` of an object that holds them may change them.
+    The loaded record cannot show this, since the ``__setstate__`` of an object that holds it may have changed it.
     """
-    has_unnamed_values = form.style == "unknown" or (form.length > 0 and not names)
-    if has_unnamed_values:
-        is_library_state = hasattr(now.cls, "__setstate__") and not now.fields  # as of a subclass of Random
-        return None if is_library_state else str(_other_kind(now))
-    if not names or _fills_only_dict(now, form):
-        return None
+    is_unchanged = (written.layout, written.kind, written.form) == (now.layout, now.kind, now.definition.form)
+    if is_unchanged or now.migrates or now.is_positional:
+        return
 
-    markers = {name: object() for name in names}
-    try:
-        record = now.empty_record()
-        _set_state(record, form.state_of(markers))
-        loaded = held_values(record)
-    except Exception:  # noqa: BLE001 - libraries raise all kinds for a state that they did not write
-        loaded = {}
+    style, values = named_values(state)
+    if style == "unknown":
+        if not now.fields:  # a library reads its own state, as for a subclass of Random
+            return
+        if type(state) not in (list, tuple):
+            raise _other_kind(now)
+        values = dict(zip(now.layout, state, strict=False))
+    if not values or _fills_only_dict(now, style):
+        return
 
-    lost = [name for name in names if loaded.get(name) is not markers[name]]
-    if not lost:
-        return None
-    undeclared = [name for name in names if name not in now.layout]
-    only_lacks_fields = undeclared and form.style != "pydantic" and not now.has_dict
-    return _would_drop(now, undeclared[0]) if only_lacks_fields else str(_other_kind(now))
+    record = now.empty_record()
+    _set_state(record, state)
+    loaded = held_values(record)
+    if any(name not in loaded or loaded[name] is not value for name, value in values.items()):
+        raise _other_kind(now)
 
 
-def _fills_only_dict(now: RecordClass, form: Form) -> bool:
-    """Recognize the usual case, so that no record with markers meets a ``__del__`` or a ``__setattr__``."""
+def _fills_only_dict(now: RecordClass, style: str) -> bool:
+    """Recognize the usual case, which needs no trial."""
     has_python_setstate = inspect.isfunction(getattr(now.cls, "__setstate__", None))
-    return form.style == "attributes" and now.has_dict and not has_python_setstate and not slots(now.cls)
+    return style == "attributes" and now.has_dict and not has_python_setstate and not slots(now.cls)
 
 
 def _set_state(record: Any, state: Any) -> None:

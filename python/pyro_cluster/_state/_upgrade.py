@@ -19,7 +19,7 @@ from ._classes import Definition, RecordClass, examine, held_values
 from ._graph import is_mutable, reachable
 from ._pickling import Loaded, Name, describe
 from ._stored import StoredRecord, stored_records
-from ._stored_forms import check_enum, check_form, check_rename
+from ._stored_forms import check_enum, check_form, check_rename, check_state
 
 Chooser = Callable[[Name, str, Callable[[], object]], object]
 """Returns the value of a new field, given the stored name of its class and a function that makes its default."""
@@ -76,7 +76,8 @@ class Upgrade:
             record = parts[position]
             if type(record) is not change.now.cls:  # a __new__ or an allowed function has made something else
                 continue
-            names = stored_record.form().names
+            check_state(stored_record.loaded_state(parts), change.now, change.written)
+            names = list(stored_record.form().names)
             _check_loaded(record, change, names)
             if change.now.kind == "pydantic":
                 _complete_model(record, names, functools.partial(choose, change.name))
@@ -110,7 +111,7 @@ class Upgrade:
             classes = ", ".join(sorted(change.now.name for change in self.changes.values()))
             raise UnpicklingError(
                 f"a stored record does not load as today's {classes} ({describe(error)}): "
-                "keep what the previous version had, or migrate it in __setstate__"
+                "keep the fields and the kind of class that the previous version had, or migrate it in __setstate__"
             ) from error
 
     def _complete(self, record: object, change: Change, stored_names: list[str], choose: Chooser) -> bool:
