@@ -8,7 +8,7 @@ import pyro_cluster as pc
 TIMEOUT = 60
 
 
-def service_class(hint, slot):
+def service_class(hint, slot, package=pc):
     """Return a class whose methods put their argument into a list, and take their result from it."""
 
     def take(self, value: hint) -> None:
@@ -17,7 +17,7 @@ def service_class(hint, slot):
     def give(self) -> hint:
         return slot.pop()
 
-    return pc.typed(type("Service", (), {"take": take, "give": give}))
+    return package.typed(type("Service", (), {"take": take, "give": give}))
 
 
 class Service:

@@ -217,7 +217,7 @@ class Entries(Shape):
 class Limited(Wrapper):
     """A container whose length a ``msgspec.Meta`` limits."""
 
-    def __init__(self, inner: Items | Entries, limits: Sequence[msgspec.Meta]) -> None:
+    def __init__(self, inner: Items | Entries | Limited, limits: Sequence[msgspec.Meta]) -> None:
         self.inner = inner
         self.hint = annotated(inner.wire[0], limits)
         msgspec.inspect.type_info(self.hint)  # it raises TypeError for a constraint that is not about the length

@@ -11,8 +11,9 @@ from typing import Annotated, Any, get_origin
 
 import msgspec
 
+from ._defaults import Conversion
 from ._generics import annotated, bindings_by_base, substitute
-from ._models import Model, ModelField
+from ._models import Model, ModelField, config_of
 from ._own_dumps import overrides_dump
 from ._record_kinds import ArrayStruct, AttrsClass, Dataclass, Positional, Struct, TypedDict
 from ._records import MISSING, Field, Record
@@ -23,6 +24,7 @@ Resolve = Callable[[Any], Shape]
 EARLY_VALIDATORS = frozenset({"BeforeValidator", "PlainValidator", "WrapValidator"})
 """The marks of pydantic's that get the input as it came."""
 
+_VALIDATORS = EARLY_VALIDATORS | {"AfterValidator"}
 _ENCODINGS = frozenset({"EncodedBytes", "EncodedStr"})
 
 
@@ -175,6 +177,8 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
             travels=not info.exclude,
             is_always_written=not (getattr(info, "exclude_if", None) or overrides_dump(cls)),
             has_validators=bool(info.metadata or {name, "*"} & validated),
+            runs_code=bool({name, "*"} & validated) or _has_mark(annotated(bare, marks), _VALIDATORS),
+            convert=Conversion(bare, config_of(cls)),
             reads_input=bool({name, "*"} & read_first) or _reads_input(info),
             is_encoded=_has_mark(annotated(bare, marks), _ENCODINGS),
             has_serializer=has_serializer,

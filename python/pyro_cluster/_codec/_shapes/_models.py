@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator
 from typing import Any, get_origin
 
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
+from ._defaults import Conversion
 from ._own_dumps import dumps_as_a_whole, has_serializer, masked_names, overrides_dump
 from ._plain import SCALARS, is_model_class, is_record_class, load_expired_rows, plain_of_pydantic
 from ._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
@@ -27,15 +28,37 @@ class ModelField(Field):
     has_serializer: bool = False
     """Whether a method of the model serializes it."""
     is_sent_whole: bool = False
+    runs_code: bool = False
+    """Whether one of its validators is a function, and no mere constraint."""
+    convert: Conversion = dataclasses.field(kw_only=True)
 
     @functools.cached_property
     def may_pass_records_on(self) -> bool:
         """Whether a serializer of the application's gets records, of which pydantic then cuts none down."""
         return self.shape.is_opaque and self.shape.has_records and not self.is_sent_whole
 
+    @property
+    def _stable_default(self) -> Any:
+        return self.factory() if self.factory in _STABLE_FACTORIES and self.factory else self.default
+
+    @functools.cached_property
+    def has_raw_default(self) -> bool:
+        """Whether its default is not yet what pydantic would make of it."""
+        return self._stable_default is not MISSING and not self.convert.keeps(self._stable_default)
+
+    @functools.cached_property
+    def default_needs_validation(self) -> bool:
+        """Whether only pydantic can finish its default, by the field's validators or within a nested model."""
+        if self.has_raw_default:
+            default = self._stable_default
+            is_convertible = self.convert(default) is not default
+            return self.reads_input or self.shape.is_opaque or (is_convertible and self.runs_code)
+        models = [each for each in self.shape.reachable if isinstance(each, Model)] if self._default_data else []
+        return any(field.has_raw_default for model in models for field in model.fields)
+
     @functools.cached_property
     def _default_data(self) -> Any:
-        default = self.factory() if self.factory in _STABLE_FACTORIES and self.factory else self.default
+        default = self._stable_default
         try:
             return default if default is MISSING else self.shape.dump(default, Writing())
         except Mismatch:
@@ -61,7 +84,7 @@ class Model(Record):
     def __init__(self, cls: Any, hint: Any) -> None:
         super().__init__(cls)
         self._hint = hint
-        self._config = config = getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
+        self._config = config = config_of(cls)
         self.is_strict = bool(config.get("strict"))
         self.keeps_extra_fields = config.get("extra") == "allow"
         self.validates_by_name = bool(config.get("validate_by_name") or config.get("populate_by_name"))
@@ -266,6 +289,10 @@ class Model(Record):
         is_model = is_model_class(type(value))  # it has its fields by name, which may be the alias of another
         aliases = [alias for alias in field.aliases if not (is_model and alias in self.usual_keys)]
         return (*aliases, field.name)
+
+
+def config_of(cls: Any) -> Any:
+    return getattr(cls, "model_config", None) or getattr(cls, "__pydantic_config__", {})
 
 
 def _is_made_by_pydantic(shape: Shape) -> bool:

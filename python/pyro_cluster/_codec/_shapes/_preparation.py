@@ -2,6 +2,7 @@
 
 pydantic does not validate a default, and counts every field in its input as set. So an unset field is left out of the
 input where that makes the same value. Where it does not, as for an id from a factory, the field is put right afterwards.
+A default that lacks its hinted type is converted then too.
 """
 
 from __future__ import annotations
@@ -206,10 +207,11 @@ class Preparation:
             return []
 
         left_out = wanted if union is None else self._keeping_the_choice(wanted, data, union)
-        at_risk = [
-            field for field in optional if field in left_out or (field.has_validators and field.name in (unset or ()))
-        ]
-        differing = [field for field in at_risk if field not in left_out or not field.is_default(data[field.key])]
+        # The validators of a field may finish its raw default, and no other value of an unset field.
+        checked = [field for field in optional if field.has_validators and field.name in (unset or ())]
+        protected = [field for field in checked if not (field.has_raw_default and field.is_default(data[field.key]))]
+        differing = [field for field in protected if field not in left_out]
+        differing += [field for field in left_out if field.has_raw_default or not field.is_default(data[field.key])]
         if differing or (left_out and union is not None):
             self._restored[id(data)] = model, differing
         some_count_as_set = unset is not None and len(left_out) < len(unset)
@@ -218,8 +220,11 @@ class Preparation:
 
     def _may_be_left_out(self, field: ModelField, data: dict[str, Any]) -> bool:
         """A value that pydantic would make anew stays in the input if any code could derive another from it."""
-        if self._is_thorough or field.is_default(data[field.key]):
+        if self._is_thorough:
             return True
+        if field.is_default(data[field.key]):
+            # To load a record here would fail the call for an invalid default, without a thorough attempt.
+            return not field.default_needs_validation or any(map(self._needs_instance, field.shape.reachable))
         models = [each for each in self._root.reachable if isinstance(each, Model)] if field.has_validators else []
         others = (other for model in models for other in model.fields if other is not field)
         has_other_code = any(model.sees_all_fields for model in models) or any(other.has_validators for other in others)
@@ -284,7 +289,10 @@ class Preparation:
         if model is not None and not model.holds(value):
             raise Mismatch(f"without its unset fields, a {model.cls.__name__} was taken for a {type(value).__name__}")
         for field in differing:
-            vars(value)[field.name] = field.load_unvalidated(data[field.key], self._reading)
+            item = data[field.key]
+            is_raw = field.has_raw_default and field.is_default(item)
+            sent = getattr(value, field.name) if is_raw else field.load_unvalidated(item, self._reading)
+            object.__setattr__(value, field.name, field.convert(sent))
         if unset := self._notes.unset(data):
             value.__pydantic_fields_set__.difference_update(unset)
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import collections
 import enum
-import importlib
 import sys
 import types
 import typing
@@ -21,10 +20,10 @@ from ._leaves import Array, Choice, Leaf, Text, is_duration
 from ._models import AnyModel, Model, Root
 from ._own_dumps import KEEP_THE_FORM
 from ._plain import TEXTS, is_model_class, is_subclass
-from ._records import Record
+from ._records import Record, log
 from ._shape import Instance, Shape, Wrapper
 from ._unions import Union, check_alternatives
-from ._validated import Validated
+from ._validated import Checked, Validated, checked_adapter
 
 _SEQUENCES: dict[Any, Callable[[list[Any]], Any]] = {
     list: list,
@@ -192,8 +191,8 @@ class _Resolver:
     def _validated(self, hint: Any, inner: Shape, within_pydantic: bool, is_opaque: bool) -> Shape:
         reads_input = any(type(mark).__name__ in _fields.EARLY_VALIDATORS for mark in getattr(hint, "__metadata__", ()))
         shape = Validated(hint, inner, is_opaque, reads_input)
-        if not within_pydantic:
-            self.checks.append(lambda: _check_adapter(shape))
+        if not within_pydantic and get_origin(hint) is not Annotated:  # _annotated() has checked those
+            self.checks.append(lambda: checked_adapter(hint))
         return shape
 
     def _annotated(self, hint: Any, within_pydantic: bool) -> Shape:
@@ -205,13 +204,31 @@ class _Resolver:
         limits = [mark for mark in marks if _is_limit(mark)]
         if not of_pydantic:
             return _limited(self.resolve(bare, within_pydantic), limits)
-        if limits and not within_pydantic:
-            raise TypeError("pydantic would not check a msgspec.Meta: use the constraints of one library")
+        is_opaque = any(map(_changes_the_form, of_pydantic))
+        if not within_pydantic:
+            try:
+                _check_for_pydantic(hint, limits)
+            except TypeError:
+                if is_opaque and not self._records_above:  # its serializer would be ignored
+                    raise
+                return self._checked(annotated(bare, limits), of_pydantic)
 
         inner = self.resolve(bare, within_pydantic=True)
         if isinstance(inner, Union) and any(map(_is_discriminator, of_pydantic)):
             inner.is_discriminated = True
-        return self._validated(hint, inner, within_pydantic, is_opaque=any(map(_changes_the_form, of_pydantic)))
+        return self._validated(hint, inner, within_pydantic, is_opaque)
+
+    def _checked(self, hint: Any, marks: list[Any]) -> Shape:
+        """Load a hint that pydantic cannot, and let it apply only its marks."""
+        inner = self.resolve(hint, within_pydantic=False)
+        try:
+            return Checked(inner, marks)
+        except TypeError as error:
+            if not self._records_above:
+                raise
+            # Release 0.4 serves every field of a plain record, so to refuse this one would break programs.
+            log.warning("the marks %r of a field are not checked: %s", marks, error)
+            return inner
 
     def _without_needless_serializers(self, bare: Any, marks: list[Any]) -> list[Any]:
         """Release 0.4 sends such a field of a plain record by its type, and stored events have that form too."""
@@ -276,7 +293,7 @@ def _is_limit(mark: object) -> bool:
 def _limited(shape: Shape, limits: Sequence[msgspec.Meta]) -> Shape:
     if not limits:
         return shape
-    if isinstance(shape, Items | Entries):
+    if isinstance(shape, Items | Entries | Limited):
         return Limited(shape, limits)
     if type(shape) is not Leaf:
         raise TypeError(f"{limits[0]!r} can only constrain a number, a text, bytes, a time or a container")
@@ -295,12 +312,7 @@ def _check_key(key: Shape) -> None:
             raise TypeError("the keys of a dict must be scalars other than None, or tuples of them")
 
 
-def _check_adapter(shape: Validated) -> None:
-    try:
-        _fields.check_version(importlib.import_module("pydantic"))
-    except ImportError:
-        raise TypeError(f"{shape.hint!r} would not be checked without pydantic: install it") from None
-    try:
-        shape.adapter  # noqa: B018 (making it is the check)
-    except RuntimeError as error:  # pydantic's own errors were TypeErrors before 2.13
-        raise TypeError(str(error)) from None
+def _check_for_pydantic(hint: Any, limits: Sequence[msgspec.Meta]) -> None:
+    if limits:
+        raise TypeError("pydantic would not check a msgspec.Meta: use the constraints of one library")
+    checked_adapter(hint)

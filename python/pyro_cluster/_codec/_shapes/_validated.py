@@ -10,6 +10,8 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from ._containers import Entries, Items
+from ._fields import check_version
+from ._generics import annotated
 from ._leaves import Leaf, is_duration
 from ._models import Model, ModelField, details, explained
 from ._plain import SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
@@ -157,6 +159,34 @@ class Validated(Wrapper):
             with contextlib.suppress(Exception):
                 return attempt(Preparation(shape, reading, converts_strict_models=False), strict=False)
         raise explained(first_error)
+
+
+class Checked(Wrapper):
+    """A hint with marks of pydantic's, whose type pydantic does not know. It checks the value that ``inner`` loads."""
+
+    def __init__(self, inner: Shape, marks: list[Any]) -> None:
+        self.inner = inner
+        # Of a Field, only the constraints apply to a finished value. A discriminator would need the type.
+        checks = [check for mark in marks for check in getattr(mark, "metadata", [mark])]
+        self._adapter = checked_adapter(annotated(Any, checks))
+
+    def load(self, data: Any, reading: Reading) -> Any:
+        value = self.inner.load(data, reading)
+        try:
+            return None if value is None else self._adapter.validate_python(value)
+        except (TypeError, ValueError) as error:
+            raise explained(error) from None
+
+
+def checked_adapter(hint: Any) -> Any:
+    """Raise TypeError if pydantic is missing, is too old, or cannot validate the hint."""
+    try:
+        check_version(importlib.import_module("pydantic"))
+        return _adapter(hint)
+    except ImportError:
+        raise TypeError(f"{hint!r} would not be checked without pydantic: install it") from None
+    except RuntimeError as error:  # pydantic's own errors were TypeErrors before 2.13
+        raise TypeError(str(error)) from None
 
 
 def _adapter(hint: Any) -> Any:
