@@ -25,6 +25,8 @@ def check_form(record: StoredRecord, now: RecordClass, written: Definition) -> N
         return  # its constructor has got all fields
 
     form = record.form()
+    if form.is_by_position and not hasattr(now.cls, "__setstate__") and not now.chooses_state:
+        raise _other_kind(now)
     if form.is_by_position and now.fields:
         _check_positions(now, written.layout, form.length)
     elif form.style != "pydantic" and not now.has_dict and not now.chooses_state:
