@@ -139,8 +139,9 @@ def _contents(value: Any) -> list[Any]:
 
 def _held_contents(value: Any) -> list[Any]:
     """Return the attributes and items of a record that chooses its state, in place of that state."""
+    cls: type = type(value)
     if _chooses_state(value):
-        if examine(type(value)).kind in _KINDS_WITH_ONLY_ATTRIBUTES:
+        if examine(cls).kind in _KINDS_WITH_ONLY_ATTRIBUTES:
             return [_without_caches(value)]
         for container in dict, list, set:
             if isinstance(value, container):
