@@ -443,7 +443,7 @@ func newLoadtestMerge() *cobra.Command {
 		Use:   "merge A.json B.json...",
 		Short: "Merge the reports of several load generators",
 		Long: `merge makes one report of those of several generators that called the same target at the same time with the same schedule: calls and rates are summed,
-latencies merged exactly.`,
+latencies merged exactly. If only one generator has injected faults, its phases and its SLO apply to all.`,
 		Example: `  pyro-cluster loadtest merge generator1.json generator2.json --json both.json --html both.html`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {

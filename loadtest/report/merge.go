@@ -12,7 +12,8 @@ import (
 
 // Merge adds up the runs of several generators that were started together against one target, with
 // the same work, serializer, contract and length, and the same phases in the same order.  What does
-// not go together is an error that says why.  The reports are not changed.
+// not go together is an error that says why.  The reports are not changed.  If only one
+// generator has injected faults, it counts as the first, and its phases and its SLO apply to all.
 //
 // Calls, errors and ledgers are added, rates, callers, steps and CPU time too; histograms are
 // merged, so that quantiles are those of all calls; the longest gap and the soonest first successful call
@@ -26,6 +27,15 @@ import (
 func Merge(reports ...*Report) (*Report, error) {
 	if len(reports) == 0 {
 		return nil, errors.New("report: merge: there is no report")
+	}
+	for i, r := range reports {
+		if err := r.checkMergeInput(); err != nil {
+			return nil, fmt.Errorf("report: merge: report %d: %w", i+1, err)
+		}
+	}
+	reports, err := followInjector(reports)
+	if err != nil {
+		return nil, fmt.Errorf("report: merge: %w", err)
 	}
 	for i, r := range reports {
 		if err := mergeable(reports[0], r); err != nil {
@@ -53,16 +63,15 @@ func Merge(reports ...*Report) (*Report, error) {
 	return m.sum, nil
 }
 
+func (r *Report) checkMergeInput() error {
+	if r.Schema != Schema {
+		return fmt.Errorf("schema is %q, want %q", r.Schema, Schema)
+	}
+	return r.check()
+}
+
 // mergeable reports why two runs cannot be added.
 func mergeable(a, b *Report) error {
-	for _, r := range []*Report{a, b} {
-		if r.Schema != Schema {
-			return fmt.Errorf("schema is %q, want %q", r.Schema, Schema)
-		}
-		if err := r.check(); err != nil {
-			return err
-		}
-	}
 	for _, c := range []struct{ what, a, b string }{
 		{"target", a.Target.Kind + " " + a.Target.Name, b.Target.Kind + " " + b.Target.Name},
 		{"mode", a.Load.Mode, b.Load.Mode},

@@ -139,3 +139,30 @@ func TestMergeRefuses(t *testing.T) {
 		t.Error("nothing to merge: got no error")
 	}
 }
+
+// TestMergeFollowsTheInjector: generators that only made load get the phases of the one with the faults.
+func TestMergeFollowsTheInjector(t *testing.T) {
+	t.Parallel()
+	injector, _ := twoGenerators()
+	injector.SLO = []Check{{Want: "errors[before]=0", OK: true}, {Want: "errors[during]<7%"}}
+	plain := simulation{seed: 2, rate: 200, interval: 0.5, stages: []stage{{name: "run", length: 12}}}.report()
+	plain.Started, plain.Run = injector.Started, "000000000000000b"
+	plain.OK, plain.SLO = true, nil
+	sum, err := Merge(plain, injector)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var good int64
+	for i, p := range sum.Phases {
+		good += p.Good
+		if own := injector.Phases[i]; p.Name != own.Name || p.Rate-own.Rate < 190 || p.Rate-own.Rate > 210 {
+			t.Errorf("%s has %.0f/s, and the injector's %s has %.0f/s: want 200/s more", p.Name, p.Rate, own.Name, own.Rate)
+		}
+	}
+	if good != plain.Total.Good+injector.Total.Good || len(plain.Phases) != 1 {
+		t.Errorf("the phases have %d of %d calls, and the input has %d phases", good, sum.Total.Good, len(plain.Phases))
+	}
+	if len(sum.SLO) != 2 || !sum.SLO[1].OK {
+		t.Errorf("a tenth of one generator's calls is a twentieth of all, but the SLO is %+v", sum.SLO)
+	}
+}

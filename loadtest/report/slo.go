@@ -292,6 +292,9 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 		got, _, ok := c.judgePhase(total)
 		return got, ok
 	}
+	if len(phases) == 0 && c.work != "" {
+		return "not every generator has measured this task by phase", false
+	}
 	var worst float64
 	for _, p := range phases {
 		if !strings.HasPrefix(p.Name, c.phase) {
