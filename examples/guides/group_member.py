@@ -11,4 +11,5 @@ class Prices:
         return CENTS[item]
 
 
-pc.serve("prices", Prices())
+if __name__ == "__main__":
+    pc.serve("prices", Prices())

@@ -18,12 +18,13 @@ def ship(job: pc.Event) -> None:
     print(f"shipped order {order['number']} to {order['customer']}", flush=True)
 
 
-with pc.connect() as cluster, cluster.subscribe("orders", durable="shipping", max_attempts=5) as jobs:
-    signal.signal(signal.SIGTERM, lambda *_: jobs.close())
-    for job in jobs:
-        try:
-            with job:
-                ship(job)
-        except Exception:
-            log.exception("the job has failed")
-print("worker stopped")
+if __name__ == "__main__":
+    with pc.connect() as cluster, cluster.subscribe("orders", durable="shipping", max_attempts=5) as jobs:
+        signal.signal(signal.SIGTERM, lambda *_: jobs.close())
+        for job in jobs:
+            try:
+                with job:
+                    ship(job)
+            except Exception:
+                log.exception("the job has failed")
+    print("worker stopped")

@@ -16,5 +16,6 @@ class Bank(bank.Bank):
         return self._currency
 
 
-logging.basicConfig(level=logging.INFO)
-pc.serve("bank", Bank(), replicated=True, http_port=8080)
+if __name__ == "__main__":
+    logging.basicConfig(level=logging.INFO)
+    pc.serve("bank", Bank(), replicated=True, http_port=8080)
