@@ -1,34 +1,25 @@
 """An HTTP front end for library.py: uvicorn library_web:app"""
 
-import contextlib
-from collections.abc import AsyncIterator
-
 import pyro_cluster as pc
 from fastapi import FastAPI, HTTPException, Request
 from fastapi.responses import JSONResponse
 from library import Book, Library, NewBook
 
-
-@contextlib.asynccontextmanager
-async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    async with await pc.aio.connect() as cluster:
-        app.state.library = cluster.proxy("library", Library, timeout=5)
-        yield
-
-
-app = FastAPI(lifespan=lifespan)
+cluster = pc.aio.connect(lazy=True)
+library = cluster.proxy("library", Library, timeout=5)
+app = FastAPI()
 
 
 @app.post("/books")
 async def add_book(new: NewBook) -> Book:
-    book: Book = await app.state.library.add(new)
+    book: Book = await library.add(new)
     return book
 
 
 @app.get("/books/{book_id}")
 async def get_book(book_id: int) -> Book:
     try:
-        book: Book = await app.state.library.get(book_id)
+        book: Book = await library.get(book_id)
     except LookupError as error:
         raise HTTPException(404, str(error)) from error
     return book

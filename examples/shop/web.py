@@ -13,7 +13,7 @@ from pyro_cluster import otel
 @contextlib.asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
     telemetry.set_up("web")
-    async with await pc.aio.connect(interceptors=[otel.client_interceptor]) as cluster:
+    async with pc.aio.connect(lazy=True, interceptors=[otel.client_interceptor]) as cluster:
         app.state.orders = cluster.proxy("orders", Orders)
         yield
 

@@ -12,7 +12,7 @@ from fees import Fees
 
 @contextlib.asynccontextmanager
 async def lifespan(app: FastAPI) -> AsyncIterator[None]:
-    async with await pc.aio.connect() as cluster:
+    async with pc.aio.connect(lazy=True) as cluster:
         app.state.bank = cluster.proxy("bank", Bank)
         app.state.fees = cluster.proxy("fees", Fees)
         yield

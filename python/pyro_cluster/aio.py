@@ -2,8 +2,8 @@
 
 `connect` returns a `Cluster` with the methods of the blocking one, and you await those that talk to the nodes. Its
 proxies, locks, leases, streams and events are `AsyncProxy`, `AsyncLock`, `AsyncLease`, `AsyncStream` and `AsyncEvent`.
-All of them belong to the event loop that made the connection. `Server` serves an object, and runs its `async` methods
-on that loop.
+All of them belong to the event loop that first used the connection. `Server` serves an object, and runs its `async`
+methods on that loop.
 
 The exceptions, the decorators, `Table` and `current_call` are the same for both forms, and come from `pyro_cluster`.
 `docs/python.md` is the guide.

@@ -14,17 +14,31 @@ from pathlib import Path
 
 import pyro_cluster as pc
 import pytest
-from things import BOUND
+from things import BOUND, until
 
 pytestmark = pytest.mark.faults
 
 GUNICORN = "-m gunicorn wsgi_app:app --bind fd://{} --preload"
+UWSGI = (
+    "run_uwsgi.py --module wsgi_app:app --http-socket fd://{} --need-app --disable-logging --processes 3 --threads 4"
+)
 HOSTS = {
     "threads": GUNICORN + " --workers 2 --threads 16",
     "gevent": GUNICORN + " --worker-class gevent",
     "gevent-patched-early": "-m gevent.monkey --module" + GUNICORN[2:] + " --worker-class gevent",
     "fastapi": "-m uvicorn asgi_app:app --fd {}",
+    "forked-uvicorn": "-m gunicorn asgi_app:app --bind fd://{} --preload --workers 2 -k uvicorn.workers.UvicornWorker",
+    "uwsgi": UWSGI + " --master",
+    "uwsgi-without-master": UWSGI,
+    "uwsgi-lazy-apps": UWSGI + " --master --lazy-apps",
 }
+# Each host, with what its application does when it is imported.
+CASES = [
+    *((host, "nothing") for host in ("threads", "fastapi", "uwsgi")),
+    *((host, "use") for host in ("threads", "gevent", "gevent-patched-early", "forked-uvicorn", "uwsgi")),
+    ("uwsgi-without-master", "use"),
+    ("uwsgi-lazy-apps", "lock"),
+]
 
 
 class Service:
@@ -54,19 +68,32 @@ def web_server(command, env):
         process.wait()
 
 
-@pytest.mark.parametrize("host", HOSTS)
-def test_calls_locks_and_events(shared_cluster, env, host):
+@pytest.mark.parametrize(("host", "at_import"), CASES)
+def test_calls_locks_and_events(shared_cluster, env, host, at_import):
     def get(user):
         with contextlib.closing(http.client.HTTPConnection(*address, timeout=BOUND)) as connection:
             connection.request("GET", f"/{user}")
             return connection.getresponse().read().decode()
 
+    env["AT_IMPORT"] = at_import
     users = [f"user{i}" for i in range(32)]
     with pc.connect(shared_cluster.address, timeout=BOUND) as cluster:
         visits = cluster.subscribe(env["SERVICE"], durable="test", ack_wait=600)
         with ThreadPoolExecutor(len(users)) as pool, web_server(HOSTS[host], env) as address:
             assert list(pool.map(get, users)) == users
         assert {visits.get(BOUND).data for _ in users} == set(users)
+
+
+@pytest.mark.parametrize("host", ["uwsgi", "uwsgi-without-master"])
+def test_a_lock_before_uwsgi_forks_names_the_option(env, host, capfd):
+    printed = []
+
+    def has_refused():
+        printed.append(capfd.readouterr().err)
+        return "start uWSGI with --lazy-apps" in "".join(printed)
+
+    with web_server(HOSTS[host], env | {"AT_IMPORT": "lock"}):
+        until(has_refused)
 
 
 def test_eventlet(env):

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import inspect
 import ssl
-from collections.abc import Callable, Iterable, Sequence
+import sys
+from collections.abc import Awaitable, Callable, Coroutine, Generator, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, overload
 
 from .._interceptor import Interceptor
 from .._io._asyncio import AsyncioRuntime
@@ -27,7 +29,35 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-async def connect(
+@overload
+def connect(
+    address: str | Sequence[str] | None = ...,
+    *,
+    context: str | None = ...,
+    tls: ssl.SSLContext | None = ...,
+    secret: str | None = ...,
+    timeout: float = ...,
+    max_connections: int = ...,
+    interceptors: Iterable[Interceptor] = ...,
+    lazy: Literal[True],
+) -> _LazyCluster: ...
+
+
+@overload
+def connect(
+    address: str | Sequence[str] | None = ...,
+    *,
+    context: str | None = ...,
+    tls: ssl.SSLContext | None = ...,
+    secret: str | None = ...,
+    timeout: float = ...,
+    max_connections: int = ...,
+    interceptors: Iterable[Interceptor] = ...,
+    lazy: Literal[False] = ...,
+) -> Coroutine[Any, Any, Cluster]: ...
+
+
+def connect(
     address: str | Sequence[str] | None = None,
     *,
     context: str | None = None,
@@ -36,7 +66,8 @@ async def connect(
     timeout: float = DEFAULT_TIMEOUT,
     max_connections: int = DEFAULT_MAX_CONNECTIONS,
     interceptors: Iterable[Interceptor] = (),
-) -> Cluster:
+    lazy: bool = False,
+) -> Awaitable[Cluster]:
     """Connect to a cluster from asyncio, and check that a node answers.
 
     Each setting comes from its argument, then from the variables that the command line uses, and then from the current
@@ -55,12 +86,17 @@ async def connect(
             for each member, or 16 in all if a member is a stock Pyro5 server.
         interceptors: Functions that take an `Invocation` and return a plain context manager, which surrounds each call
             of a proxy. They must not block. By default there are none.
+        lazy: Whether to open nothing until the first use, so that this function cannot fail in an outage. It then needs
+            neither `await` nor an event loop, so you can make the connection and its proxies at import. By default a
+            node must answer.
 
     Returns:
-        The connection, which belongs to the current event loop. Close it, or use it in `async with`.
+        A coroutine that returns the connection, or with `lazy` the connection itself. That belongs to the event loop
+        that uses it first. Close it, or use it in `async with`.
 
     Raises:
-        CommunicationError: No node answered within the timeout, or the nodes refused the credentials.
+        CommunicationError: No node answered within the timeout, or the nodes refused the credentials. With `lazy`, the
+            first use raises this instead.
         ValueError: An argument, a variable or the context is invalid, or both `address` and `context` are given.
         TypeError: An argument has the wrong type, or an interceptor has the wrong form.
         OSError: A certificate, a key or the file of the secret cannot be read, or a context is used and the program
@@ -72,13 +108,28 @@ async def connect(
             print(await cluster.proxy("greeter").greet("Ann"))
         ```
     """
+
+    def new_client() -> Client:
+        config = _config.load(address, context=context, tls=tls, secret=secret)
+        return Client(
+            config, AsyncioRuntime(), timeout=timeout, max_connections=max_connections, interceptors=interceptors
+        )
+
+    return _LazyCluster(new_client()) if lazy else _connect(new_client)
+
+
+# Programs may treat connect as a coroutine function. By this mark, mock.patch replaces it with an AsyncMock.
+if sys.version_info >= (3, 12):
+    inspect.markcoroutinefunction(connect)
+else:
+    vars(connect)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+
+
+async def _connect(new_client: Callable[[], Client]) -> Cluster:
     executor = ThreadPoolExecutor(1)  # the application may keep the default one busy
-    loading = executor.submit(_config.load, address, context=context, tls=tls, secret=secret)
+    loading = executor.submit(new_client)  # loading the settings reads files, and may run a program
     executor.shutdown(wait=False)
-    config = await asyncio.wrap_future(loading)
-    client = Client(
-        config, AsyncioRuntime(), timeout=timeout, max_connections=max_connections, interceptors=interceptors
-    )
+    client = await asyncio.wrap_future(loading)
     try:
         await client.read("ping")
     except BaseException:
@@ -537,3 +588,11 @@ class Cluster:
 
     async def __aexit__(self, *exc_info: object) -> None:
         await self.close()
+
+
+class _LazyCluster(Cluster):
+    """A connection that may be awaited, so that `await connect(...)` is right with and without `lazy`."""
+
+    def __await__(self) -> Generator[Any, None, Cluster]:
+        yield from ()
+        return self

@@ -35,6 +35,7 @@ def connect(
     timeout: float = DEFAULT_TIMEOUT,
     max_connections: int = DEFAULT_MAX_CONNECTIONS,
     interceptors: Iterable[Interceptor] = (),
+    lazy: bool = False,
 ) -> Cluster:
     """Connect to a cluster, and check that a node answers.
 
@@ -57,12 +58,15 @@ def connect(
             out, the limit is 64 for each member, or 16 in all if a member is a stock Pyro5 server.
         interceptors: Functions that take an `Invocation` and return a context manager, which surrounds each call of a
             proxy with all its attempts. The first is outermost. By default there are none.
+        lazy: Whether to open nothing and start no thread until the first use, so that this function cannot fail in an
+            outage. Making a proxy is no use. Pass it where you connect at import. By default a node must answer.
 
     Returns:
         The connection. Close it, or use it in a `with` block.
 
     Raises:
-        CommunicationError: No node answered within the timeout, or the nodes refused the credentials.
+        CommunicationError: No node answered within the timeout, or the nodes refused the credentials. With `lazy`, the
+            first use raises this instead.
         ValueError: An argument, a variable or the context is invalid, or both `address` and `context` are given.
         TypeError: An argument has the wrong type, or an interceptor has the wrong form.
         OSError: A certificate, a key or the file of the secret cannot be read, or a context is used and the program
@@ -78,6 +82,8 @@ def connect(
     client = Client(
         config, BlockingRuntime(), timeout=timeout, max_connections=max_connections, interceptors=interceptors
     )
+    if lazy:
+        return Cluster(client)
     try:
         run(client.read("ping"))
     except BaseException:
@@ -433,6 +439,8 @@ class Cluster:
             TypeError: A consumer group is given a list of topics, or `type` is an unsupported hint.
             PermissionError: The ACL does not let this client subscribe.
             NotExecuted: No node took the subscription within the connection's timeout.
+            RuntimeError: A consumer group is joined while `multiprocessing` imports a program that lacks the `__main__`
+                guard.
 
         Example:
             ```python

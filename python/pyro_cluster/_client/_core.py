@@ -14,6 +14,7 @@ from Pyro5.core import NAMESERVER_NAME, URI
 from .._codec._values import Serializer
 from .._contract import Contract
 from .._interceptor import Interceptor, check_interceptors
+from .._io._process import notice_fork
 from .._io._runtime import Runtime, check_seconds
 from .._settings._config import Config
 from ._call import Call, Method
@@ -130,6 +131,7 @@ class Client:
         attempt: float | None,
         serializer: str | None,
     ) -> Any:
+        notice_fork()
         call = Call(Method.of(method, args, contract), args, {}, (self.timeout if timeout is None else timeout) + wait)
         call.wait, call.attempt_timeout = wait, attempt or _ATTEMPT_TIMEOUT
         call.queued = not wait and attempt is None

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from Pyro5.core import URI
 
 from .._io._endpoint import Endpoint
+from .._io._process import PerProcess
 from ._call import Call
 from ._group import Group
 from ._member import CONNECT_TIMEOUT, Dialer, Member
@@ -44,11 +45,12 @@ class NodeGroup(DirectGroup):
 class URIGroup(DirectGroup):
     """The servers behind the host name of a PYRO URI."""
 
+    _stale = PerProcess(lambda _: True)
+
     def __init__(self, uri: URI, dialer: Dialer) -> None:
         super().__init__(uri.object, dialer, Sticky())
         self.members = [Member(uri, dialer)]
         self._endpoint = self.members[0].endpoint
-        self._stale = True
 
     def suspect_list(self) -> None:
         self._stale = True

@@ -18,7 +18,8 @@ from .._codec._encoding import NotUnpacked
 from .._codec._remote_exceptions import with_remote_traceback
 from .._interceptor import Interceptor, Invocation, arguments, intercept
 from .._io._ids import fresh_id
-from .._io._runtime import log, reset_after_fork
+from .._io._process import PerProcess, notice_fork
+from .._io._runtime import log
 from . import _budget
 from ._attempt import Attempt, first_ended
 from ._call import DESCRIBE, OUTER_DEADLINE, TIMEOUT, Call, end_to_end
@@ -42,6 +43,8 @@ class Group:
     """Interchangeable servers of one object."""
 
     interceptors: tuple[Interceptor, ...] = ()
+    _keys = PerProcess(lambda _: Keys())
+    _stale = PerProcess(lambda _: False)
 
     def __init__(self, name: str, dialer: Dialer, policy: Policy) -> None:
         self.name = name
@@ -54,18 +57,12 @@ class Group:
         self.calls = 0  # so far; threads may lose a count
         self.retry_budget, self.hedge_budget = _budget.for_retries(), _budget.for_hedges()
         self._dialer = dialer
-        self._stale = False
         self._overruled: set[str] = set()  # the methods whose marks have had their warning
-        self.after_fork()
-        reset_after_fork(self)
 
-    def after_fork(self) -> None:
+    @PerProcess
+    def slots(self) -> Slots:
         may_grow = self._dialer.has_default_limit and not self.policy.calls_nodes
-        self.slots = Slots(self.runtime, self._dialer.max_connections, self._most_calls if may_grow else None)
-        self._keys = Keys()
-        self.policy.random.seed()
-        for member in self.members:
-            member.after_fork()
+        return Slots(self.runtime, self._dialer.max_connections, self._most_calls if may_grow else None)
 
     def _most_calls(self) -> int:
         """Return the limit of calls in flight. It stays low until a handshake has shown what the servers are."""
@@ -92,6 +89,7 @@ class Group:
             return await self._call(call)
 
     async def _call(self, call: Call) -> Any:
+        notice_fork()
         self.used = call.started = time.monotonic()
         self.calls += 1
         call.deadline = call.started + call.timeout

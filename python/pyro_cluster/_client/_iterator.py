@@ -12,6 +12,7 @@ from Pyro5.core import DAEMON_NAME
 from .._codec._remote_exceptions import with_remote_traceback
 from .._codec._wire import encode_annotations
 from .._errors import NotExecuted, OutcomeUnknown
+from .._io._process import notice_fork
 from .._io._runtime import RemoteStopIteration, run
 from ._call import OUTER_DEADLINE
 from ._connection import Connection
@@ -51,6 +52,7 @@ class AsyncRemoteIterator:
         return self
 
     async def __anext__(self) -> Any:
+        notice_fork()
         now = time.monotonic()
         deadline = now + self.timeout
         if self.heeds_outer_deadline and not self._ended and (outer_deadline := OUTER_DEADLINE.get()):
@@ -115,6 +117,7 @@ class AsyncRemoteIterator:
         """End the iteration, also for a caller that is waiting for an item. It does not block."""
         if self._ended:
             return
+        notice_fork()
         self._ended = True
         try:
             connection = self._free.pop()

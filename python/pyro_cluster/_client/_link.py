@@ -9,6 +9,7 @@ from typing import Any
 from .._codec._wire import Message
 from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
+from .._io._process import notice_fork
 from .._io._runtime import is_deadline
 from ._call import Call, Method
 from ._connection import Connection
@@ -29,6 +30,7 @@ class Link:
 
     async def call(self, method: str, *args: object, timeout: float, give_up: GiveUp | None = None) -> Any:
         """Return the result, or raise the method's exception. NotExecuted and OutcomeUnknown close the link."""
+        notice_fork()
         connection, uri = self._connection, self._member.uri
         if not connection.stream.is_quiet():
             self.close()

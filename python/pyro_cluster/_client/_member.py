@@ -18,6 +18,7 @@ from Pyro5.errors import CommunicationError
 from .._codec._codes import Code, code_of
 from .._codec._values import Serializer
 from .._io._endpoint import Endpoint, join_location
+from .._io._process import PerProcess
 from .._io._runtime import Runtime, is_deadline, log
 from .._settings._token import server_token
 from ._connection import Connection, Metadata, Refused
@@ -65,6 +66,9 @@ def is_denial(error: BaseException) -> bool:
 class Member:
     """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
 
+    calls: PerProcess[set[Call]] = PerProcess(lambda _: set())  # in flight
+    _next_probe = PerProcess(lambda _: 0.0)
+
     def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
         self.uri = uri
         self.object_id: str = uri.object
@@ -75,7 +79,6 @@ class Member:
         self.ejected = False  # it does not answer this client
         self.silent_since = math.inf  # it has not even refused a probe since then
         self.failures = FailureRate()
-        self.calls: set[Call] = set()  # in flight
         self.metadata: Metadata | None = None  # of the latest handshake
         self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
         self._ips: list[str] = []  # of the last connection
@@ -83,17 +86,12 @@ class Member:
         self._pool = dialer.pool
         self._ref = weakref.ref(self)
         self._retired = False
-        self._next_probe = 0.0
 
     @classmethod
     def at(cls, object_id: str, endpoint: Endpoint, dialer: Dialer) -> Member:
         uri = URI(f"PYRO:{object_id}@localhost:{endpoint.port}")
         uri.host = endpoint.host  # Pyro5 does not parse all IPv6 addresses
         return cls(uri, dialer, endpoint.ip)
-
-    def after_fork(self) -> None:
-        self.calls.clear()
-        self._next_probe = 0.0
 
     @property
     def is_healthy(self) -> bool:

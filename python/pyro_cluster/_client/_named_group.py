@@ -15,7 +15,8 @@ from Pyro5.core import URI
 from .._codec._codes import may_return
 from .._errors import Closed
 from .._io._endpoint import Endpoint
-from .._io._runtime import log, reset_after_fork
+from .._io._process import PerProcess
+from .._io._runtime import log
 from .._io._semaphore import Semaphore
 from ._call import Call
 from ._group import Group
@@ -37,15 +38,12 @@ _STALE_LIMIT = 30.0  # a lower version that lasts this long is that of a restore
 class Directory:
     """What the named groups of a client share."""
 
+    polling = PerProcess[set["NamedGroup"]](lambda _: set())
+    lock = PerProcess(lambda _: threading.RLock())  # guards that; never held across an await; a finalizer may enter it
+
     def __init__(self, resolve: Resolver) -> None:
         self.resolve = resolve
         self.down_until = -math.inf
-        self.after_fork()
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self.lock = threading.RLock()  # guards the set; never held across an await; a finalizer may enter it
-        self.polling: set[NamedGroup] = set()
 
 
 class NamedGroup(Group):
@@ -53,6 +51,10 @@ class NamedGroup(Group):
 
     A few groups get a long poll. In the others, a call renews a list that is too old.
     """
+
+    _stale = PerProcess(lambda _: True)
+    _renewal = PerProcess(lambda self: Semaphore(self.runtime, 1))
+    _lock = PerProcess(lambda _: threading.RLock())  # guards changes of the list; never held across an await
 
     def __init__(self, name: str, dialer: Dialer, directory: Directory) -> None:
         super().__init__(name, dialer, Balanced())
@@ -63,12 +65,6 @@ class NamedGroup(Group):
         self._installed = 0.0
         self._listed: list[tuple[URI, dict[str, Any]]] = []
         self._ips: dict[str, list[str | None]] = {}  # by host; None stands for its only server
-
-    def after_fork(self) -> None:
-        super().after_fork()
-        self._stale = True
-        self._renewal = Semaphore(self.runtime, 1)
-        self._lock = threading.RLock()  # guards changes of the list; never held across an await
 
     def suspect_list(self) -> None:
         if any(len(ips) > 1 for ips in self._ips.values()):  # no poll reports a change in DNS

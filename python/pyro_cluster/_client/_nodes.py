@@ -15,7 +15,8 @@ from .._contract import Contract
 from .._errors import Closed, NotExecuted
 from .._io._endpoint import Endpoint
 from .._io._periodic import Periodic
-from .._io._runtime import Runtime, log, reset_after_fork
+from .._io._process import PerProcess
+from .._io._runtime import Runtime, log
 from .._settings._config import parse_address
 from ._call import Call, Method
 from ._direct_group import NodeGroup
@@ -37,6 +38,8 @@ class Nodes:
     advertised address may even lead to another cluster. So it is used only once it has named a known node.
     """
 
+    _lock = PerProcess(lambda _: threading.RLock())  # orders changes of the groups; never held across an await
+
     def __init__(
         self, runtime: Runtime, configured: Iterable[tuple[str, int]], dialer: Callable[[str], Dialer]
     ) -> None:
@@ -47,13 +50,7 @@ class Nodes:
         self._foreign: dict[str, float] = {}  # locations of other clusters, and when to check them again
         self._silent: set[Endpoint] = set()  # the nodes at which the last attempt to connect timed out
         self._services: dict[tuple[str, str], NodeGroup] = {}
-        self._refresher = Periodic(runtime, "nodes", _REFRESH_INTERVAL, self._refresh)
-        self._refresher.hurry()
-        self.after_fork()
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self._lock = threading.RLock()  # orders changes of the groups; never held across an await
+        self._refresher = Periodic(runtime, "nodes", _REFRESH_INTERVAL, self._refresh, at_once=True)
 
     def __contains__(self, location: str) -> bool:
         return location in self._advertised or any(node.location == location for node in self._configured)

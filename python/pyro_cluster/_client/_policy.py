@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import random
+from random import Random
 
+from .._io._process import PerProcess
 from .._io._runtime import log
 from ._attempt import Attempt
 from ._balancer import pick
@@ -17,11 +18,11 @@ class Policy:
     """Whether the members are servers of their own, which may be busy, or run different versions."""
     calls_nodes = False
     """Whether the calls are the package's own. It knows their contracts, and paces them itself."""
+    random = PerProcess(lambda _: Random())  # not the module's, which the application may have seeded
 
     def __init__(self) -> None:
         self.preferred: str | None = None
         """The location that gets the calls while it answers."""
-        self.random = random.Random()  # not the module's, which the application may have seeded
 
     def pick(self, members: list[Member]) -> Member | None:
         return pick(members, self.preferred, not self.spreads_calls, self.random)

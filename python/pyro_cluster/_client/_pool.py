@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 
 from .._io._periodic import Periodic
-from .._io._runtime import Runtime, reset_after_fork
+from .._io._process import PerProcess
+from .._io._runtime import Runtime
 from ._connection import Connection
 
 _IDLE_TIMEOUT = 15.0
@@ -60,14 +61,11 @@ class Idle(list[Connection]):
 class Pool:
     """The shared connections of a client. Each server has a bounded number, of which all but the newest expire."""
 
+    servers = PerProcess[dict[str, Idle]](lambda _: {})  # by location
+
     def __init__(self, runtime: Runtime, limit: int) -> None:
-        self.servers: dict[str, Idle] = {}  # by location
         self.expiry = Periodic(runtime, "idle connections", _SWEEP_INTERVAL, self._sweep)
         self._limit = limit
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self.servers.clear()
 
     def put(self, location: str, connection: Connection) -> None:
         if connection.is_closed:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from .._io._runtime import Runtime, log, reset_after_fork
+from .._io._process import PerProcess
+from .._io._runtime import Runtime, log
 from .._io._semaphore import Semaphore
 from ._connection import Connection
 from ._member import Member
@@ -14,18 +15,15 @@ MAX_SILENCE = 10.0
 class Session:
     """Keeps a block's first stateful connection while that is open. Only the holder of the turn may use it."""
 
+    _turn = PerProcess(lambda self: Semaphore(self._runtime, 1))
+    _users = PerProcess[set[object]](lambda _: set())
+    _posted = PerProcess[list[tuple[Connection, bytes]]](lambda _: [])
+
     def __init__(self, runtime: Runtime) -> None:
         self.member: Member | None = None
         self.connection: Connection | None = None
         self.ended = False
         self._runtime = runtime
-        self.after_fork()
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self._turn = Semaphore(self._runtime, 1)
-        self._users: set[object] = set()
-        self._posted: list[tuple[Connection, bytes]] = []
 
     def join(self, user: object) -> None:
         """Keep the connection open for a call or an iterator, also beyond the end of the block."""

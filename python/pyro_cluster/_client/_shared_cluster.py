@@ -7,20 +7,16 @@ import threading
 from collections.abc import Iterator
 
 from .._io._blocking import BlockingRuntime
-from .._io._runtime import reset_after_fork, run
+from .._io._process import PerProcess
+from .._io._runtime import run
 from .._settings._config import Config
 from ._cluster import Cluster
 from ._core import Client
 
 
 class _Connections:
-    def __init__(self) -> None:
-        self.after_fork()
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self._lock = threading.RLock()
-        self._users: dict[object, list[Cluster]] = {}  # the same connection, once for each user
+    _lock = PerProcess(lambda _: threading.RLock())
+    _users = PerProcess[dict[object, list[Cluster]]](lambda _: {})  # the same connection, once for each user
 
     @contextlib.contextmanager
     def share(self, config: Config, timeout: float) -> Iterator[Cluster]:

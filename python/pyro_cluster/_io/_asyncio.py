@@ -14,7 +14,9 @@ from typing import Any, cast
 
 from .._errors import Closed
 from ._dns import HostResolver, Lookup
-from ._runtime import Address, T, poller, report, reset_after_fork
+from ._keepalive import keep_alive
+from ._process import notice_fork, reset_after_fork
+from ._runtime import Address, T, poller, report
 
 _TIMER_SLACK = 0.005  # seconds by which a timeout may be late, so that many share one scan
 
@@ -119,6 +121,7 @@ class AsyncioRuntime:
         self._tasks.add(task)
 
     async def close(self) -> None:
+        notice_fork()
         self.closed = True
         self.waiters.wake_all()
         for stream in self._streams.copy():
@@ -183,7 +186,8 @@ class _Stream(asyncio.BufferedProtocol):
         self.transport = cast(asyncio.Transport, transport)
         self.transport.set_write_buffer_limits(high=1, low=0)  # a oneway call is sent when send() returns
         sock = transport.get_extra_info("socket")
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        if sock.family in (socket.AF_INET, socket.AF_INET6):
+            keep_alive(sock)
         self._poll = poller(sock.fileno())
         self._runtime._streams.add(self)
 
@@ -268,6 +272,7 @@ class _Stream(asyncio.BufferedProtocol):
             os.dup2(unconnected.fileno(), descriptor, inheritable=False)
 
     def close(self) -> None:
+        notice_fork()
         if self.transport is not None:
             with contextlib.suppress(RuntimeError):  # the loop is closed
                 self.transport.abort()

@@ -11,7 +11,10 @@ from typing import Any
 
 from .._errors import Closed
 from ._dns import HostResolver, Lookup
-from ._runtime import Address, poller, report, reset_after_fork, run, time_left
+from ._hosts import check_thread_may_start
+from ._keepalive import keep_alive
+from ._process import PerProcess, notice_fork, reset_after_fork
+from ._runtime import Address, poller, report, run, time_left
 
 _JOIN_TIMEOUT = 0.25  # a thread that is connecting cannot be woken
 _MAX_POLL = 86400.0  # poll() takes its milliseconds as a C int
@@ -20,20 +23,18 @@ _MAX_POLL = 86400.0  # poll() takes its milliseconds as a C int
 class BlockingRuntime:
     """Implements :class:`Runtime` with sockets and daemon threads."""
 
+    _streams = PerProcess[set["_Stream"]](lambda _: set())
+    _threads = PerProcess[set[threading.Thread]](lambda _: set())
+    _waiters = PerProcess[set[threading.Event]](lambda _: set())
+
     def __init__(self) -> None:
         self.closed = False
         self._resolver = HostResolver()
-        self._streams: set[_Stream] = set()
-        self._threads: set[threading.Thread] = set()
-        self._waiters: set[threading.Event] = set()
         reset_after_fork(self)
 
     def after_fork(self) -> None:
         for stream in self._streams:
             stream.socket.close()  # no shutdown: the parent goes on using the connection
-        self._streams.clear()
-        self._threads.clear()
-        self._waiters.clear()
 
     async def resolve(self, host: str, deadline: float) -> list[str]:
         return await self._resolver.resolve(host, deadline, self._join)
@@ -68,6 +69,7 @@ class BlockingRuntime:
 
         thread = threading.Thread(target=main, name=f"pyro_cluster: {name}", daemon=True)
         try:
+            check_thread_may_start(name)
             thread.start()
         except RuntimeError:
             work.close()
@@ -93,7 +95,7 @@ def _connect(address: Address, deadline: float) -> socket.socket:
         else:
             sock = on_error.enter_context(socket.create_connection(address, time_left(deadline)))
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            keep_alive(sock)
         on_error.pop_all()
     return sock
 
@@ -163,6 +165,7 @@ class _Stream:
         return not self._closed and self.socket.fileno() >= 0 and not self._poll(0)
 
     def close(self) -> None:
+        notice_fork()  # a shutdown would end the parent's connection, too
         self._closed = True
         with contextlib.suppress(OSError):
             self.socket.shutdown(socket.SHUT_RDWR)

@@ -11,7 +11,9 @@ import time
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any
 
-from ._runtime import reset_after_fork, time_left
+from ._hosts import check_thread_may_start
+from ._process import PerProcess
+from ._runtime import time_left
 
 _KEEP_LATE_ANSWER = 5.0  # seconds
 
@@ -43,12 +45,7 @@ class Lookup(threading.Thread):
 class HostResolver:
     """A lookup that outlasts its caller serves the next one, so retries succeed even if DNS is always slow."""
 
-    def __init__(self) -> None:
-        self._late: dict[str, Lookup] = {}
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self._late.clear()
+    _late = PerProcess[dict[str, Lookup]](lambda _: {})
 
     async def resolve(
         self, host: str, deadline: float, join: Callable[[Lookup, float | None], Awaitable[None]]
@@ -60,6 +57,7 @@ class HostResolver:
         if lookup is None or lookup.expires < time.monotonic():
             lookup = Lookup(host)
             try:
+                check_thread_may_start(lookup.name)
                 lookup.start()
             except RuntimeError:  # no thread can start, as in an atexit handler; connect() resolves the name
                 return [host]

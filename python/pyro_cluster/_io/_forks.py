@@ -11,8 +11,8 @@ import os
 import signal
 import threading
 
-# The hook of this module must run after that of _runtime, in which pc.serve removes its own handler.
-from . import _runtime  # noqa: F401
+# The hook of this module must run after that of _process, in which pc.serve removes its own handler.
+from . import _process  # noqa: F401
 
 _guards: dict[object, bool] = {}  # for each owner, whether a child keeps the program's handler
 

@@ -5,22 +5,30 @@ from __future__ import annotations
 import weakref
 from collections.abc import Awaitable, Callable
 
-from ._runtime import Runtime, reset_after_fork
+from ._process import PerProcess
+from ._runtime import Event, Runtime
 
 
 class Periodic:
     """Calls a method at intervals, until it returns False or its object is garbage."""
 
-    def __init__(self, runtime: Runtime, name: str, interval: float, method: Callable[[], Awaitable[bool]]) -> None:
+    _stopped = PerProcess(lambda _: [True])  # popping it takes the right to run atomically
+
+    def __init__(
+        self, runtime: Runtime, name: str, interval: float, method: Callable[[], Awaitable[bool]], at_once: bool = False
+    ) -> None:
+        """With ``at_once``, each process makes its first call without waiting for the interval."""
         self._runtime, self._name, self._interval = runtime, name, interval
         self._method = weakref.WeakMethod(method)
         self._wanted = False
-        self.after_fork()
-        reset_after_fork(self)
+        self._at_once = at_once
 
-    def after_fork(self) -> None:
-        self._stopped = [True]  # popping it takes the right to run atomically
-        self._due = self._runtime.event()
+    @PerProcess
+    def _due(self) -> Event:
+        due = self._runtime.event()
+        if self._at_once:
+            due.set()
+        return due
 
     def start(self) -> None:
         """Make sure that the method is called again."""

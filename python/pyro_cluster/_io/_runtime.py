@@ -11,10 +11,8 @@ from __future__ import annotations
 
 import logging
 import math
-import os
 import select
 import time
-import weakref
 from collections.abc import Callable, Coroutine
 from datetime import timedelta
 from typing import Any, Protocol, TypeVar
@@ -81,7 +79,10 @@ class Runtime(Protocol):
     def event(self) -> Event: ...
 
     def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
-        """Run work in the background. It keeps no program from exiting, and does not run in a forked child."""
+        """Run work in the background. It keeps no program from exiting, and does not run in a forked child.
+
+        Raises RuntimeError if no thread can start, as in an atexit handler or in the master process of uWSGI.
+        """
 
     async def close(self) -> None:
         """Close all streams and end the background work."""
@@ -148,24 +149,3 @@ def poller(fd: int) -> Callable[[float | None], object]:
     poll = select.poll()
     poll.register(fd, select.POLLIN)
     return poll.poll
-
-
-class _ForkAware(Protocol):
-    def after_fork(self) -> None: ...
-
-
-_fork_aware: weakref.WeakSet[_ForkAware] = weakref.WeakSet()
-
-
-def reset_after_fork(owner: _ForkAware) -> None:
-    """Call ``owner.after_fork()`` in each forked child, for as long as the owner lives."""
-    _fork_aware.add(owner)
-
-
-def _after_fork() -> None:
-    for owner in list(_fork_aware):
-        owner.after_fork()
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)

@@ -17,7 +17,8 @@ from Pyro5 import config, errors, protocol, serializers, socketutil
 
 from .._codec._encoding import PACKED
 from .._codec._wire import MAX_HANDSHAKE_BYTES
-from .._io._runtime import reset_after_fork
+from .._io._keepalive import keep_alive
+from .._io._process import reset_after_fork
 from .._settings import _token
 from ._capacity import ShuttingDown
 from ._connection import Connection, reply_to
@@ -195,7 +196,7 @@ class Daemon:
 
     def _open(self, sock: socket.socket, peer: object) -> Connection:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)  # nodes send several requests at once
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, True)
+        keep_alive(sock)
         sock.settimeout(_HANDSHAKE_TIMEOUT)
         if context := self._tls():
             sock = context.wrap_socket(sock, server_side=True)

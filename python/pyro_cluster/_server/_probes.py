@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler
 
-from .._io._runtime import reset_after_fork
+from .._io._process import reset_after_fork
 from ._metrics import exposition
 from ._reactor import REACTOR
 

@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from .._io._runtime import reset_after_fork
+from .._io._process import reset_after_fork
 
 log = logging.getLogger("pyro_cluster.serve")
 

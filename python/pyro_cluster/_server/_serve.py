@@ -22,6 +22,8 @@ from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._contract import announce, contract_of
 from .._interceptor import Interceptor, check_interceptors
 from .._io._forks import guard_forks, unguard_forks
+from .._io._hosts import check_main_guard
+from .._io._process import notice_fork
 from .._io._runtime import check_seconds
 from .._settings import _config
 from .._state._allowlist import Allowed
@@ -33,6 +35,7 @@ from ._daemon import MAX_CONNECTIONS, Daemon
 from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation
 from ._guard import Guard
+from ._redefinition import warn_of_redefinition
 from ._registration import GroupMember, Membership, ReplicaMember, Role, new_contract_by_variable
 from ._replica import Replica
 from ._reporter import Reporter
@@ -135,6 +138,7 @@ def serve(
         NamingError: The nodes refused the server, for example because the group has other contracts.
         PermissionError: The ACL does not let this server join.
         OSError: The server cannot listen on its address, or cannot read a certificate or a secret.
+        RuntimeError: `multiprocessing` is importing a program that lacks the `__main__` guard.
 
     Example:
         ```python
@@ -143,7 +147,8 @@ def serve(
             def greet(self, name: str) -> str:
                 return f"Hello, {name}!"
 
-        pc.serve("greeter", Greeter())
+        if __name__ == "__main__":
+            pc.serve("greeter", Greeter())
         ```
     """
     server = Server(
@@ -359,7 +364,8 @@ class Server:
         error. If the server loses its membership later, it joins again by itself.
 
         Raises:
-            RuntimeError: The server was started before.
+            RuntimeError: The server was started before, or `multiprocessing` is importing a program that lacks the
+                `__main__` guard.
             ValueError: `advertise`, the address of the nodes or a TLS setting is invalid.
             CommunicationError: No node answered in time, or the nodes refused the credentials.
             NamingError: The nodes refused the server, for example because the group has other contracts.
@@ -370,6 +376,8 @@ class Server:
 
         if self._shutdown is not None:
             raise RuntimeError("a server can be started only once")
+        check_main_guard(f"serve {self.name!r}")
+        notice_fork()
         with contextlib.ExitStack() as stack:
             guard_forks(self, keep_handler=True)  # released programs may rely on their handler in a child
             stack.callback(unguard_forks, self)
@@ -379,6 +387,7 @@ class Server:
             if not isinstance(cluster := self._cluster, Cluster):
                 cluster = stack.enter_context(shared_cluster(_config.load(cluster), DEFAULT_TIMEOUT))
             config = cluster._client.config
+            stack.enter_context(warn_of_redefinition(self.name, config.nodes, type(self._object)))
             address = choose_address(self._host, self._advertise, config.nodes)
             guard = None
             if self._acl:

@@ -9,7 +9,7 @@ import time
 from typing import Any
 
 from .._io._forks import guard_forks, unguard_forks
-from .._io._runtime import reset_after_fork
+from .._io._process import reset_after_fork
 
 REPEAT_WINDOW = 1.0
 """Seconds in which a repeated request to stop counts as the first one.

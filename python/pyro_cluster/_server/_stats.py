@@ -7,7 +7,7 @@ import collections
 import math
 import threading
 
-from .._io._runtime import reset_after_fork
+from .._io._process import PerProcess
 
 BUCKETS = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 SLOW = 0.5  # seconds, as in Go
@@ -57,14 +57,10 @@ class Totals:
 class Stats:
     """Counters outlive their server, so that they never fall."""
 
-    def __init__(self) -> None:
-        self.after_fork()
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self.lock = threading.Lock()
-        self.methods = collections.defaultdict[tuple[str, str], MethodStats](MethodStats)  # by object and method
-        self.connections = collections.Counter[str]()
+    lock = PerProcess(lambda _: threading.Lock())
+    # The keys are the names of an object and of a method.
+    methods = PerProcess(lambda _: collections.defaultdict[tuple[str, str], MethodStats](MethodStats))
+    connections = PerProcess(lambda _: collections.Counter[str]())
 
     def count_call(self, name: str, method: str, outcome: str, seconds: float, received: int, sent: int) -> None:
         bucket = bisect.bisect_left(BUCKETS, seconds)

@@ -10,7 +10,8 @@ import threading
 import time
 from collections.abc import Iterator
 
-from .._io._runtime import log, reset_after_fork
+from .._io._process import reset_after_fork
+from .._io._runtime import log
 
 _MAX_SOCKETS = 500 if sys.platform == "win32" else sys.maxsize  # select() on Windows takes 512
 _RETRY = 0.1  # seconds

@@ -15,7 +15,8 @@ from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
 from .._errors import Closed
-from .._io._runtime import Event, check_seconds, log, reset_after_fork, run, time_left
+from .._io._process import PerProcess, notice_fork, reset_after_fork
+from .._io._runtime import Event, check_seconds, log, run, time_left
 
 E = TypeVar("E", threading.Event, asyncio.Event)
 
@@ -43,20 +44,18 @@ class Renewer:
     lookup. Both run only while there are leases.
     """
 
+    _mutex = PerProcess(lambda _: threading.RLock())  # guards the next two; never held across an await
+    _grants = PerProcess[dict[str, Grant]](lambda _: {})
+    _running = PerProcess[set[str]](lambda _: set())
+    _revoking = PerProcess[set[Event]](lambda _: set())
+    _replan_renewal = PerProcess[Event](lambda self: self.client.runtime.event())
+    _replan_expiry = PerProcess[Event](lambda self: self.client.runtime.event())
+
     def __init__(self, client: Client) -> None:
         self.client = client
-        self.after_fork()
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self._mutex = threading.RLock()  # guards the next two; never held across an await
-        self._grants: dict[str, Grant] = {}
-        self._running: set[str] = set()
-        self._revoking: set[Event] = set()
-        self._replan_renewal = self.client.runtime.event()
-        self._replan_expiry = self.client.runtime.event()
 
     def __contains__(self, grant: Grant) -> bool:
+        notice_fork()
         return grant.id in self._grants
 
     def add(self, grant: Grant) -> None:
@@ -220,6 +219,7 @@ class BaseLease(Generic[E]):
         grant.renewer.add(grant)
 
     async def _close(self, timeout: float | None = None) -> None:
+        notice_fork()
         if not self._owned:
             return
         self._owned = False

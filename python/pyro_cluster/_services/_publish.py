@@ -17,7 +17,8 @@ from .._codec import _serpent, _values
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, sized
 from .._codec._hints import Hint
 from .._errors import NotExecuted, OutcomeUnknown
-from .._io._runtime import check_seconds, log, reset_after_fork, time_left
+from .._io._process import PerProcess, notice_fork
+from .._io._runtime import check_seconds, log, time_left
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
@@ -93,17 +94,15 @@ class Publisher:
     The nodes expect a publisher id to have one call in flight, so concurrent calls borrow different ids.
     """
 
+    _slots = PerProcess(lambda self: Slots(self._client.runtime, _MAX_IN_FLIGHT))
+    _bulk_slots = PerProcess(lambda self: Slots(self._client.runtime, _MAX_IN_FLIGHT))
+    _idle = PerProcess[list[tuple[bytes, int]]](lambda _: [])  # ids, with the last number of each
+
     def __init__(self, client: Client) -> None:
         self._client = client
-        self.after_fork()
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self._slots = Slots(self._client.runtime, _MAX_IN_FLIGHT)
-        self._bulk_slots = Slots(self._client.runtime, _MAX_IN_FLIGHT)
-        self._idle: list[tuple[bytes, int]] = []  # ids, with the last number of each
 
     async def publish(self, topic: str, data: object, id: str, key: str, hint: object = None) -> None:
+        notice_fork()
         codec, message = encode_event(topic, data, id, key, hint)
         deadline = time.monotonic() + self._client.timeout
         if id or key or len(message) > _MAX_LIVE_BYTES:

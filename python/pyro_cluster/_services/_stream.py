@@ -14,7 +14,8 @@ from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
 from .._errors import Closed
-from .._io._runtime import deadline_after, log, reset_after_fork, run, time_left
+from .._io._process import PerProcess, notice_fork
+from .._io._runtime import deadline_after, log, run, time_left
 from .._io._semaphore import Semaphore
 
 T = TypeVar("T")
@@ -32,19 +33,15 @@ def _reply_deadline(deadline: float) -> float:
 class Source(ABC, Generic[T]):
     """Fetches items from the nodes into a buffer. One caller polls at a time."""
 
+    items: PerProcess[collections.deque[T]] = PerProcess(lambda _: collections.deque())
+    _turn = PerProcess(lambda self: Semaphore(self.client.runtime, 1))
+
     def __init__(self, client: Client, name: str) -> None:
         self.client = client
         self.name = name
-        self.items: collections.deque[T] = collections.deque()
         self.opened = False
         self.closed = False
         self._failing = False
-        self._turn = Semaphore(client.runtime, 1)
-        reset_after_fork(self)
-
-    def after_fork(self) -> None:
-        self.items.clear()  # they are the parent's
-        self._turn = Semaphore(self.client.runtime, 1)
 
     @abstractmethod
     async def _open(self) -> None:
@@ -71,6 +68,7 @@ class Source(ABC, Generic[T]):
 
     def take(self) -> T | None:
         """Return the next buffered item, if there is one."""
+        notice_fork()
         if self.closed or self.client.runtime.closed:
             raise Closed(f"{self.name} is closed")
         try:
@@ -80,6 +78,7 @@ class Source(ABC, Generic[T]):
 
     async def fill(self, deadline: float) -> None:
         """Open the source, or else poll once. After it was opened, an outage is no error."""
+        notice_fork()
         with self._turn.ticket() as ticket:
             if not await self._turn.acquire(ticket, deadline):
                 return

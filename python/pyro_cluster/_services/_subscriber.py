@@ -16,6 +16,7 @@ from .._client._member import CONNECT_TIMEOUT
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER
 from .._errors import Closed, NotExecuted
 from .._io._endpoint import Endpoint
+from .._io._process import reset_after_fork
 from ._stream import Source
 
 V = TypeVar("V")
@@ -34,9 +35,9 @@ class Subscriber(Source[V]):
         self._node: Endpoint | None = None
         self._redirect: str | None = None  # the location to try first
         self._key = ""  # by which that node knows the subscriber
+        reset_after_fork(self)
 
     def after_fork(self) -> None:
-        super().after_fork()
         self._connection, self._key = None, ""
 
     def __del__(self) -> None:

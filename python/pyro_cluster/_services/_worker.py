@@ -22,7 +22,9 @@ from .._client._core import Client
 from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Reader, holds, offsets_in, ranges
 from .._errors import Closed, NotExecuted
 from .._io._forks import guard_forks, unguard_forks
+from .._io._hosts import check_main_guard
 from .._io._periodic import Periodic
+from .._io._process import notice_fork
 from .._io._runtime import Event, check_seconds, log
 from ._job import MAX_DELAY, End, Job
 from ._publish import create_on_first_use, is_unknown_topic
@@ -82,6 +84,10 @@ class Durable(Subscriber[V]):
                 job.settled = True  # the outcome of the block is the parent's, however the child leaves it
         self._jobs, self._received, self._extending, self._claiming = {}, set(), {}, False
         self._not_begun = set()
+
+    async def _open(self) -> None:
+        check_main_guard(f"join the consumer group {self._group!r}")
+        await super()._open()
 
     # What the program calls.
 
@@ -174,6 +180,7 @@ class Durable(Subscriber[V]):
 
     async def finish(self, job: Job, *, failed: bool) -> None:
         """Leave the block of a job."""
+        notice_fork()
         unguard_forks(job)
         try:
             if job.settled:

@@ -1,6 +1,5 @@
 """A FastAPI application that uses both APIs, and is cancelled while it holds a lock."""
 
-import contextlib
 import os
 from typing import Annotated, Any
 
@@ -10,16 +9,13 @@ from fastapi import Depends, FastAPI
 from fastapi.responses import PlainTextResponse
 
 NAME = os.environ["SERVICE"]
-blocking = pc.connect(timeout=60, max_connections=4).proxy(NAME)
+blocking = pc.connect(timeout=60, max_connections=4, lazy=True).proxy(NAME)
+cluster = pc.aio.connect(timeout=60, max_connections=4, lazy=True)
+service = cluster.proxy(NAME)
+if os.environ["AT_IMPORT"] == "use":
+    blocking.echo("")
 
-
-@contextlib.asynccontextmanager
-async def lifespan(app):
-    async with await pc.aio.connect(timeout=60, max_connections=4) as app.state.cluster:
-        yield
-
-
-app = FastAPI(lifespan=lifespan)
+app = FastAPI()
 
 
 def echoed(user: str):
@@ -29,10 +25,9 @@ def echoed(user: str):
 
 @app.get("/{user}", response_class=PlainTextResponse)
 async def visit(name: Annotated[Any, Depends(echoed)]):
-    cluster = app.state.cluster
     with anyio.CancelScope() as scope:
         async with cluster.lock(NAME, ttl=600):
             await cluster.publish(NAME, name)
             scope.cancel()
-    async with cluster.proxy(NAME) as own:
+    async with service as own:
         return await own.echo(name)

@@ -1,13 +1,18 @@
-"""A WSGI application that connects at import: with --preload, before gunicorn forks and gevent patches."""
+"""A WSGI application that connects at import: with --preload, before the server forks and gevent patches."""
 
 import os
 
 import pyro_cluster as pc
 
-cluster = pc.connect(timeout=60, max_connections=4)
+cluster = pc.connect(timeout=60, max_connections=4, lazy=True)
 service = cluster.proxy(os.environ["SERVICE"])
 lock = cluster.lock(os.environ["SERVICE"])
-service.echo("")
+if os.environ["AT_IMPORT"] == "use":
+    service.echo("")
+    cluster.publish(os.environ["SERVICE"] + ".imports", "")
+elif os.environ["AT_IMPORT"] == "lock":
+    with lock:
+        pass
 
 
 def app(environ, start_response):
