@@ -20,7 +20,7 @@ import (
 func (h *Host) Object() *expose.Servant {
 	id := expose.Param{Name: "agent"}
 	method := func(name, doc string, f func(context.Context, []any) (any, error), params ...expose.Param) expose.Method {
-		return expose.Method{Name: name, Doc: doc, Func: f, Params: params}
+		return expose.Method{Name: name, Doc: doc, Func: relayingNamingErrors(f), Params: params}
 	}
 	optional := func(name string, value any) expose.Param {
 		return expose.Param{Name: name, Optional: true, Default: value}
@@ -33,6 +33,18 @@ func (h *Host) Object() *expose.Servant {
 		method("end", "ends an agent that is here at once, forgets it, and returns its last state", h.endNow, id),
 		method("list", "returns the ids of the agents that are here", h.list),
 	}}
+}
+
+// relayingNamingErrors passes the NamingErrors of the host's own requests on to its callers, who then look
+// the agent up again.  The daemon would replace one that is wrapped.
+func relayingNamingErrors(f func(context.Context, []any) (any, error)) func(context.Context, []any) (any, error) {
+	return func(ctx context.Context, args []any) (any, error) {
+		result, err := f(ctx, args)
+		if errors.Is(err, python.NamingError) {
+			return nil, python.ExceptionOf(err)
+		}
+		return result, err
+	}
 }
 
 // currentTerm returns the current lease term.  Without one the host has neither its name nor

@@ -6,6 +6,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/iterator"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
 // runBatch runs calls until one fails, and makes its exception the last result.  An unknown method
@@ -30,7 +31,8 @@ func (o *object) runBatch(call *servedCall, calls []any) (any, error) {
 				call.conn.daemon.callFailed(call, err)
 				call.conn.daemon.logPanic(call, err)
 			}
-			wrapped := python.ClassDict{Class: python.BatchExceptionClass, Attrs: map[string]any{"exception": traceback.Exception(err, m.Place()...)}}
+			raised := traceback.Exception(errcode.OfMethod(err), m.Place()...)
+			wrapped := python.ClassDict{Class: python.BatchExceptionClass, Attrs: map[string]any{"exception": raised}}
 			return append(results, wrapped), nil
 		}
 		calls = calls[len(more):]

@@ -10,6 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
 )
 
@@ -101,9 +102,14 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 	if refusal, ok := err.(*notrun.Error); ok {
 		err, a = refusal.Err, notExecuted
 	}
-	e := traceback.Exception(err, dp.conn.daemon.sourceOf(call)...)
+	_, rejected := a[wire.AnnotationNotExecuted]
+	sent := err
+	if !rejected {
+		sent = errcode.OfMethod(err)
+	}
+	e := traceback.Exception(sent, dp.conn.daemon.sourceOf(call)...)
 	call.observation.fails(call.info.Object, e)
-	if _, rejected := a[wire.AnnotationNotExecuted]; rejected {
+	if rejected {
 		call.observation.ends(CallNotExecuted)
 		if !dp.conn.native {
 			a = nil

@@ -177,7 +177,7 @@ func (c *call) outcome(result any, err error) (o outcome) {
 		}
 		err = python.SerializeError.New("result of %s() cannot be sent: %v", c.method, encodeErr)
 	}
-	e := *python.ExceptionOf(err)
+	e := *python.ExceptionOf(errcode.OfMethod(err))
 	e.Traceback = nil // file paths may differ between replicas
 	payload, err := c.format().AppendValue(nil, &e)
 	if err != nil {

@@ -159,7 +159,9 @@ class NamedGroup(Group):
         listed = {str(uri): (uri, entry) for entry in group["members"] if (uri := _callable_uri(entry))}
         if not listed:
             # Calls to members that are gone fail as surely as calls to none, and members may only seem gone.
-            raise errors.NamingError(f"{self.name} has no member with a PYRO URI")
+            error = errors.NamingError(f"{self.name} has no member with a PYRO URI")
+            error._pyroTraceback = []  # like an answer of the nodes, so that no method passes it on as its own
+            raise error
         with self._lock:
             now = time.monotonic()
             if group["version"] < self._version and now - self._installed < _STALE_LIMIT:

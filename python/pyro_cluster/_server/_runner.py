@@ -3,25 +3,28 @@
 from __future__ import annotations
 
 import asyncio
+import builtins
 import contextlib
 import inspect
 import math
+import operator
 import queue
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from typing import Any
 
-import Pyro5.errors
 import Pyro5.server
 from Pyro5.callcontext import current_context
 
 from .._codec._packed import Packed
+from .._errors import CommunicationError, NamingError, PyroError
 from ._abandonment import WATCH
 from ._context import task_factory, with_pyro_context
 from ._expose import Operation
 
 _DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict, Packed})
+_GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
 _CLEANUP_WAIT = 5.0  # seconds for which an async generator is awaited when it is left; its cleanup then goes on alone
 
 
@@ -33,11 +36,29 @@ def contain(function: Callable[[Any], Any], argument: object) -> Any:
     """Call the application's code, and replace the exceptions that would fail more than this call."""
     try:
         return function(argument)
-    except Pyro5.errors.CommunicationError as error:
-        # The method could not reach another service. The caller would believe that this server had failed.
-        raise Pyro5.errors.PyroError(f"{type(error).__name__} in the remote method: {error}") from error
+    except Exception as error:
+        replacement = _without_false_outcome(error)
+        if replacement is error:
+            raise
+        raise replacement from error
     except (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError) as error:
         raise _as_exception(error) from error
+
+
+def _without_false_outcome(error: Exception) -> Exception:
+    """Replace the error of a nested call, which the caller would take for the outcome of its own call.
+
+    A NamingError that the method has made itself stays. One that a call has raised has a remote traceback.
+    """
+    if isinstance(error, _GROUP):  # as from a TaskGroup, whose members the caller catches with except*
+        members = [_without_false_outcome(each) for each in error.exceptions]
+        is_unchanged = all(map(operator.is_, members, error.exceptions))
+        group: Exception = error if is_unchanged else error.derive(members)
+        return group
+    is_nested_naming = isinstance(error, NamingError) and "_pyroTraceback" in vars(error)
+    if is_nested_naming or isinstance(error, CommunicationError):
+        return PyroError(f"{type(error).__name__} in the remote method: {error}")
+    return error
 
 
 class _Steps:

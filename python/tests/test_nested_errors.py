@@ -1,0 +1,94 @@
+"""No error of a nested call tells the caller of a method that has run that nothing has."""
+
+import asyncio
+import builtins
+import contextlib
+import uuid
+
+import pyro_cluster as pc
+import pytest
+
+NOTHING_RAN = (pc.NotExecuted, pc.NamingError)
+
+# Each makes the package raise inside a method.
+TROUBLES = {
+    "unknown name": lambda cluster: cluster.proxy("nobody-has-this-name").send(),
+    "lookup": lambda cluster: cluster.lookup("nobody-has-this-name"),
+    "name without a server": lambda cluster: cluster.proxy(registered(cluster, "PYRONAME:elsewhere")).send(),
+    "name taken": lambda cluster: cluster.register(registered(cluster, "PYRO:a@localhost:1"), "PYRO:b@h:1", safe=True),
+    "dead server": lambda cluster: cluster.proxy("PYRO:mailer@127.0.0.1:1", timeout=0.05).send(),
+}
+
+
+def registered(cluster, uri):
+    name = f"name-{uuid.uuid4().hex}"
+    cluster.register(name, uri)
+    return name
+
+
+@pytest.fixture(scope="module", params=[False, True], ids=["group", "replicated"])
+def payments(request, shared_cluster):
+    @contextlib.contextmanager
+    def interceptor(call):
+        yield
+        if call.method == "intercepted":
+            TROUBLES[call.args[0]](cluster)
+
+    class Payments:
+        def plain(self, trouble):
+            TROUBLES[trouble](cluster)
+
+        def intercepted(self, trouble):
+            pass
+
+        @pc.read_only
+        async def awaited(self, trouble):
+            await asyncio.to_thread(TROUBLES[trouble], cluster)
+
+        def grouped(self, trouble):
+            try:
+                TROUBLES[trouble](cluster)
+            except pc.PyroError as error:
+                inner = builtins.ExceptionGroup("inner", [error])
+                raise builtins.ExceptionGroup("as of a TaskGroup", [KeyError("own"), inner]) from None
+
+        def items(self, trouble):
+            yield TROUBLES[trouble](cluster)
+
+        async def awaited_items(self, trouble):
+            yield await asyncio.to_thread(TROUBLES[trouble], cluster)
+
+        def refuse(self):
+            raise pc.NamingError("the method's own")
+
+    Payments.__module__, Payments.__qualname__ = __name__, "Payments"
+    name = f"payments-{uuid.uuid4().hex}"
+    with pytest.MonkeyPatch.context() as patch, pc.connect(shared_cluster.address, timeout=60) as cluster:
+        patch.setitem(globals(), "Payments", Payments)  # a replicated object is pickled by the name of its class
+        with pc.Server(name, Payments(), cluster=cluster, replicated=request.param, interceptors=[interceptor]):
+            yield cluster.proxy(name), request.param
+
+
+def leaves(error):
+    return [leaf for each in error.exceptions for leaf in leaves(each)] if hasattr(error, "exceptions") else [error]
+
+
+@pytest.mark.parametrize("trouble", TROUBLES)
+def test_an_error_of_the_package_does_not_say_that_the_method_did_not_run(payments, trouble):
+    proxy, is_replicated = payments
+    calls = [proxy.plain, proxy.intercepted, proxy.awaited]
+    if hasattr(builtins, "ExceptionGroup"):  # from Python 3.11
+        calls.append(proxy.grouped)
+    if not is_replicated:  # which has no iterators
+        calls += [lambda name: list(proxy.items(name)), lambda name: list(proxy.awaited_items(name))]
+    for call in calls:
+        with pytest.raises(Exception) as raised:
+            call(trouble)
+        nested = leaves(raised.value)[-1]
+        assert not isinstance(nested, NOTHING_RAN)
+        assert " in the remote method: " in str(nested)
+
+
+def test_an_exception_that_the_method_makes_arrives_as_itself(payments):
+    with pytest.raises(pc.NamingError, match="the method's own"):
+        payments[0].refuse()
