@@ -139,14 +139,20 @@ def test_second_close_waits_for_the_first(shared_cluster):
 
 
 def test_repeated_cancellation_lets_the_calls_end(shared_cluster):
-    worker = Worker()
+    began = threading.Event()
+
+    class Slow:
+        async def work(self):
+            began.set()
+            await asyncio.sleep(2)
+            return "done"
 
     async def serve():
-        async with pc.aio.Server("stop.cancel", worker, cluster=cluster):
+        async with pc.aio.Server("stop.cancel", Slow(), cluster=cluster):
             calls.append(pool.submit(cluster.proxy("stop.cancel").work))
-            await asyncio.to_thread(worker.began.wait, 60)
-            for delay in 0, 0.05:
-                asyncio.get_running_loop().call_later(delay, asyncio.current_task().cancel)
+            await asyncio.to_thread(began.wait, 60)
+            for tenths in range(30):  # as anyio repeats it
+                asyncio.get_running_loop().call_later(tenths / 10, asyncio.current_task().cancel)
             await asyncio.Future()
 
     calls = []

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ssl
-import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 
@@ -19,7 +18,6 @@ from . import _serve
 from ._capacity import MAX_ABANDONED
 from ._daemon import MAX_CONNECTIONS
 from ._dispatch import MAX_ONEWAY
-from ._signals import REPEAT_WINDOW
 
 
 class Server:
@@ -183,15 +181,13 @@ class Server:
 
     async def __aexit__(self, *exc_info: object) -> None:
         stopped = asyncio.wrap_future(self._stop())
-        ignored_until = time.monotonic() + REPEAT_WINDOW
         cancellation = None
         while not stopped.done():
             try:
                 await asyncio.shield(stopped)
             except asyncio.CancelledError as error:
-                # A program that cancels its task on SIGTERM may get that twice. Its loop must outlast the calls.
-                if time.monotonic() >= ignored_until:
-                    raise
+                # The loop must outlast the calls, and anyio repeats a cancellation at every await.
+                # drain_timeout bounds this wait.
                 cancellation = error
         if cancellation is not None:
             raise cancellation
