@@ -150,6 +150,7 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	defer cancel()
 	probed, results := map[python.URI]bool{{}: true}, make(chan probeResult)
 	var leader python.URI
+	answered := map[python.URI]bool{}
 	var err error
 	for {
 		for _, node := range slices.Insert(s.c.shuffledNodes(left), 0, leader) {
@@ -163,6 +164,7 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 		case r := <-results:
 			var conn *leaderConn
 			if err = clientError(s.topic, r.err); err == nil {
+				answered[r.node] = true
 				conn, leader, err = s.openAt(ctx, r.node, options)
 			}
 			if conn != nil || isFinal(err, again) {
@@ -170,6 +172,10 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 			}
 		case <-time.After(probeStagger):
 		case <-ctx.Done():
+			if leader != (python.URI{}) && !answered[leader] {
+				err = errors.Join(err, fmt.Errorf("the leader advertises %s, which does not answer: if you reach the nodes at other addresses, "+
+					"as through published ports, give the client all of those, or set advertise on the nodes", leader.Location()))
+			}
 			return nil, errors.Join(context.Cause(ctx), err)
 		}
 	}

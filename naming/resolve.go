@@ -48,7 +48,7 @@ func (c *Client) Group(ctx context.Context, name string) (failover.Group, error)
 	if err != nil {
 		return failover.Group{}, err
 	}
-	return callable(ctx, c.opts.Logger, name, &answer), nil
+	return c.groupOf(ctx, name, &answer), nil
 }
 
 // GroupAfter implements failover.Follower.  It is a long poll: it returns the members once the
@@ -63,7 +63,29 @@ func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (f
 	if err != nil {
 		return failover.Group{}, err
 	}
-	return callable(ctx, c.opts.Logger, name, &answer), nil
+	return c.groupOf(ctx, name, &answer), nil
+}
+
+// groupOf returns the group that the nodes have described.
+//
+// Any node takes the calls of a replicated object.  So unless all addresses that the nodes advertise are
+// known to work, the client falls back on those at which it finds nodes, as it must behind NAT.
+func (c *Client) groupOf(ctx context.Context, name string, answer *groupReply) failover.Group {
+	g := callable(ctx, c.opts.Logger, name, answer)
+	if !answer.Replicated {
+		return g
+	}
+	known := c.nodes.URIs(name)
+	isUnverified := func(m failover.Member) bool { return !slices.Contains(known, m.URI) }
+	if !slices.ContainsFunc(g.Members, isUnverified) {
+		return g
+	}
+	for _, uri := range known {
+		if !slices.ContainsFunc(g.Members, func(m failover.Member) bool { return m.URI == uri }) {
+			g.Members = append(g.Members, failover.Member{ID: uri.String(), URI: uri, Weight: 1})
+		}
+	}
+	return g
 }
 
 // callable returns the members that can be called.
@@ -86,6 +108,8 @@ type groupReply struct {
 	Name    string         `pyro:"name"`
 	Version uint64         `pyro:"version"`
 	Members []MemberHealth `pyro:"members"`
+	// Replicated says that the members are the nodes.  Those of release 0.5 and earlier do not say it.
+	Replicated bool `pyro:"replicated"`
 }
 
 func (c *Client) single(ctx context.Context, name string) (failover.Group, error) {

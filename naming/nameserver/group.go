@@ -161,7 +161,7 @@ func (s *Server) members(ctx context.Context, args []any) (any, error) {
 		s.missed(name, false)
 		return nil, err
 	}
-	return groupDict(&g), nil
+	return groupDict(v, &g), nil
 }
 
 // group returns a name as a group.  A single object is a group of one.
@@ -196,7 +196,7 @@ func standbys(g *fsm.Group) func(fsm.Member) bool {
 
 func isHealthy(m fsm.Member) bool { return m.Health == fsm.Alive }
 
-func groupDict(g *fsm.Group) map[string]any {
+func groupDict(v *fsm.View, g *fsm.Group) map[string]any {
 	isStandby := standbys(g)
 	list := make([]any, len(g.Members))
 	for i, m := range g.Members {
@@ -205,7 +205,11 @@ func groupDict(g *fsm.Group) map[string]any {
 			"standby": isStandby(m),
 		}
 	}
-	return map[string]any{"name": g.Name, "version": g.Version, "members": list}
+	dict := map[string]any{"name": g.Name, "version": g.Version, "members": list}
+	if isReplicated(v, g.Name) {
+		dict["replicated"] = true // the members are the nodes, which a client may know by other addresses
+	}
+	return dict
 }
 
 // pick chooses the member that a lookup returns.  In an active/standby group that is the primary.

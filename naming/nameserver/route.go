@@ -33,7 +33,7 @@ func (o localRegistry) Group(ctx context.Context, name string) (failover.Group, 
 }
 
 func (o localRegistry) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
-	g, err := o.server.groupAfter(ctx, name, version, protocol.WatchWait)
+	g, _, err := o.server.groupAfter(ctx, name, version, protocol.WatchWait)
 	return callableGroup(&g), err
 }
 

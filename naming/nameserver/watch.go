@@ -90,36 +90,37 @@ func (s *Server) membersAfter(ctx context.Context, args []any) (any, error) {
 	if err := errors.Join(python.Convert(&version, args[1]), python.Convert(&wait, args[2])); err != nil {
 		return nil, python.ValueError.New("members_after: %v", err)
 	}
-	g, err := s.groupAfter(ctx, name, version, wait)
+	g, v, err := s.groupAfter(ctx, name, version, wait)
 	if err != nil {
 		return nil, err
 	}
-	return groupDict(&g), nil
+	return groupDict(v, &g), nil
 }
 
-// groupAfter returns a group when its version is later than the given one, or after wait.
-func (s *Server) groupAfter(ctx context.Context, name string, version uint64, wait time.Duration) (fsm.Group, error) {
+// groupAfter returns a group when its version is later than the given one, or after wait.  The view is
+// the one that the group is from.
+func (s *Server) groupAfter(ctx context.Context, name string, version uint64, wait time.Duration) (fsm.Group, *fsm.View, error) {
 	waiting, cancel := s.waiting(ctx, wait)
 	defer cancel()
 	v, err := s.view(ctx)
 	if err != nil {
-		return fsm.Group{}, err
+		return fsm.Group{}, nil, err
 	}
 	first, err := s.group(v, name)
 	for g := first; err == nil; g, err = s.group(v, name) {
 		// The version of a group of nodes grows with every change of the registry.
 		ofNodes := s.isEvents(name) || isReplicated(v, name)
 		if g.Version > version && (!ofNodes || len(g.Members) != len(first.Members)) {
-			return g, nil
+			return g, v, nil
 		}
 		next, ended := s.store.Next(waiting, v.Revision())
 		if ended != nil {
-			return g, nil
+			return g, v, nil
 		}
 		v = next
 	}
 	s.missed(name, true)
-	return fsm.Group{}, err
+	return fsm.Group{}, nil, err
 }
 
 // listAt is list as of a past revision.  The result is a dict, or blocks if form is

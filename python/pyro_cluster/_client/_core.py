@@ -195,6 +195,10 @@ class Client:
         if locations != self._checked.get(name) and self.config.secret():
             await self.nodes.fetch(self.timeout if timeout is None else timeout)
             self._checked[name] = locations
+        if group.get("replicated"):
+            # Any node takes these calls. So a client behind NAT falls back on the addresses at which it finds nodes.
+            for location in self.nodes.detours(locations):
+                group["members"].append({"uri": f"PYRO:{name}@{location}", "weight": 1, "alive": False})
         return group
 
     async def close(self) -> None:

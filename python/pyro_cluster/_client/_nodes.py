@@ -95,7 +95,16 @@ class Nodes:
             await self._verify(location, timeout)
         if node := self._usable(location):
             return node
-        raise NotExecuted(f"no node of this cluster answers at {location}")
+        raise NotExecuted(
+            f"no node of this cluster answers at {location}, which the leader advertises. If you reach the nodes at "
+            "other addresses, as through published ports, give the client all of those, or set advertise on the nodes"
+        )
+
+    def detours(self, advertised: Collection[str]) -> list[str]:
+        """Return the other configured locations, unless all those that the nodes advertise are known to work."""
+        if all(self._usable(location) for location in advertised):
+            return []
+        return [node.location for node in self._configured if node.location not in advertised]
 
     async def dial(self, node: Endpoint, obj: str, timeout: float, serializer: str = "serpent") -> Link:
         """Open a connection to one node that is not pooled. Raises NotExecuted."""

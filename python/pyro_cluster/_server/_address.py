@@ -31,7 +31,27 @@ def choose_address(host: str | None, advertise: str | None, nodes: Iterable[tupl
         return Address(host, *_split(advertise))
     if Pyro5.config.NATHOST:
         return Address(host, Pyro5.config.NATHOST, Pyro5.config.NATPORT or None)
-    return Address(host, _own_address(nodes) if _is_wildcard(host) else host, None)
+    if not _is_wildcard(host):
+        return Address(host, host, None)
+    own = _own_address(nodes)
+    _check_family(host, own)
+    return Address(host, own, None)
+
+
+def _check_family(wildcard: str, own: str) -> None:
+    """Refuse a wildcard that does not cover the address which the server would publish."""
+    is_own_ipv6 = ":" in own
+    if is_own_ipv6 == (":" in wildcard):
+        return
+    if not is_own_ipv6:
+        with socket.socket(socket.AF_INET6) as sock:
+            if not sock.getsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY):
+                return  # on this system, the wildcard of IPv6 covers both families
+    other = "::" if is_own_ipv6 else "0.0.0.0"
+    raise ValueError(
+        f"host is {wildcard!r}, which does not cover {own}, the address at which others reach this machine: "
+        f"give host={other!r}, or set advertise"
+    )
 
 
 def _split(advertise: str) -> tuple[str, int | None]:
