@@ -281,8 +281,12 @@ func (r *run) reportScript(rep *report.Report, usage script.Usage) {
 
 	rep.Generator.Saturated = usage.Saturated
 	if usage.Saturated {
-		r.problem(false, "the generator was saturated: the tasks waited for their Python process, which used up to %.0f%% of a core. "+
-			"Rates and latencies are the generator's, and the service may be faster: raise --processes, up to the number of idle cores", 100*usage.PeakShare)
+		remedy := "raise --processes, up to the number of idle cores"
+		if isStarved := usage.PeakShare < 0.5; isStarved {
+			remedy = "other programs took the rest, so use a machine with idle cores"
+		}
+		r.problem(false, "the generator was saturated, so rates and latencies are its own, and the service may be faster. "+
+			"The tasks waited for their Python process, which got up to %.0f%% of a core: %s", 100*usage.PeakShare, remedy)
 	}
 }
 
