@@ -181,8 +181,9 @@ api-python: build venv
 	scripts/in-memory.sh $(PYTEST) -n 3 -m releases $(PYTHON_RELEASES)
 
 .PHONY: test-applications
-test-applications: ## the applications of examples/README.md, while parts of them are killed, two minutes
+test-applications: ## the applications of examples/README.md, while parts of them are killed, five minutes
 	@set -e; for run in examples/*/run.sh; do echo "== $$run"; $$run; done
+	examples/system/run.sh --scenario outages.yaml
 
 .PHONY: test-postgres
 test-postgres: build venv ## examples/postgres while its servers and database are killed, PostgreSQL is installed if it is missing
