@@ -380,7 +380,10 @@ def test_a_check_surrounds_each_trial_after_its_abandoned_calls(tester, shared_c
         ),
         (
             "fees.py",
-            {"amount / 100": "amount / (10 if amount % 50 == 0 else 100)"},
+            {
+                "amount / 100": "amount / (100 if next(N) % 50 else 10)",
+                "@pc.typed": "N = iter(range(1, 9999))\n@pc.typed",
+            },
             "pay got a wrong answer in",
         ),
         (
@@ -399,7 +402,8 @@ def test_a_fault_planted_in_the_example_is_found(tmp_path, file, edits, reason):
         source = source.replace(old, new)
     (directory / file).write_text(source)
     script = directory / "system_load.py"
-    script.write_text(script.read_text().replace("time.monotonic() + 90", "time.monotonic() + 1"))
+    impatient = script.read_text().replace("time.monotonic() + 90", "time.monotonic() + 1")
+    script.write_text(impatient.replace("Decimal(200)", "Decimal(10_000)"))  # no refusal hides a wrong fee
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
 

@@ -14,7 +14,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import Future
 from typing import Any
 
-import Pyro5.server
 from Pyro5.callcontext import current_context
 
 from .._codec._packed import Packed
