@@ -14,7 +14,7 @@ from Pyro5.errors import CommunicationError, NamingError
 from .._client._core import Client
 from .._codec._codes import Code, code_of
 from .._errors import Closed, NotExecuted, shown_as
-from .._io._process import PerProcess, notice_fork
+from .._io._process import notice_fork, reset_after_fork
 from .._io._runtime import deadline_after, log, run
 from .._io._semaphore import Semaphore
 from ._lease import BaseLease, E, Renewer
@@ -56,8 +56,6 @@ async def holder(client: Client, name: str) -> Holder | None:
 class BaseLock(Generic[E]):
     """What the blocking and the asyncio lock share. Each acquisition has a lease of its own."""
 
-    _turn = PerProcess(lambda self: Semaphore(self._client.runtime, 1))  # among those who share this object
-
     def __init__(
         self,
         renewer: Renewer,
@@ -76,6 +74,12 @@ class BaseLock(Generic[E]):
         self._value, self._ttl, self._timeout = value, ttl, timeout
         self._latest: tuple[BaseLease[E], int] | None = None
         self._ticket: object = None  # of the acquisition that is not released yet
+        self._turn = Semaphore(self._client.runtime, 1)  # among those who share this object
+        reset_after_fork(self)
+
+    def after_fork(self) -> None:
+        """Internal: the package calls this in a forked child. Programs never call it."""
+        self._turn = Semaphore(self._client.runtime, 1)
 
     @property
     def fence(self) -> int:
