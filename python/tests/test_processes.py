@@ -144,7 +144,7 @@ def test_a_child_of_a_fork_without_hooks_shares_nothing(shared_cluster, name, tm
 
 
 UNGUARDED = """
-import asyncio, multiprocessing, sys
+import asyncio, multiprocessing, signal, sys
 import pyro_cluster as pc
 
 class Service:
@@ -163,6 +163,7 @@ if __name__ == "__main__":
     child.start()
     child.join()
 else:
+    signal.alarm(120)  # a child that is not refused would serve forever
     pc.connect().subscribe(sys.argv[1]).close()  # an ordinary subscription takes nothing from the parent
     for attempt in (
         lambda: pc.serve(sys.argv[1], Service()),
