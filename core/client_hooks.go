@@ -7,6 +7,7 @@ func init() {
 	corehook.IsOneway = isOneway
 	corehook.DialedAddr = dialedAddr
 	corehook.WithHandBack = withHandBack
+	corehook.DismissClients = func(d any, object string) func() bool { return d.(*Daemon).dismissClients(object) }
 	corehook.OffersHandBack = func(p any) bool { return p.(*Proxy).offersHandBack() }
 	corehook.HasStreams = func(p any) bool { return p.(*Proxy).hasStreams() }
 	corehook.IsPlain = func(p any) bool { return p.(*Proxy).plain.Load() }

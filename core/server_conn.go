@@ -48,6 +48,8 @@ type serverConn struct {
 	forwarder      Forwarder                                 // nil if the object is local
 	forwards       *Visitor                                  // the client, as forwarder sees it
 	undecided      *Visitor                                  // set while openForwarderLate may still open a forwarder
+	namedObject    atomic.Pointer[string]                    // the object named in CONNECT, for other goroutines; nil before that
+	dismissed      atomic.Bool                               // it drains although the daemon does not, see Daemon.dismissClients
 	sendNotice     atomic.Pointer[func(notice []byte) error] // nil before the handshake, and unless multiplexed
 }
 
@@ -124,7 +126,7 @@ func (c *serverConn) recoverBug(ctx context.Context) {
 
 // refuses reports whether a call must be rejected because the daemon is draining.  A stock client's
 // first call is still served: many connect for a single call, and would not retry.
-func (c *serverConn) refuses() bool { return c.daemon.draining.Load() && (c.native || c.called) }
+func (c *serverConn) refuses() bool { return c.isDraining() && (c.native || c.called) }
 
 // wait blocks until there is something to read, under the idle timeout or the drain timeout.
 //
@@ -137,7 +139,7 @@ func (c *serverConn) wait() error {
 			return err
 		}
 	}
-	if c.daemon.draining.Load() {
+	if c.isDraining() {
 		c.ReadBounded = true
 		if err := c.Socket.SetReadDeadline(c.drainDeadline()); err != nil {
 			return err

@@ -312,14 +312,10 @@ func (d *Daemon) Shutdown(ctx context.Context) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		d.evictQueuesBefore(deadline)
 	}
-	// Idle connections see the deadline; busy ones check d.draining before they wait.
 	d.mu.Lock()
 	d.drainStreamsLocked(ctx)
 	for c := range d.conns {
-		c.raw.SetReadDeadline(c.drainDeadline())
-		if c.sendNotice.Load() != nil {
-			d.running.Go(c.announceDrain) // safe: c still holds the WaitGroup
-		}
+		c.beginDrainLocked()
 	}
 	ended := d.served
 	if !d.serving { // the last connection of ServeConn closes the daemon

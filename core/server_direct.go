@@ -50,7 +50,7 @@ func (dp *dispatcher) find(r *incoming) {
 func (dp *dispatcher) accept(r *incoming, known *target, args []byte) {
 	method := known.method
 	r.method = method
-	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !dp.conn.daemon.draining.Load() &&
+	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !dp.conn.isDraining() &&
 		(method.numbered == nil || !r.HasAnnotation(once.Annotation)) &&
 		r.args.Scan(args) && method.takes(r.args.N) &&
 		// A Go value keeps the general path for arguments that may fail to decode, which are rejected as

@@ -62,7 +62,7 @@ func (dp *dispatcher) answerAll() {
 	defer dp.conn.In.EndPolling() // the caller of ServeConn may go on reading
 	alone := false                // no other connection has made aloneCalls meanwhile
 	for calls := 1; ; calls++ {
-		if alone && !dp.conn.daemon.draining.Load() {
+		if alone && !dp.conn.isDraining() {
 			dp.conn.In.Poll() // the next call may come soon, and nobody else waits
 		}
 		if dp.conn.In.Buffered() == 0 && dp.conn.awaitPlain() != nil || !dp.answerNext() {

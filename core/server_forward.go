@@ -406,7 +406,7 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 			a = notExecuted
 		}
 		goesOn = dp.replyError(call, m, s, err, a) // no server has answered
-		if !goesOn && call.oneway && dp.conn.daemon.draining.Load() {
+		if !goesOn && call.oneway && dp.conn.isDraining() {
 			// Closing would drop the calls behind this one without a trace.
 			dp.conn.turnSenderAway()
 			return true

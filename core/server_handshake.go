@@ -129,6 +129,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		return nil, nil, err
 	}
 	call.info.Object, _ = objectID.(string)
+	c.namedObject.Store(new(call.info.Object))
 	response := any("hello")
 	if validate := c.daemon.opts.ValidateHandshake; validate != nil {
 		if response, err = validate(call, handshake); err != nil {

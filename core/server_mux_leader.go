@@ -244,7 +244,7 @@ func (l *muxLeader) flush() leadState {
 		dp.out = bufpool.KeepLarge(dp.out)
 	}
 	dp.large, dp.pack, s.oneways = nil, wire.Packer{}, onewayRun{}
-	if s.pollsAfter(served) && len(s.packed) == 0 && !c.daemon.draining.Load() {
+	if s.pollsAfter(served) && len(s.packed) == 0 && !c.isDraining() {
 		c.In.Poll() // the next request may come soon
 	}
 	return stillLeading

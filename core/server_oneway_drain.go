@@ -26,9 +26,9 @@ func (c *serverConn) awaitPlain() error {
 	if c.backlog == nil {
 		return c.wait()
 	}
-	if !c.daemon.draining.Load() {
+	if !c.isDraining() {
 		err := c.wait()
-		if !c.daemon.draining.Load() || !wire.IsTimeout(err) {
+		if !c.isDraining() || !wire.IsTimeout(err) {
 			return err
 		}
 		c.closeWrite()

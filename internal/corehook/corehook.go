@@ -25,6 +25,10 @@ var IsOneway func(ctx context.Context) bool
 // DialedAddr returns the address at which the client of a served call has reached the daemon, or nil.
 var DialedAddr func(ctx context.Context) net.Addr
 
+// DismissClients drains the present connections to an object of a *core.Daemon, which goes on accepting
+// new ones.  areGone reports whether all of them have ended.
+var DismissClients func(daemon any, object string) (areGone func() bool)
+
 // OwnsStream reports whether a *core.Forwarded is about an item stream that began at a *core.Proxy.
 var OwnsStream func(proxy, request any) bool
 

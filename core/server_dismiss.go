@@ -1,0 +1,41 @@
+package core
+
+import "slices"
+
+// dismissClients drains the present connections of an object's clients as Shutdown would, while the
+// daemon goes on accepting new ones.  areGone reports whether all of them have ended.
+func (d *Daemon) dismissClients(object string) (areGone func() bool) {
+	var dismissed []*serverConn
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for c := range d.conns {
+		// A client of Pyro4 that wants no metadata names no object, and may call any.
+		named := c.namedObject.Load()
+		if named == nil || (*named != object && *named != "") {
+			continue
+		}
+		c.dismissed.Store(true)
+		c.beginDrainLocked()
+		dismissed = append(dismissed, c)
+	}
+	return func() bool {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return !slices.ContainsFunc(dismissed, func(c *serverConn) bool {
+			_, isOpen := d.conns[c]
+			return isOpen
+		})
+	}
+}
+
+// isDraining reports whether the connection ends once its calls have.
+func (c *serverConn) isDraining() bool { return c.daemon.draining.Load() || c.dismissed.Load() }
+
+// beginDrainLocked tells a connection that it drains.  An idle one sees the deadline, and a busy one
+// checks isDraining before it waits.
+func (c *serverConn) beginDrainLocked() {
+	c.raw.SetReadDeadline(c.drainDeadline())
+	if c.sendNotice.Load() != nil {
+		c.daemon.running.Go(c.announceDrain) // safe: c still holds the WaitGroup
+	}
+}
