@@ -157,7 +157,10 @@ class ReplicaMember:
 
 
 class Membership:
-    """Joins with a lease, and joins again whenever the lease or the membership was lost."""
+    """Joins with a lease, and joins again whenever the nodes say that the lease or the membership has ended.
+
+    An outage alone ends neither: a new leader gives each lease its whole TTL again.
+    """
 
     def __init__(
         self, name: str, role: Role, grant: Callable[[], Lease], interval: float, ready: threading.Event
@@ -168,6 +171,7 @@ class Membership:
         self._interval = interval
         self._ready = ready
         self._lease: Lease | None = None
+        self._has_joined = False  # with that lease
         self._settled = 0.0  # until then, a new member that is not ready yet is no cause for a warning
         self._lock = threading.Lock()  # orders reports against close
         self._closing = threading.Event()
@@ -179,7 +183,11 @@ class Membership:
 
     def start(self) -> None:
         """Join, or raise the reason. Later failures are logged and retried."""
-        self._join()
+        try:
+            self._join()
+        except BaseException:
+            self.release()
+            raise
         self._settled = time.monotonic() + self._interval
         REACTOR.call_later(0, self._keep)
 
@@ -203,21 +211,27 @@ class Membership:
     def release(self) -> None:
         """Revoke the lease."""
         lease, self._lease = self._lease, None
+        self._revoke(lease)
+
+    def _revoke(self, lease: Lease | None) -> None:
         if lease is not None:
             with contextlib.suppress(Pyro5.errors.PyroError):
                 run(lease._close(_SHUTDOWN_WAIT if self._closing.is_set() else None))
 
     def _join(self) -> None:
-        self.release()
-        self._lease = lease = self._grant()
+        """Join with a new lease. The earlier one is revoked last, or the server would seem to have shut down."""
+        lease = self._grant()
+        lease._grant.outlasts_outage = True
+        earlier, self._lease = self._lease, lease
+        self._has_joined = False
         try:
             if not self._closing.is_set():
                 self._role.join(lease.id)
-        except BaseException:
-            self.release()
-            raise
-        if self._closing.is_set():
-            self.release()
+                self._has_joined = True
+        finally:
+            self._revoke(earlier)
+            if self._closing.is_set():
+                self.release()
 
     def _keep(self) -> None:
         with self._checking:
@@ -233,8 +247,12 @@ class Membership:
             REACTOR.call_later(pause, self._keep)
 
     def _check(self) -> None:
-        if self._lease is None or self._lease.lost.is_set():
+        lease = self._lease
+        if lease is None or lease.lost.is_set() or not self._has_joined:
             self._report("the lease was lost")
+        elif not lease.time_left():
+            self._report("the lease was not renewed in time")
+            return  # the next renewal that the nodes answer tells whether they still have it
         else:
             try:
                 standing = self._role.check()

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import math
 import secrets
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -24,6 +25,16 @@ DEFAULT_TTL = 15.0
 
 _FLUSH_TIMEOUT = 0.5
 _TRUSTED = 0.9  # of the TTL, so that the owner notices a loss before the nodes end the lease
+_WAKE_CHECK = 0.25  # seconds; timers stand still while the machine sleeps, so a longer one would report a loss late
+
+
+def _now() -> float:
+    """Read a monotonic clock that goes on while the machine sleeps, as the clocks of the nodes do."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    if sys.platform == "darwin":
+        return time.clock_gettime(time.CLOCK_MONOTONIC)
+    return time.monotonic()
 
 
 class Grant:
@@ -31,10 +42,15 @@ class Grant:
 
     def __init__(self, renewer: Renewer, id: str, ttl: float, on_lost: Callable[[], None]) -> None:
         self.renewer, self.id, self.ttl, self.on_lost = renewer, id, ttl, on_lost
-        self.renewed = time.monotonic()
+        self.renewed = _now()
+        self.outlasts_outage = False
+        """Whether only the nodes end it. That suits a membership, but not a lock, whose holder must stop in time."""
 
     def time_left(self) -> float:
-        return max(self.renewed + _TRUSTED * self.ttl - time.monotonic(), 0.0)
+        return max(self.renewed + _TRUSTED * self.ttl - _now(), 0.0)
+
+    def is_overdue(self) -> bool:
+        return not self.outlasts_outage and not self.time_left()
 
 
 class Renewer:
@@ -138,11 +154,11 @@ class Renewer:
                 self._replan_expiry.clear()
                 if not (grants := self._work_for(name)):
                     return
-                first = min(grants, key=Grant.time_left)
-                if left := first.time_left():
-                    await self._replan_expiry.wait(left)
-                else:
-                    self._lose(first, "it was not renewed in time")
+                for grant in grants:
+                    if grant.is_overdue():
+                        self._lose(grant, "it was not renewed in time")
+                times_left = [grant.time_left() for grant in grants if not grant.outlasts_outage]
+                await self._replan_expiry.wait(min([_WAKE_CHECK, *times_left]))
         except BaseException:  # the client or its event loop is closing
             self.close()
             raise
@@ -152,10 +168,10 @@ class Renewer:
             self._replan_renewal.clear()
             if not (grants := self._work_for(name)):
                 return
-            sent = time.monotonic()
+            sent = _now()
             due = min(grant.renewed + grant.ttl / 3 for grant in grants)
             if sent < due:
-                await self._replan_renewal.wait(due - sent)
+                await self._replan_renewal.wait(min(due - sent, _WAKE_CHECK))
                 continue
             ttl = min(grant.ttl for grant in grants)
             try:
@@ -170,7 +186,7 @@ class Renewer:
             for grant in grants:
                 if grant.id in ended:
                     self._lose(grant, "it has expired or was revoked")
-                elif grant.time_left():  # a lease that was seen as lost stays lost
+                elif not grant.is_overdue():  # a lease that was seen as lost stays lost
                     grant.renewed = sent
 
 
@@ -211,8 +227,8 @@ class BaseLease(Generic[E]):
 
         grant = self._grant
         await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout())
-        if time.monotonic() - grant.renewed > self.ttl / 3:  # an election took much of its time
-            grant.renewed = time.monotonic()
+        if _now() - grant.renewed > self.ttl / 3:  # an election took much of its time
+            grant.renewed = _now()
             await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout())
             await grant.renewer.client.read("renew", [self.id], timeout=timeout())
         self._owned = True
