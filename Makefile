@@ -149,8 +149,10 @@ test-faults: faults-go ## nodes, servers and hosts of agents as real processes t
 faults-go: build cc venv
 	$(RACE) go test $(RACEFLAGS) $(if $(SKIP_TEST),-skip '^$(SKIP_TEST)$$') $(FAULTS)
 # The first only computes, in simulated time, and the second mostly waits.
+# The outages simulate a quarter of an hour, which is too long for the race detector.
 faults-simulation: cc
-	$(RACE) nice -n 10 scripts/in-memory.sh go test $(RACEFLAGS) ./internal/e2e/simulation
+	$(RACE) nice -n 10 scripts/in-memory.sh go test $(RACEFLAGS) -skip '^TestOutages$$' ./internal/e2e/simulation
+	nice -n 10 scripts/in-memory.sh go test -run '^TestOutages$$' ./internal/e2e/simulation
 faults-python: build venv
 	$(PYTEST) -m faults
 

@@ -16,7 +16,8 @@ type JoinOptions struct {
 	Weight int // share of the calls, relative to the other members; 0 means 1
 	// Primary makes the group active/standby, for servers with state.  The member that has been
 	// alive longest gets all calls, and the next takes over when it dies or leaves.  It is enough
-	// that one member sets it.
+	// that one member sets it.  But only among servers of [Serve] that set it does the next one wait,
+	// in a planned change, until the calls of the old one have ended.
 	Primary bool
 	// Contract declares the retry semantics of each method, see [ContractOf].  Join returns
 	// [ErrDisagreement] if the group declares one of them differently.  Nil skips the check.

@@ -3,16 +3,15 @@ package naming
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/suspend"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -34,9 +33,9 @@ type Coordinator struct {
 // within its TTL, it expires, and the name server removes everything attached to it.
 //
 // The [Client] renews all its leases in the background with one request, every third of the
-// shortest TTL.  If renewal fails for too long, because the program was paused or reaches no node,
-// the lease is lost.  Lost and Context signal that a tenth of the TTL before the name server can
-// expire it.
+// shortest TTL.  If renewal fails for too long, because the program was paused, its machine slept
+// or it reaches no node, the lease is lost.  Lost and Context signal that a tenth of the TTL before
+// the name server can expire it.
 //
 // A Lease is safe for concurrent use.
 type Lease struct {
@@ -46,29 +45,30 @@ type Lease struct {
 	life   context.Context // canceled when the lease is lost; not used for calls
 	end    context.CancelCauseFunc
 
-	rejoins bool // it was granted by [Coordinator.Keep]
+	isKept  bool        // it was granted by [Coordinator.Keep]
+	isTimed atomic.Bool // the program relies on its time, so it is lost at until even if it is kept
 	turns   lockTurns
 
 	// Guarded by renewer.mu.
-	until  time.Time   // when the lease counts as lost
+	until  moment      // when the lease counts as lost
 	expiry *time.Timer // fires at until
 }
 
 // Grant returns a lease that lasts for ttl without a renewal.  ttl must be at least [MinTTL]; zero
 // means [DefaultTTL].  The error is [ErrOldNodes] if a node does not support leases.
 func (c *Coordinator) Grant(ctx context.Context, ttl time.Duration) (*Lease, error) {
-	return c.grant(ctx, ttl, rand.Text())
+	return c.grant(ctx, &Lease{id: rand.Text(), ttl: ttl})
 }
 
-// grant is Grant with an id that the caller has chosen.
-func (c *Coordinator) grant(ctx context.Context, ttl time.Duration, id string) (*Lease, error) {
-	if ttl == 0 {
-		ttl = DefaultTTL
+// grant is Grant for a lease whose id, TTL and kind the caller has chosen.
+func (c *Coordinator) grant(ctx context.Context, l *Lease) (*Lease, error) {
+	if l.ttl == 0 {
+		l.ttl = DefaultTTL
 	}
-	l := &Lease{id: id, ttl: ttl, client: c.client}
+	l.client = c.client
 	l.life, l.end = context.WithCancelCause(context.WithoutCancel(ctx))
-	sent := time.Now() // the server's TTL starts later, so this errs on the safe side
-	err := oldNodesIfNoMethod(c.client.write(ctx, "grant", nil, ttl.Seconds(), l.id))
+	sent := c.leases.now() // the server's TTL starts later, so this errs on the safe side
+	err := oldNodesIfNoMethod(c.client.write(ctx, "grant", nil, l.ttl.Seconds(), l.id))
 	if err == nil {
 		err = c.leases.add(l, sent)
 	}
@@ -100,20 +100,28 @@ func (l *Lease) ID() string { return l.id }
 // Left returns a lower bound of the remaining TTL, as the client computes it.
 // [Coordinator.TimeLeft] asks the cluster.
 func (l *Lease) Left() time.Duration {
-	l.client.leases.mu.Lock()
-	defer l.client.leases.mu.Unlock()
-	if l.life.Err() != nil {
-		return 0
-	}
-	return max(time.Until(l.until), 0)
+	r := l.client.leases
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	l.isTimed.Store(true)
+	return r.checkLocked(l)
 }
 
 // Lost returns a channel that is closed when the lease is lost or was revoked.
-func (l *Lease) Lost() <-chan struct{} { return l.life.Done() }
+func (l *Lease) Lost() <-chan struct{} {
+	l.Left() // ends the lease if its time is over
+	return l.life.Done()
+}
 
 // Context returns a context that is canceled with parent or when the lease is lost, in which case
 // the cause is [ErrLeaseEnded].  Call cancel to release it.
 func (l *Lease) Context(parent context.Context) (ctx context.Context, cancel context.CancelFunc) {
+	l.Left() // ends the lease if its time is over
+	return l.context(parent)
+}
+
+// context is Context for a caller that does not rely on the lease's time.
+func (l *Lease) context(parent context.Context) (ctx context.Context, cancel context.CancelFunc) {
 	ctx, end := context.WithCancelCause(parent)
 	stop := context.AfterFunc(l.life, func() { end(context.Cause(l.life)) })
 	return ctx, func() { stop(); end(nil) }
@@ -124,7 +132,7 @@ func (l *Lease) Revoke(ctx context.Context) error {
 	ctx, cancel := forCleanup(ctx)
 	defer cancel()
 	l.client.leases.remove(l)
-	if l.rejoins {
+	if l.isKept {
 		l.client.memberships.forget(func(_ memberKey, m membership) bool { return m.lease == l })
 	}
 	return l.client.write(ctx, "revoke", nil, l.id)
@@ -142,10 +150,27 @@ func leaseArgs(l *Lease) []any {
 // renewTimeout bounds one renewal request.
 const renewTimeout = 5 * time.Second
 
+// wakeCheck is how soon after the machine has woken the leases that ended in its sleep are lost.
+const wakeCheck = 250 * time.Millisecond
+
+// moment is a time on a clock that goes on while the machine sleeps.
+type moment struct {
+	awake time.Time
+	slept time.Duration
+}
+
+func (m moment) add(d time.Duration) moment { return moment{m.awake.Add(d), m.slept} }
+
+func (m moment) sub(other moment) time.Duration {
+	return m.awake.Sub(other.awake) + m.slept - other.slept
+}
+
 // renewer renews the leases of a client.
 type renewer struct {
 	// send renews leases at the name server, and returns those that have ended.
 	send func(ctx context.Context, ids []string) (gone []string, err error)
+	// slept returns how long the machine has slept in all.
+	slept func() time.Duration
 
 	mu     sync.Mutex // guards what follows, and the fields of leases that say so
 	leases map[string]*Lease
@@ -154,11 +179,17 @@ type renewer struct {
 	stop   context.CancelFunc
 	done   chan struct{} // closed when run returns; nil before it starts
 	closed bool
+
+	watchesSleep bool          // wake is set, which it is while there are leases
+	wake         *time.Timer   // runs checkSleep
+	knownSleep   time.Duration // what slept returned to checkSleep
 }
 
 func newRenewer(send func(context.Context, []string) ([]string, error)) *renewer {
-	return &renewer{send: send, leases: map[string]*Lease{}, sooner: make(chan struct{}, 1)}
+	return &renewer{send: send, slept: suspend.Total, leases: map[string]*Lease{}, sooner: make(chan struct{}, 1)}
 }
+
+func (r *renewer) now() moment { return moment{time.Now(), r.slept()} }
 
 // hasHadLease reports whether a node has ever granted this client a lease.
 func (r *renewer) hasHadLease() bool {
@@ -168,22 +199,22 @@ func (r *renewer) hasHadLease() bool {
 }
 
 // add starts to renew a lease whose grant was requested at the time sent.
-func (r *renewer) add(l *Lease, sent time.Time) error {
+func (r *renewer) add(l *Lease, sent moment) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
 		return core.ErrClosed
 	}
-	if next := sent.Add(l.ttl / 3); len(r.leases) == 0 || next.Before(r.next) {
-		r.next = next
-		select {
-		case r.sooner <- struct{}{}:
-		default:
-		}
+	if next := sent.awake.Add(l.ttl / 3); len(r.leases) == 0 || next.Before(r.next) {
+		r.renewAtLocked(next)
 	}
 	r.leases[l.id] = l
-	l.until = sent.Add(l.ttl - l.ttl/10)
-	l.expiry = time.AfterFunc(time.Until(l.until), func() { r.expire(l) })
+	l.until = sent.add(l.ttl - l.ttl/10)
+	l.expiry = time.AfterFunc(l.until.sub(r.now()), func() { r.expire(l) })
+	if !r.watchesSleep {
+		r.watchesSleep = true
+		r.wake = time.AfterFunc(wakeCheck, r.checkSleep)
+	}
 	if r.done == nil {
 		var ctx context.Context
 		ctx, r.stop = context.WithCancel(context.Background())
@@ -191,6 +222,14 @@ func (r *renewer) add(l *Lease, sent time.Time) error {
 		go r.run(ctx)
 	}
 	return nil
+}
+
+func (r *renewer) renewAtLocked(next time.Time) {
+	r.next = next
+	select {
+	case r.sooner <- struct{}{}:
+	default:
+	}
 }
 
 // remove stops renewing a lease, and marks it lost.
@@ -210,8 +249,38 @@ func (r *renewer) endLocked(l *Lease) {
 func (r *renewer) expire(l *Lease) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !time.Now().Before(l.until) {
+	r.checkLocked(l)
+}
+
+// checkLocked returns the time that a lease has left, and marks it lost if there is none.  The
+// exception is a lease that only keeps registrations: nobody is harmed if it goes on, so the nodes
+// decide when it ends.
+func (r *renewer) checkLocked(l *Lease) (left time.Duration) {
+	if l.life.Err() != nil {
+		return 0
+	}
+	left = max(l.until.sub(r.now()), 0)
+	outlastsOutage := l.isKept && !l.isTimed.Load()
+	if left == 0 && !outlastsOutage {
 		r.endLocked(l)
+	}
+	return left
+}
+
+// checkSleep corrects the timers if the machine has slept, since they have stood still.
+func (r *renewer) checkSleep() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if slept := r.slept(); slept != r.knownSleep {
+		r.knownSleep = slept
+		for _, l := range r.leases {
+			l.expiry.Reset(l.until.sub(r.now()))
+		}
+		r.renewAtLocked(time.Now())
+	}
+	r.watchesSleep = len(r.leases) > 0
+	if r.watchesSleep {
+		r.wake.Reset(wakeCheck)
 	}
 }
 
@@ -249,7 +318,7 @@ func (r *renewer) renew(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(shortest/3, renewTimeout))
 	defer cancel()
-	sent := time.Now()
+	sent := r.now()
 	gone, err := r.send(ctx, ids)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -264,8 +333,8 @@ func (r *renewer) renew(ctx context.Context) {
 	}
 	for _, id := range ids {
 		if l, ok := r.leases[id]; ok {
-			l.until = sent.Add(l.ttl - l.ttl/10)
-			l.expiry.Reset(time.Until(l.until))
+			l.until = sent.add(l.ttl - l.ttl/10)
+			l.expiry.Reset(l.until.sub(r.now()))
 		}
 	}
 }
@@ -283,75 +352,4 @@ func (r *renewer) close() {
 		r.stop()
 		<-done
 	}
-}
-
-// keepRetryDelay is the delay between attempts of [Coordinator.Keep] to register again.
-const keepRetryDelay = 500 * time.Millisecond
-
-// Keep calls register with a lease, and again with a new one whenever the lease is lost.  So the
-// registrations last as long as this program, even across an outage.  A group member that somebody
-// else removes joins again within a third of the TTL.  end stops this and revokes the lease; call
-// it before [Client.Close].
-//
-// Keep returns after the first call of register, with its error.  Later errors are logged and
-// retried.
-func (c *Coordinator) Keep(ctx context.Context, ttl time.Duration, register func(context.Context, *Lease) error) (end func(context.Context) error, err error) {
-	lease, err := c.grantFor(ctx, ttl, register)
-	if err != nil {
-		return nil, err
-	}
-	life, stop := context.WithCancel(context.WithoutCancel(ctx))
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		check := time.NewTicker(lease.ttl / 3)
-		defer check.Stop()
-		for {
-			select {
-			case <-life.Done():
-				return
-			case <-check.C:
-				asking, cancel := lease.Context(life)
-				c.client.rejoin(asking, lease)
-				cancel()
-				continue
-			case <-lease.Lost():
-			}
-			err := lease.Revoke(life) // the name server may still have it, and its names
-			if err == nil {
-				var next *Lease
-				if next, err = c.grantFor(life, ttl, register); err == nil {
-					lease = next
-				}
-			}
-			switch {
-			case err == nil:
-				c.client.opts.Logger.Warn("a lease was lost; its entries were registered again")
-			case errors.Is(err, core.ErrClosed) || !deadline.Sleep(life, keepRetryDelay):
-				return
-			default:
-				c.client.opts.Logger.Warn("a lease was lost, and its entries are not registered again yet", slog.Any("error", err))
-			}
-		}
-	}()
-	return func(ctx context.Context) error {
-		stop()
-		<-done
-		return lease.Revoke(ctx)
-	}, nil
-}
-
-// grantFor calls register with a new lease, and revokes the lease if register fails.
-func (c *Coordinator) grantFor(ctx context.Context, ttl time.Duration, register func(context.Context, *Lease) error) (*Lease, error) {
-	lease, err := c.Grant(ctx, ttl)
-	if err != nil {
-		return nil, err
-	}
-	lease.rejoins = true
-	if err := register(ctx, lease); err != nil {
-		// Remove what was registered before the error.  If that fails too, the lease expires.
-		_ = lease.Revoke(context.WithoutCancel(ctx))
-		return nil, err
-	}
-	return lease, nil
 }

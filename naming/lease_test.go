@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,7 +49,7 @@ func leaseOf(t *testing.T, r *renewer, id string, ttl time.Duration) *Lease {
 	t.Helper()
 	l := &Lease{id: id, ttl: ttl, client: &Client{Coordinator: Coordinator{leases: r}}}
 	l.life, l.end = context.WithCancelCause(t.Context())
-	if err := r.add(l, time.Now()); err != nil {
+	if err := r.add(l, r.now()); err != nil {
 		t.Fatal(err)
 	}
 	return l
@@ -125,6 +126,26 @@ func TestRenewalIsRepeated(t *testing.T) {
 		time.Sleep(8 * time.Second)
 		if isLost(a) {
 			t.Errorf("lost although it was renewed in time: %q", server.renewals)
+		}
+	})
+}
+
+// The monotonic clock stands still while the machine sleeps, but the nodes' clocks do not.
+func TestLeaseIsLostAfterSleep(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var slept atomic.Int64
+		r := newRenewer((&fakeRenewals{err: namingtest.ErrDown}).renew)
+		r.slept = func() time.Duration { return time.Duration(slept.Load()) }
+		defer r.close()
+		asked, watched, long := leaseOf(t, r, "a", time.Minute), leaseOf(t, r, "b", time.Minute), leaseOf(t, r, "c", time.Hour)
+		slept.Store(int64(time.Minute))
+		if left := asked.Left(); left != 0 {
+			t.Errorf("%v are left on waking", left)
+		}
+		time.Sleep(wakeCheck)
+		if !isLost(watched) || isLost(long) {
+			t.Errorf("the lease of a minute is lost: %t, that of an hour: %t", isLost(watched), isLost(long))
 		}
 	})
 }

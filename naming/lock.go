@@ -75,7 +75,7 @@ func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (
 		if outlastsOutage || opts.Wait != 0 {
 			granting, cancel = context.WithTimeout(ctx, c.client.opts.Timeout)
 		}
-		lease, err := c.grant(granting, opts.TTL, fsm.OneLockPrefix+rand.Text())
+		lease, err := c.grant(granting, &Lease{id: fsm.OneLockPrefix + rand.Text(), ttl: opts.TTL})
 		cancel()
 		if outlastsOutage && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
 			continue

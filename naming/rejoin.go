@@ -34,7 +34,7 @@ type memberships struct {
 }
 
 func (m *memberships) add(key memberKey, made membership) {
-	if made.lease == nil || !made.lease.rejoins {
+	if made.lease == nil || !made.lease.isKept {
 		return
 	}
 	m.mu.Lock()

@@ -45,7 +45,15 @@ type ServeOptions struct {
 	Ready func(uris map[string]python.URI)
 	// ShutdownTimeout bounds the graceful shutdown after ctx has ended.  Zero means 10 s.  Then the
 	// remaining calls are cut off and their contexts end, but Serve returns only when their methods have.
+	// With Group.Primary, it is also how long the standby waits for this member's calls.
 	ShutdownTimeout time.Duration
+}
+
+func (o *ServeOptions) shutdownTimeout() time.Duration {
+	if o.ShutdownTimeout <= 0 {
+		return 10 * time.Second
+	}
+	return o.ShutdownTimeout
 }
 
 // Serve registers objects under their names and serves them until ctx ends (Pyro5 docs, "serve").
@@ -80,12 +88,18 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	if err != nil {
 		return err
 	}
+	roles := newActiveRoles(ctx, d, options, &opts)
 	uris := make(map[string]python.URI, len(objects))
 	for _, name := range slices.Sorted(maps.Keys(objects)) {
 		if uris[name], err = d.Register(name, objects[name], options[name]); err != nil {
 			return errors.Join(fmt.Errorf("naming: serve %q: %w", name, err), d.Close())
 		}
 	}
+	endRoles, err := roles.start(ctx, uris, &opts)
+	if err != nil {
+		return errors.Join(err, d.Close())
+	}
+	defer endRoles()
 	served := make(chan error, 1)
 	go func() { served <- d.Serve(context.WithoutCancel(ctx)) }() // serve before the names are visible
 	withdraw, err := publish(ctx, objects, options, uris, stats, opts)
@@ -99,10 +113,7 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 		case <-ctx.Done():
 		}
 	}
-	timeout := opts.ShutdownTimeout
-	if timeout <= 0 {
-		timeout = 10 * time.Second
-	}
+	timeout := opts.shutdownTimeout()
 	late, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	leaving, giveUp := context.WithCancel(late)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/handover"
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
@@ -25,7 +26,7 @@ import (
 
 const (
 	drainHeartbeat = 500 * time.Millisecond
-	drainSilence   = 3 * time.Second // after which the successor takes a draining primary for dead
+	drainSilence   = handover.Silence // after which the successor takes a draining primary for dead
 )
 
 // To a reader of snapshots, these look like a part of one whose beginning was purged.  Successors of

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/handover"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/objectlog"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -114,6 +115,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		}
 		p.useGroup(ns, name, &opts.ServeOptions)
 		group.Primary, e = true, p
+		ctx = handover.WithOwn(ctx)
 	}
 	return serve(memberstats.WithSerial(ctx, &state.running), name, servant, e, opts.ServeOptions, logger)
 }

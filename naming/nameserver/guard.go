@@ -67,6 +67,33 @@ func (r authorizer) visibleNames(ctx context.Context) (func(name string) bool, e
 	return func(name string) bool { return name == protocol.ObjectID || allowed(name) }, nil
 }
 
+// checkLock returns nil if the caller may use a lock.  Whoever may join a group may also use the locks
+// by which its members hand over.
+func (r authorizer) checkLock(ctx context.Context, name string) error {
+	if _, isMark := protocol.GroupOfActiveMark(name); isMark {
+		if mayUse, err := r.usableLocks(ctx); err != nil || mayUse(name) {
+			return err
+		}
+	}
+	return r.Check(ctx, lockAction, name)
+}
+
+// usableLocks returns a filter of the locks that checkLock allows.
+func (r authorizer) usableLocks(ctx context.Context) (func(name string) bool, error) {
+	mayLock, err := r.Allowed(ctx, lockAction)
+	if err != nil {
+		return nil, err
+	}
+	mayRegister, err := r.Allowed(ctx, registerAction)
+	if err != nil {
+		return nil, err
+	}
+	return func(name string) bool {
+		group, isMark := protocol.GroupOfActiveMark(name)
+		return mayLock(name) || (isMark && mayRegister(group))
+	}, nil
+}
+
 // checkLeases returns nil if the caller may use leases, which are only good for registering names
 // and holding locks.  A [Guard] without the method CheckAny lets everybody use them.
 func (r authorizer) checkLeases(ctx context.Context) error {
@@ -108,7 +135,7 @@ func (r authorizer) permit(ctx context.Context, c *fsm.Command) error {
 	case fsm.KindRemoveMatching: // the names are unknown until the leader has matched them
 		return r.Check(ctx, removeAction, "*")
 	case fsm.KindLock, fsm.KindUnlock, fsm.KindClaimLock, fsm.KindUnclaimLock:
-		return r.Check(ctx, lockAction, c.Name)
+		return r.checkLock(ctx, c.Name)
 	case fsm.KindGrantLease:
 		return r.checkLeases(ctx)
 	case fsm.KindTransact:

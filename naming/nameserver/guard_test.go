@@ -60,6 +60,30 @@ func TestRights(t *testing.T) {
 	}
 }
 
+// The members of an active/standby group need no permission for locks to hand over.
+func TestActiveMarksGoWithTheGroup(t *testing.T) {
+	t.Parallel()
+	may := namingtest.Guard{"register:bank"}
+	s := newSubjectWith(ServerOptions{URI: ownURI, Guard: &may})
+	s.store.Latest(t)
+	lease := s.must(t, "grant", 10.0).(string)
+	s.must(t, "lock", "$active.bank@1", lease)
+	for _, lock := range []string{"$active.other@1", "$active.bank", "bank@1"} {
+		if _, err := s.call(t, "lock", lock, lease); !errors.Is(err, python.PermissionError) {
+			t.Errorf("lock %s: got %v, want a PermissionError", lock, err)
+		}
+	}
+	if locks := s.must(t, "locks").([]any); len(locks) != 1 {
+		t.Errorf("a member sees the locks %v, want its own", locks)
+	}
+	may = namingtest.Guard{"register:other"}
+	if _, err := s.call(t, "revoke", lease); !errors.Is(err, python.PermissionError) {
+		t.Errorf("a stranger revokes the lease: got %v, want a PermissionError", err)
+	}
+	may = namingtest.Guard{"register:bank"}
+	s.must(t, "revoke", lease)
+}
+
 // TestRulesUnknown: who asks for a list, or for changes, is sent to another node.  An empty answer
 // would mean that there is nothing, and a watch would go on after the changes that it did not get.
 func TestRulesUnknown(t *testing.T) {

@@ -153,11 +153,14 @@ func (s *Server) permitChange(ctx context.Context, id string) error {
 	}
 	l, _ := v.Lease(id)
 	names, locks := l.Keeps()
-	for action, kept := range map[string][]string{registerAction: names, lockAction: locks} {
-		for _, name := range kept {
-			if err := s.guard.Check(ctx, action, name); err != nil {
-				return err
-			}
+	for _, name := range names {
+		if err := s.guard.Check(ctx, registerAction, name); err != nil {
+			return err
+		}
+	}
+	for _, name := range locks {
+		if err := s.guard.checkLock(ctx, name); err != nil {
+			return err
 		}
 	}
 	return nil

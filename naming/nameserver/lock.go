@@ -97,7 +97,7 @@ func isClaimedByOther(v *fsm.View, c *fsm.Command) bool {
 // awaitOtherClaim waits until the other caller's claim has ended, since a lease has only one place in
 // the queue of a lock.  It returns the state then, or nil if that takes too long.
 func (s *Server) awaitOtherClaim(ctx context.Context, v *fsm.View, c *fsm.Command, wait time.Duration) (*fsm.View, error) {
-	if err := s.guard.Check(ctx, lockAction, c.Name); err != nil {
+	if err := s.guard.checkLock(ctx, c.Name); err != nil {
 		return nil, err
 	}
 	waiting, cancel := s.waiting(ctx, wait)
@@ -249,7 +249,7 @@ func (s *Server) locks(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	allowed, err := s.guard.Allowed(ctx, lockAction)
+	allowed, err := s.guard.usableLocks(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -268,7 +268,7 @@ func (s *Server) holder(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.guard.Check(ctx, lockAction, name); err != nil {
+	if err := s.guard.checkLock(ctx, name); err != nil {
 		return nil, err
 	}
 	v, err := s.view(ctx)

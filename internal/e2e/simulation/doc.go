@@ -21,6 +21,9 @@
 // goroutine that outlives its node are failures as well.  A failure keeps the clients' histories, and
 // one log of all nodes and faults.
 //
+// Two further tests use the same nodes without random faults.  TestOutages crosses kinds and lengths of
+// outages with all kinds of Go programs, and TestHandover changes the member that is active in a group.
+//
 // # Limits
 //
 // Package chaos covers what cannot be simulated: a paused process, a power cut within a transaction

@@ -67,7 +67,7 @@ var workloads = []func(*world){
 
 func runSchedule(t *testing.T, seed uint64, dir string) {
 	d := newDice(seed)
-	w := startWorld(t, d.split(), dir)
+	w := startWorld(t, d.split(), dir, 1, 1, 3, 3, 3, 3, 3, 5)
 	faults, load := slices.Concat(machineFaults, clusterFaults), 2
 	if len(w.machines) == 1 {
 		faults, load = machineFaults, 4

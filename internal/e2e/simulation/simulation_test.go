@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime/debug"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -61,15 +62,20 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// simulate runs one schedule, and reports whether it has passed.  Its directory is written as it goes,
-// and so is there after a panic too.
+// simulate runs one schedule, and reports whether it has passed.
 func simulate(t *testing.T, seed uint64) bool {
+	return inBubble(t, fmt.Sprint("seed=", seed), func(t *testing.T, dir string) { runSchedule(t, seed, dir) })
+}
+
+// inBubble runs a subtest in simulated time, and reports whether it has passed.  Its directory is
+// written as it goes, and so is there after a panic too.
+func inBubble(t *testing.T, name string, run func(t *testing.T, dir string)) bool {
 	schedules.Add(1)
-	dir := filepath.Join(*output, fmt.Sprintf("seed-%d-pid-%d", seed, os.Getpid()))
+	dir := filepath.Join(*output, fmt.Sprintf("%s-pid-%d", strings.ReplaceAll(name, "=", "-"), os.Getpid()))
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	passed := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+	passed := t.Run(name, func(t *testing.T) {
 		var seconds atomic.Int64
 		go watchdog(t.Context(), &seconds, dir)
 		t.Log("log and histories:", dir)
@@ -82,7 +88,7 @@ func simulate(t *testing.T, seed uint64) bool {
 					seconds.Add(1)
 				}
 			}()
-			runSchedule(t, seed, dir)
+			run(t, dir)
 		})
 	})
 	if passed {

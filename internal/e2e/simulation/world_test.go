@@ -53,8 +53,8 @@ type world struct {
 	repeated   atomic.Pointer[string] // one of them that has started twice
 }
 
-// startWorld returns a cluster that is ready, and stops with the test.
-func startWorld(t *testing.T, d dice, dir string) *world {
+// startWorld returns a cluster that is ready, and stops with the test.  Its size is one of sizes.
+func startWorld(t *testing.T, d dice, dir string, sizes ...int) *world {
 	logFile, err := os.Create(filepath.Join(dir, "log.txt"))
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +69,7 @@ func startWorld(t *testing.T, d dice, dir string) *world {
 		Proxy: core.ProxyOptions{Dial: w.net.Start(clientHost).Dial},
 		Seed:  d.Uint64(), Think: d.between(100*time.Millisecond, 500*time.Millisecond), Deadlines: true, Artifacts: dir,
 	}
-	for i := range pick(d, 1, 1, 3, 3, 3, 3, 3, 5) {
+	for i := range pick(d, sizes...) {
 		m := newMachine(w, i+1, d.split())
 		w.machines, w.config.Nodes = append(w.machines, m), append(w.config.Nodes, m.address(pyroPort))
 	}

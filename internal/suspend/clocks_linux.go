@@ -1,0 +1,8 @@
+package suspend
+
+import "golang.org/x/sys/unix"
+
+const (
+	clockWithSleep    = unix.CLOCK_BOOTTIME
+	clockWithoutSleep = unix.CLOCK_MONOTONIC
+)
