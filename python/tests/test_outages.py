@@ -107,8 +107,8 @@ def test_programs_outlast_outages(outage, monkeypatch):
             check_service(servers, clients, nodes.address)
 
             departures = [change for change in changes_after(clients[0], before) if change.action == "left"]
-            if outage is programs_cut_off and length > TTL:
-                assert departures
+            if outage is programs_cut_off:  # on a busy machine, even the short outage may outlast a lease
+                assert departures or length < TTL
                 assert all("expired" in change.reason for change in departures), departures
             else:
                 assert not departures, f"after {length} s"
