@@ -2,6 +2,7 @@
 
 import contextlib
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import Pyro5.api
 import pyro_cluster as pc
@@ -26,14 +27,14 @@ class Counter:
 
 
 @contextlib.contextmanager
-def all_nodes_stopped(nodes, _monkeypatch):
+def all_nodes_stopped(nodes):
     nodes.kill(0)
     yield
     nodes.start(0)
 
 
 @contextlib.contextmanager
-def quorum_lost(nodes, _monkeypatch):
+def quorum_lost(nodes):
     followers = {0, 1, 2} - {nodes.leader()}
     for node in followers:
         nodes.kill(node)
@@ -42,16 +43,22 @@ def quorum_lost(nodes, _monkeypatch):
 
 
 @contextlib.contextmanager
-def programs_cut_off(_nodes, monkeypatch):
+def programs_cut_off(nodes):
     """The nodes work on, and get no request from this process."""
+    ports = {address.rpartition(":")[2] for address in nodes.addresses}
 
-    async def unanswered(client, *args, **kwargs):
-        await client.runtime.sleep(0.1)
-        raise pc.NotExecuted("no node answers")
+    def cut(request):
+        async def send(client, *args, **kwargs):
+            if not any(port in str(client.config.nodes) for port in ports):
+                return await request(client, *args, **kwargs)
+            await client.runtime.sleep(0.1)
+            raise pc.NotExecuted("no node answers")
 
-    with monkeypatch.context() as patch:
-        patch.setattr(Client, "read", unanswered)
-        patch.setattr(Client, "write", unanswered)
+        return send
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Client, "read", cut(Client.read))
+        patch.setattr(Client, "write", cut(Client.write))
         yield
 
 
@@ -83,8 +90,13 @@ def check_service(servers, clients, address):
 
 
 @pytest.mark.faults
-@pytest.mark.parametrize("outage", [all_nodes_stopped, quorum_lost, programs_cut_off])
-def test_programs_outlast_outages(outage, monkeypatch):
+def test_programs_outlast_outages():
+    outages = [all_nodes_stopped, quorum_lost, programs_cut_off]
+    with ThreadPoolExecutor(len(outages)) as pool:  # they mostly wait, each with a cluster of its own
+        list(pool.map(check_outage, outages))
+
+
+def check_outage(outage):
     with contextlib.ExitStack() as stack:
         nodes = stack.enter_context(LocalCluster(3 if outage is quorum_lost else 1))
         aio_connect = stack.enter_context(runtimes.asyncio_connect())
@@ -97,7 +109,7 @@ def test_programs_outlast_outages(outage, monkeypatch):
         for length in LENGTHS:
             before = clients[0].revision()
             assert all(lock.acquire(timeout=60) for lock in locks)
-            with outage(nodes, monkeypatch):
+            with outage(nodes):
                 time.sleep(length)
                 if length > TTL:
                     assert not any(lock.held for lock in locks)
@@ -111,7 +123,7 @@ def test_programs_outlast_outages(outage, monkeypatch):
                 assert departures or length < TTL
                 assert all("expired" in change.reason for change in departures), departures
             else:
-                assert not departures, f"after {length} s"
+                assert not departures, f"{outage.__name__} for {length} s"
 
 
 def test_a_lock_is_lost_when_the_machine_has_slept(cluster, monkeypatch):
