@@ -158,11 +158,11 @@ func generator(m *measurement, warmup time.Duration) report.Generator {
 func work(name string, record traffic.Record) report.Work {
 	counts := record.Works[name]
 	w := report.Work{Name: name, Rate: counts.Rate, Counts: countsOf(counts)}
-	if len(record.Works) == 1 || len(record.Phases) == 1 {
-		return w // its phases would only repeat other figures
-	}
-	for _, p := range record.Phases {
-		w.Phases = append(w.Phases, phase(traffic.Phase{Name: p.Name, From: p.From, To: p.To, Counts: p.Works[name], FirstGood: -1}))
+	for _, i := range record.Intervals {
+		if part, isOneOfSeveral := i.Works[name]; isOneOfSeveral {
+			i.Counts = part
+			w.Intervals = append(w.Intervals, interval(i))
+		}
 	}
 	return w
 }

@@ -94,7 +94,8 @@ sustained, or if the ledger shows lost or duplicated calls that neither --contra
 --control localhost:9094 serves PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a phase and returns
 the results of the previous one, and stop() ends the load.
 
-A scenario file has the flags' names as keys; fault, command, ready and baseline are lists. Flags override it.`,
+A scenario file has the flags' names as keys; fault, command, ready and baseline are lists, and script names a script. Flags override it.
+It has no keys for the files of reports, nor for the flags that only "loadtest capacity" has.`,
 		Example: `  pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' --rate 200 --fault kill:bank@3s+2s --slo 'p95{pay}<50ms'
   pyro-cluster loadtest run --spawn nodes=3,replicas=3 --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
   pyro-cluster loadtest run PYRONAME:loadtest --rate 1000:10s,5000:10s --work add=3,echo:1KiB --html report.html
@@ -443,7 +444,7 @@ func newLoadtestMerge() *cobra.Command {
 		Use:   "merge A.json B.json...",
 		Short: "Merge the reports of several load generators",
 		Long: `merge makes one report of those of several generators that called the same target at the same time with the same schedule: calls and rates are summed,
-latencies merged exactly. If only one generator has injected faults, its phases and its SLO apply to all.`,
+latencies merged exactly. If only one generator has injected faults, its phases apply to all, and so does its SLO if the others have none.`,
 		Example: `  pyro-cluster loadtest merge generator1.json generator2.json --json both.json --html both.html`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {

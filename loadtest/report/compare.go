@@ -90,7 +90,8 @@ func margin(figure string) float64 {
 //   - twice, lost and phantom are over the whole run and have no tolerance: one more is worse.
 //     They are not judged if a side has no ledger, or one that could not be read to its end.
 //
-// A phase in which no call ended on one side is worse there.
+// A phase in which no call ended on one side is worse there.  For a script, p50, p99 and errors are also
+// compared for each task, and one more wrong answer or failed check is worse.
 func Compare(a, b *Report) ([]Difference, error) {
 	if err := sameKind(a, b, "A", "B"); err != nil {
 		return nil, fmt.Errorf("report: compare: %w", err)
@@ -117,7 +118,7 @@ func Compare(a, b *Report) ([]Difference, error) {
 			found = append(found, Difference{Phase: p.Name, Figure: "rate", B: p.Rate, Verdict: OnlyOne})
 		}
 	}
-	return append(found, compareLedgers(a.Ledger, b.Ledger)...), nil
+	return slices.Concat(found, compareLedgers(a.Ledger, b.Ledger), compareScripts([]*Report{a}, []*Report{b})), nil
 }
 
 // sameKind reports what two runs were asked differently.

@@ -63,7 +63,7 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 		}
 		found = append(found, m.confirmed(d, a, b))
 	}
-	return append(found, compareLedgers(worstLedger(a), worstLedger(b))...), nil
+	return slices.Concat(found, compareLedgers(worstLedger(a), worstLedger(b)), compareScripts(a, b)), nil
 }
 
 // metric identifies a value across runs.

@@ -70,8 +70,8 @@ func (r *Report) complete() *Report {
 	c.Phases = completed(c.Phases, func(p *Phase) { p.complete() })
 	c.Works = completed(c.Works, func(w *Work) {
 		w.complete()
-		if w.Phases != nil {
-			w.Phases = completed(w.Phases, func(p *Phase) { p.complete() })
+		if w.Intervals != nil {
+			w.Intervals = completed(w.Intervals, func(i *Interval) { i.complete() })
 		}
 	})
 	c.Script = c.Script.completed()

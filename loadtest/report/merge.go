@@ -13,7 +13,8 @@ import (
 // Merge adds up the runs of several generators that were started together against one target, with
 // the same work, serializer, contract and length, and the same phases in the same order.  What does
 // not go together is an error that says why.  The reports are not changed.  If only one
-// generator has injected faults, it counts as the first, and its phases and its SLO apply to all.
+// generator has injected faults, it counts as the first, and its phases apply to all, and so does its SLO
+// if the others have none.
 //
 // Calls, errors and ledgers are added, rates, callers, steps and CPU time too; histograms are
 // merged, so that quantiles are those of all calls; the longest gap and the soonest first successful call
@@ -249,38 +250,29 @@ func (m *merger) counts() error {
 		}
 	}
 	for i := range s.Works {
-		parts := collect(m.reports, func(r *Report) Work { return r.Works[i] })
-		if s.Works[i], err = sumWorks(parts); err != nil {
-			return fmt.Errorf("work %q: %w", parts[0].Name, err)
+		if s.Works[i], err = m.sumWork(i); err != nil {
+			return fmt.Errorf("work %q: %w", m.reports[0].Works[i].Name, err)
 		}
 	}
-	return m.intervals()
+	s.Intervals, err = m.sumIntervals(func(r *Report) []Interval { return r.Intervals })
+	return err
 }
 
-// sumWorks adds workloads of one name.  The sum has phases if all parts have them.
-func sumWorks(parts []Work) (Work, error) {
-	sum := Work{Name: parts[0].Name}
-	var counts []Counts
-	phases := len(parts[0].Phases)
-	for _, w := range parts {
-		sum.Rate += w.Rate
-		sum.Expected += w.Expected
-		counts = append(counts, w.Counts)
-		phases = min(phases, len(w.Phases))
+// sumWork adds the workloads with an index.  The sum has intervals if all of them have.
+func (m *merger) sumWork(i int) (sum Work, err error) {
+	sum.Name = m.reports[0].Works[i].Name
+	hasIntervals := true
+	for _, r := range m.reports {
+		sum.Rate += r.Works[i].Rate
+		sum.Expected += r.Works[i].Expected
+		hasIntervals = hasIntervals && len(r.Works[i].Intervals) > 0
 	}
-	for i := range phases {
-		var same []Phase
-		for _, w := range parts {
-			same = append(same, w.Phases[i])
-		}
-		phase, err := sumPhases(same)
-		if err != nil {
+	if hasIntervals {
+		if sum.Intervals, err = m.sumIntervals(func(r *Report) []Interval { return r.Works[i].Intervals }); err != nil {
 			return sum, err
 		}
-		sum.Phases = append(sum.Phases, phase)
 	}
-	var err error
-	sum.Counts, err = sumCounts(counts)
+	sum.Counts, err = sumCounts(collect(m.reports, func(r *Report) Counts { return r.Works[i].Counts }))
 	return sum, err
 }
 
@@ -292,34 +284,35 @@ func collect[T any](reports []*Report, of func(*Report) T) []T {
 	return parts
 }
 
-func (m *merger) intervals() error {
-	s := m.sum
-	parts := make([][]Counts, len(s.Intervals))
-	replies := make([]int64, len(s.Intervals))
-	for i, v := range s.Intervals {
-		parts[i], replies[i] = []Counts{v.Counts}, v.replies()
-	}
-	for _, r := range m.reports[1:] {
-		for _, v := range r.Intervals {
-			if len(s.Intervals) == 0 {
-				return errors.New("the first report has no intervals, and others have")
+// sumIntervals adds intervals of each report to those of the first report's run.
+func (m *merger) sumIntervals(of func(*Report) []Interval) ([]Interval, error) {
+	first := m.reports[0]
+	parts := make([][]Counts, len(first.Intervals))
+	replies := make([]int64, len(first.Intervals))
+	for _, r := range m.reports {
+		for i, v := range of(r) {
+			if len(first.Intervals) == 0 {
+				return nil, errors.New("the first report has no intervals, and others have")
 			}
-			i := s.intervalAt((v.From+v.To)/2, v.Phase)
+			if r != first || i >= len(parts) {
+				i = first.intervalAt((v.From+v.To)/2, v.Phase)
+			}
 			parts[i] = append(parts[i], v.Counts)
 			replies[i] += v.replies()
 		}
 	}
-	for i := range s.Intervals {
-		v := &s.Intervals[i]
+	sum := append([]Interval{}, first.Intervals...)
+	for i := range sum {
+		v := &sum[i]
 		var err error
 		if v.Counts, err = sumCounts(parts[i]); err != nil {
-			return fmt.Errorf("interval %d: %w", i, err)
+			return nil, fmt.Errorf("interval %d: %w", i, err)
 		}
 		if length := v.To - v.From; length > 0 {
 			v.Rate = min(float64(replies[i])/length, maxNumber)
 		}
 	}
-	return nil
+	return sum, nil
 }
 
 // intervalAt returns the interval that has a time or is nearest to it; of two the one of that

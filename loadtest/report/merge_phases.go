@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"math"
 	"slices"
 )
 
@@ -30,37 +29,18 @@ func followInjector(reports []*Report) ([]*Report, error) {
 	return followers, nil
 }
 
-// withPhasesOf returns a copy whose intervals are added up to the phases of another run.  The copy has no
-// phases of single workloads, since intervals do not tell the workloads apart.
+// withPhasesOf returns a copy whose intervals are added up to the phases of another run.
 func (r *Report) withPhasesOf(other *Report) (*Report, error) {
 	if len(other.Intervals) == 0 {
 		return r, nil
 	}
 	c := r.complete()
-	parts := make([][]Counts, len(other.Phases))
-	replies := make([]int64, len(other.Phases))
 	for i, v := range c.Intervals {
-		phase := other.Intervals[other.intervalAt((v.From+v.To)/2, -1)].Phase
-		c.Intervals[i].Phase = phase
-		parts[phase] = append(parts[phase], v.Counts)
-		if v.From < c.Load.DurationS {
-			replies[phase] += v.replies()
-		}
+		c.Intervals[i].Phase = other.Intervals[other.intervalAt((v.From+v.To)/2, -1)].Phase
 	}
-	c.Phases = nil
-	for i, p := range other.Phases {
-		counts, err := sumCounts(parts[i])
-		if err != nil {
-			return nil, fmt.Errorf("phase %q: %w", p.Name, err)
-		}
-		phase := Phase{Name: p.Name, From: p.From, To: p.To, Counts: counts, FirstGoodMS: -1}
-		if length := math.Min(p.To, c.Load.DurationS) - p.From; length > 0 {
-			phase.Rate = min(float64(replies[i])/length, maxNumber)
-		}
-		c.Phases = append(c.Phases, phase)
-	}
-	for i := range c.Works {
-		c.Works[i].Phases = nil
+	var err error
+	if c.Phases, err = c.addUpPhases(other.Phases); err != nil {
+		return nil, err
 	}
 	if len(c.SLO) == 0 {
 		for _, check := range other.SLO {

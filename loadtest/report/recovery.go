@@ -28,6 +28,7 @@ const (
 //     too, so it must begin with the fault, or within a second of another degradation that belongs to it.
 //
 // An open loop counts latency from when a call was due, so service is degraded until the backlog is gone.
+// The tasks of a script are also measured one by one, and the longest time counts.
 func (r *Report) MeasureRecovery() {
 	if len(r.Faults) == 0 {
 		return
@@ -43,6 +44,7 @@ func (r *Report) MeasureRecovery() {
 	for i, f := range r.Faults {
 		r.Faults[i].RecoveryMS = new(r.recovery(f, degraded, normal))
 	}
+	r.awaitSlowestTask()
 }
 
 // degradations returns all that follow the first fault, ordered by their ends.

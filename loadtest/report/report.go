@@ -147,9 +147,9 @@ type Work struct {
 	Counts
 	// Expected are those of the good runs of a task that raised an exception which the script has declared.
 	Expected int64 `json:"expected,omitempty"`
-	// Phases are the workload's part of each phase of the run.  They are left out if the run has one phase
-	// or one workload, and have no FirstGoodMS.
-	Phases []Phase `json:"phases,omitempty"`
+	// Intervals are the workload's part of each interval of the run.  They are left out if the run has one
+	// workload.
+	Intervals []Interval `json:"intervals,omitempty"`
 }
 
 // Interval is a short span; all but those at the edge of a phase are of equal length.

@@ -56,6 +56,15 @@ func (s *Script) wrongCount() (n int64) {
 	return n
 }
 
+func (s *Script) failedChecks() (n int64) {
+	for _, c := range s.Checks {
+		if !c.OK {
+			n++
+		}
+	}
+	return n
+}
+
 // failure says in a few words why a script fails its run, and is empty if it does not.
 func (s *Script) failure() string {
 	if s == nil {

@@ -2,28 +2,98 @@ package report
 
 import (
 	"bytes"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 )
 
 // withTasks makes a report that of a script with a quick task, and a slow one that fails during the fault.
 func withTasks(r *Report) *Report {
-	slow := short(3)
-	slow.slower = 1000
-	parts := []*Report{oneStage(4, 1).report(), slow.report()}
-	r.Works = []Work{
-		{Name: "look", Rate: 400, Counts: parts[0].Total.Counts},
-		{Name: "pay", Rate: 200, Counts: parts[1].Total.Counts, Expected: 7, Phases: parts[1].Phases},
-	}
-	for _, p := range r.Phases {
-		r.Works[0].Phases = append(r.Works[0].Phases, Phase{Name: p.Name, Counts: parts[0].Total.Counts})
-	}
+	quick, slow := short(4), short(3)
+	quick.stages[1].failing, slow.slower = 0, 1000
+	r.Works = []Work{workOf("look", quick), workOf("pay", slow)}
+	r.Works[1].Expected = 7
 	r.Script = &Script{
 		Path: "bank_load.py", Processes: 1,
 		Tasks:  []Task{{Name: "look", OK: 10}, {Name: "pay", OK: 1, Expected: 2, Unknown: 3, Failed: 4}},
 		Checks: []Check{{Want: "books_balance", Got: "passed", OK: true}},
 	}
 	return r
+}
+
+func workOf(name string, s simulation) Work {
+	r := s.report()
+	return Work{Name: name, Rate: s.rate, Counts: r.Total.Counts, Intervals: r.Intervals}
+}
+
+// scriptOf returns the run of a script whose tasks are the simulations.
+func scriptOf(t *testing.T, tasks map[string]simulation) *Report {
+	t.Helper()
+	var parts []*Report
+	var works []Work
+	for _, name := range slices.Sorted(maps.Keys(tasks)) {
+		part := tasks[name].report()
+		part.Run = name
+		parts, works = append(parts, part), append(works, workOf(name, tasks[name]))
+	}
+	r, err := Merge(parts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Works, r.Script = works, &Script{}
+	r.MeasureRecovery()
+	return r
+}
+
+// TestASlowTaskHidesNothing: among all runs together, those of a quick task look normal even when they take
+// a hundred times as long.
+func TestASlowTaskHidesNothing(t *testing.T) {
+	t.Parallel()
+	run := func(slowerInFault float64) *Report {
+		export, pay := short(1), short(2)
+		export.stages[1].failing, export.slower = 0, 500
+		pay.stages[1].failing, pay.stages[1].slower, pay.rate = 0, slowerInFault, 50
+		return scriptOf(t, map[string]simulation{"export": export, "pay": pay})
+	}
+	healthy, hit := run(1), run(100)
+	slo, _ := ParseSLO("recovery<1s,recovery{pay}<1s,recovery{export}<1s")
+	if got := slo.Judge(hit); got[0].OK || got[1].OK || !got[2].OK {
+		t.Errorf("pay was slow for 3 s: %+v", got)
+	}
+	if got := slo.Judge(healthy); !got[0].OK {
+		t.Errorf("no task was hit: %+v", got)
+	}
+
+	hit.Script.Checks = []Check{{Want: "books_balance"}}
+	differences, err := Compare(healthy, hit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var worse []string
+	for _, d := range differences {
+		if d.Verdict == Worse {
+			worse = append(worse, d.Phase+" "+d.Figure)
+		}
+	}
+	if !slices.Contains(worse, "during kill:replica {pay} p50") || !slices.Contains(worse, " failed-checks") {
+		t.Errorf("worse are %q", worse)
+	}
+}
+
+func TestAPhaseWithoutTheTaskIsLeftOut(t *testing.T) {
+	t.Parallel()
+	r := withTasks(short(1).report())
+	r.Phases[0].Name = "after an earlier fault"
+	for i, v := range r.Intervals {
+		if v.Phase == 0 {
+			r.Works[0].Intervals[i].Counts = Counts{}
+		}
+	}
+	slo, _ := ParseSLO("errors{look}[after]=0,errors{look}[after an]=0")
+	if got := slo.Judge(r); !got[0].OK || got[1].OK {
+		t.Errorf("got %+v", got)
+	}
 }
 
 func TestConditionsOnTasks(t *testing.T) {
@@ -55,7 +125,7 @@ func TestConditionsOnTasks(t *testing.T) {
 	for text, want := range map[string]string{
 		"p95{}<1s":            "one task in braces",
 		"p95{pay<1s":          "one task in braces",
-		"recovery{pay}<1s":    "over all tasks together",
+		"twice{pay}=0":        "over all tasks together",
 		"gap{pay}<1s":         "over all tasks together",
 		"p95[before]{pay}<1s": "the task before the phase",
 	} {
@@ -101,8 +171,9 @@ func TestMergeScripts(t *testing.T) {
 	if got, want := sum.Script.Tasks[1], (Task{"pay", 2, 4, 6, 8}); got != want || a.Script.Tasks[1].OK != 1 {
 		t.Errorf("the sum has %+v, want %+v, and the first report now has %+v", got, want, a.Script.Tasks[1])
 	}
-	if pay := sum.Works[1]; pay.Expected != 14 || pay.Phases[1].Failed() != 2*a.Works[1].Phases[1].Failed() {
-		t.Errorf("pay has %d expected, and %d failed during the fault", pay.Expected, pay.Phases[1].Failed())
+	during := func(r *Report) int64 { return r.ofWork("pay").Phases[1].Failed() }
+	if sum.Works[1].Expected != 14 || during(sum) != 2*during(a) {
+		t.Errorf("pay has %d expected, and %d failed during the fault", sum.Works[1].Expected, during(sum))
 	}
 	const headline = "FAILED: 4 wrong answers, and the check books_balance did not pass; THE GENERATOR WAS SATURATED"
 	var text, page strings.Builder

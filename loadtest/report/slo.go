@@ -202,7 +202,7 @@ func (c *Condition) parseWork(text string) (rest string, err error) {
 	switch {
 	case !closed || c.work == "":
 		return "", errors.New("write the name of one task in braces, such as p95{pay}<50ms")
-	case c.figure.phase == nil, c.figure.name == "gap":
+	case c.figure.name == "gap", c.figure.phase == nil && c.figure.name != figureRecovery:
 		return "", fmt.Errorf("%s is measured over all tasks together: leave out %q", c.figure.name, "{"+name+"}")
 	}
 	return rest, nil
@@ -274,6 +274,15 @@ func (s SLO) Judge(r *Report) []Check {
 }
 
 func (c Condition) judge(r *Report) (got string, ok bool) {
+	if c.work != "" {
+		whole := r
+		if r = whole.ofWork(c.work); r == nil {
+			return "there is no such task or workload", false
+		}
+		if c.figure.name == figureRecovery {
+			r = whole.recoveryOfWork(c.work)
+		}
+	}
 	switch {
 	case c.figure.ledger != nil:
 		return c.judgeLedger(r.Ledger)
@@ -283,23 +292,12 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 			return unknown, false
 		}
 		return c.format(v), c.holds(v)
-	}
-	total, phases, found := r.part(c.work)
-	if !found {
-		return "there is no such task or workload", false
-	}
-	if c.all {
-		got, _, ok := c.judgePhase(total)
+	case c.all:
+		got, _, ok := c.judgePhase(r.Total)
 		return got, ok
 	}
-	if len(phases) == 0 && c.work != "" {
-		return "not every generator has measured this task by phase", false
-	}
 	var worst float64
-	for _, p := range phases {
-		if !strings.HasPrefix(p.Name, c.phase) {
-			continue
-		}
+	for _, p := range c.phasesOf(r) {
 		text, excess, holds := c.judgePhase(p)
 		if got == "" || excess > worst {
 			got, worst, ok = text+" in "+p.Name, excess, holds
@@ -309,28 +307,6 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 		return "no phase name has this prefix: there are " + phaseNames(r), false
 	}
 	return got, ok
-}
-
-// part returns what a workload has contributed to the whole run and to its phases.  The empty name
-// stands for all workloads.
-func (r *Report) part(work string) (total Phase, phases []Phase, found bool) {
-	if work == "" {
-		return r.Total, r.Phases, true
-	}
-	i := slices.IndexFunc(r.Works, func(w Work) bool { return w.Name == work })
-	if i < 0 {
-		return Phase{}, nil, false
-	}
-	w := r.Works[i]
-	total = Phase{Rate: w.Rate, Counts: w.Counts}
-	switch {
-	case len(r.Works) == 1:
-		return total, r.Phases, true
-	case len(r.Phases) == 1:
-		total.Name = r.Phases[0].Name
-		return total, []Phase{total}, true
-	}
-	return total, w.Phases, true
 }
 
 // CheckWorks returns an error for each condition on a workload or task that is not among those named.
@@ -356,6 +332,17 @@ func (s SLO) CheckPhases(names []string) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// phasesOf returns the phases that a condition covers.  A short phase may have no run of a rare task.  Such
+// a phase says nothing about that task's latency and errors, and is left out if there are others.
+func (c Condition) phasesOf(r *Report) []Phase {
+	named := slices.DeleteFunc(slices.Clone(r.Phases), func(p Phase) bool { return !strings.HasPrefix(p.Name, c.phase) })
+	withCalls := slices.DeleteFunc(slices.Clone(named), func(p Phase) bool { return p.ended() == 0 })
+	if c.work != "" && c.figure.unit != unitRate && len(withCalls) > 0 {
+		return withCalls
+	}
+	return named
 }
 
 func phaseNames(r *Report) string {

@@ -83,6 +83,8 @@ type Interval struct {
 	Phase     int           // index
 	PhaseName string
 	Counts
+	// Works are the parts of Counts, by the name of the work.  It is nil if the run has only one.
+	Works map[string]Counts
 }
 
 // Phase is a span of a run with a name: before, during or after a fault.
@@ -93,8 +95,6 @@ type Phase struct {
 	// FirstGood is the time from the start of the phase to the end of the first successful call that was
 	// begun in it; negative if there was none.
 	FirstGood time.Duration
-	// Works are the parts of the phase's Counts, by the name of the work.  The total has none.
-	Works map[string]Counts
 }
 
 // Record is the final result of a Recorder.

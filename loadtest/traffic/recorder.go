@@ -57,7 +57,6 @@ type Recorder struct {
 	phase     tally
 	total     tally
 	works     []tally
-	inPhase   []tally // by work
 	scratch   *hdrhistogram.PackedHistogram
 	phases    []Phase
 	intervals []Interval
@@ -88,7 +87,6 @@ func NewRecorder(opts RecorderOptions) *Recorder {
 	}
 	for range opts.Works {
 		r.works = append(r.works, newTally())
-		r.inPhase = append(r.inPhase, newTally())
 	}
 	return r
 }
@@ -310,6 +308,9 @@ func (r *Recorder) leftoverLocked() bool {
 // to everything it is part of, and empties the spares.
 func (r *Recorder) addUpLocked(now time.Duration) Interval {
 	in := Interval{From: r.from, To: now, Phase: len(r.phases), PhaseName: r.phaseName, Counts: Counts{Hist: newPacked()}}
+	if len(r.works) > 1 {
+		in.Works = make(map[string]Counts)
+	}
 	for w := range r.works {
 		work := Counts{Hist: newPacked()}
 		for i := range r.shards {
@@ -318,8 +319,12 @@ func (r *Recorder) addUpLocked(now time.Duration) Interval {
 			spare.clear()
 		}
 		r.works[w].add(&work)
-		r.inPhase[w].add(&work)
 		in.merge(&work)
+		if in.Works != nil {
+			work.Hist.Compact()
+			work.Rate = perSecond(work.replies.all, in.To-in.From)
+			in.Works[r.opts.Works[w]] = work
+		}
 	}
 	in.Hist.Compact()
 	in.Rate = perSecond(in.replies.all, in.To-in.From)
@@ -334,13 +339,6 @@ func (r *Recorder) endPhaseLocked(now, first time.Duration) {
 	p.Rate = p.replies.rate(p.From, p.To, r.end)
 	if first != never {
 		p.FirstGood = first - r.phaseFrom
-	}
-	p.Works = make(map[string]Counts)
-	for i, name := range r.opts.Works {
-		work := r.inPhase[i].counts()
-		work.Rate = work.replies.rate(p.From, p.To, r.end)
-		p.Works[name] = work
-		r.inPhase[i].clear()
 	}
 	r.phases = append(r.phases, p)
 	r.phase.clear()
