@@ -547,6 +547,7 @@ func (r *run) close() error {
 	}
 	var err error
 	if r.script != nil {
+		r.abandonChecks()
 		err = r.script.close()
 	}
 	if r.events != nil {

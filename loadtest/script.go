@@ -36,6 +36,8 @@ type scriptRun struct {
 	rest     *rest                    // nil if nothing follows the load
 	servers  int                      // of an external TARGET, before the load
 	checks   []report.Check           // that have finished
+
+	isAbandoned bool // the other checks have cleaned up
 }
 
 // startScript imports the script, whose tasks become the works of the run.
@@ -173,6 +175,7 @@ func (r *run) concludeScript(ctx context.Context, m *measurement, rep *report.Re
 	if m.short == nil {
 		r.finishChecks(ctx)
 	}
+	r.abandonChecks()
 	r.reportScript(rep, usage)
 }
 
@@ -189,7 +192,12 @@ func (r *run) finishChecks(ctx context.Context) {
 	for i, name := range slices.Backward(s.Checks) {
 		r.stage("finishing %s", name)
 		check := report.Check{Want: name, Got: "passed", OK: true}
-		if err := s.FinishCheck(ctx, i); err != nil {
+		err := s.FinishCheck(ctx, i)
+		if ctx.Err() != nil {
+			r.problem(true, "cut short in the check %s: %v", name, context.Cause(ctx))
+			return
+		}
+		if err != nil {
 			check = report.Check{Want: name, Got: err.Error()}
 			r.problem(true, "the check %s failed: %v; %s", name, err, s.describeCounts())
 		}
@@ -287,6 +295,19 @@ func (r *run) reportScript(rep *report.Report, usage script.Usage) {
 		}
 		r.problem(false, "the generator was saturated, so rates and latencies are its own, and the service may be faster. "+
 			"The tasks waited for their Python process, which got up to %.0f%% of a core: %s", 100*usage.PeakShare, remedy)
+	}
+}
+
+// abandonChecks lets the checks that have not finished clean up, while the service still runs.
+func (r *run) abandonChecks() {
+	s := r.script
+	if s.Script == nil || s.isAbandoned || len(s.checks) == len(s.Checks) {
+		return
+	}
+	s.isAbandoned = true
+	r.stage("running the finally blocks of the checks; a second Ctrl-C skips them")
+	if err := s.AbandonChecks(); err != nil {
+		r.stage("a check could not clean up: %v", err)
 	}
 }
 

@@ -135,6 +135,19 @@ def test_a_wrong_answer_fails_the_run_and_its_seed_repeats_it(tester):
     assert second.report["script"]["wrong_answers"][0]["seed"] == wrong["seed"]
 
 
+def test_a_missing_exception_is_a_wrong_answer_with_pytest(tester):
+    script = """
+        import pytest
+
+        @load.task
+        def overdraw(rng):
+            with pytest.raises(ValueError):
+                time.sleep(0.01)
+    """
+    (wrong,) = tester.run(script, *BRIEF).report["script"]["wrong_answers"]
+    assert "DID NOT RAISE" in wrong["message"]
+
+
 def test_a_failed_check_is_named_and_the_others_still_finish(tester):
     script = """
         @load.task
@@ -245,10 +258,10 @@ def test_a_process_that_dies_ends_the_run(tester):
     assert "(exit status 9); its output ends with: out of memory" in " ".join(done.stderr.split())
 
 
-def test_ctrl_c_lets_a_check_clean_up_and_leaves_no_process(tester):
+@pytest.mark.parametrize("moment", ["load", "check"])
+def test_ctrl_c_lets_the_checks_clean_up_and_leaves_no_process(tester, moment):
     script = """
         import subprocess
-        here = os.path.dirname(__file__)
         child = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(100)"])
 
         @load.task
@@ -258,17 +271,24 @@ def test_ctrl_c_lets_a_check_clean_up_and_leaves_no_process(tester):
         @load.around
         def cleans_up():
             try:
-                print("pids", os.getpid(), child.pid)
+                print("before the load", os.getpid(), child.pid)
                 yield
             finally:
-                open(here + "/cleaned", "w").close()
+                open(os.path.dirname(__file__) + "/cleaned", "w").close()
+
+        @load.around
+        def waits():
+            yield
+            print("in the check", os.getpid(), child.pid)
+            time.sleep(100)
     """
-    command = tester.command(script, *BRIEF, "--duration", "100s")
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as running:
-        pids = next(line for line in running.stderr if "pids" in line).split()[-2:]
+    command = tester.command(script, *BRIEF, "--duration", "100s" if moment == "load" else "100ms")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as running:
+        pids = next(line for line in running.stderr if f" the {moment} " in line).split()[-2:]
         running.send_signal(signal.SIGINT)
-        running.communicate()
+        report, _ = running.communicate()
     assert (tester.directory / "cleaned").exists()
+    assert not report or json.loads(report)["script"]["checks"] == []
     deadline = time.monotonic() + 30
     while any(Path(f"/proc/{pid}/cwd").exists() for pid in pids):
         assert time.monotonic() < deadline

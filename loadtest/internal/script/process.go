@@ -20,7 +20,7 @@ import (
 //go:embed runner.py
 var runnerSource string
 
-// exitTimeout is how long a process may clean up after its input has been closed.
+// exitTimeout is how long a process may take to exit after its input has been closed.
 const exitTimeout = 5 * time.Second
 
 // request asks for a task, or for one half of a check.
@@ -30,6 +30,8 @@ type request struct {
 	Seed   int64             `json:"seed"`
 	Check  *int              `json:"check,omitempty"`  // an index
 	Counts map[string]Counts `json:"counts,omitempty"` // only for the second half
+	// Abandon asks for the finally blocks of the checks that have only begun.
+	Abandon bool `json:"abandon,omitempty"`
 }
 
 // reply answers the request with the same id.  The one with id 0 answers the import of the script.
@@ -174,12 +176,19 @@ func (p *process) exitError() error {
 	return fmt.Errorf("the Python of the script has ended (%v)%s", p.cmd.ProcessState, p.output.tail())
 }
 
+// interrupt raises KeyboardInterrupt in the check that runs.  Windows can only kill the process.
+func (p *process) interrupt() {
+	if p.cmd.Process.Signal(os.Interrupt) != nil {
+		p.kill()
+	}
+}
+
 func (p *process) kill() {
 	_ = spawn.SignalGroup(p.cmd.Process.Pid, syscall.SIGKILL) // they may have ended
 	_ = p.cmd.Process.Kill()
 }
 
-// close lets the process clean up, and returns when it has ended.
+// close asks the process to exit, and returns when it has ended.
 func (p *process) close() {
 	p.stdin.Close()
 	select {

@@ -11,11 +11,12 @@ import json
 import os
 import queue
 import random
+import signal
 import sys
 import threading
 import time
 import traceback
-from collections.abc import Generator
+from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -105,7 +106,9 @@ def announce() -> None:
 def classify(error: BaseException, expected: tuple[type[BaseException], ...]) -> Message:
     # An assert that fails in a server is an exception of the service, and no verdict of the script.
     is_remote = hasattr(error, "_pyroTraceback")
-    if isinstance(error, AssertionError) and not is_remote:
+    pytest = sys.modules.get("pytest")  # whose raises() and fail() have an exception of their own
+    is_verdict = isinstance(error, AssertionError) or (pytest is not None and isinstance(error, pytest.fail.Exception))
+    if is_verdict and not is_remote:
         return {"outcome": "wrong"} | describe(error)
     if isinstance(error, expected):
         return {"outcome": "expected"}
@@ -159,6 +162,16 @@ class Counts(NamedTuple):
     failed: int
 
 
+@contextlib.contextmanager
+def interruptible() -> Iterator[None]:
+    """Let SIGINT, by which the generator passes Ctrl-C on, end the block. Afterwards it ends nothing."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGINT, lambda *_: None)
+
+
 class Checks:
     """The generators of ``@load.around``. Both halves of each run in the main thread."""
 
@@ -167,10 +180,13 @@ class Checks:
 
     def advance(self, request: Message) -> Message:
         try:
-            if "counts" in request:
-                self._finish(request["check"], request["counts"])
-            else:
-                self._begin(request["check"])
+            with interruptible():
+                if request.get("abandon"):
+                    self._abandon()
+                elif "counts" in request:
+                    self._finish(request["check"], request["counts"])
+                else:
+                    self._begin(request["check"])
         except BaseException as error:  # noqa: BLE001 (the report names it)
             return {"id": request["id"], "outcome": "raised"} | describe(error)
         return {"id": request["id"], "outcome": "ok"}
@@ -191,7 +207,7 @@ class Checks:
             return
         raise RuntimeError("it has a second yield")
 
-    def close(self) -> None:
+    def _abandon(self) -> None:
         """Run the ``finally`` blocks of the checks whose run has ended early."""
         with contextlib.ExitStack() as stack:
             for generator in self._open.values():
@@ -207,7 +223,6 @@ def main() -> None:
             threads.submit(request)
         else:
             send(checks.advance(request))
-    checks.close()
 
 
 if __name__ == "__main__":

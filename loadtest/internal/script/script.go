@@ -201,10 +201,25 @@ func (s *Script) advance(ctx context.Context, q request) error {
 	replies := make(chan reply, 1)
 	p.send(q, func(r reply) { replies <- r })
 	r, err := p.await(ctx, replies, nil)
-	if err != nil {
-		return err
+	if err == nil {
+		return r.Err()
 	}
-	return r.Err()
+	if ctx.Err() != nil {
+		p.interrupt()
+		_, _ = p.await(context.WithoutCancel(ctx), replies, nil) // its finally blocks run meanwhile
+	}
+	return err
+}
+
+// AbandonChecks runs the finally blocks of the checks that have begun and not finished.  It has no time
+// limit either, since they may have to remove much.
+func (s *Script) AbandonChecks() error {
+	select {
+	case <-s.processes[0].ended:
+		return nil // the run has reported that
+	default:
+		return s.advance(context.Background(), request{Abandon: true})
+	}
 }
 
 // AwaitTasks waits until the tasks that were cut off have ended too, or ctx has.  It returns how many
@@ -241,7 +256,7 @@ func (s *Script) Usage() Usage {
 	return all
 }
 
-// Close ends the processes.  Checks that have only begun run their finally blocks.
+// Close ends the processes.
 func (s *Script) Close() {
 	close(s.closing)
 	s.watching.Wait()
