@@ -133,6 +133,7 @@ func store(ctx context.Context, c *events.Client, topic string, data []byte) (bl
 // the time of S2, but its blocks are smaller than the largest module.
 func compress(buf, data []byte) ([]byte, error) {
 	if len(data) > minlz.MaxBlockSize {
+		//lint:ignore SA1019 earlier releases read no other format for so large a block
 		return s2.Encode(nil, data), nil
 	}
 	return minlz.Encode(buf, data, minlz.LevelSuperFast)

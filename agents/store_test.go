@@ -20,6 +20,7 @@ func TestCompress(t *testing.T) {
 		if room, err = compress(room, text[:n]); err != nil {
 			t.Fatal(err)
 		}
+		//lint:ignore SA1019 that is how those versions wrote it
 		for how, block := range map[string][]byte{"now": room, "by an earlier version": s2.Encode(nil, text[:n])} {
 			if got, err := expand(block); err != nil || !bytes.Equal(got, text[:n]) {
 				t.Errorf("%d bytes, compressed %s: got %d other ones, %v", n, how, len(got), err)

@@ -183,7 +183,7 @@ func (r *activeRole) run(ctx context.Context) {
 		err := r.review(ctx)
 		wasUninformed := r.isUninformed.Swap(err != nil)
 		if err != nil && !wasUninformed && ctx.Err() == nil {
-			r.logger.Warn("this member cannot take part in a handover for now", slog.Any("error", err))
+			r.logger.Warn("this member cannot take part in a handover until the nodes answer it", slog.Any("error", err))
 		}
 		close(reviewed)
 	}
