@@ -43,7 +43,8 @@ func (c *cashier) Charge(ctx context.Context, trouble string) error {
 	return fmt.Errorf("wrapped: %w", python.NamingError.New("the method's own"))
 }
 
-// TestNestedErrorsDoNotSayThatNothingRan: Python callers take these classes to mean just that.
+// TestNestedErrorsDoNotSayThatNothingRan: Python callers take a NamingError to mean just that, and
+// the bare message "unknown object" too.
 func TestNestedErrorsDoNotSayThatNothingRan(t *testing.T) {
 	t.Parallel()
 	cluster := servertest.Start(t, 1)
@@ -69,7 +70,7 @@ func TestNestedErrorsDoNotSayThatNothingRan(t *testing.T) {
 		proxy := failover.New(kind, names, failover.Options{})
 		for _, trouble := range []string{"call", "lookup", "object is gone"} {
 			err := proxy.Call(ctx, "charge", nil, trouble)
-			isMisleading := errors.Is(err, python.NamingError) || errors.Is(err, python.DaemonError) || core.OutcomeOf(err) != core.CallException
+			isMisleading := errors.Is(err, python.NamingError) || core.OutcomeOf(err) != core.CallException
 			if isMisleading || !strings.Contains(fmt.Sprint(err), " in the remote method: ") {
 				t.Errorf("%s, %s: got %v", kind, trouble, err)
 			}

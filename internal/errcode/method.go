@@ -5,8 +5,8 @@ import "github.com/pyro-cluster/pyro-cluster/core/python"
 // OfMethod returns the error to send for one that a method has returned.
 //
 // Callers take a NamingError, and a DaemonError about an unknown object, to mean that their own call did
-// not run.  So if a nested call has failed with one of these, it becomes a plain PyroError.  An exception
-// that the method has made itself stays as it is.
+// not run.  So if a nested call has failed with the first, it becomes a plain PyroError, and the second gets
+// another message.  An exception that the method has made itself stays as it is.
 func OfMethod(err error) error {
 	e := python.ExceptionOf(err)
 	_, isBare := err.(*python.Exception)
@@ -18,7 +18,7 @@ func OfMethod(err error) error {
 	case isNestedNaming:
 		return python.PyroError.New("NamingError in the remote method: %s", e.Text())
 	case isNestedRefusal:
-		return python.PyroError.New("DaemonError in the remote method: %s", e.Text())
+		return python.DaemonError.New("DaemonError in the remote method: %s", e.Text())
 	}
 	return err
 }
