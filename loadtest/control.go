@@ -121,8 +121,8 @@ func phaseDict(p report.Phase) map[string]any {
 		"good": p.Good, "failed": p.Failed(), "errors": errs,
 		"longest_gap_ms": p.GapMS, "first_good_ms": p.FirstGoodMS,
 		"latency": map[string]any{
-			"count": p.Latency.Count, "mean_us": p.Latency.Mean, "p50_us": p.Latency.P50, "p90_us": p.Latency.P90, "p99_us": p.Latency.P99,
-			"p999_us": p.Latency.P999, "p9999_us": p.Latency.P9999, "max_us": p.Latency.Max,
+			"count": p.Latency.Count, "mean_us": p.Latency.Mean, "p50_us": p.Latency.P50, "p90_us": p.Latency.P90, "p95_us": p.Latency.P95,
+			"p99_us": p.Latency.P99, "p999_us": p.Latency.P999, "p9999_us": p.Latency.P9999, "max_us": p.Latency.Max,
 		},
 	}
 }

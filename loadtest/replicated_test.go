@@ -27,20 +27,20 @@ func TestSpawnReplicated(t *testing.T) {
 func TestReplicatedRefusals(t *testing.T) {
 	t.Parallel()
 	for want, change := range map[string]func(s *Settings){
-		"two kinds of targets":           func(s *Settings) { s.Spawn += ",replicas=1" },
-		"want primary, active":           func(s *Settings) { s.Spawn += ",mode=passive" },
-		"no Python servers":              func(s *Settings) { s.Spawn += ",library=pyro_cluster" },
-		"serves in primary mode":         func(s *Settings) { s.Spawn = "replicated-python=3,library=pyro_cluster,mode=active" },
-		"and stateless servers":          func(s *Settings) { s.Spawn = "python=3,mode=primary" },
-		"needs a replicated counter":     func(s *Settings) { s.Spawn, s.Work = "replicas=3", "read" },
-		"counter has add and read":       func(s *Settings) { s.Work = "echo:1KiB" },
-		"declares its own contracts":     func(s *Settings) { s.Contract = contractIdempotent },
-		"has no primary":                 func(s *Settings) { s.Fault = []string{"kill:primary@1s"} },
-		`there is no target "any"`:       func(s *Settings) { s.Fault = []string{"kill:any@1s"} },
-		"random faults need --spawn":     func(s *Settings) { s.Spawn, s.Target, s.Fault = "", "PYRONAME:x", []string{"random:any@1s+1s"} },
-		`--client has "python"`:          func(s *Settings) { s.Client = []string{"python"} },
-		"--via-router works only with":   func(s *Settings) { s.Client, s.ViaRouter = []string{clientAsyncio}, true },
-		"--logs keeps the output of the": func(s *Settings) { s.Spawn, s.Target, s.Logs = "", "PYRONAME:x", "logs" },
+		"two kinds of targets":         func(s *Settings) { s.Spawn += ",replicas=1" },
+		"want primary, active":         func(s *Settings) { s.Spawn += ",mode=passive" },
+		"no Python servers":            func(s *Settings) { s.Spawn += ",library=pyro_cluster" },
+		"serves in primary mode":       func(s *Settings) { s.Spawn = "replicated-python=3,library=pyro_cluster,mode=active" },
+		"and stateless servers":        func(s *Settings) { s.Spawn = "python=3,mode=primary" },
+		"needs a replicated counter":   func(s *Settings) { s.Spawn, s.Work = "replicas=3", "read" },
+		"counter has add and read":     func(s *Settings) { s.Work = "echo:1KiB" },
+		"declares its own contracts":   func(s *Settings) { s.Contract = contractIdempotent },
+		"has no primary":               func(s *Settings) { s.Fault = []string{"kill:primary@1s"} },
+		`there is no target "any"`:     func(s *Settings) { s.Fault = []string{"kill:any@1s"} },
+		"random faults need --spawn":   func(s *Settings) { s.Spawn, s.Target, s.Fault = "", "PYRONAME:x", []string{"random:any@1s+1s"} },
+		`--client has "python"`:        func(s *Settings) { s.Client = []string{"python"} },
+		"--via-router works only with": func(s *Settings) { s.Client, s.ViaRouter = []string{clientAsyncio}, true },
+		"--logs keeps the output of":   func(s *Settings) { s.Spawn, s.Target, s.Logs = "", "PYRONAME:x", "logs" },
 	} {
 		s := Defaults()
 		s.Spawn = "replicated=3"

@@ -122,7 +122,7 @@ func TestErrors(t *testing.T) {
 		{"the port of a web server", []string{"ns", "list", "--ns", web, "--timeout", "300ms"}, 3, `ns list: no answer from ` + web + `: a web server is at ` + web + `: give the port for Pyro's protocol, 9090 by default`},
 		{"bad node", []string{"ns", "list", "--ns", "h:port"}, 2, `ns list: node "h:port": PyroError: invalid port in uri, port=port: name the nodes as host:port,host:port`},
 
-		{"load test of nothing", []string{"loadtest", "run"}, 2, `loadtest run: there is no target: name an object or a group (PYRONAME:bank), or start one with --spawn nodes=3,replicas=3`},
+		{"load test of nothing", []string{"loadtest", "run"}, 2, `loadtest run: there is no target: name a script (bank_load.py), an object or a group (PYRONAME:bank), or start one with --spawn nodes=3,replicas=3`},
 		{"load test, bad target", []string{"loadtest", "run", "garbage"}, 2, `loadtest run: target "garbage" is not a URI: give one such as PYRONAME:bank or PYRO:bank@host:port`},
 		{"load test, bad rate", []string{"loadtest", "run", "PYRONAME:x", "--rate", "0"}, 2, `loadtest run: --rate has "0": give calls per second above 0, such as 5000 or 1000:10s,5000:10s`},
 		{"load test, no file", []string{"loadtest", "run", "PYRONAME:x", "--json", filepath.Join(file, "x")}, 1, `loadtest run: --json: create ` + filepath.Join(file, "x") + `: not a directory: name a file that can be written`},

@@ -16,6 +16,8 @@ func TestReplicatedObject(t *testing.T) {
 	s.store.Do(t, fsm.Command{Kind: fsm.KindPutNode, Node: fsm.Node{ID: "2", PyroAddress: "n2:9090"}})
 	s.store.Do(t, fsm.Command{Kind: fsm.KindPutTopic, Name: protocol.ReplicatedPrefix + "bank"})
 	here := "PYRO:bank@n1:9090"
+	nodes := group("bank", 4, member(here, here, "", 1, true, ""), member("PYRO:bank@n2:9090", "PYRO:bank@n2:9090", "", 1, true, ""))
+	nodes["replicated"] = true
 	checkSteps(t, s, []step{
 		call("lookup", uri(here), "bank"),
 		call("list", dict{"bank": here, protocol.ObjectID: own}),
@@ -24,7 +26,7 @@ func TestReplicatedObject(t *testing.T) {
 		call("count", 2),
 		call("lookup", uri(here), "bank"),
 		call("list", dict{"bank": uriA, protocol.ObjectID: own}), // its real address, as with routes
-		call("members", group("bank", 4, member(here, here, "", 1, true, ""), member("PYRO:bank@n2:9090", "PYRO:bank@n2:9090", "", 1, true, "")), "bank"),
+		call("members", nodes, "bank"),
 	})
 	s.store.Do(t, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{protocol.ReplicatedPrefix + "bank"}})
 	checkSteps(t, s, []step{call("lookup", uri(uriA), "bank")})
