@@ -57,7 +57,7 @@ type activeRole struct {
 	wanted       chan struct{} // size 1; asks run for a review of the role
 
 	mu       sync.Mutex    // guards reviewed
-	reviewed chan struct{} // closed at the end of the next review that begins
+	reviewed chan struct{} // closed at the end of the next review that begins, or by activate
 }
 
 // activeRoles are those of a server, by the names of its objects.
@@ -138,7 +138,7 @@ func (r *activeRole) intercept(ctx context.Context, _ string, run func(context.C
 }
 
 // requestReview returns a channel that is closed when the role agrees with what the nodes say now, or
-// when they have failed to answer.
+// when they have failed to answer.  It is also closed once the member is active.
 func (r *activeRole) requestReview() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,7 +146,22 @@ func (r *activeRole) requestReview() <-chan struct{} {
 	case r.wanted <- struct{}{}:
 	default:
 	}
+	if r.isActive.Load() {
+		done := make(chan struct{})
+		close(done)
+		return done
+	}
 	return r.reviewed
+}
+
+// activate starts the calls that have arrived during the takeover.  They must not wait for the next
+// review, because that may hand the role over again, and would then wait for them in turn.
+func (r *activeRole) activate() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isActive.Store(true)
+	close(r.reviewed)
+	r.reviewed = make(chan struct{})
 }
 
 // follow requests a review after each change of the group.
@@ -220,7 +235,7 @@ func (r *activeRole) takeOver(ctx context.Context) error {
 		return err
 	}
 	r.mark = mark
-	defer r.isActive.Store(true)
+	defer r.activate()
 
 	patience := handover.Silence // for the first answer of the nodes
 	for {

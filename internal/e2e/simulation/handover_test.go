@@ -42,8 +42,10 @@ func (l *workLog) note(name string, change int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.running[name] += change
-	if change > 0 && l.running["old"] > 0 && l.running["new"] > 0 {
-		l.overlaps++
+	for other, calls := range l.running {
+		if change > 0 && other != name && calls > 0 {
+			l.overlaps++
+		}
 	}
 	if l.began[name].IsZero() {
 		l.began[name] = time.Now()
@@ -54,7 +56,7 @@ func (l *workLog) note(name string, change int) {
 type pair struct {
 	*world
 	work      workLog
-	old       *groupServer
+	old, next *groupServer
 	isUnready atomic.Bool // the old member fails its health check
 	proxy     *failover.Proxy
 	failures  atomic.Int64
@@ -72,7 +74,7 @@ func startPair(t *testing.T, dir string) *pair {
 		return nil
 	}
 	p.old = p.serve("127.0.5.1", "pair", worker{"old", &p.work}, checked)
-	p.serve("127.0.5.2", "pair", worker{"new", &p.work}, opts)
+	p.next = p.serve("127.0.5.2", "pair", worker{"new", &p.work}, opts)
 	p.proxy = failover.New("pair", p.admin, failover.Options{Proxy: p.config.Proxy, CallTimeout: time.Minute})
 	t.Cleanup(func() { p.proxy.Close() })
 	p.background(func(ctx context.Context) {
@@ -128,6 +130,34 @@ func TestHandover(t *testing.T) {
 			took, overlaps := p.takeover(change)
 			if overlaps > 0 || p.failures.Load() > 0 || took > 7*time.Second {
 				t.Errorf("the standby began after %v, %d calls overlapped, and %d failed", took, overlaps, p.failures.Load())
+			}
+		})
+	}
+
+	// The second member loses the role while it still holds calls back for the first.
+	second := map[string]func(*pair){
+		"shutdown": func(p *pair) { p.next.stop() },
+		"drain": func(p *pair) {
+			_, err := p.admin.SetDrained(p.t.Context(), "pair", p.next.uri.String(), true)
+			p.must("drain", err)
+		},
+	}
+	for name, change := range second {
+		inBubble(t, "drain-then-"+name, func(t *testing.T, dir string) {
+			p := startPair(t, dir)
+			opts := naming.ServeOptions{Group: &naming.JoinOptions{Primary: true}, ShutdownTimeout: handoverTimeout}
+			p.serve("127.0.5.3", "pair", worker{"third", &p.work}, opts)
+			go p.call(3)
+			began := time.Now()
+			_, overlaps := p.takeover(func(p *pair) {
+				p.drain()
+				time.Sleep(time.Second)
+				change(p)
+			})
+			p.work.mu.Lock()
+			defer p.work.mu.Unlock()
+			if took := p.work.began["third"].Sub(began); took < 0 || took > 5*time.Second || overlaps > 0 || p.failures.Load() > 0 {
+				t.Errorf("the third member began after %v, %d calls overlapped, and %d failed", took, overlaps, p.failures.Load())
 			}
 		})
 	}
