@@ -162,6 +162,34 @@ def test_repeated_cancellation_lets_the_calls_end(shared_cluster):
         assert calls[0].result(60) == "done"
 
 
+@pytest.mark.faults
+def test_a_drain_under_anyio_ends_its_calls_without_spinning(shared_cluster, monkeypatch):
+    import anyio
+
+    began, calls, waits = threading.Event(), [], []
+
+    class Slow:
+        async def work(self):
+            began.set()
+            await asyncio.sleep(2)
+            return "done"
+
+    async def serve():
+        with anyio.CancelScope() as scope:
+            async with pc.aio.Server("stop.anyio", Slow(), cluster=cluster):
+                calls.append(pool.submit(cluster.proxy("stop.anyio").work))
+                await asyncio.to_thread(began.wait, 60)
+                scope.cancel()
+                await asyncio.Future()
+
+    shield = asyncio.shield
+    monkeypatch.setattr(asyncio, "shield", lambda awaited: waits.append(None) or shield(awaited))
+    with pc.connect(shared_cluster.address, timeout=60) as cluster, ThreadPoolExecutor() as pool:
+        asyncio.run(serve())
+        assert calls[0].result(60) == "done"
+    assert len(waits) < 20
+
+
 class Mailbox:
     def __init__(self):
         self.got = []

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import ssl
+import sys
 from collections.abc import Callable, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 
@@ -182,13 +183,14 @@ class Server:
     async def __aexit__(self, *exc_info: object) -> None:
         stopped = asyncio.wrap_future(self._stop())
         cancellation = None
-        while not stopped.done():
-            try:
-                await asyncio.shield(stopped)
-            except asyncio.CancelledError as error:
-                # The loop must outlast the calls, and anyio repeats a cancellation at every await.
-                # drain_timeout bounds this wait.
-                cancellation = error
+        # Outside of a shield of its own, anyio would cancel each await again, and keep a core busy with that.
+        anyio = sys.modules.get("anyio")
+        with anyio.CancelScope(shield=True) if anyio else contextlib.nullcontext():
+            while not stopped.done():
+                try:
+                    await asyncio.shield(stopped)
+                except asyncio.CancelledError as error:
+                    cancellation = error  # the loop must outlast the calls, and drain_timeout bounds the wait
         if cancellation is not None:
             raise cancellation
 
