@@ -96,7 +96,7 @@ test-race: cc venv ## the Go tests of "make test" and the quick end-to-end suite
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 \
 	  $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED) ./internal/e2e/simulation)")
 # This leaves out the tools, the examples, and what mostly computes.  The suite of agents in FAULTS has the race detector.
-race-core: UNRACED += ./cmd/... ./internal/cli/... ./loadtest/... ./examples/... ./agents/... ./fsm ./core/python/...
+race-core: UNRACED += ./cmd/... ./internal/cli/... ./loadtest/... ./examples/... ./agents/... ./fsm ./core/python/... ./internal/node/monitor/truth
 race-core: test-race
 
 # What these test needs Linux, or a Python installation as Unix has it.
