@@ -150,6 +150,7 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	defer cancel()
 	probed, results := map[python.URI]bool{{}: true}, make(chan probeResult)
 	var leader python.URI
+	var named python.URI // the latest leader that a node has named, which a failed attempt does not reset
 	answered := map[python.URI]bool{}
 	var err error
 	for {
@@ -166,15 +167,16 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 			if err = clientError(s.topic, r.err); err == nil {
 				answered[r.node] = true
 				conn, leader, err = s.openAt(ctx, r.node, options)
+				named = cmp.Or(leader, named)
 			}
 			if conn != nil || isFinal(err, again) {
 				return conn, err
 			}
 		case <-time.After(probeStagger):
 		case <-ctx.Done():
-			if leader != (python.URI{}) && !answered[leader] {
+			if named != (python.URI{}) && !answered[named] {
 				err = errors.Join(err, fmt.Errorf("the leader advertises %s, which does not answer: if you reach the nodes at other addresses, "+
-					"as through published ports, give the client all of those, or set advertise on the nodes", leader.Location()))
+					"as through published ports, give the client all of those, or set advertise on the nodes", named.Location()))
 			}
 			return nil, errors.Join(context.Cause(ctx), err)
 		}

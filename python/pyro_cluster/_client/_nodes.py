@@ -95,10 +95,7 @@ class Nodes:
             await self._verify(location, timeout)
         if node := self._usable(location):
             return node
-        raise NotExecuted(
-            f"no node of this cluster answers at {location}, which the leader advertises. If you reach the nodes at "
-            "other addresses, as through published ports, give the client all of those, or set advertise on the nodes"
-        )
+        raise NotExecuted(f"no node of this cluster answers at {location}")
 
     def detours(self, advertised: Collection[str]) -> list[str]:
         """Return the other configured locations, unless all those that the nodes advertise are known to work."""

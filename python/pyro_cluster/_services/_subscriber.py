@@ -64,10 +64,14 @@ class Subscriber(Source[V]):
         redirect, self._redirect = self._redirect, None
         tried = {self._node}
         has_reached_a_node = False
+        unreached_leader = None  # its location; kept apart from the failure, which the last attempt overwrites
         while (left := deadline - time.monotonic()) > 0:
             redirected, left = bool(redirect), min(left, REPLY_TIMEOUT)
             try:
+                unreached_leader = redirect or unreached_leader
                 self._node = await client.nodes.find(redirect, left) if redirect else client.nodes.choose(tried)
+                if redirected:
+                    unreached_leader = None
                 tried.add(self._node)
                 # A leader keeps a worker's jobs for only 3 s, so a machine that is gone must cost little of that.
                 # A node gets more time if it may be a slow one that is the only hope.
@@ -87,6 +91,11 @@ class Subscriber(Source[V]):
                 raise Closed(f"{self.name} is closed")
             if redirected or not redirect:
                 await client.runtime.sleep(0.1)
+        if unreached_leader:
+            failure = (
+                f"{failure}. The leader advertises {unreached_leader}: if you reach the nodes at other addresses, as "
+                "through published ports, give the client all of those, or set advertise on the nodes"
+            )
         raise NotExecuted(f"{self.name} found no node within {timeout:g} s: {failure}")
 
     async def _dial(self, node: Endpoint, timeout: float) -> Link:
