@@ -151,7 +151,7 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 	probed, results := map[python.URI]bool{{}: true}, make(chan probeResult)
 	var leader python.URI
 	var named python.URI // the latest leader that a node has named, which a failed attempt does not reset
-	answered := map[python.URI]bool{}
+	latestProbe := map[python.URI]error{}
 	var err error
 	for {
 		for _, node := range slices.Insert(s.c.shuffledNodes(left), 0, leader) {
@@ -164,8 +164,10 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 		select {
 		case r := <-results:
 			var conn *leaderConn
+			if ctx.Err() == nil { // a probe that the deadline has cut short says nothing about its node
+				latestProbe[r.node] = r.err
+			}
 			if err = clientError(s.topic, r.err); err == nil {
-				answered[r.node] = true
 				conn, leader, err = s.openAt(ctx, r.node, options)
 				named = cmp.Or(leader, named)
 			}
@@ -174,13 +176,27 @@ func (s *DurableSubscription) open(ctx context.Context, left python.URI, key str
 			}
 		case <-time.After(probeStagger):
 		case <-ctx.Done():
-			if named != (python.URI{}) && !answered[named] {
-				err = errors.Join(err, fmt.Errorf("the leader advertises %s, which does not answer: if you reach the nodes at other addresses, "+
-					"as through published ports, give the client all of those, or set advertise on the nodes", named.Location()))
+			failure, hasEnded := latestProbe[named]
+			leaderAnswers := hasEnded && failure == nil
+			if named != (python.URI{}) && !leaderAnswers {
+				err = unreachableLeader(named, cmp.Or(failure, ctx.Err()))
 			}
 			return nil, errors.Join(context.Cause(ctx), err)
 		}
 	}
+}
+
+// unreachableLeader returns the error for a leader that a follower has named, and that does not
+// answer. The advice is part of the innermost transport error, because the command line shows only that.
+func unreachableLeader(leader python.URI, cause error) error {
+	op := "connect"
+	if failed, ok := errors.AsType[*core.TransportError](cause); ok {
+		op, cause = failed.Op, failed.Err
+	}
+	const advice = "if you reach the nodes at other addresses, as through published ports, " +
+		"give the client all of those, or set advertise on the nodes"
+	err := fmt.Errorf("the leader advertises %s, which does not answer (%w): %s", leader.Location(), cause, advice)
+	return &core.TransportError{Endpoint: leader.Location(), Op: op, Err: err}
 }
 
 // probeStagger is how long open waits for an address before it also tries the next, as in Happy
