@@ -2,14 +2,12 @@ package simulation
 
 import (
 	"cmp"
-	"context"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -95,19 +93,6 @@ func inBubble(t *testing.T, name string, run func(t *testing.T, dir string)) boo
 		os.RemoveAll(dir)
 	}
 	return passed
-}
-
-// watchdog ends the process with all stacks if the count of simulated seconds stands still for a
-// real minute.  A whole schedule takes a few seconds.
-func watchdog(ctx context.Context, seconds *atomic.Int64, dir string) {
-	for seen, still := int64(0), 0; deadline.Sleep(ctx, time.Second); still++ {
-		if now := seconds.Load(); now != seen {
-			seen, still = now, 0
-		} else if still == 60 {
-			debug.SetTraceback("all")
-			panic("simulated time stands still: look for a goroutine that spins, or waits for a sync.Mutex; see " + dir)
-		}
-	}
 }
 
 // TestBugsApply keeps the patches of "make simulate-bugs" in step with the code.
