@@ -11,6 +11,7 @@ import subprocess
 import time
 import uuid
 from decimal import Decimal
+from fractions import Fraction
 from types import SimpleNamespace
 
 import msgpack
@@ -35,12 +36,13 @@ class Text(str):
 
 
 KEYS = ["", "a", "é\0", "data", "encoding", 0, 1, -(2**63), 2**64 - 1, True]
-ODD_KEYS = [None, 1.0, (1, 2), Level.LOW, Decimal(1), Text("a"), "__class__", "\ud800", 2**64, dt.date.min]
+ODD_KEYS = [None, 1.0, (1, 2), Level.LOW, Decimal(1), "__class__", "\ud800", 2**64, dt.date.min]
 LEAVES = [*KEYS, None, -0.0, 0.1, math.nan, -math.inf, b"", b"\xff", bytearray(b"x"), Decimal("9.990")]
 LEAVES += [uuid.UUID(int=7), dt.datetime.fromisoformat("2026-01-31T22:00+01:00"), dt.time(1), dt.timedelta(1.5)]
 ODD_LEAVES = [*ODD_KEYS, 1j, memoryview(b"x"), msgpack.ExtType(1, b"\x90"), msgpack.Timestamp(1), object()]
 ODD_LEAVES += [KeyError(1), collections.deque([1]), collections.OrderedDict(a=1), collections.Counter("aa")]
 ODD_LEAVES += [{"data": "eA==", "encoding": "base64"}, {"__class__": "float", "value": "1"}]
+ODD_KEYS += [Text("a")]  # as a value it keeps its content, unlike with serpent
 
 
 def generate(rng, depth):
@@ -181,6 +183,6 @@ def test_unreadable_values():
 
     assert SERPENT.loads(_values.dump_event(SERPENT, numpy.float64(1.5))) == 1.5
     with pytest.raises(pc.SerializeError, match="not published"):
-        _values.dump_event(SERPENT, [Length()])
+        _values.dump_event(SERPENT, {Fraction(1, 2): "half"})
     with pytest.raises(pc.SerializeError, match="it ran: ValueError"):
         _values.load(SERPENT, SERPENT.dumps(Length()), "it ran")

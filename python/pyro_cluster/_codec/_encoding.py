@@ -21,6 +21,7 @@ from Pyro5.callcontext import current_context
 from . import _msgpack, _packed, _serpent, _values
 from ._notes import Notes
 from ._packed import Packed
+from ._subclasses import writer_for
 from ._values import JSON, MSGPACK, SERPENT, Serializer
 
 PACKED = "PCPK"
@@ -96,7 +97,7 @@ class ClientCodec:
         if self._id == MSGPACK and (self._direct or self._relayed):
             annotations = {_msgpack.OFFSETS: b""}
             return _msgpack.dump((target, method, args, kwargs), annotations), annotations
-        return bytes(self._serializer.dumpsCall(target, method, args, kwargs)), _NONE
+        return bytes(writer_for(self._serializer).dumpsCall(target, method, args, kwargs)), _NONE
 
     def load_result(self, reply: Any, typed: bool) -> Any:
         if self._id != SERPENT or reply.data[:1] != _RESULT:

@@ -17,10 +17,10 @@ import uuid
 from collections.abc import ItemsView, Iterable, KeysView, ValuesView
 from typing import Any
 
-import serpent
-from Pyro5 import client, core, serializers
+from Pyro5 import client, core
 
 from ._shapes._plain import BYTES, TEXTS, is_record_class, is_subclass
+from ._subclasses import is_registered
 
 _VALUES = (
     *BYTES,
@@ -51,7 +51,7 @@ def has_foreign_objects(value: object) -> bool:
     pending = [value]
     while pending:
         item = pending.pop()
-        if isinstance(item, _VALUES) or id(item) in seen or _is_registered(type(item)):
+        if isinstance(item, _VALUES) or id(item) in seen or is_registered(type(item)):
             continue
         seen[id(item)] = item
         contents = _contents(item)
@@ -83,16 +83,3 @@ def _contents(value: Any) -> Iterable[object] | None:
         return None
     slots = [name for base in cls.__mro__ for name in vars(base).get("__slots__", ()) if name != "__weakref__"]
     return [*getattr(value, "__dict__", {}).values(), *(getattr(value, name, None) for name in slots)]
-
-
-def _is_registered(cls: type) -> bool:
-    """Report whether the application has told Pyro or serpent how to write a class, or how to load it."""
-    registries = vars(serializers.SerializerBase)
-    written = (
-        *getattr(serpent, "_special_classes_registry", ()),
-        *registries.get("_SerializerBase__custom_class_to_dict_registry", ()),
-    )
-    # serpent has registered some containers itself, whose items may be foreign.
-    own = [each for each in written if each.__module__ not in ("builtins", "collections", "collections.abc")]
-    loaded = registries.get("_SerializerBase__custom_dict_to_class_registry", ())
-    return issubclass(cls, tuple(own)) or f"{cls.__module__}.{cls.__name__}" in loaded

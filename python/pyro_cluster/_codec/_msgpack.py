@@ -13,9 +13,11 @@ from typing import Any
 import msgpack
 from Pyro5 import serializers
 
+from ._subclasses import writer_for
+
 OFFSETS = "PCTZ"
 
-_PYRO = serializers.serializers["msgpack"]
+_PYRO = writer_for(serializers.serializers["msgpack"])
 _DATETIME = 0x32
 _SECONDS = struct.Struct("<d")
 _OFFSET = struct.Struct("<8sq")  # the data of the extension, and microseconds

@@ -10,14 +10,23 @@ from typing import Any
 import serpent
 
 from ._notes import NAMELESS, Notes
+from ._subclasses import CONTENT_OF, lost_content
 
 
 class _Writer(serpent.Serializer):  # type: ignore[misc]
     def ser_builtins_float(self, value: float, out: list[str], level: int) -> None:
-        # The repr of a numpy.float64 is no literal.
-        super().ser_builtins_float(float(value) if type(value).__module__ == "numpy" else value, out, level)
+        # The repr of a subclass, such as numpy.float64, need not be a literal.
+        super().ser_builtins_float(float.__float__(value), out, level)
 
-    dispatch = serpent.Serializer.dispatch | {float: ser_builtins_float}
+    def ser_subclass(self, value: object, out: list[str], level: int) -> None:
+        content = lost_content(value)
+        if content is None:
+            self.ser_default_class(value, out, level)
+        else:
+            self._serialize(content, out, level)
+
+    # Serpent looks here only after the converters that are registered with it.
+    dispatch = serpent.Serializer.dispatch | {float: ser_builtins_float} | dict.fromkeys(CONTENT_OF, ser_subclass)
 
 
 def dump(value: object, bytes_repr: bool) -> bytes:

@@ -10,6 +10,7 @@ from Pyro5 import config, errors
 
 from . import _msgpack, _packed, _serpent
 from ._notes import Noted, Notes
+from ._subclasses import writer_for
 
 Serializer = Any  # Pyro5 has no type annotations
 
@@ -21,11 +22,11 @@ _UNKNOWN_CLASS = ("unsupported serialized class: ", "refused to deserialize type
 def dump(serializer: Serializer, value: object) -> bytes:
     if serializer.serializer_id == SERPENT:
         return _serpent.dump(value, config.SERPENT_BYTES_REPR)
-    return bytes(serializer.dumps(value))
+    return bytes(writer_for(serializer).dumps(value))
 
 
 def dump_event(serializer: Serializer, value: object) -> bytes:
-    """Refuse what no subscriber could parse: serpent writes the repr of a subclass of float, whatever that is."""
+    """Refuse what no subscriber could parse, such as a Fraction as a key, which serpent writes as a dict."""
     payload = dump(serializer, value)
     if serializer.serializer_id == SERPENT and not _packed.is_plain([value]):
         try:
