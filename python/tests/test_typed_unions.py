@@ -12,8 +12,8 @@ import typed_service
 from pydantic import BaseModel, Field
 from pyro_cluster._codec._hints import Hint
 from pyro_cluster._codec._notes import Notes
+from pyro_cluster._codec._pydantic._validated import Validated
 from pyro_cluster._codec._shapes._records import Record
-from pyro_cluster._codec._shapes._validated import Validated
 from pyro_cluster._codec._values import SERPENT
 
 T = typing.TypeVar("T")

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import functools
 import json
-import sys
 from typing import Any
 
 import msgspec
 
 from .._errors import SerializeError
-from . import _values
+from . import _pydantic, _values
 from ._notes import Noted, Notes
 from ._packed import Packed, expand
-from ._shapes import _arrival, _http, _plain, _unset
+from ._shapes import _http, _plain
 from ._shapes._leaves import Leaf, is_duration
 from ._shapes._one_pass import OnePass
 from ._shapes._records import Record
@@ -83,12 +82,12 @@ class Hint:
         if serializer_id == JSON:
             data = _values.load_plain(JSON, json.dumps(data).encode())
         if is_argument and (unset := self.unset_fields(value)):
-            _unset.note_unset(self._shape, data, unset, reading.notes.add_unset)
+            _pydantic.note_unset(self._shape, data, unset, reading.notes.add_unset)
         try:
             arrived = self._shape.load(data, reading)
         except Exception:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
             return
-        _arrival.check_arrival(self._shape, value, arrived)
+        _pydantic.check_arrival(self._shape, value, arrived)
 
     def load(self, data: object, notes: Notes | None = None, is_argument: bool = True, unset: Any = None) -> Any:
         """``unset`` is what unset_fields() has returned at the sender."""
@@ -111,10 +110,10 @@ class Hint:
             raise TypeError(f"{self._name}: the value is nested too deeply") from None
 
     def _load(self, data: object, reading: Reading, unset: Any) -> Any:
-        rest = unset and _unset.note_unset(self._shape, data, unset, reading.notes.add_unset)
+        rest = unset and _pydantic.note_unset(self._shape, data, unset, reading.notes.add_unset)
         value = self._shape.load(data, reading)
         if rest:
-            _unset.mark_unset(self._shape, value, rest)
+            _pydantic.mark_unset(self._shape, value, rest)
         return value
 
     def read(self, received: object, context: str) -> Any:
@@ -130,12 +129,8 @@ class Hint:
         return _http.from_parameter(self._shape, given, notes)
 
     def unset_fields(self, value: object) -> Any:
-        # A value with parts that meets the hint of a scalar is meant for another parameter, behind a decorator.
-        says_nothing = type(self._shape) is Shape or isinstance(self._shape, Leaf)
         try:
-            if says_nothing and type(value) not in SCALARS and "pydantic" in sys.modules:
-                return _unset.unset_fields_by_class(value)
-            return _unset.unset_fields(self._shape, value)
+            return _pydantic.unset_fields(self._shape, value)
         except Mismatch as error:
             raise self._explain(error) from None
 

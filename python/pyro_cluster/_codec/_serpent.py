@@ -9,6 +9,7 @@ from typing import Any
 
 import serpent
 
+from . import _pydantic
 from ._notes import NAMELESS, Notes
 from ._subclasses import CONTENT_OF, lost_content
 
@@ -94,13 +95,13 @@ def without_classes(value: Any, notes: Notes | None = None) -> Any:
     if "_secret_value" in value and value.keys() <= {"_secret_value", "__class__"}:  # pydantic's SecretStr
         return without_classes(value["_secret_value"], notes)
 
-    is_model = "__pydantic_fields_set__" in value
-    fields = value["__dict__"] | (value.get("__pydantic_extra__") or {}) if is_model else value
+    model = _pydantic.fields_in_state(value)
+    fields, unset = model or (value, None)
     data = {key: without_classes(item, notes) for key, item in fields.items()}
-    if notes is not None and (is_model or isinstance(name, str)):
+    if notes is not None and (model or isinstance(name, str)):
         notes.add_class_name(data, _without_module(name) if isinstance(name, str) else NAMELESS)
-    if notes is not None and is_model:
-        notes.add_unset(data, value["__dict__"].keys() - set(value["__pydantic_fields_set__"]))
+    if notes is not None and unset is not None:
+        notes.add_unset(data, unset)
     return data
 
 

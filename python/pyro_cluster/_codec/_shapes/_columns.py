@@ -9,8 +9,8 @@ from collections.abc import Callable, Collection
 from typing import Any
 
 from ._containers import Entries, Items
-from ._cutting import FLAT
 from ._leaves import is_leaf_of
+from ._plain import FLAT
 from ._records import Record
 from ._shape import Shape, Wrapper
 from ._unions import Union

@@ -1,4 +1,4 @@
-"""Reads the fields of each kind of record."""
+"""Reads the fields of each kind of record, other than a pydantic model."""
 
 from __future__ import annotations
 
@@ -11,21 +11,12 @@ from typing import Annotated, Any, get_origin
 
 import msgspec
 
-from ._defaults import Conversion
-from ._generics import annotated, bindings_by_base, substitute
-from ._models import Model, ModelField, config_of
-from ._own_dumps import overrides_dump
+from ._generics import bindings_by_base, substitute
 from ._record_kinds import ArrayStruct, AttrsClass, Dataclass, Positional, Struct, TypedDict
 from ._records import MISSING, Field, Record
-from ._shape import Serialized, Shape
+from ._shape import Shape
 
 Resolve = Callable[[Any], Shape]
-
-EARLY_VALIDATORS = frozenset({"BeforeValidator", "PlainValidator", "WrapValidator"})
-"""The marks of pydantic's that get the input as it came."""
-
-_VALIDATORS = EARLY_VALIDATORS | {"AfterValidator"}
-_ENCODINGS = frozenset({"EncodedBytes", "EncodedStr"})
 
 
 def empty_record(cls: Any) -> Record | None:
@@ -125,109 +116,3 @@ def qualifier_of(hint: Any) -> str:
     origin = get_origin(hint) or hint
     name = "" if isinstance(origin, type) else getattr(origin, "_name", "")
     return name if name in ("Final", "Required", "NotRequired", "ReadOnly") else ""
-
-
-def check_version(pydantic: Any) -> None:
-    if _version(pydantic) < (2, 11):
-        raise TypeError(f"it needs pydantic 2.11 or newer, and this is {pydantic.VERSION}")
-
-
-def _version(pydantic: Any) -> tuple[int, ...]:
-    return tuple(map(int, pydantic.VERSION.split(".")[:2]))
-
-
-def check_model(cls: Any) -> None:
-    """Raise NameError if the model still has a forward reference."""
-    pydantic = sys.modules["pydantic"]
-    check_version(pydantic)
-    if cls.__pydantic_complete__:
-        return
-    if dataclasses.is_dataclass(cls):
-        sys.modules["pydantic.dataclasses"].rebuild_dataclass(cls, _types_namespace={})
-    else:
-        cls.model_rebuild(_types_namespace={})
-
-
-def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
-    cls = get_origin(hint) or hint
-    bound = bindings_by_base(hint)[cls] if cls is not hint else {}
-    decorators = cls.__pydantic_decorators__
-    validated = _decorated_names(decorators.field_validators, decorators.validators)
-    early = {key: each for key, each in decorators.field_validators.items() if each.info.mode != "after"}
-    read_first = _decorated_names(early)
-    serialized = _decorated_names(decorators.field_serializers)
-
-    fields = []
-    for name, info in cls.__pydantic_fields__.items():
-        marks = list(info.metadata)
-        if info.discriminator is not None:
-            marks.append(sys.modules["pydantic"].Field(discriminator=info.discriminator))
-        bare = substitute(info.annotation, bound)
-        shape = resolve(annotated(bare, marks))
-        has_serializer = bool({name, "*"} & serialized)
-        field = ModelField(
-            name,
-            Serialized(shape) if has_serializer else shape,
-            info.is_required(),
-            aliases=[alias for alias in _aliases(info.validation_alias) if alias != name],
-            default=MISSING if info.is_required() or info.default_factory else info.default,
-            factory=info.default_factory,
-            is_in_init=not dataclasses.is_dataclass(cls)
-            or (cls.__dataclass_fields__[name].init and info.init is not False),
-            travels=not info.exclude,
-            is_always_written=not (getattr(info, "exclude_if", None) or overrides_dump(cls)),
-            has_validators=bool(info.metadata or {name, "*"} & validated),
-            runs_code=bool({name, "*"} & validated) or _has_mark(annotated(bare, marks), _VALIDATORS),
-            convert=Conversion(bare, config_of(cls)),
-            reads_input=bool({name, "*"} & read_first) or _reads_input(info),
-            is_encoded=_has_mark(annotated(bare, marks), _ENCODINGS),
-            has_serializer=has_serializer,
-            is_sent_whole=any(type(mark).__name__ == "SerializeAsAny" for mark in marks),
-        )
-        fields.append(field)
-    return fields
-
-
-def reads_whole_input(cls: Any) -> bool:
-    """Report whether code of a model gets the data of the whole model before pydantic does."""
-    decorators = cls.__pydantic_decorators__
-    validators = [*decorators.model_validators.values(), *decorators.root_validators.values()]
-    if getattr(cls, "__pydantic_root_model__", False):
-        validators += decorators.field_validators.values()
-    return any(each.info.mode != "after" for each in validators)
-
-
-def _decorated_names(*tables: Any) -> set[str]:
-    return {name for table in tables for decorator in table.values() for name in decorator.info.fields}
-
-
-def _reads_input(info: Any) -> bool:
-    aliases = getattr(info.validation_alias, "choices", [info.validation_alias])
-    has_path = any(len(getattr(each, "path", ())) > 1 for each in aliases)
-    return has_path or _has_mark(annotated(info.annotation, info.metadata), EARLY_VALIDATORS)
-
-
-def _has_mark(hint: Any, names: frozenset[str]) -> bool:
-    return type(hint).__name__ in names or any(_has_mark(each, names) for each in typing.get_args(hint))
-
-
-def _aliases(alias: Any) -> list[str]:
-    """Return the keys at which a text, an AliasPath or AliasChoices begin."""
-    if alias is None:
-        return []
-    return [getattr(each, "path", [each])[0] for each in getattr(alias, "choices", [alias])]
-
-
-def check_aliases(outer: Model) -> None:
-    """pydantic forgets ``by_name`` below an ``__init__``, and before 2.14 below a wrap validator."""
-    decorators = outer.cls.__pydantic_decorators__
-    validators = [*decorators.model_validators.values(), *decorators.field_validators.values()]
-    wraps = any(each.info.mode == "wrap" for each in validators) and _version(sys.modules["pydantic"]) < (2, 14)
-    if not wraps and not getattr(outer.cls, "__pydantic_custom_init__", False):
-        return
-    for model in outer.reachable:
-        if isinstance(model, Model) and not model.validates_by_name and any(field.aliases for field in model.fields):
-            raise TypeError(
-                f"the aliased fields of {model.cls.__name__} would be lost in the __init__ or a wrap validator "
-                f"of {outer.cls.__name__}: set validate_by_name=True in its configuration"
-            )

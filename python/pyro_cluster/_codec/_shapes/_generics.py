@@ -9,6 +9,8 @@ import typing
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, get_args, get_origin
 
+from .. import _pydantic
+
 Bindings = Mapping[Any, Any]
 """What each type variable stands for."""
 
@@ -25,7 +27,7 @@ def substitute(hint: Any, bound: Bindings) -> Any:
     if isinstance(hint, typing.TypeVar):
         return bound.get(hint, hint)
     if isinstance(hint, type) and get_origin(hint) is None:
-        variables = getattr(hint, "__pydantic_generic_metadata__", {}).get("parameters", ())
+        variables = _pydantic.type_variables(hint)
         return hint[tuple(bound.get(each, each) for each in variables)] if bound.keys() & variables else hint  # type: ignore[index]
 
     origin, arguments = get_origin(hint), get_args(hint)

@@ -5,16 +5,21 @@ from __future__ import annotations
 import base64
 import collections
 import datetime
+import enum
 import ipaddress
 import json
 import pathlib
 import sys
 import typing
+import uuid
 from collections import abc
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 import msgspec
+
+from .. import _pydantic
 
 SCALARS: frozenset[type] = frozenset({int, float, str, bool, type(None)})
 BYTES = (bytes, bytearray, memoryview)
@@ -29,11 +34,14 @@ TEXTS = (
 )
 """The classes that travel as the text that their constructors take."""
 
+FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedelta, Decimal, enum.Enum, uuid.UUID)
+"""The classes whose values have no parts."""
+
 ARRAY_KINDS = "biufcmMSU"
 """Those of numpy's dtypes that can travel: not objects, whose buffer has pointers, and not records."""
 
 _EXACT_SECONDS = 2**33  # 272 years, below which a float tells microseconds apart
-_KEPT = (*BYTES, datetime.timedelta)  # their forms depend on the serializer
+KEPT = (*BYTES, datetime.timedelta)  # their forms depend on the serializer
 
 
 def is_subclass(cls: Any, module: str, name: str) -> bool:
@@ -42,13 +50,9 @@ def is_subclass(cls: Any, module: str, name: str) -> bool:
     return isinstance(cls, type) and issubclass(cls, getattr(sys.modules.get(module), name, ()))
 
 
-def is_model_class(cls: Any) -> bool:
-    return is_subclass(cls, "pydantic", "BaseModel")
-
-
 def is_record_class(cls: type) -> bool:
     marks = "__dataclass_fields__", "__attrs_attrs__", "__struct_fields__"
-    return is_model_class(cls) or any(hasattr(cls, mark) for mark in marks)
+    return _pydantic.is_model_class(cls) or any(hasattr(cls, mark) for mark in marks)
 
 
 def record_classes(value: Any) -> list[type]:
@@ -64,12 +68,7 @@ def plain(value: object, for_json: bool = False) -> Any:
     """Raise TypeError for what cannot be sent."""
     if isinstance(value, collections.OrderedDict):
         value = dict(value.items())  # msgspec would read it in the order of insertion
-    return msgspec.to_builtins(value, builtin_types=_KEPT, enc_hook=_convert_for_json if for_json else _convert)
-
-
-def plain_of_pydantic(dumped: object) -> Any:
-    """Convert what a serializer of pydantic has returned."""
-    return msgspec.to_builtins(dumped, builtin_types=_KEPT, enc_hook=_convert_within_pydantic)
+    return msgspec.to_builtins(value, builtin_types=KEPT, enc_hook=_convert_for_json if for_json else convert_unknown)
 
 
 def path_of_unsendable(value: object, convert: Callable[[object], object]) -> str:
@@ -83,54 +82,11 @@ def path_of_unsendable(value: object, convert: Callable[[object], object]) -> st
     return ""
 
 
-def load_expired_rows(value: Any, include: Container[str] | None = None, exclude: Container[str] = ()) -> None:
-    """Load the rows of SQLModel within a value that a commit has expired, since pydantic would dump them as empty.
-
-    ``include`` and ``exclude`` choose among the fields of the value itself.
-    """
-    if "sqlmodel" not in sys.modules:
-        return
-    seen: set[int] = set()
-    pending = [value]
-    while pending:
-        item = pending.pop()
-        if type(item) in SCALARS or id(item) in seen:
-            continue
-        seen.add(id(item))
-        if isinstance(item, dict):
-            pending += item.values()
-        elif isinstance(item, list | tuple | set | frozenset | collections.deque):
-            pending += item
-        elif names := _dumped_names(type(item)):
-            if item is value:
-                included = [name for name in names if include is None or name in include]
-                names = [name for name in included if name not in exclude]
-            pending += _loaded_fields(item, names)
-        if extra := is_model_class(type(item)) and getattr(item, "__pydantic_extra__", None):
-            pending.append(extra)
-
-
-def _dumped_names(cls: type) -> list[str]:
-    fields = getattr(cls, "__pydantic_fields__", None) or getattr(cls, "__dataclass_fields__", {})
-    return [name for name, field in fields.items() if not getattr(field, "exclude", None)]
-
-
-def _loaded_fields(record: Any, names: Iterable[str]) -> list[Any]:
-    state = getattr(record, "__dict__", {}).get("_sa_instance_state")
-    if state is not None:  # a column that a query has deferred stays unloaded
-        names = [name for name in names if name in state.expired_attributes]
-    return [getattr(record, name, None) for name in names]
-
-
-def _convert(value: Any) -> Any:
+def convert_unknown(value: Any) -> Any:
     """Convert a value that msgspec does not know."""
     cls = type(value)
-    if is_model_class(cls):
-        for name in cls.model_fields if cls.model_config.get("table") else ():
-            getattr(value, name)  # SQLModel loads an expired column only now, and would leave it out of the dump
-        load_expired_rows(value)
-        dumped = value.model_dump(by_alias=False, round_trip=True, warnings=False)
-        return in_lists_and_seconds(plain_of_pydantic(dumped))
+    if _pydantic.is_model_class(cls):
+        return in_lists_and_seconds(_pydantic.dump_model(value))
     if is_subclass(cls, "numpy", "generic"):
         kind = value.dtype.kind
         is_in_nanoseconds = kind in "mM" and type(value.item()) is int
@@ -167,19 +123,8 @@ _CONVERSIONS: list[tuple[Any, Callable[[Any], object]]] = [
 
 
 def _convert_for_json(value: Any) -> Any:
-    data = _convert(value)
-    return mark_bytes(data) if is_model_class(type(value)) else data
-
-
-def _convert_within_pydantic(value: Any) -> Any:
-    if hasattr(value, "get_secret_value"):
-        return value.get_secret_value()  # pydantic would send asterisks
-    try:
-        return _convert(value)
-    except TypeError:
-        if isinstance(value, datetime.date):
-            raise
-        return sys.modules["pydantic_core"].to_jsonable_python(value)
+    data = convert_unknown(value)
+    return mark_bytes(data) if _pydantic.is_model_class(type(value)) else data
 
 
 def in_lists_and_seconds(data: Any) -> Any:

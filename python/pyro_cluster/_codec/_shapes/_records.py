@@ -11,11 +11,10 @@ from typing import Any
 
 import msgspec
 
+from .. import _pydantic
 from ._containers import Entries, as_dict, is_sequence
 from ._leaves import Choice, Leaf, is_leaf_of, tag_of
-from ._own_dumps import has_serializer
 from ._plain import BYTES, SCALARS, TEXTS, is_record_class, is_subclass
-from ._serializing import own_dump
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Writing, unwrapped
 
 log = logging.getLogger("pyro_cluster.typed")
@@ -166,10 +165,12 @@ class Record(Shape):
 
     def _own_dump(self, value: object) -> tuple[dict[str, Any], Collection[str]]:
         """A model of another class may mask or hide a field. Return what it dumps itself, and the names that it hides."""
-        if not has_serializer(type(value)):
+        if not _pydantic.has_serializer(type(value)):
             return {}, ()
         fields = [field for field in self.fields if field.travels]
-        return own_dump(value, {name: field.shape for field in fields for name in self.attribute_names(value, field)})
+        return _pydantic.own_dump(
+            value, {name: field.shape for field in fields for name in self.attribute_names(value, field)}
+        )
 
     def _name_in(self, value: object, field: Field, dumped: dict[str, Any]) -> str:
         """Return the name under which a model or its dump has a field."""

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import collections
-import enum
-import sys
 import types
 import typing
 from collections import abc
@@ -13,17 +11,15 @@ from typing import Annotated, Any, get_args, get_origin
 
 import msgspec
 
+from .. import _pydantic
 from . import _fields
 from ._containers import Entries, Items, Limited, Row
 from ._generics import alias_value, annotated, is_alias
 from ._leaves import Array, Choice, Leaf, Text, is_duration
-from ._models import AnyModel, Model, Root
-from ._own_dumps import KEEP_THE_FORM
-from ._plain import TEXTS, is_model_class, is_subclass
-from ._records import Record, log
+from ._plain import TEXTS, is_subclass
+from ._records import Record
 from ._shape import Instance, Shape, Wrapper
 from ._unions import Union, check_alternatives
-from ._validated import Checked, Validated, checked_adapter
 
 _SEQUENCES: dict[Any, Callable[[list[Any]], Any]] = {
     list: list,
@@ -44,32 +40,31 @@ _DICTS: dict[Any, Callable[[dict[Any, Any]], Any]] = {
     abc.MutableMapping: dict,
 }
 _CONSTRAINTS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
-_SERIALIZERS = frozenset({"PlainSerializer", "WrapSerializer", "EncodedBytes", "EncodedStr", "Json"})
 
 
 def shape_of(hint: Any) -> Shape:
-    resolver = _Resolver()
+    resolver = Resolver()
     shape = resolver.resolve(hint, within_pydantic=False)
     for check in resolver.checks:
         check()
     return shape
 
 
-class _Resolver:
+class Resolver:
     def __init__(self) -> None:
         self.checks: list[Callable[[], object]] = []
         """These run at the end, since the shapes of a recursive hint are incomplete until then."""
         self._begun: list[tuple[Any, bool, Shape]] = []  # a list, since not every hint can be hashed
-        self._records_above = 0
+        self.records_above = 0
 
     def resolve(self, hint: Any, within_pydantic: bool) -> Shape:
         """Within what pydantic validates, it decides which hints are supported."""
         try:
             return self._resolve(hint, within_pydantic)
         except (TypeError, NameError):  # pydantic also finds the names of the function that defines a class
-            if not within_pydantic or is_model_class(hint):
+            if not within_pydantic or _pydantic.is_model_class(hint):
                 raise
-        return Validated(hint, Instance(get_origin(hint) or hint), is_opaque=True)
+        return _pydantic.shape_of_unknown(hint)
 
     def _resolve(self, hint: Any, within_pydantic: bool) -> Shape:
         origin, arguments = get_origin(hint) or hint, get_args(hint)
@@ -90,6 +85,8 @@ class _Resolver:
         for begun_hint, was_within_pydantic, shape in self._begun:
             if was_within_pydantic == within_pydantic and begun_hint == hint:
                 return shape
+        if of_pydantic := _pydantic.shape_of_type(self, hint, within_pydantic):
+            return of_pydantic
         if is_alias(origin):
             return self._alias(hint, within_pydantic)
         if hint is None:
@@ -98,7 +95,7 @@ class _Resolver:
             raise TypeError(f"{hint!r} is not supported")
         return self._container(hint, within_pydantic) or self._class(hint, origin, within_pydantic)
 
-    def _begin(self, hint: Any, within_pydantic: bool, shape: Shape, complete: Callable[[], None]) -> Shape:
+    def begin(self, hint: Any, within_pydantic: bool, shape: Shape, complete: Callable[[], None]) -> Shape:
         """Make a shape known before its parts are resolved, since they may lead back to it."""
         known = len(self._begun)
         self._begun.append((hint, within_pydantic, shape))
@@ -110,15 +107,12 @@ class _Resolver:
         return shape
 
     def _alias(self, hint: Any, within_pydantic: bool) -> Shape:
-        is_pydantics = get_origin(hint) is None and hint.__name__ == "JsonValue" and _is_of_pydantic(hint)
-        if is_pydantics:
-            return self._validated(hint, Shape(), within_pydantic, is_opaque=True)
         wrapper = Wrapper()
 
         def complete() -> None:
             wrapper.inner = self.resolve(alias_value(hint), within_pydantic)
 
-        self._begin(hint, within_pydantic, wrapper, complete)
+        self.begin(hint, within_pydantic, wrapper, complete)
         return wrapper.inner
 
     def _container(self, hint: Any, within_pydantic: bool) -> Shape | None:
@@ -134,8 +128,6 @@ class _Resolver:
             if not within_pydantic:
                 self.checks.append(lambda: _check_key(entries.key))
             return entries
-        if origin is collections.defaultdict and within_pydantic:  # only pydantic can choose its factory
-            return Validated(hint, Entries(origin, dict, part(0), part(1)))
         if origin is not tuple:
             return None
         is_bare = hint is tuple or hint is typing.Tuple  # noqa: UP006
@@ -144,14 +136,8 @@ class _Resolver:
         return Row([self.resolve(each, within_pydantic) for each in arguments if each != ()])
 
     def _class(self, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
-        if cls is getattr(sys.modules.get("pydantic"), "BaseModel", None):
-            return AnyModel()
-        if is_model_class(cls) or "__pydantic_validator__" in vars(cls):
-            return self._model(hint, cls, within_pydantic)
         if record := _fields.empty_record(cls):
             return self._record(hint, record, within_pydantic)
-        if hasattr(cls, "__get_pydantic_core_schema__") and not issubclass(cls, enum.Enum):
-            return self._validated(hint, Instance(cls), within_pydantic, is_opaque=True)
         if is_subclass(cls, "numpy", "ndarray"):
             return Array(hint)
         if issubclass(cls, TEXTS):
@@ -165,77 +151,19 @@ class _Resolver:
 
     def _record(self, hint: Any, record: Record, within_pydantic: bool) -> Shape:
         def complete() -> None:
-            self._records_above += 1
+            self.records_above += 1
             try:
                 record.fields = _fields.of_record(hint, record, lambda each: self.resolve(each, within_pydantic))
             finally:
-                self._records_above -= 1
+                self.records_above -= 1
 
-        return self._begin(hint, within_pydantic, record, complete)
-
-    def _model(self, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
-        _fields.check_model(cls)
-        model = Root(cls) if getattr(cls, "__pydantic_root_model__", False) else Model(cls, hint)
-        shape = Validated(hint, model, reads_input=_fields.reads_whole_input(cls))
-
-        def complete() -> None:
-            fields = _fields.of_model(hint, lambda each: self.resolve(each, within_pydantic=True))
-            if isinstance(model, Root):
-                model.inner = fields[0].shape
-            else:
-                model.fields = fields
-                self.checks.append(lambda: _fields.check_aliases(model))
-
-        return self._begin(hint, within_pydantic, shape, complete)
-
-    def _validated(self, hint: Any, inner: Shape, within_pydantic: bool, is_opaque: bool) -> Shape:
-        reads_input = any(type(mark).__name__ in _fields.EARLY_VALIDATORS for mark in getattr(hint, "__metadata__", ()))
-        shape = Validated(hint, inner, is_opaque, reads_input)
-        if not within_pydantic and get_origin(hint) is not Annotated:  # _annotated() has checked those
-            self.checks.append(lambda: checked_adapter(hint))
-        return shape
+        return self.begin(hint, within_pydantic, record, complete)
 
     def _annotated(self, hint: Any, within_pydantic: bool) -> Shape:
         bare, *marks = get_args(hint)
-        if self._records_above and not within_pydantic:
-            marks = self._without_needless_serializers(bare, marks)
-            hint = annotated(bare, marks)
-        of_pydantic = [mark for mark in marks if _is_mark_of_pydantic(mark)]
         limits = [mark for mark in marks if _is_limit(mark)]
-        if not of_pydantic:
-            return _limited(self.resolve(bare, within_pydantic), limits)
-        is_opaque = any(map(_changes_the_form, of_pydantic))
-        if not within_pydantic:
-            try:
-                _check_for_pydantic(hint, limits)
-            except TypeError:
-                if is_opaque and not self._records_above:  # its serializer would be ignored
-                    raise
-                return self._checked(annotated(bare, limits), of_pydantic)
-
-        inner = self.resolve(bare, within_pydantic=True)
-        if isinstance(inner, Union) and any(map(_is_discriminator, of_pydantic)):
-            inner.is_discriminated = True
-        return self._validated(hint, inner, within_pydantic, is_opaque)
-
-    def _checked(self, hint: Any, marks: list[Any]) -> Shape:
-        """Load a hint that pydantic cannot, and let it apply only its marks."""
-        inner = self.resolve(hint, within_pydantic=False)
-        try:
-            return Checked(inner, marks)
-        except TypeError as error:
-            if not self._records_above:
-                raise
-            # Release 0.4 serves every field of a plain record, so to refuse this one would break programs.
-            log.warning("the marks %r of a field are not checked: %s", marks, error)
-            return inner
-
-    def _without_needless_serializers(self, bare: Any, marks: list[Any]) -> list[Any]:
-        """Release 0.4 sends such a field of a plain record by its type, and stored events have that form too."""
-        has_serializer = any(type(mark).__name__ in _SERIALIZERS for mark in marks)
-        if not has_serializer or _needs_serializer(self.resolve(bare, within_pydantic=True)):
-            return marks
-        return [mark for mark in marks if type(mark).__name__ not in _SERIALIZERS | _fields.EARLY_VALIDATORS]
+        of_pydantic = _pydantic.shape_of_marked(self, hint, limits, within_pydantic)
+        return of_pydantic or _limited(self.resolve(bare, within_pydantic), limits)
 
     def _union(self, hints: Sequence[Any], within_pydantic: bool) -> Shape:
         is_optional = type(None) in hints
@@ -253,37 +181,10 @@ class _Resolver:
         )
 
 
-def _needs_serializer(shape: Shape, above: tuple[Shape, ...] = ()) -> bool:
-    """Report whether a shape has a class that only pydantic knows. Its tree may be incomplete yet."""
-    below = [each for each in shape.children if each not in above]
-    return isinstance(shape, Instance) or any(_needs_serializer(each, (*above, shape)) for each in below)
-
-
 def _upper_bound(variable: Any) -> Any:
     if variable.__constraints__:
         raise TypeError(f"the type variable {variable} has constraints: use a bound or a union")
     return variable.__bound__ or Any
-
-
-def _is_of_pydantic(thing: object) -> bool:
-    return getattr(thing, "__module__", "").startswith(("pydantic", "annotated_types"))
-
-
-def _is_mark_of_pydantic(mark: object) -> bool:
-    is_of_a_subclass = any(map(_is_of_pydantic, type(mark).__mro__))
-    return is_of_a_subclass or hasattr(mark, "__get_pydantic_core_schema__")
-
-
-def _is_discriminator(mark: object) -> bool:
-    """Report whether a mark names the field that tells the alternatives apart. A function might choose wrongly."""
-    discriminator = getattr(mark, "discriminator", None)
-    return isinstance(getattr(discriminator, "discriminator", discriminator), str)
-
-
-def _changes_the_form(mark: object) -> bool:
-    if any(map(_changes_the_form, getattr(mark, "metadata", ()))):  # those within a Field()
-        return True
-    return hasattr(mark, "__get_pydantic_core_schema__") and type(mark).__name__ not in KEEP_THE_FORM
 
 
 def _is_limit(mark: object) -> bool:
@@ -310,9 +211,3 @@ def _check_key(key: Shape) -> None:
         only_passes_on = type(shape) is Shape or isinstance(shape, Wrapper | Union)
         if is_optional or not (is_tuple or is_scalar or only_passes_on) or is_duration(shape):
             raise TypeError("the keys of a dict must be scalars other than None, or tuples of them")
-
-
-def _check_for_pydantic(hint: Any, limits: Sequence[msgspec.Meta]) -> None:
-    if limits:
-        raise TypeError("pydantic would not check a msgspec.Meta: use the constraints of one library")
-    checked_adapter(hint)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeAlias
 
+from .. import _pydantic
 from .._notes import Notes
-from ._own_dumps import dumps_as_a_whole, masked_names, names_with_own_types
 from ._plain import SCALARS, path_of_unsendable, plain, record_classes
 
 Step: TypeAlias = Any
@@ -166,12 +166,9 @@ class Shape:
 
     def _dump_misfit(self, value: object, writing: Writing) -> Any:
         """Dump a value of another form than the hinted one. It cannot be cut down, so a result must not have it."""
-        cls: Any = type(value)
-        if getattr(cls, "__pydantic_root_model__", False):
-            has_own_types = names_with_own_types(cls) and not self.has_serializers
-            if dumps_as_a_whole(cls) or masked_names(cls) or has_own_types:
-                return self.dump(Shape.dump(self, value, Writing()), replace(writing, is_serialized=True))
-            return self.dump(getattr(value, "root", None), writing)
+        if _pydantic.is_root_model(type(value)):
+            root, is_dumped = _pydantic.root_of(value, self.has_serializers)
+            return self.dump(root, replace(writing, is_serialized=True) if is_dumped else writing)
         if writing.cuts and (record_classes(value) or (self.has_records and type(value) not in SCALARS)):
             raise Mismatch(f"a {type(value).__qualname__} does not have the form of its hint")
         return Shape.dump(self, value, writing)
@@ -258,21 +255,6 @@ class Wrapper(Shape):
 
     def map(self, data: Any, convert: Convert) -> Any:
         return convert(None, self.inner, data)
-
-
-class Serialized(Wrapper):
-    """A field that a method of its model serializes. Only the model can dump it."""
-
-    is_opaque = True
-
-    def __init__(self, inner: Shape) -> None:
-        self.inner = inner
-
-    def dump(self, value: Any, writing: Writing) -> Any:
-        return Shape.dump(self, value, writing) if writing.is_serialized else self.inner.dump(value, writing)
-
-    def fit(self, data: Any, known: Fits | None = None) -> int | None:
-        return self.inner.fit(data, known) or 0
 
 
 class Instance(Shape):

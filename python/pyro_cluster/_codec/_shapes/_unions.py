@@ -12,10 +12,11 @@ from collections import abc
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from .. import _pydantic
 from .._notes import NAMELESS, Notes
 from ._containers import Entries, Items, Row, is_sequence
 from ._leaves import Choice, Leaf, is_duration, tag_of
-from ._plain import SCALARS, is_model_class, is_record_class, record_classes
+from ._plain import SCALARS, is_record_class, record_classes
 from ._records import MISSING, Record, is_dict
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Wrapper, Writing, unexpected, unwrapped
 
@@ -328,7 +329,7 @@ def _always_writes(record: Record, key: str) -> bool:
 
 def _is_root_of_none(shape: Shape) -> bool:
     """Report whether a shape is a RootModel that can travel as None."""
-    return is_model_class(getattr(shape, "hint", None)) and shape.fit(None) is not None
+    return _pydantic.is_model_class(getattr(shape, "hint", None)) and shape.fit(None) is not None
 
 
 def leaves_of_union(shape: Shape) -> list[Shape]:

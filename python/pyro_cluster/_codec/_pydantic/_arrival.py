@@ -9,11 +9,12 @@ from collections import abc
 from collections.abc import Iterator
 from typing import Any
 
-from ._containers import Entries, Items, is_sequence
+from .._shapes._containers import Entries, Items, is_sequence
+from .._shapes._plain import is_record_class
+from .._shapes._shape import Mismatch, Part, Shape
+from .._shapes._unions import Union
 from ._cutting import fields_as_dict
-from ._plain import is_record_class, plain_of_pydantic
-from ._shape import Mismatch, Part, Shape
-from ._unions import Union
+from ._serializing import plain_of_pydantic
 
 
 def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import operator
+import sys
 from collections import abc
 from collections.abc import Collection
 from typing import Any
 
-from ._containers import Entries, Items, Row, is_sequence
+from .._shapes._containers import Entries, Items, Row, is_sequence
+from .._shapes._leaves import Leaf
+from .._shapes._plain import SCALARS
+from .._shapes._records import Record, is_dict
+from .._shapes._shape import Mismatch, Part, Shape, unwrapped
+from .._shapes._unions import Union, narrowed
 from ._cutting import fields_as_dict
+from ._instances import is_model_class, is_root_model
 from ._models import Model
-from ._plain import SCALARS, is_model_class
-from ._records import Record, is_dict
-from ._shape import Mismatch, Part, Shape, unwrapped
-from ._unions import Union, narrowed
 
 _NOTHING: Any = [[], {}]
 
@@ -23,10 +26,18 @@ def unset_fields(shape: Shape, value: Any) -> Any:
 
     A dict that has any lists all its keys, so that their order tells those that the receiver spells otherwise.
     """
+    # A value with parts that meets the hint of a scalar is meant for another parameter, behind a decorator.
+    says_nothing = type(shape) is Shape or isinstance(shape, Leaf)
+    if says_nothing and type(value) not in SCALARS and "pydantic" in sys.modules:
+        return _unset_by_class(value)
+    return _unset_by_shape(shape, value)
+
+
+def _unset_by_shape(shape: Shape, value: Any) -> Any:
     if not shape.may_have_unset_fields or value is None:
         return None
     shape = narrowed(shape, _holder_or_likeliest, value)
-    if isinstance(shape, Items | Row | Entries) and getattr(type(value), "__pydantic_root_model__", False):
+    if isinstance(shape, Items | Row | Entries) and is_root_model(type(value)):
         value = value.root
     if isinstance(shape, Items) and _have_all_fields_set(shape.item, value):
         return None
@@ -37,7 +48,7 @@ def unset_fields(shape: Shape, value: Any) -> Any:
     below: dict[str, Any] = {}
     for step, part, item in shape.parts(value):
         try:
-            found = unset_fields(part, item) or _NOTHING
+            found = _unset_by_shape(part, item) or _NOTHING
             is_listed = found is not _NOTHING or isinstance(shape, Entries)
             if is_listed and below.setdefault(str(shape.key_of(step)), found) != found:
                 raise Mismatch("another key has the same text, so the unset fields of their models would be confused")
@@ -47,7 +58,7 @@ def unset_fields(shape: Shape, value: Any) -> Any:
     return [names, below] if names or has_any_below else None
 
 
-def unset_fields_by_class(value: Any) -> Any:
+def _unset_by_class(value: Any) -> Any:
     """Like unset_fields(), for a value of which the sender's hint says nothing. That of the receiver may."""
     if _has_only_scalars(value):
         return None
@@ -56,7 +67,7 @@ def unset_fields_by_class(value: Any) -> Any:
     items = fields.items() if fields is not None else enumerate(value) if is_sequence(value) else ()
     below = {}
     for step, item in items:
-        if type(item) not in SCALARS and (found := unset_fields_by_class(item)):
+        if type(item) not in SCALARS and (found := _unset_by_class(item)):
             below[str(step)] = found
     if below and is_dict(value):
         below = dict.fromkeys(map(str, value), _NOTHING) | below

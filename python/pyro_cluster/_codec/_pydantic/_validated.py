@@ -9,16 +9,17 @@ import inspect
 from collections.abc import Callable, Collection
 from typing import Any
 
-from ._containers import Entries, Items
+from .._shapes._containers import Entries, Items
+from .._shapes._generics import annotated
+from .._shapes._leaves import Leaf, is_duration
+from .._shapes._plain import SCALARS, in_lists_and_seconds, mark_bytes
+from .._shapes._shape import Fits, Mismatch, Reading, Shape, Wrapper, Writing
+from .._shapes._unions import Union
 from ._fields import check_version
-from ._generics import annotated
-from ._leaves import Leaf, is_duration
+from ._instances import is_model_class
 from ._models import Model, ModelField, details, explained
-from ._plain import SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
 from ._preparation import Preparation
 from ._serializing import DUMP_OPTIONS, serialize
-from ._shape import Fits, Mismatch, Reading, Shape, Wrapper, Writing
-from ._unions import Union
 
 # pydantic's names for the errors by which a strict field refuses plain data of another type.
 _STRICT_REFUSALS = frozenset({"bool_type", "bytes_type", "float_type", "int_type", "string_type"})

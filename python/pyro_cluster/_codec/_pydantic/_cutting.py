@@ -2,17 +2,12 @@
 
 from __future__ import annotations
 
-import datetime
-import enum
-import uuid
-from decimal import Decimal
 from typing import Any
 
-from ._plain import BYTES, SCALARS, TEXTS, is_model_class
-from ._records import Record, is_dict
-from ._shape import Shape
-
-FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedelta, Decimal, enum.Enum, uuid.UUID)
+from .._shapes._plain import FLAT
+from .._shapes._records import Record, is_dict
+from .._shapes._shape import Shape
+from ._instances import is_model_class
 
 
 def _field_names(cls: type) -> set[str]:

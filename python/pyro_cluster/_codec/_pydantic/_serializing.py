@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import datetime
+import sys
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
+import msgspec
+
+from .._shapes._plain import KEPT, SCALARS, convert_unknown, path_of_unsendable, record_classes
+from .._shapes._shape import Mismatch, Shape, Writing
+from ._instances import load_expired_rows
 from ._own_dumps import computed_fields, dumps_as_a_whole, masked_names, names_with_own_types, overrides_dump
-from ._plain import SCALARS, load_expired_rows, path_of_unsendable, plain_of_pydantic, record_classes
-from ._shape import Mismatch, Shape
 
 DUMP_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True}
 
@@ -31,6 +36,39 @@ def serialize(dump: Callable[[], object]) -> Any:
     except (TypeError, ValueError) as error:
         advice = "To send a class of your own, end its hint with a pydantic.PlainSerializer without when_used"
         raise Mismatch(f"{error}. {advice}", path_of_unsendable(dumped, plain_of_pydantic)) from None
+
+
+def dump_model(model: Any) -> Any:
+    """Return the plain data of a model by its own class: its fields by name, without the excluded ones."""
+    for name in type(model).model_fields if model.model_config.get("table") else ():
+        getattr(model, name)  # SQLModel loads an expired column only now, and would leave it out of the dump
+    load_expired_rows(model)
+    return plain_of_pydantic(model.model_dump(warnings=False, **DUMP_OPTIONS))
+
+
+def plain_of_pydantic(dumped: object) -> Any:
+    """Convert what a serializer of pydantic has returned."""
+    return msgspec.to_builtins(dumped, builtin_types=KEPT, enc_hook=_convert_unknown)
+
+
+def _convert_unknown(value: Any) -> Any:
+    if hasattr(value, "get_secret_value"):
+        return value.get_secret_value()  # pydantic would send asterisks
+    try:
+        return convert_unknown(value)
+    except TypeError:
+        if isinstance(value, datetime.date):
+            raise
+        return sys.modules["pydantic_core"].to_jsonable_python(value)
+
+
+def root_of(model: Any, is_read_by_serializer: bool) -> tuple[Any, bool]:
+    """Return the content of a RootModel, and whether the model has had to dump that itself."""
+    cls: Any = type(model)
+    has_own_types = names_with_own_types(cls) and not is_read_by_serializer
+    if dumps_as_a_whole(cls) or masked_names(cls) or has_own_types:
+        return Shape().dump(model, Writing()), True
+    return model.root, False
 
 
 def own_dump(model: Any, wanted: Mapping[str, Shape]) -> tuple[dict[str, Any], Collection[str]]:

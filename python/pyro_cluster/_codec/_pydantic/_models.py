@@ -10,13 +10,14 @@ import sys
 from collections.abc import Collection, Iterator
 from typing import Any, get_origin
 
+from .._shapes._plain import SCALARS, is_record_class
+from .._shapes._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
+from .._shapes._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
 from ._defaults import Conversion
+from ._instances import is_model_class, is_root_model, load_expired_rows
 from ._own_dumps import dumps_as_a_whole, has_serializer, masked_names, overrides_dump
-from ._plain import SCALARS, is_model_class, is_record_class, load_expired_rows, plain_of_pydantic
-from ._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
-from ._serializing import DUMP_OPTIONS, serialized
-from ._shape import Convert, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
+from ._serializing import DUMP_OPTIONS, plain_of_pydantic, serialized
 
 _SERIALIZED = Writing(cuts=True, is_serialized=True)
 _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
@@ -347,7 +348,7 @@ class Root(Wrapper):
         return isinstance(value, self.cls.__pydantic_generic_metadata__["origin"] or self.cls)
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if type(value) in SCALARS or not getattr(value, "__pydantic_root_model__", False):
+        if type(value) in SCALARS or not is_root_model(type(value)):
             return self.inner.dump(value, writing)
         decorators = type(value).__pydantic_decorators__
         has_own_form = decorators.model_serializers or decorators.field_serializers
@@ -367,3 +368,18 @@ class Root(Wrapper):
 
     def spell(self, step: Step) -> str:
         return ""
+
+
+class Serialized(Wrapper):
+    """A field that a method of its model serializes. Only the model can dump it."""
+
+    is_opaque = True
+
+    def __init__(self, inner: Shape) -> None:
+        self.inner = inner
+
+    def dump(self, value: Any, writing: Writing) -> Any:
+        return Shape.dump(self, value, writing) if writing.is_serialized else self.inner.dump(value, writing)
+
+    def fit(self, data: Any, known: Fits | None = None) -> int | None:
+        return self.inner.fit(data, known) or 0

@@ -13,16 +13,16 @@ from collections import abc
 from collections.abc import Iterator
 from typing import Any
 
-from ._columns import are_usual
-from ._containers import ARRAYS, Entries, Items, Row
+from .._shapes._columns import are_usual
+from .._shapes._containers import ARRAYS, Entries, Items, Row
+from .._shapes._leaves import Choice, Leaf, is_leaf_of
+from .._shapes._plain import SCALARS, serpent_form
+from .._shapes._record_kinds import Dataclass, Struct
+from .._shapes._records import Field, Record, empty_for_nil
+from .._shapes._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, Writing, unwrapped
+from .._shapes._unions import Union, leaves_of_union, narrowed
 from ._fields import reads_whole_input
-from ._leaves import Choice, Leaf, is_leaf_of
 from ._models import Model, ModelField, Root
-from ._plain import SCALARS, serpent_form
-from ._record_kinds import Dataclass, Struct
-from ._records import Field, Record, empty_for_nil
-from ._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, Writing, unwrapped
-from ._unions import Union, leaves_of_union, narrowed
 
 
 class Preparation:

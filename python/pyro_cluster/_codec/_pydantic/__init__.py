@@ -1,0 +1,38 @@
+"""All that typed calls know about pydantic. Other modules use only the names below.
+
+pydantic is imported only for a hint that needs it. These attributes are not part of its stable interface, so they are
+the first to check when a new version breaks a test:
+
+    of a class      __pydantic_complete__, __pydantic_computed_fields__, __pydantic_config__, __pydantic_custom_init__,
+                    __pydantic_decorators__, __pydantic_fields__, __pydantic_generic_metadata__, __pydantic_post_init__,
+                    __pydantic_root_model__, __pydantic_serializer__, __pydantic_validator__
+    of an instance  __pydantic_extra__, __pydantic_fields_set__, and in the state of a secret _secret_value
+    of SQLModel     __sqlmodel_relationships__, _sa_instance_state
+
+Marks, such as ``PlainSerializer``, are known by the names of their classes.
+"""
+
+from ._arrival import check_arrival
+from ._instances import fields_in_state, is_model_class, is_root_model, type_variables
+from ._own_dumps import has_serializer
+from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown
+from ._serializing import dump_model, own_dump, root_of
+from ._unset import mark_unset, note_unset, unset_fields
+
+__all__ = [
+    "check_arrival",
+    "dump_model",
+    "fields_in_state",
+    "has_serializer",
+    "is_model_class",
+    "is_root_model",
+    "mark_unset",
+    "note_unset",
+    "own_dump",
+    "root_of",
+    "shape_of_marked",
+    "shape_of_type",
+    "shape_of_unknown",
+    "type_variables",
+    "unset_fields",
+]

@@ -1,0 +1,70 @@
+"""What the instances of pydantic's and SQLModel's classes say about themselves."""
+
+from __future__ import annotations
+
+import collections
+import sys
+from collections.abc import Container, Iterable
+from typing import Any
+
+from .._shapes._plain import SCALARS, is_subclass
+
+
+def is_model_class(cls: Any) -> bool:
+    return is_subclass(cls, "pydantic", "BaseModel")
+
+
+def is_root_model(cls: Any) -> bool:
+    return bool(getattr(cls, "__pydantic_root_model__", False))
+
+
+def type_variables(cls: type) -> tuple[Any, ...]:
+    """Return the variables of a generic model that have no arguments yet."""
+    return tuple(getattr(cls, "__pydantic_generic_metadata__", {}).get("parameters", ()))
+
+
+def fields_in_state(state: dict[Any, Any]) -> tuple[dict[Any, Any], set[str]] | None:
+    """Return the fields and the unset names of a model that a sender without hints has written, or else None."""
+    if "__pydantic_fields_set__" not in state:
+        return None
+    unset = state["__dict__"].keys() - set(state["__pydantic_fields_set__"])
+    return state["__dict__"] | (state.get("__pydantic_extra__") or {}), unset
+
+
+def load_expired_rows(value: Any, include: Container[str] | None = None, exclude: Container[str] = ()) -> None:
+    """Load the rows of SQLModel within a value that a commit has expired, since pydantic would dump them as empty.
+
+    ``include`` and ``exclude`` choose among the fields of the value itself.
+    """
+    if "sqlmodel" not in sys.modules:
+        return
+    seen: set[int] = set()
+    pending = [value]
+    while pending:
+        item = pending.pop()
+        if type(item) in SCALARS or id(item) in seen:
+            continue
+        seen.add(id(item))
+        if isinstance(item, dict):
+            pending += item.values()
+        elif isinstance(item, list | tuple | set | frozenset | collections.deque):
+            pending += item
+        elif names := _dumped_names(type(item)):
+            if item is value:
+                included = [name for name in names if include is None or name in include]
+                names = [name for name in included if name not in exclude]
+            pending += _loaded_fields(item, names)
+        if extra := is_model_class(type(item)) and getattr(item, "__pydantic_extra__", None):
+            pending.append(extra)
+
+
+def _dumped_names(cls: type) -> list[str]:
+    fields = getattr(cls, "__pydantic_fields__", None) or getattr(cls, "__dataclass_fields__", {})
+    return [name for name, field in fields.items() if not getattr(field, "exclude", None)]
+
+
+def _loaded_fields(record: Any, names: Iterable[str]) -> list[Any]:
+    state = getattr(record, "__dict__", {}).get("_sa_instance_state")
+    if state is not None:  # a column that a query has deferred stays unloaded
+        names = [name for name in names if name in state.expired_attributes]
+    return [getattr(record, name, None) for name in names]

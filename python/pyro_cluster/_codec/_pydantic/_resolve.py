@@ -1,0 +1,145 @@
+"""Builds the shapes of the hints that pydantic validates. The resolver of ``_shapes`` builds their parts."""
+
+from __future__ import annotations
+
+import collections
+import enum
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, get_args, get_origin
+
+from .._shapes._containers import Entries
+from .._shapes._fields import empty_record
+from .._shapes._generics import annotated, is_alias
+from .._shapes._records import log
+from .._shapes._shape import Instance, Shape
+from .._shapes._unions import Union
+from . import _fields
+from ._instances import is_model_class, is_root_model
+from ._models import AnyModel, Model, Root
+from ._own_dumps import KEEP_THE_FORM
+from ._validated import Checked, Validated, checked_adapter
+
+if TYPE_CHECKING:
+    from .._shapes._resolve import Resolver
+
+_SERIALIZERS = frozenset({"PlainSerializer", "WrapSerializer", "EncodedBytes", "EncodedStr", "Json"})
+
+
+def shape_of_type(resolver: Resolver, hint: Any, within_pydantic: bool) -> Shape | None:
+    """Return None unless the hint is a model, or another type that only pydantic can make."""
+    cls = get_origin(hint) or hint
+    if is_alias(hint) and hint.__name__ == "JsonValue" and _is_of_pydantic(hint):
+        inner = Shape()
+    elif not isinstance(cls, type):
+        return None
+    elif cls is getattr(sys.modules.get("pydantic"), "BaseModel", None):
+        return AnyModel()
+    elif is_model_class(cls) or "__pydantic_validator__" in vars(cls):
+        return _model(resolver, hint, cls, within_pydantic)
+    elif cls is collections.defaultdict and within_pydantic:  # only pydantic can choose its factory
+        key, item = (resolver.resolve(each, within_pydantic) for each in get_args(hint) or (Any, Any))
+        return Validated(hint, Entries(cls, dict, key, item))
+    elif hasattr(cls, "__get_pydantic_core_schema__") and not issubclass(cls, enum.Enum) and not empty_record(cls):
+        inner = Instance(cls)
+    else:
+        return None
+    if not within_pydantic:
+        resolver.checks.append(lambda: checked_adapter(hint))
+    return Validated(hint, inner, is_opaque=True)
+
+
+def shape_of_unknown(hint: Any) -> Shape:
+    """Return the shape of a part of a model that the resolver does not know."""
+    return Validated(hint, Instance(get_origin(hint) or hint), is_opaque=True)
+
+
+def _model(resolver: Resolver, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
+    _fields.check_model(cls)
+    model = Root(cls) if is_root_model(cls) else Model(cls, hint)
+    shape = Validated(hint, model, reads_input=_fields.reads_whole_input(cls))
+
+    def complete() -> None:
+        fields = _fields.of_model(hint, lambda each: resolver.resolve(each, within_pydantic=True))
+        if isinstance(model, Root):
+            model.inner = fields[0].shape
+        else:
+            model.fields = fields
+            resolver.checks.append(lambda: _fields.check_aliases(model))
+
+    return resolver.begin(hint, within_pydantic, shape, complete)
+
+
+def shape_of_marked(resolver: Resolver, hint: Any, limits: Sequence[object], within_pydantic: bool) -> Shape | None:
+    """Return None unless an ``Annotated`` has marks of pydantic's. ``limits`` are its constraints of msgspec's."""
+    bare, *marks = get_args(hint)
+    if resolver.records_above and not within_pydantic:
+        marks = _without_needless_serializers(resolver, bare, marks)
+        hint = annotated(bare, marks)
+    marks = [mark for mark in marks if _is_mark_of_pydantic(mark)]
+    if not marks:
+        return None
+    is_opaque = any(map(_changes_the_form, marks))
+    if not within_pydantic:
+        try:
+            if limits:
+                raise TypeError("pydantic would not check a msgspec.Meta: use the constraints of one library")
+            checked_adapter(hint)
+        except TypeError:
+            if is_opaque and not resolver.records_above:  # its serializer would be ignored
+                raise
+            return _checked(resolver, annotated(bare, limits), marks)
+
+    inner = resolver.resolve(bare, within_pydantic=True)
+    if isinstance(inner, Union) and any(map(_is_discriminator, marks)):
+        inner.is_discriminated = True
+    reads_input = any(type(mark).__name__ in _fields.EARLY_VALIDATORS for mark in marks)
+    return Validated(hint, inner, is_opaque, reads_input)
+
+
+def _checked(resolver: Resolver, hint: Any, marks: list[Any]) -> Shape:
+    """Load a hint that pydantic cannot, and let it apply only its marks."""
+    inner = resolver.resolve(hint, within_pydantic=False)
+    try:
+        return Checked(inner, marks)
+    except TypeError as error:
+        if not resolver.records_above:
+            raise
+        # Release 0.4 serves every field of a plain record, so to refuse this one would break programs.
+        log.warning("the marks %r of a field are not checked: %s", marks, error)
+        return inner
+
+
+def _without_needless_serializers(resolver: Resolver, bare: Any, marks: list[Any]) -> list[Any]:
+    """Release 0.4 sends such a field of a plain record by its type, and stored events have that form too."""
+    has_serializer = any(type(mark).__name__ in _SERIALIZERS for mark in marks)
+    if not has_serializer or _needs_serializer(resolver.resolve(bare, within_pydantic=True)):
+        return marks
+    return [mark for mark in marks if type(mark).__name__ not in _SERIALIZERS | _fields.EARLY_VALIDATORS]
+
+
+def _needs_serializer(shape: Shape, above: tuple[Shape, ...] = ()) -> bool:
+    """Report whether a shape has a class that only pydantic knows. Its tree may be incomplete yet."""
+    below = [each for each in shape.children if each not in above]
+    return isinstance(shape, Instance) or any(_needs_serializer(each, (*above, shape)) for each in below)
+
+
+def _is_of_pydantic(thing: object) -> bool:
+    return getattr(thing, "__module__", "").startswith(("pydantic", "annotated_types"))
+
+
+def _is_mark_of_pydantic(mark: object) -> bool:
+    is_of_a_subclass = any(map(_is_of_pydantic, type(mark).__mro__))
+    return is_of_a_subclass or hasattr(mark, "__get_pydantic_core_schema__")
+
+
+def _is_discriminator(mark: object) -> bool:
+    """Report whether a mark names the field that tells the alternatives apart. A function might choose wrongly."""
+    discriminator = getattr(mark, "discriminator", None)
+    return isinstance(getattr(discriminator, "discriminator", discriminator), str)
+
+
+def _changes_the_form(mark: object) -> bool:
+    if any(map(_changes_the_form, getattr(mark, "metadata", ()))):  # those within a Field()
+        return True
+    return hasattr(mark, "__get_pydantic_core_schema__") and type(mark).__name__ not in KEEP_THE_FORM
