@@ -32,6 +32,16 @@ class Line:
     sku: str
 
 
+class User(pydantic.BaseModel):
+    name: str
+    password_hash: str = pydantic.Field(default="", exclude=True)
+
+
+@dataclasses.dataclass
+class Order:
+    buyer: User
+
+
 class Refusal(ConnectionError):
     def __str__(self):
         return self.args[0]
@@ -112,6 +122,12 @@ class Failing:
         error.status, error.line = 502, Line("tea")
         raise error
 
+    def decline(self):
+        user = User(name="ann", password_hash="the hash")
+        error = self.Refused("declined", user)
+        error.user, error.orders = user, [Order(user)]
+        raise error
+
     def group(self):
         raise builtins.ExceptionGroup("two", [ValueError(1), builtins.ExceptionGroup("one", [self.Refused(2)])])
 
@@ -166,6 +182,13 @@ def test_foreign_objects_stay_at_the_server(cluster, server, serializer):
     error = pytest.raises(ConnectionError, cluster.proxy(server.name, serializer=serializer).request).value
     assert "the server's key" not in repr((error.args, vars(error)))
     assert (error.args[0], error.status, error.line["sku"]) == ("refused", 502, "tea")
+
+
+@pytest.mark.parametrize("serializer", ["serpent", "msgpack", "marshal", "json"])
+def test_a_model_travels_by_its_fields(cluster, server, serializer):
+    error = pytest.raises(Failing.Refused, cluster.proxy(server.name, serializer=serializer).decline).value
+    ann = {"name": "ann"}
+    assert (error.args, error.user, error.orders) == (("declined", ann), ann, [{"buyer": ann}])
 
 
 @pytest.mark.parametrize("serializer", ["json", "msgpack"])

@@ -14,11 +14,12 @@ import enum
 import numbers
 import types
 import uuid
-from collections.abc import ItemsView, Iterable, KeysView, ValuesView
+from collections.abc import ItemsView, Iterable, Iterator, KeysView, ValuesView
 from typing import Any
 
 from Pyro5 import client, core
 
+from . import _pydantic
 from ._shapes._plain import BYTES, TEXTS, is_record_class, is_subclass
 from ._subclasses import is_registered
 
@@ -47,6 +48,16 @@ _WRAPPERS = (collections.ChainMap, collections.UserDict, collections.UserList, c
 
 def has_foreign_objects(value: object) -> bool:
     """Report whether a value has anything but data, records, exceptions and classes that are registered with Pyro."""
+    return any(_contents(item) is None for item in _walk(value))
+
+
+def has_models(value: object) -> bool:
+    """Report whether a value has a pydantic model that is not registered with Pyro."""
+    return any(_pydantic.is_model_class(type(item)) for item in _walk(value))
+
+
+def _walk(value: object) -> Iterator[object]:
+    """Yield a value and its parts, except single values and instances of registered classes."""
     seen: dict[int, object] = {}  # it keeps the objects, so that their identities stay theirs
     pending = [value]
     while pending:
@@ -54,11 +65,8 @@ def has_foreign_objects(value: object) -> bool:
         if isinstance(item, _VALUES) or id(item) in seen or is_registered(type(item)):
             continue
         seen[id(item)] = item
-        contents = _contents(item)
-        if contents is None:
-            return True
-        pending += contents
-    return False
+        yield item
+        pending += _contents(item) or ()
 
 
 def hides_parameters(error: BaseException) -> bool:

@@ -23,7 +23,7 @@ from Pyro5 import errors, serializers
 from .._errors import RemoteError
 from .._state._graph import slots
 from . import _packed, _serpent, _values
-from ._foreign import has_foreign_objects, hides_parameters
+from ._foreign import has_foreign_objects, has_models, hides_parameters
 from ._hints import Hint
 from ._values import Serializer
 
@@ -31,6 +31,7 @@ E = TypeVar("E", bound=BaseException)
 
 _GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
 _MESSAGE = "_pyroMessage"
+_STAYS = object()  # stands for a part of an exception that stays at the server
 
 # The frames of this package that lead to the application's method.  They stay if no frame of the application follows.
 _OWN_FILE = r'  File "[^"\n]*[/\\]pyro_cluster[/\\]_'
@@ -66,12 +67,30 @@ def describe_for_batch(serializer: Serializer, error: BaseException) -> dict[str
 def _own_parts(
     error: BaseException, data: dict[str, Any], select: Callable[[dict[str, Any]], dict[str, Any]]
 ) -> dict[str, Any]:
-    """Return the arguments and attributes without foreign objects."""
-    attributes = {name: value for name, value in data.get("attributes", {}).items() if not has_foreign_objects(value)}
+    """Return the arguments and attributes that may leave the server."""
+    attributes = {}
+    for name, value in data.get("attributes", {}).items():
+        if (sent := _for_caller(value)) is not _STAYS:
+            attributes[name] = sent
     if hides_parameters(error):
         attributes.pop("params", None)
-    args = tuple(_text_for(each, error) if has_foreign_objects(each) else each for each in data.get("args", ()))
-    return {"args": args, "attributes": select(attributes)}
+    args = []
+    for value in data.get("args", ()):
+        sent = _for_caller(value)
+        args.append(_text_for(value, error) if sent is _STAYS else sent)
+    return {"args": tuple(args), "attributes": select(attributes)}
+
+
+def _for_caller(value: object) -> object:
+    """Return what a caller gets of a part of an exception, or _STAYS."""
+    if has_foreign_objects(value):
+        return _STAYS
+    if not has_models(value):
+        return value
+    # A serializer would write the internals of a model, and with them the fields that it excludes.
+    with contextlib.suppress(Exception):  # the serializers of a model raise all kinds
+        return Hint.of(Any, "exception").dump(value, _values.SERPENT)
+    return _STAYS
 
 
 def _text_for(argument: object, error: BaseException) -> str:
