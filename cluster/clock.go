@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -59,6 +60,8 @@ func (t *term) stepClock(ctx context.Context, by time.Duration) error {
 		return err
 	}
 	defer resume()
+	t.stepped.Store(math.MaxUint64)
+	defer func() { t.stepped.Store(t.view().Index()) }()
 	now := t.batcher.clock.Now()
 	entry, err := fsm.EncodeEntry([]fsm.Command{{Kind: fsm.KindSetClock, Time: now, Number: uint64(now + int64(by)), Actor: t.id}})
 	if err != nil {
@@ -69,6 +72,22 @@ func (t *term) stepClock(ctx context.Context, by time.Duration) error {
 	}
 	t.batcher.clock.Add(by)
 	return nil
+}
+
+// TimeOf returns the present time of the cluster in nanoseconds since 1970, to be compared with the times
+// in a view.  On the leader, one wrong wall clock does not change it.  Other nodes go by their own.
+func (n *Node) TimeOf(v *fsm.View) int64 {
+	t, err := n.leadership.term()
+	if err != nil {
+		return max(n.opts.wall().UnixNano(), v.Time())
+	}
+	stepped := t.stepped.Load()
+	now := t.batcher.clock.Stamp(n.opts.wall())
+	// A step moves the times in the state and the clock, one after the other.
+	if v.Index() < stepped || t.stepped.Load() != stepped {
+		return v.Time()
+	}
+	return max(now, v.Time())
 }
 
 // WrongClocks returns the voters whose wall clocks differ from the cluster's time by more than ten

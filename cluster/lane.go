@@ -31,7 +31,13 @@ const (
 )
 
 // hasEvents reports whether commands of the kind append events to topics.
-func hasEvents(kind fsm.Kind) bool { return kind == fsm.KindAppend || kind == fsm.KindTransactTopics }
+func hasEvents(kind fsm.Kind) bool {
+	switch kind {
+	case fsm.KindAppend, fsm.KindAppendDelayed, fsm.KindTransactTopics, fsm.KindBury:
+		return true
+	}
+	return false
+}
 
 func laneOf(kind fsm.Kind, size int) lane {
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -43,6 +44,8 @@ type term struct {
 	leases      *lessor
 	timekeeper  *timekeeper
 	wg          sync.WaitGroup
+	// stepped is the index of the latest step of the clock in this term, and the highest number during one.
+	stepped atomic.Uint64
 
 	// changing is held for reading while the configuration is changed, and for writing while
 	// leadership is transferred: the next leader would lack an entry that changes the configuration

@@ -84,7 +84,7 @@ func rowOfTopic(t fsm.Topic) topicRow {
 	row := topicRow{Topic: t, URL: topicURL(t.Name), Events: t.Last + 1 - t.First}
 	for c := range t.Cursors() {
 		row.Subscriptions++
-		if pending, _ := t.Pending(&c); pending > row.Pending || row.Slowest == "" {
+		if pending := t.Backlog(&c, time.Now().UnixNano(), nil).Ready; pending > row.Pending || row.Slowest == "" {
 			row.Slowest, row.Pending = c.Name, pending
 		}
 	}
@@ -156,11 +156,19 @@ func (p *Page) showTopic(w http.ResponseWriter, r *http.Request) {
 
 func subscriptionOf(ctx context.Context, n Node, t *fsm.Topic, c fsm.Cursor) subscriptionRow {
 	row := subscriptionRow{Cursor: c}
-	var oldest uint64
-	if row.Pending, oldest = t.Pending(&c); row.Pending == 0 {
+	b := t.Backlog(&c, time.Now().UnixNano(), nil)
+	row.Pending = b.Ready
+	if b.DueSince != 0 {
+		row.Oldest = time.Unix(0, b.DueSince)
+	}
+	if b.Oldest == 0 {
 		return row
 	}
-	if events, err := n.ReadEvents(ctx, t.Name, oldest, 1); err == nil && len(events) > 0 {
+	events, err := n.ReadEvents(ctx, t.Name, b.Oldest, 1)
+	if err != nil || len(events) == 0 {
+		return row
+	}
+	if b.DueSince == 0 || events[0].Time < b.DueSince {
 		row.Oldest = time.Unix(0, events[0].Time)
 	}
 	return row

@@ -3,6 +3,7 @@ package fsm
 import (
 	"hash/crc32"
 	"slices"
+	"time"
 )
 
 // topicTxn is the part of a transaction that is about topics.
@@ -15,8 +16,8 @@ func (t topicTxn) do(c *Command) (r Result) {
 		t.putTopic(c)
 	case KindRemoveTopics:
 		r.Count = t.removeTopics(c.Names)
-	case KindAppend:
-		r = t.append(c)
+	case KindAppend, KindAppendDelayed:
+		r = t.append(c, true)
 	case KindTransactTopics:
 		r = t.transactTopics(c)
 	case KindPurge:
@@ -25,10 +26,14 @@ func (t topicTxn) do(c *Command) (r Result) {
 		r.Count = t.expire()
 	case KindPutCursor:
 		r.Code = t.putCursor(c.Name, c.Cursor)
-	case KindAck:
-		r.Code = t.acknowledge(c.Name, c.Cursor)
-	case KindFailEvents:
+	case KindAck, KindAckJobs:
+		r.Code = t.acknowledge(c)
+	case KindFailEvents, KindFailJobs:
 		r = t.fail(c)
+	case KindBury:
+		r = t.bury(c)
+	case KindRequeue:
+		r = t.requeue(c)
 	case KindRemoveCursor:
 		r.Count = t.removeCursor(c.Name, c.Cursor.Name)
 	case KindDiskFull:
@@ -55,8 +60,12 @@ func (t topicTxn) putTopic(c *Command) {
 }
 
 func (t topicTxn) setTopic(changed *Topic) {
-	if old, ok := t.topics.get(changed.Name); ok && *old == *changed {
+	old, ok := t.topics.get(changed.Name)
+	if ok && *old == *changed {
 		return
+	}
+	if ok && changed.First > old.First {
+		t.unschedule(changed, Range{old.First, changed.First - 1})
 	}
 	t.topics = t.topics.put(changed.Name, changed)
 	t.note(Change{Kind: ChangeTopic, Name: changed.Name})
@@ -70,7 +79,7 @@ func (t topicTxn) removeTopics(names []string) (n int) {
 		}
 		n++
 		for _, c := range old.cursors.all() {
-			t.forgetFailures(c, everyOffset)
+			t.forgetAllFailures(c)
 		}
 		t.topics = t.topics.remove(name)
 		t.writes = append(t.writes, Write{Topic: old.Created, Removed: true})
@@ -81,7 +90,7 @@ func (t topicTxn) removeTopics(names []string) (n int) {
 
 // append adds events to a topic.  Result.Number is the offset of the last one, even if it is a
 // duplicate.
-func (t topicTxn) append(c *Command) (r Result) {
+func (t topicTxn) append(c *Command, checksDelays bool) (r Result) {
 	old, ok := t.topics.get(c.Name)
 	if !ok {
 		return Result{Code: UnknownTopic}
@@ -96,10 +105,17 @@ func (t topicTxn) append(c *Command) (r Result) {
 		}
 		return !known
 	}
-	fresh := 0
+	fresh, delayed := 0, 0
+	var longest time.Duration
 	for i := range c.Events {
-		if isNew(&c.Events[i]) {
-			fresh++
+		e := &c.Events[i]
+		if !isNew(e) {
+			continue
+		}
+		fresh++
+		if e.Delay > 0 {
+			delayed++
+			longest = max(longest, e.Delay)
 		}
 	}
 	switch {
@@ -110,16 +126,28 @@ func (t topicTxn) append(c *Command) (r Result) {
 	case t.FullNode() != "":
 		return Result{Code: DiskFull, Text: t.FullNode()}
 	}
-	changed := *old
-	var s Segment // the last one, or a new one when that is full
-	if old.segments.len() > 0 {
-		s = *old.segments.last()
+	if refusal := old.CheckDelays(t.time, delayed, longest); checksDelays && refusal.Code != OK {
+		return refusal
 	}
+	changed := *old
+	s := old.lastSegment() // appendNew replaces it when it is full
+	var dueKeys []string
 	for i := range c.Events {
-		if e := &c.Events[i]; isNew(e) {
-			t.appendNew(&changed, &s, e)
-			r.Count, r.Number = r.Count+1, changed.Last
+		e := &c.Events[i]
+		if !isNew(e) {
+			continue
 		}
+		t.appendNew(&changed, &s, Event{ID: e.ID, Key: e.Key, Data: e.Data})
+		r.Count, r.Number = r.Count+1, changed.Last
+		if e.ID != "" {
+			t.eventIDs.add(idKey(old.Created, e.ID), changed.Last)
+		}
+		if e.Delay > 0 {
+			dueKeys = append(dueKeys, dueKey(t.dueOf(c, e), changed.Last))
+		}
+	}
+	if len(dueKeys) > 0 {
+		t.delay(&changed, dueKeys)
 	}
 	changed.keep(s)
 	t.retain(&changed)
@@ -127,7 +155,7 @@ func (t topicTxn) append(c *Command) (r Result) {
 	return r
 }
 
-// AppendWhileFull returns the result that a [KindAppend] or [KindTransactTopics] would have, if topics
+// AppendWhileFull returns the result that a command with events would have, if topics
 // refuse events for a full disk.  It then stores nothing, and succeeds only as a retry.
 func (v *View) AppendWhileFull(c *Command) (r Result, full bool) {
 	if v.FullNode() == "" {
@@ -147,19 +175,17 @@ func (v *View) AppendWhileFull(c *Command) (r Result, full bool) {
 	return r, true
 }
 
-// appendNew adds an event to a segment of a topic.
-func (t topicTxn) appendNew(topic *Topic, s *Segment, e *NewEvent) {
+// appendNew gives an event its offset and time, and adds it to a segment of a topic.
+func (t topicTxn) appendNew(topic *Topic, s *Segment, e Event) {
 	topic.Last++
+	e.Number, e.Time = topic.Last, t.time
 	if s.First == 0 || topic.Limits.isFull(s, t.time) {
 		topic.keep(*s)
 		*s = Segment{First: topic.Last, Begun: t.time}
 	}
-	if e.ID != "" {
-		t.eventIDs.add(idKey(topic.Created, e.ID), topic.Last)
-	}
 	w := t.writeTo(topic.Created, s)
 	start := len(t.events)
-	t.events = AppendEvent(t.events, &Event{Number: topic.Last, Time: t.time, ID: e.ID, Key: e.Key, Data: e.Data})
+	t.events = AppendEvent(t.events, &e)
 	added := t.events[start:]
 	w.Data = t.events[start-len(w.Data):] // what it had comes just before
 	s.Last, s.Ended = topic.Last, t.time
@@ -242,7 +268,10 @@ func (t topicTxn) putCursor(topic string, c *Cursor) Code {
 		changed.Next = old.Last + 1
 	}
 	if before, ok := old.cursors.get(c.Name); ok {
-		changed.Created, changed.Next, changed.Acked = before.Created, before.Next, before.Acked
+		changed = *before
+		changed.Delivery = c.Delivery
+	} else {
+		changed.Schedule = old.delays.waitingFrom(changed.Next, t.time)
 	}
 	changed.By = subscribedBy(t.txn)
 	t.setCursor(old, &changed)
@@ -251,12 +280,18 @@ func (t topicTxn) putCursor(topic string, c *Cursor) Code {
 
 func (t topicTxn) setCursor(topic *Topic, c *Cursor) {
 	old, ok := topic.cursors.get(c.Name)
-	if ok && old.Next == c.Next && old.Delivery == c.Delivery && old.By == c.By && slices.Equal(old.Acked, c.Acked) {
-		return
-	}
 	changed := *topic
-	changed.cursors = topic.cursors.put(c.Name, c)
+	if !ok || !old.equals(c) {
+		changed.cursors = topic.cursors.put(c.Name, c)
+	}
 	t.setTopic(&changed)
+}
+
+// equals compares two states of the same cursor.
+func (c *Cursor) equals(other *Cursor) bool {
+	sameSettings := c.Delivery == other.Delivery && c.By == other.By
+	samePosition := c.Next == other.Next && slices.Equal(c.Acked, other.Acked)
+	return sameSettings && samePosition && c.Schedule == other.Schedule && c.letters == other.letters
 }
 
 func (t topicTxn) removeCursor(topic, name string) int {
@@ -268,28 +303,49 @@ func (t topicTxn) removeCursor(topic, name string) int {
 	if !ok {
 		return 0
 	}
-	t.forgetFailures(cursor, everyOffset)
+	t.forgetAllFailures(cursor)
 	changed := *old
 	changed.cursors = old.cursors.remove(name)
 	t.setTopic(&changed)
 	return 1
 }
 
+// cursorFor returns the topic and the cursor that a command is about, or the code that refuses it.
+func (t topicTxn) cursorFor(c *Command) (*Topic, *Cursor, Code) {
+	topic, ok := t.topics.get(c.Name)
+	if !ok {
+		return nil, nil, UnknownTopic
+	}
+	cursor, ok := topic.cursors.get(c.Cursor.Name)
+	if !ok {
+		return nil, nil, UnknownCursor
+	}
+	if c.Cursor.Created != 0 && c.Cursor.Created != cursor.Created {
+		return nil, nil, OtherCursor
+	}
+	return topic, cursor, OK
+}
+
 // acknowledge notes that events need not be delivered again.
-func (t topicTxn) acknowledge(topic string, c *Cursor) Code {
-	old, ok := t.topics.get(topic)
-	if !ok {
-		return UnknownTopic
+func (t topicTxn) acknowledge(c *Command) Code {
+	topic, cursor, code := t.cursorFor(c)
+	if code == OK {
+		t.settle(topic, new(*cursor), c.Cursor.Acked)
 	}
-	before, ok := old.cursors.get(c.Name)
-	if !ok {
-		return UnknownCursor
+	return code
+}
+
+// settle acknowledges events in the copy of a cursor, and stores that.
+func (t topicTxn) settle(old *Topic, changed *Cursor, events []Range) {
+	scheduled := changed.Schedule.Len()
+	for _, r := range events {
+		changed.Schedule.removeIn(t.topics.edit, r, false)
 	}
-	changed := *before
 	changed.Next = max(changed.Next, old.First) // what is gone needs no acknowledgement
-	changed.acknowledge(c.Acked, old.Last)
-	t.forgetFailures(before, Range{First: 0, Last: changed.Next - 1})
-	t.forgetFailures(before, c.Acked...)
-	t.setCursor(old, &changed)
-	return OK
+	changed.acknowledge(events, old.Last)
+	t.forgetFailures(changed, Range{First: 0, Last: changed.Next - 1})
+	t.forgetFailures(changed, events...)
+	topic := *old
+	t.sweepDelays(&topic, scheduled-changed.Schedule.Len())
+	t.setCursor(&topic, changed)
 }

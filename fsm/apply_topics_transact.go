@@ -3,7 +3,7 @@ package fsm
 import "slices"
 
 // isTopicStep reports whether a KindTransactTopics can have commands of the kind.
-func (k Kind) isTopicStep() bool { return k == KindAppend || k == KindAck }
+func (k Kind) isTopicStep() bool { return k == KindAppend || k == KindAppendDelayed || k == KindAck }
 
 // transactTopics runs a KindTransactTopics.  It checks all steps before it runs any, since the writes
 // to the files of topics cannot be undone.
@@ -18,18 +18,25 @@ func (t topicTxn) transactTopics(c *Command) Result {
 	}
 	for _, step := range c.Steps {
 		step.Expect = 0 // it has held before the first step
-		t.do(&step)
+		if step.Kind == KindAck {
+			t.acknowledge(&step)
+		} else {
+			t.append(&step, false) // its events are committed already, so no delay may hold them back
+		}
 	}
 	return Result{Count: len(c.Steps)}
 }
 
 // checkStep returns the code with which a step refuses its transaction, or OK.
 func (t topicTxn) checkStep(step *Command) Code {
+	if step.Kind.Format() > t.format {
+		return FormatNeeded
+	}
 	topic, ok := t.topics.get(step.Name)
 	if !ok {
 		return UnknownTopic
 	}
-	if step.Kind == KindAppend {
+	if step.Kind != KindAck {
 		if step.Expect != 0 && step.Expect != topic.Last+1 {
 			return ConditionFailed
 		}

@@ -41,6 +41,8 @@ const (
 	ChangeTopic
 	// ChangeDocument has the document as Name.  It was created, changed or removed.
 	ChangeDocument
+	// ChangeRequeued has the topic as Name.  Its Reason says how many dead letters went back to which cursor.
+	ChangeRequeued
 )
 
 // Change is one effect of a log entry.  Commands that change nothing, including refused and

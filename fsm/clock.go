@@ -12,6 +12,7 @@ func (t *txn) setClock(to int64) {
 	t.edit(0) // the loops below change the trees that they iterate over
 	forward := max(to-t.time, 0)
 	t.moveExpiry(func(at int64) int64 { return min(at+forward, to) })
+	t.shiftSchedules(to - t.time)
 	if to < t.time {
 		t.clampTimestamps(to)
 	}

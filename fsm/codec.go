@@ -266,6 +266,29 @@ func codeFields(c coder, cmd *Command) {
 		c.str(&cmd.Name)
 		codeList(c, &cmd.Events, 4, codeNewEvent)
 		c.uint(&cmd.Expect)
+	case KindAppendDelayed:
+		codeHeader(c, cmd, 4)
+		c.str(&cmd.Name)
+		codeList(c, &cmd.Events, 5, codeDelayedEvent)
+		c.uint(&cmd.Expect)
+		c.uint(&cmd.Number)
+	case KindAckJobs:
+		codeJobsHeader(c, cmd, 1)
+		codeList(c, &cmd.Cursor.Acked, 3, codeRange)
+	case KindFailJobs:
+		codeJobsHeader(c, cmd, 1)
+		codeList(c, &cmd.Failures, 6, codeJobFailure)
+	case KindBury:
+		codeJobsHeader(c, cmd, 4)
+		c.str(&cmd.Cursor.Dead)
+		codeList(c, &cmd.Events, 4, codeNewEvent)
+		codeOptional(c, &cmd.Letter, codeLetter)
+		c.uint(&cmd.Expect)
+	case KindRequeue:
+		codeJobsHeader(c, cmd, 3)
+		c.str(&cmd.Cursor.Dead)
+		c.uint(&cmd.Number)
+		codeList(c, &cmd.Requeues, 4, codeRequeue)
 	case KindPurge:
 		codeHeader(c, cmd, 2)
 		c.str(&cmd.Name)

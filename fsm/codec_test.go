@@ -80,7 +80,7 @@ func commandsOfAllKinds() map[string]struct {
 		"put topic":     {with(KindPutTopic, func(c *Command) { c.Name, c.Limits, c.Settings = "t", Limits{1 << 40, 300, 7}, "s" }), "0191921b9b" + h + "a174cf0000010000000000cd012c07a173"},
 		"remove topics": {with(KindRemoveTopics, func(c *Command) { c.Names = []string{"t"} }), "0191921c97" + h + "91a174"},
 		"append": {with(KindAppend, func(c *Command) {
-			c.Name, c.Events, c.Expect = "t", []NewEvent{{"i", "k", []byte{0, 1}}, {Data: []byte("d")}}, 7
+			c.Name, c.Events, c.Expect = "t", []NewEvent{{ID: "i", Key: "k", Data: []byte{0, 1}}, {Data: []byte("d")}}, 7
 		}), "0191921d99" + h + "a1749293a169a16bc402000193a0a0c4016407"},
 		"purge":  {with(KindPurge, func(c *Command) { c.Name, c.Number = "t", 300 }), "0191921e98" + h + "a174cd012c"},
 		"expire": {header(KindExpire), "0191921f96" + h},
@@ -89,8 +89,26 @@ func commandsOfAllKinds() map[string]struct {
 		}), "019192209d" + h + "a174a163cd012ca175a17303a178"},
 		"ack": {with(KindAck, func(c *Command) { c.Name, c.Cursor = "t", &Cursor{Name: "c", Acked: []Range{{1, 300}, {302, 302}}} }), "0191922199" + h + "a174a163929201cd012c92cd012ecd012e"},
 		"fail events": {with(KindFailEvents, func(c *Command) {
-			c.Name, c.Cursor, c.Failures = "t", &Cursor{Name: "c"}, []Failure{{300, 2, true, 7}}
+			c.Name, c.Cursor, c.Failures = "t", &Cursor{Name: "c"}, []Failure{{Number: 300, Attempts: 2, Retry: true, Delay: 7}}
 		}), "0191922b99" + h + "a174a1639194cd012c02c307"},
+		"append delayed": {with(KindAppendDelayed, func(c *Command) {
+			c.Name, c.Events, c.Expect, c.Number = "t", []NewEvent{{ID: "i", Key: "k", Data: []byte("d"), Delay: 300}}, 7, 8
+		}), "0191922e9a" + h + "a1749194a169a16bc40164cd012c0708"},
+		"ack jobs": {with(KindAckJobs, func(c *Command) {
+			c.Name, c.Cursor = "t", &Cursor{Name: "c", Created: 5, Acked: []Range{{1, 2}}}
+		}), "0191922f9a" + h + "a174a1630591920102"},
+		"fail jobs": {with(KindFailJobs, func(c *Command) {
+			c.Name, c.Cursor, c.Failures = "t", &Cursor{Name: "c", Created: 5}, []Failure{{Number: 1, Attempts: 2, Delay: 7, Running: true}}
+		}), "019192309a" + h + "a174a1630591950102c207c3"},
+		"bury": {with(KindBury, func(c *Command) {
+			c.Name, c.Cursor, c.Expect = "t", &Cursor{Name: "c", Created: 5, Delivery: Delivery{Dead: "d"}}, 9
+			c.Events = []NewEvent{{Key: "k", Data: []byte("d")}}
+			c.Letter = &Letter{ID: "i", Topic: "t", Group: "c", Number: 1, Time: 2, Attempts: 3, Error: "e"}
+		}), "019192319d" + h + "a174a16305a1649193a0a16bc401649197a169a174a163010203a16509"},
+		"requeue": {with(KindRequeue, func(c *Command) {
+			c.Name, c.Cursor = "t", &Cursor{Name: "c", Created: 5, Delivery: Delivery{Dead: "d"}}
+			c.Number, c.Requeues = 6, []Requeue{{Letter: 1, Number: 2, Plain: true}}
+		}), "019192329c" + h + "a174a16305a1640691930102c3"},
 		"remove cursor": {with(KindRemoveCursor, func(c *Command) { c.Name, c.Cursor = "t", &Cursor{Name: "c"} }), "0191922298" + h + "a174a163"},
 		"disk full":     {with(KindDiskFull, func(c *Command) { c.Node.ID = "i" }), "0191922397" + h + "a169"},
 		"put document":  {with(KindPutDocument, func(c *Command) { c.Name, c.Settings, c.Expect = "n", "t", 300 }), "0191922599" + h + "a16ea174cd012c"},

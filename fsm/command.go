@@ -136,7 +136,7 @@ const (
 	KindDrainMember  Kind = 40
 	KindResumeMember Kind = 41
 
-	// KindTransactTopics is of format 7.  It uses Steps, of the kinds KindAppend and KindAck, and runs all
+	// KindTransactTopics is of format 7.  It uses Steps, which append or are a KindAck, and runs all
 	// of them or none.  It is refused if a topic or a cursor is missing, or by [DiskFull].  The code is
 	// [ConditionFailed] if an Expect is wrong before the first step, or if an event is acknowledged for the
 	// second time.  Count is then the index of that step.  Otherwise it counts the steps.
@@ -153,17 +153,39 @@ const (
 	KindClaimLock   Kind = 44
 	KindUnclaimLock Kind = 45
 
-	lastKind = KindUnclaimLock
+	// The kinds below are of format 8.  Those that use Cursor.Created are refused with [OtherCursor]
+	// unless it is that of the cursor, or 0.
+
+	// KindAppendDelayed is KindAppend with [NewEvent].Delay.  It is refused by [Topic.CheckDelays], except
+	// as a step of KindTransactTopics.  The delays count from the time in Number, or from now if that is 0.
+	KindAppendDelayed Kind = 46
+	// KindAckJobs is KindAck with Cursor.Created.
+	KindAckJobs Kind = 47
+	// KindFailJobs is KindFailEvents with Cursor.Created and [Failure].Running.  It puts an event that is
+	// retried into the cursor's [Schedule], and stores no failure for it.
+	KindFailJobs Kind = 48
+	// KindBury uses Name, of Cursor the Name, Created and Dead, one of Events without its ID, Letter and
+	// Expect.  It appends a dead letter to the topic Cursor.Dead, and acknowledges the event Letter.Number.
+	// It does nothing unless that event is pending, and Expect is its [Scheduled.Life].  Counts the letter.
+	KindBury Kind = 49
+	// KindRequeue uses Name, of Cursor the Name, Created and Dead, Requeues, and Number, which is
+	// [Topic].Created of Cursor.Dead.  It schedules the events of those letters that are still dead, with
+	// no attempts.  Counts them.
+	KindRequeue Kind = 50
+
+	lastKind = KindRequeue
 )
 
 // Format is the highest format of the log and of the state that this program knows.  A cluster
 // starts at format 0, and raises it (KindSetFormat) once all nodes know a higher one.  So during a
 // rolling upgrade an older node never meets data that it cannot read.
-const Format = 7
+const Format = 8
 
 // Format returns the format that a state must have to take commands of this kind.
 func (k Kind) Format() uint8 {
 	switch {
+	case k >= KindAppendDelayed:
+		return jobsFormat
 	case k >= KindTransactTopics:
 		return 7
 	case k >= KindExpireLeases:
@@ -269,6 +291,8 @@ type Command struct {
 	Cursor *Cursor // nil unless the kind uses it
 
 	Failures []Failure
+	Letter   *Letter
+	Requeues []Requeue
 
 	// Incarnations identify the starts of a node, the latest last, as recorded in its data
 	// directory.  They must include the latest one in the state.  If not, another process has run
@@ -309,12 +333,20 @@ const (
 	LockHeld Code = 9
 	// FormatNeeded refuses a command of a format that the state does not have yet.
 	FormatNeeded Code = 10
-	// UnknownTopic refuses commands about a topic that is not there.
+	// UnknownTopic refuses commands about a topic that is not there.  Result.Text is its name if it is
+	// a dead-letter topic.
 	UnknownTopic Code = 11
 	// UnknownCursor refuses a KindAck or KindFailEvents for a cursor that is not there.
 	UnknownCursor Code = 12
 	// DiskFull refuses a KindAppend.  Result.Text is the id of a node whose disk is full.
 	DiskFull Code = 13
+	// DelayTooLong refuses a delay beyond the age limit of its topic.  Result.Text is that limit.
+	DelayTooLong Code = 14
+	// TooManyWaiting refuses a delay at [MaxDelayed], and a KindRequeue at [MaxScheduled].  Result.Text is
+	// the cursor that has reached the limit, or empty if the topic has.
+	TooManyWaiting Code = 15
+	// OtherCursor refuses a command that was meant for an earlier cursor of the same name.
+	OtherCursor Code = 16
 )
 
 // Result is the answer to a command.

@@ -1,9 +1,13 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // Event is an event in a durable topic.
@@ -13,6 +17,8 @@ type Event struct {
 	ID     string // the publisher's idempotency key, or empty
 	Key    string // the publisher's key for its subject, or empty
 	Data   []byte
+	// Letter is nil unless the event is a dead letter that was written from format 8 on.
+	Letter *Letter
 }
 
 // NewEvent is an event that is to be appended to a topic.
@@ -22,22 +28,26 @@ type NewEvent struct {
 	ID   string
 	Key  string
 	Data []byte // not copied
+	// Delay is how long cursors wait for the event.  Only KindAppendDelayed uses it.
+	Delay time.Duration
 }
 
 // An event in a segment:
 //
 //	4 bytes   length of all that follows the checksum
 //	4 bytes   CRC-32C of that
-//	8 bytes   number
+//	8 bytes   number, with letterBit if there is a letter
 //	8 bytes   time
 //	uvarint   length of the id, and the id
 //	uvarint   length of the key, and the key
+//	uvarint   only with letterBit: length of the letter, and the letter (see [Letter.appendTo])
 //	data      the rest
 //
 // Numbers of fixed size are big endian.
 const (
 	eventFrame = 8
 	eventFixed = 16
+	letterBit  = 1 << 63
 )
 
 // AppendEvent appends an event to b in the format of segments.
@@ -47,10 +57,18 @@ func AppendEvent(b []byte, e *Event) []byte {
 		b = make([]byte, 0, eventFrame+eventFixed+2*binary.MaxVarintLen32+len(e.ID)+len(e.Key)+len(e.Data))
 	}
 	b = append(b, make([]byte, eventFrame)...)
-	b = binary.BigEndian.AppendUint64(b, e.Number)
+	number := e.Number
+	if e.Letter != nil {
+		number |= letterBit
+	}
+	b = binary.BigEndian.AppendUint64(b, number)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.Time))
 	b = append(binary.AppendUvarint(b, uint64(len(e.ID))), e.ID...)
 	b = append(binary.AppendUvarint(b, uint64(len(e.Key))), e.Key...)
+	if e.Letter != nil {
+		letter := e.Letter.appendTo(nil)
+		b = append(binary.AppendUvarint(b, uint64(len(letter))), letter...)
+	}
 	b = append(b, e.Data...)
 	body := b[start+eventFrame:]
 	binary.BigEndian.PutUint32(b[start:], uint32(len(body)))
@@ -80,17 +98,17 @@ func ParseEvent(b []byte) (e Event, n int, err error) {
 	if len(body) < eventFixed {
 		return Event{}, 0, fmt.Errorf("fsm: event of %d bytes: %w", len(body), ErrCorrupt)
 	}
-	e.Number = binary.BigEndian.Uint64(body)
+	number := binary.BigEndian.Uint64(body)
+	e.Number = number &^ letterBit
 	e.Time = int64(binary.BigEndian.Uint64(body[8:]))
-	rest := body[eventFixed:]
-	for _, s := range []*string{&e.ID, &e.Key} {
-		length, used := binary.Uvarint(rest)
-		if used <= 0 || length > uint64(len(rest)-used) {
-			return Event{}, 0, fmt.Errorf("fsm: event %d: length of a text: %w", e.Number, ErrCorrupt)
-		}
-		*s = string(rest[used : used+int(length)])
-		rest = rest[used+int(length):]
+	r := varint.NewReader(body[eventFixed:], ErrCorrupt)
+	e.ID, e.Key = string(r.Bytes()), string(r.Bytes())
+	if number&letterBit != 0 {
+		e.Letter, err = parseLetter(r.Bytes())
 	}
-	e.Data = rest
+	if err := cmp.Or(r.Err(), err); err != nil {
+		return Event{}, 0, fmt.Errorf("fsm: event %d: length of a text: %w", e.Number, err)
+	}
+	e.Data = r.Rest()
 	return e, n, nil
 }

@@ -14,8 +14,9 @@ import (
 const (
 	failuresFormat = 7
 	// failuresPrefix is followed by [Cursor].Created and the offset.  The text is the number of
-	// attempts, and then the delay in nanoseconds if a retry was requested.
+	// attempts, and then the delay in nanoseconds if a retry was requested, or after runningWord.
 	failuresPrefix = "event-failure/"
+	runningWord    = "running "
 )
 
 // Failure says that the delivery attempts of an event have failed so far.
@@ -27,6 +28,9 @@ type Failure struct {
 	// may still be at work.
 	Retry bool
 	Delay time.Duration
+	// Running says that only the attempts before the last one have failed.  A new leader keeps the event
+	// for Delay, for the subscriber that works on it.  Delay is 0 if that one has released it.
+	Running bool
 }
 
 // supersedes reports whether f is newer than the stored failure of the same event.
@@ -34,10 +38,16 @@ func (f Failure) supersedes(stored Failure) bool {
 	if f.Attempts != stored.Attempts {
 		return f.Attempts > stored.Attempts
 	}
+	if stored.Running {
+		return f != stored
+	}
 	return f.Retry && !stored.Retry
 }
 
 func (f Failure) text() string {
+	if f.Running {
+		return fmt.Sprintf("%d %s%d", f.Attempts, runningWord, f.Delay)
+	}
 	if f.Retry {
 		return fmt.Sprintf("%d %d", f.Attempts, f.Delay)
 	}
@@ -46,12 +56,18 @@ func (f Failure) text() string {
 
 // failureOf parses a document that [topicTxn.fail] wrote.
 func failureOf(d *Document) (f Failure) {
-	attempts, delay, retry := strings.Cut(d.Text, " ")
+	attempts, delay, hasDelay := strings.Cut(d.Text, " ")
+	delay, f.Running = strings.CutPrefix(delay, runningWord)
 	nanoseconds, _ := strconv.ParseInt(delay, 10, 64)
-	f.Number, _ = strconv.ParseUint(d.Name[strings.LastIndexByte(d.Name, '/')+1:], 10, 64)
+	f.Number = offsetOfFailure(d)
 	f.Attempts, _ = strconv.Atoi(attempts)
-	f.Retry, f.Delay = retry, time.Duration(nanoseconds)
+	f.Retry, f.Delay = hasDelay && !f.Running, time.Duration(nanoseconds)
 	return f
+}
+
+func offsetOfFailure(d *Document) uint64 {
+	number, _ := strconv.ParseUint(d.Name[strings.LastIndexByte(d.Name, '/')+1:], 10, 64)
+	return number
 }
 
 // failureName pads the offset, so that the documents of a cursor are sorted by it.
@@ -100,34 +116,57 @@ func (v *View) failureDocuments(c *Cursor, offsets Range) iter.Seq[*Document] {
 	}
 }
 
-// fail runs a KindFailEvents.
+// fail runs a KindFailEvents or KindFailJobs.
 func (t topicTxn) fail(c *Command) (r Result) {
-	topic, ok := t.topics.get(c.Name)
-	if !ok {
-		return Result{Code: UnknownTopic}
-	}
-	cursor, ok := topic.cursors.get(c.Cursor.Name)
-	if !ok {
-		return Result{Code: UnknownCursor}
+	topic, cursor, code := t.cursorFor(c)
+	if code != OK {
+		return Result{Code: code}
 	}
 	// If every event fails, no acknowledgement ever removes the failures of those that retention drops.
 	t.forgetFailures(cursor, Range{First: 0, Last: topic.First - 1})
+	changed := *cursor
 	for _, f := range c.Failures {
-		retained := topic.First <= f.Number && f.Number <= topic.Last
-		if !retained || cursor.IsAcked(f.Number) {
+		if !topic.IsPending(&changed, f.Number) || !t.isNewFailure(&changed, f) {
 			continue
 		}
-		name := failureName(cursor, f.Number)
-		stored, exists := t.documents.get(name)
-		if !exists || f.supersedes(failureOf(stored)) {
-			t.mark(name, f.text())
-			r.Count++
+		r.Count++
+		if f.Retry && c.Kind == KindFailJobs {
+			t.scheduleRetry(&changed, f)
+		} else {
+			t.mark(failureName(cursor, f.Number), f.text())
 		}
 	}
+	t.setCursor(topic, &changed)
 	return r
 }
 
-// forgetFailures removes the failures of a cursor's events in the ranges.
+// isNewFailure reports whether f is newer than all that is stored about its event.
+func (t topicTxn) isNewFailure(c *Cursor, f Failure) bool {
+	if x, ok := c.Schedule.Get(f.Number); ok && f.Attempts <= x.Attempts {
+		return false
+	}
+	stored, exists := t.documents.get(failureName(c, f.Number))
+	return !exists || f.supersedes(failureOf(stored))
+}
+
+// scheduleRetry moves an event into the schedule of a cursor's copy.
+func (t topicTxn) scheduleRetry(c *Cursor, f Failure) {
+	x, _ := c.Schedule.Get(f.Number)
+	x.Due, x.Attempts = t.time+int64(f.Delay), f.Attempts
+	if c.Tries > 0 && f.Attempts >= c.Tries {
+		x.Due = t.time // it goes to the dead-letter topic
+	}
+	c.Schedule.put(t.topics.edit, f.Number, x)
+	t.documents = t.documents.remove(failureName(c, f.Number))
+}
+
+// forgetAllFailures removes the failures of a cursor that is removed.
+func (t topicTxn) forgetAllFailures(c *Cursor) {
+	t.forgetFailures(&Cursor{Created: c.Created}, everyOffset)
+}
+
+// forgetFailures removes the failures of a cursor's events in the ranges, except those of scheduled
+// events, which are still pending.
 func (t topicTxn) forgetFailures(c *Cursor, ranges ...Range) {
 	// A state of an earlier format may have failures after a restore.  They stay until the format is
 	// raised, because nodes of earlier releases would not remove them.
@@ -137,7 +176,9 @@ func (t topicTxn) forgetFailures(c *Cursor, ranges ...Range) {
 	var names []string
 	for _, offsets := range ranges {
 		for d := range t.failureDocuments(c, offsets) {
-			names = append(names, d.Name)
+			if !c.Schedule.has(offsetOfFailure(d)) {
+				names = append(names, d.Name)
+			}
 		}
 	}
 	for _, name := range names {

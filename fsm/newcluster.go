@@ -68,6 +68,8 @@ func (v *View) WithoutEvents() *View {
 	for _, topic := range v.topics.all() {
 		empty := *topic
 		empty.First, empty.Bytes, empty.segments = topic.Last+1, 0, tree[uint64, *Segment]{}
+		empty.delays = Schedule{}
+		empty.changeSchedules(func(s *Schedule) { *s = Schedule{} })
 		if topic.Settings == objectLog {
 			empty.First, empty.Last, empty.cursors = 1, 0, tree[string, *Cursor]{}
 		}

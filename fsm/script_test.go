@@ -113,7 +113,7 @@ func setField(c *Command, key, value string) bool {
 		c.Limits.Events = number
 	case "event": // id|key|data
 		p := strings.SplitN(value, "|", 3)
-		c.Events = append(c.Events, NewEvent{p[0], p[1], []byte(p[2])})
+		c.Events = append(c.Events, NewEvent{ID: p[0], Key: p[1], Data: []byte(p[2])})
 	case "expect":
 		c.Expect = number
 	case "before":

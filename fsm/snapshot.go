@@ -24,6 +24,7 @@ package fsm
 //	topics        since version 6: the numbers of topics, ids and full nodes, then each topic, followed by
 //	              its segments and cursors, then the ids of the latest events, then the full nodes
 //	documents     since version 7: their number, then each of them
+//	jobs          since version 12: the schedules and dead letters, see snapshot_jobs.go
 //
 // A state of format 0 is written as version 4, one of format 1 as version 5, and so on, which nodes
 // of earlier versions can read.  Versions 8 to 11 have the records of version 7, and mark formats 4 to 7.
@@ -31,7 +32,7 @@ package fsm
 // Records of one kind are in the order of their keys.
 const (
 	snapshotMagic   = "pyrofsm"
-	snapshotVersion = 11 // 1 to 10 can be read
+	snapshotVersion = 12 // 1 to 11 can be read
 )
 
 type head struct {

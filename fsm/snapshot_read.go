@@ -90,6 +90,9 @@ func (sr *snapshotReader) view() *View {
 	if version >= 7 {
 		v.documents = sr.documents()
 	}
+	if version >= 12 {
+		sr.jobs(v)
+	}
 	for name := range v.groups.all() {
 		if _, ok := v.entries.get(name); ok {
 			sr.corrupt("%q is an entry and a group", name)

@@ -27,7 +27,7 @@ func stateOfVersion6(t testing.TB) *State {
 	apply(t, s,
 		Command{Kind: KindSetFormat, Format: 2},
 		Command{Kind: KindPutTopic, Name: "t", Limits: Limits{1 << 40, 1 << 30, 300}, Settings: "s"},
-		Command{Kind: KindAppend, Name: "t", Events: []NewEvent{{"i", "k", []byte("d")}, {}, {}}, Session: "s", Sequence: 3},
+		Command{Kind: KindAppend, Name: "t", Events: []NewEvent{{ID: "i", Key: "k", Data: []byte("d")}, {}, {}}, Session: "s", Sequence: 3},
 		Command{Kind: KindPutCursor, Name: "t", Cursor: &Cursor{Name: "c", Next: 1, Delivery: Delivery{"u", "j", 3, "x"}}},
 		Command{Kind: KindAck, Name: "t", Cursor: &Cursor{Name: "c", Acked: []Range{{2, 2}}}},
 		Command{Kind: KindDiskFull, Node: Node{ID: "n"}},

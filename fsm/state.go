@@ -90,7 +90,8 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 	t.edit(s.edits)
 	results := make([]Result, len(commands))
 	for i := range commands {
-		if commands[i].Kind == KindAppend && t.events == nil {
+		appends := commands[i].Kind == KindAppend || commands[i].Kind == KindAppendDelayed
+		if appends && t.events == nil {
 			t.events = make([]byte, 0, len(entry)+64) // mostly enough for all events of the entry
 		}
 		results[i] = t.command(&commands[i])

@@ -26,6 +26,8 @@ type Topic struct {
 
 	segments tree[uint64, *Segment] // by their first events; the last one still grows
 	cursors  tree[string, *Cursor]
+	// delays has the events that are not due, for cursors that are created later, and some that are.
+	delays Schedule
 }
 
 // Limits are the retention limits of a topic.  When one is exceeded, the oldest events are dropped.
@@ -79,6 +81,14 @@ type Write struct {
 	Removed bool
 }
 
+// lastSegment returns the segment that still grows, or the zero value.
+func (t *Topic) lastSegment() Segment {
+	if t.segments.len() == 0 {
+		return Segment{}
+	}
+	return *t.segments.last()
+}
+
 // keep takes a segment into the topic, if it has events.
 func (t *Topic) keep(s Segment) {
 	if s.First > 0 {
@@ -130,6 +140,9 @@ func (x *eventIDs) add(key string, number uint64) {
 
 // Cursor is a durable subscription, which the members of a consumer group share.  It records which
 // events of its topic were acknowledged.
+//
+// Next and Acked may pass over the events in Schedule, which are unacknowledged all the same.  So a
+// million events can wait between acknowledged ones, and Acked stays short.
 type Cursor struct {
 	Name    string
 	Created uint64 // revision
@@ -141,6 +154,10 @@ type Cursor struct {
 	// By is the actor that subscribed last, see [Command].Actor.  It is empty if that was before
 	// format 3.
 	By string
+	// Schedule has the events that are delayed, retried or requeued, until they are acknowledged.
+	Schedule Schedule
+
+	letters letters
 }
 
 // Delivery holds the delivery settings of a cursor.  Only the event broker interprets them.
@@ -160,35 +177,36 @@ type Range struct{ First, Last uint64 }
 func (t *Topic) Cursor(name string) (Cursor, bool) { return value(t.cursors.get(name)) }
 func (t *Topic) Cursors() iter.Seq[Cursor]         { return withPrefix(t.cursors, "") }
 
-// Pending returns the number of unacknowledged events in the topic, and the offset of the oldest.
-func (t *Topic) Pending(c *Cursor) (n, oldest uint64) {
-	oldest = max(t.First, c.Next)
-	n = t.Last + 1 - min(oldest, t.Last+1)
-	for _, r := range c.Acked {
-		if r.Last >= t.First {
-			n -= r.Last + 1 - max(r.First, t.First)
-		}
-		if r.First <= oldest && oldest <= r.Last {
-			oldest = r.Last + 1
-		}
-	}
-	return n, oldest
-}
-
 // IsAcked reports whether an event was acknowledged.
-func (c *Cursor) IsAcked(number uint64) bool {
-	i, _ := slices.BinarySearchFunc(c.Acked, number, func(r Range, n uint64) int { return cmp.Compare(r.Last, n) })
-	return number < c.Next || i < len(c.Acked) && c.Acked[i].First <= number
+func (c *Cursor) IsAcked(number uint64) bool { return c.HasPassed(number) && !c.Schedule.has(number) }
+
+// HasPassed reports whether an event is before Next or in Acked.
+func (c *Cursor) HasPassed(number uint64) bool {
+	_, found := c.rangeOf(number)
+	return found || number < c.Next
 }
 
+// rangeOf returns the element of Acked that has an offset.
+func (c *Cursor) rangeOf(number uint64) (r Range, found bool) {
+	i, _ := slices.BinarySearchFunc(c.Acked, number, func(r Range, n uint64) int { return cmp.Compare(r.Last, n) })
+	if i == len(c.Acked) {
+		return Range{}, false
+	}
+	return c.Acked[i], c.Acked[i].First <= number
+}
+
+// acknowledge adds ranges to Next and Acked, and extends both over the scheduled events that follow them.
 func (c *Cursor) acknowledge(more []Range, last uint64) {
 	all := slices.Concat(c.Acked, more)
 	slices.SortFunc(all, func(a, b Range) int { return int(min(a.First, last+1)) - int(min(b.First, last+1)) })
-	c.Acked = nil
+	c.Next, c.Acked = c.Schedule.skip(c.Next), nil
 	for _, r := range all {
 		r.First, r.Last = max(r.First, c.Next), min(r.Last, last)
+		if r.First > r.Last {
+			continue
+		}
+		r.Last = c.Schedule.skip(r.Last+1) - 1
 		switch n := len(c.Acked); {
-		case r.First > r.Last:
 		case r.First == c.Next:
 			c.Next = r.Last + 1
 		case n > 0 && r.First <= c.Acked[n-1].Last+1:

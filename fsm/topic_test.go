@@ -304,7 +304,7 @@ func (f files) check(t *testing.T, v *View, w *twin) {
 
 func TestParseEvent(t *testing.T) {
 	t.Parallel()
-	want := Event{Number: math.MaxUint64, Time: -1, ID: strings.Repeat("i", 300), Key: "ü", Data: []byte{0, 1}}
+	want := Event{Number: math.MaxInt64, Time: -1, ID: strings.Repeat("i", 300), Key: "ü", Data: []byte{0, 1}}
 	raw := AppendEvent([]byte("x"), &want)[1:]
 	if got, n, err := ParseEvent(append(raw, 7)); err != nil || n != len(raw) || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v of %d bytes, %v, want %+v of %d", got, n, err, want, len(raw))

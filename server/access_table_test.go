@@ -174,6 +174,7 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 
 			"publish":       needs("publish", "x", "message"),
 			"append_events": needs("publish", "x", 1, []byte{}),
+			"store_events":  needs("publish", "x", 1, []byte{}, []byte{}),
 
 			"subscribe":           needs("subscribe", "y", someCallback),
 			"subscribeMatch":      needs("subscribe", "y", someCallback),
@@ -183,6 +184,8 @@ func methodAccess(server python.URI) map[string]map[string]accessRow {
 			"open_subscription":   needs("subscribe", "y", "name", map[string]any{"from": 0, "tries": 0, "ack_wait": 1}, []byte{}),
 			"ack_events":          needs("subscribe", "y", "name", []byte{}),
 			"retry_events":        needs("subscribe", "y", "name", []byte{}, 0.0),
+			"reject_events":       needs("subscribe", "y", "name", []byte{}),
+			"requeue_events":      needs(several, "y", "name"),
 			"remove_subscription": needs("subscribe", "y", "name"),
 			"read_events":         needs("subscribe", "y", 1, 0.0),
 			"event_at":            needs("subscribe", "y", 0),

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
@@ -10,9 +9,10 @@ import (
 )
 
 // The leader counts delivery attempts in memory, and commits a count only when an attempt has
-// failed: when a subscriber asks for a retry, before the event is delivered again, and otherwise at
-// the next health check. The next leader starts from those counts, and learns of the attempts that
-// still run from the subscribers that reclaim them.
+// failed: when a subscriber asks for a retry, before the event is delivered again, and otherwise within
+// leadershipPoll. The next leader starts from those counts, and learns of the attempts that
+// still run from the subscribers that reclaim them. From log format 8 on, a retry is committed to the
+// schedule of the subscription instead.
 
 // attempt returns the number of the latest delivery.
 func (x *pendingDelivery) attempt() int {
@@ -29,20 +29,25 @@ func (x *pendingDelivery) isHeld(now time.Time) bool { return x.holder != nil &&
 func (h *pendingSet) loadFailures(v *fsm.View, now time.Time) {
 	inherited := h.revision == 0
 	for f, stored := range v.Failures(&h.cursor, h.revision) {
-		if f.Number < h.first {
+		if !h.isPending(f.Number) {
 			continue
 		}
 		place, known := h.find(f.Number)
 		if !known {
+			h.insert(place, f.Number)
 			// Unless it was given back, the event may crash its subscribers before they can send a receipt.
-			h.deliveries = slices.Insert(h.deliveries, place, pendingDelivery{number: f.Number, orphaned: !f.Retry})
+			h.deliveries[place].orphaned = !f.Retry && !f.Running
+		}
+		x := &h.deliveries[place]
+		if f.Running {
+			h.loadMark(x, f, !known)
+			continue
 		}
 		if inherited {
 			// Only here does a delay depend on the wall clock, and a wrong one cannot prolong it.
 			elapsed := max(now.UnixNano(), v.Time(), stored) - stored
 			f.Delay -= time.Duration(elapsed)
 		}
-		x := &h.deliveries[place]
 		x.saved = max(x.saved, f.Attempts)
 		h.applyFailure(x, f, now)
 	}
@@ -66,7 +71,7 @@ func (h *pendingSet) applyFailure(x *pendingDelivery, f fsm.Failure, now time.Ti
 	}
 	x.retried = f.Attempts
 	x.free(now.Add(f.Delay))
-	h.retries++
+	h.wakeups++
 }
 
 // isExhausted reports whether an event has used up its delivery attempts.
@@ -95,28 +100,28 @@ func (h *pendingSet) unsavedFailures(now time.Time) (failures []fsm.Failure) {
 // was over or it has reconnected. It reports false if the event has gone to another attempt, or was
 // acknowledged or given back.
 func (h *pendingSet) retain(m *member, hold protocol.Hold, now time.Time) bool {
-	if hold.Offset < h.first {
-		return true // retention has dropped the event, so nobody else can get it
-	}
-	if hold.Offset > h.last || h.cursor.IsAcked(hold.Offset) {
-		return false
+	if !h.isPending(hold.Offset) {
+		return hold.Offset < h.first // retention has dropped the event, so nobody else can get it
 	}
 	place, known := h.find(hold.Offset)
 	if !known {
-		if h.isFull() {
+		s, _ := h.cursor.Schedule.Get(hold.Offset)
+		if h.isFull() || s.Attempts >= hold.Attempt {
 			return false
 		}
-		h.deliveries = slices.Insert(h.deliveries, place, pendingDelivery{number: hold.Offset})
+		h.insert(place, hold.Offset)
+		h.deliveries[place].notBegun = now.Add(-hold.Age)
 	}
 	x := &h.deliveries[place]
 	superseded := x.attempt() > hold.Attempt || x.retried >= hold.Attempt
+	keptForAnother := x.reserved && x.mark.Attempts > hold.Attempt
 	// An awaited holder of the same attempt is this program itself, in a session whose key it never learned.
 	withAnother := x.holder != m && x.isHeld(now) && !x.holder.awaited
-	leavesForDeadLetter := x.holder == nil && x.until.After(now) && h.isExhausted(x)
-	if superseded || withAnother || leavesForDeadLetter {
+	leavesForDeadLetter := x.holder == nil && x.until.After(now) && !x.reserved && h.isExhausted(x)
+	if superseded || keptForAnother || withAnother || leavesForDeadLetter {
 		return false
 	}
-	x.holder, x.attempts, x.received = m, hold.Attempt, true
+	x.holder, x.attempts, x.received, x.reserved = m, hold.Attempt, true, false
 	x.started = now.Add(-hold.Age)
 	// The margin lets an acknowledgement arrive that an election has delayed.
 	x.until = now.Add(min(hold.Left+protocol.MinAckWait, m.ackWait))
@@ -140,6 +145,9 @@ func (m *member) extend(ctx context.Context, holds []protocol.Hold) ([]fsm.Range
 	}
 	if !m.syncLocked(view) {
 		return nil, protocol.Refusal(m.id.topic, fsm.Result{Code: fsm.UnknownCursor})
+	}
+	if m.needsTokenLocked(view) {
+		return nil, errNotLeader
 	}
 	return protocol.RangesOf(m.retainLocked(holds, time.Now())), nil
 }
@@ -169,27 +177,48 @@ func (m *member) withdraw(ranges []fsm.Range) {
 }
 
 // commitFailures stores failed attempts. Any node can call it. It does nothing while the cluster has
-// nodes of earlier releases, so there the counts end with the leadership.
-func (cs *cursors) commitFailures(ctx context.Context, id cursorID, failures []fsm.Failure) error {
-	if len(failures) == 0 || !cs.cluster.LocalView().KeepsFailures() {
+// nodes of releases before 0.5, so there the counts end with the leadership. created is that of the
+// [fsm.Cursor], or 0 for any.
+func (cs *cursors) commitFailures(ctx context.Context, id cursorID, created uint64, failures []fsm.Failure) error {
+	if len(failures) == 0 {
 		return nil
 	}
-	return cs.change(ctx, id, fsm.Command{Kind: fsm.KindFailEvents, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name}, Failures: failures})
+	command := fsm.Command{Kind: fsm.KindFailJobs, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Created: created}, Failures: failures}
+	switch view := cs.cluster.LocalView(); {
+	case !view.KeepsFailures():
+		return nil
+	case !view.SchedulesJobs():
+		command.Kind = fsm.KindFailEvents
+	}
+	return cs.change(ctx, id, command)
 }
 
-// saveFailures commits the attempts that have failed since the last time. After an error they stay
-// unsaved, and the next health check tries again.
+// unsavedLocked returns the failures, and the marks of long jobs, that the next leader would not know of.
+func (c *cursor) unsavedLocked(v *fsm.View) (unsaved []fsm.Failure) {
+	now := time.Now()
+	if v.KeepsFailures() {
+		unsaved = c.pending.unsavedFailures(now)
+	}
+	if v.SchedulesJobs() {
+		unsaved = append(unsaved, c.pending.unsavedMarks(now)...)
+	}
+	return unsaved
+}
+
+// saveFailures commits what is unsaved. After an error it stays so, and startSaving tries again.
 func (c *cursor) saveFailures() {
 	c.mu.Lock()
-	failures := c.pending.unsavedFailures(time.Now())
+	view := c.cluster.LocalView()
+	c.syncLocked(view) // an event that was acknowledged at another node must cost no write
+	unsaved, created := c.unsavedLocked(view), c.pending.cursor.Created
 	c.mu.Unlock()
-	_ = c.commitFailures(c.ctx, c.id, failures)
+	_ = c.commitFailures(c.ctx, c.id, created, unsaved)
 }
 
 // startSaving runs saveFailures in the background, unless that is under way or has nothing to do.
-func (c *cursor) startSaving() {
+func (c *cursor) startSaving(v *fsm.View) {
 	c.mu.Lock()
-	due := len(c.pending.unsavedFailures(time.Now())) > 0
+	due := len(c.unsavedLocked(v)) > 0
 	c.mu.Unlock()
 	if !due || !c.saving.CompareAndSwap(false, true) {
 		return
@@ -202,12 +231,13 @@ func (c *cursor) startSaving() {
 
 // retry counts a failed call of a callback. The event becomes available to any subscriber after an
 // exponential backoff.
-func (m *member) retry(number uint64) {
+func (m *member) retry(number uint64, cause error) {
 	defer m.saveFailures()
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
 	for x := range m.pending.heldBy(m, fsm.Range{First: number, Last: number}) {
 		x.receive()
+		x.cause = protocol.ShortenError(cause.Error())
 		delay := min(firstRedeliveryDelay<<min(x.attempts-1, 20), maxRedeliveryDelay)
 		m.pending.applyFailure(x, fsm.Failure{Number: number, Attempts: x.attempts, Retry: true, Delay: delay}, time.Now())
 	}

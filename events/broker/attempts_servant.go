@@ -35,14 +35,49 @@ func (cs *cursors) callExtend(ctx context.Context, args []any) (any, error) {
 	return protocol.AppendRanges(nil, retained), nil
 }
 
+// outcome is what a worker reports about attempts that have failed.
+type outcome struct {
+	id      cursorID
+	created uint64 // [fsm.Cursor].Created, or 0 if the worker has passed no token
+	holds   []protocol.Hold
+	cause   string
+}
+
+// outcomeOf checks the arguments that retry_events and reject_events share.
+func (cs *cursors) outcomeOf(ctx context.Context, topic, name, holds, cause, token any) (o outcome, err error) {
+	if o.id, err = cs.idFor(ctx, topic, name); err != nil {
+		return o, err
+	}
+	if o.holds, err = holdsOf(holds); err != nil {
+		return o, err
+	}
+	var ok bool
+	if o.cause, ok = cause.(string); !ok {
+		return o, python.TypeError.New("error: want a string")
+	}
+	if o.created, err = cs.checkToken(ctx, o.id, token); err != nil {
+		return o, err
+	}
+	var last uint64
+	for _, hold := range o.holds {
+		last = max(last, hold.Offset)
+	}
+	return o, cs.checkBounds(ctx, o.id.topic, last, false)
+}
+
+// subscriptionIn returns the subscription that the outcome is for, and its topic.
+func (o *outcome) subscriptionIn(v *fsm.View) (fsm.Topic, fsm.Cursor, error) {
+	t, x, err := subscriptionIn(v, o.id)
+	if err == nil && o.created != 0 && o.created != x.Created {
+		err = protocol.Refusal(o.id.topic, fsm.Result{Code: fsm.OtherCursor})
+	}
+	return t, x, err
+}
+
 // callRetry ends attempts, and has their events redelivered after a delay. It needs no subscriber,
 // so that it works at any node and across elections. An attempt that is over already stays so.
 func (cs *cursors) callRetry(ctx context.Context, args []any) (any, error) {
-	id, err := cs.idFor(ctx, args[0], args[1])
-	if err != nil {
-		return nil, err
-	}
-	holds, err := holdsOf(args[2])
+	o, err := cs.outcomeOf(ctx, args[0], args[1], args[2], args[4], args[5])
 	if err != nil {
 		return nil, err
 	}
@@ -53,19 +88,14 @@ func (cs *cursors) callRetry(ctx context.Context, args []any) (any, error) {
 	if delay > protocol.MaxRetryDelay {
 		return nil, python.ValueError.New("delay: got %v, want at most %v", delay, protocol.MaxRetryDelay)
 	}
-	var last uint64
-	failures := make([]fsm.Failure, len(holds))
-	for i, hold := range holds {
-		failures[i] = fsm.Failure{Number: hold.Offset, Attempts: hold.Attempt, Retry: true, Delay: delay}
-		last = max(last, hold.Offset)
-	}
-	if err := cs.checkBounds(ctx, id.topic, last, false); err != nil {
-		return nil, err
-	}
 	if err := cs.checkKeepsFailures(ctx); err != nil {
 		return nil, err
 	}
-	return nil, cs.commitFailures(ctx, id, failures)
+	var failures []fsm.Failure
+	for _, hold := range cs.buryExhausted(ctx, &o) {
+		failures = append(failures, fsm.Failure{Number: hold.Offset, Attempts: hold.Attempt, Retry: true, Delay: delay})
+	}
+	return nil, cs.commitFailures(ctx, o.id, o.created, failures)
 }
 
 // checkKeepsFailures refuses a call while the cluster has nodes of earlier releases.

@@ -142,6 +142,7 @@ func TestACL(t *testing.T) {
 	}{
 		{events.ObjectID, "create_topic", call("create_topic", "Open.d"), "register:open.d"},
 		{events.ObjectID, "append_events", call("append_events", "open.d", 0, data), "publish:open.d"},
+		{events.ObjectID, "store_events", call("store_events", "open.d", 0, data, []byte{1}), "publish:open.d"},
 		{events.ObjectID, "topic_status", call("topic_status", "open.d"), "subscribe:open.d"},
 		{events.ObjectID, "event_at", call("event_at", "open.d", 0), "subscribe:open.d"},
 		{events.ObjectID, "read_events", call("read_events", "open.d", 1, 0.0), "subscribe:open.d"},
@@ -149,6 +150,8 @@ func TestACL(t *testing.T) {
 		{events.ObjectID, "open_subscription", call("open_subscription", "open.d", "asks", options, []byte{}), "subscribe:open.d"},
 		{events.ObjectID, "ack_events", call("ack_events", "open.d", "asks", []byte{1, 1}), "subscribe:open.d"},
 		{events.ObjectID, "retry_events", call("retry_events", "open.d", "asks", []byte{1, 1, 0, 0}, 0.0), "subscribe:open.d"},
+		{events.ObjectID, "reject_events", call("reject_events", "open.d", "asks", []byte{2, 1, 0, 0}), "subscribe:open.d"},
+		{events.ObjectID, "requeue_events", call("requeue_events", "open.d", "asks"), "subscribe:open.d"},
 		{events.ObjectID, "remove_subscription", call("remove_subscription", "open.d", "asks"), "subscribe:open.d"},
 		{events.ObjectID, "purge_topic", call("purge_topic", "open.d", 1), "remove:open.d"},
 		{events.ObjectID, "remove_topic", call("remove_topic", "OPEN.D"), "remove:open.d"},

@@ -223,6 +223,7 @@ func (n *FakeNode) Apply(_ context.Context, cmd fsm.Command) (fsm.Result, error)
 }
 
 func (c *FakeCluster) Apply(cmd fsm.Command) (fsm.Result, error) {
+	cmd.Time = time.Now().UnixNano()
 	entry, err := fsm.EncodeEntry([]fsm.Command{cmd})
 	if err != nil {
 		return fsm.Result{}, err

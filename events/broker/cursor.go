@@ -5,8 +5,8 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +45,7 @@ type cursors struct {
 	members    map[string]*member // by id
 	leadership chan struct{}      // closed when this node steps down; nil on a follower
 	inherited  *fsm.View          // the state when the leadership began; nil after graceEnd
+	ledSince   time.Time
 	graceEnd   time.Time
 }
 
@@ -59,6 +60,7 @@ type cursor struct {
 	reserved      uint64
 	reservedUntil time.Time
 	saving        atomic.Bool // startSaving is at work
+	losing        sync.Mutex  // see readRequeued
 
 	mu      sync.Mutex // guards what follows
 	pending pendingSet
@@ -83,7 +85,10 @@ type member struct {
 	// notBefore is when it gets its first event.  It may be the restarted program of a subscriber whose
 	// events are still kept, and would get later ones before those.  cursor.mu guards it.
 	notBefore time.Time
+	tokenFor  uint64 // [fsm.Cursor].Created if it has got a token, else 0.  cursor.mu guards it.
 }
+
+func (m *member) isCallback() bool { return m.ahead != nil }
 
 // memberOptions describe a subscriber.
 type memberOptions struct {
@@ -91,6 +96,9 @@ type memberOptions struct {
 	receipts bool          // it reports which events its program has received; clients of earlier releases do not
 	numbered bool          // it wants the number of each attempt
 	address  string        // where it connects from; empty for a callback
+
+	wantsToken   bool // see tokenOf
+	wantsLetters bool // it can decode the details of dead letters
 }
 
 // join adds a subscriber to a subscription.
@@ -136,6 +144,7 @@ func (cs *cursors) follow(proxy core.ProxyOptions) {
 		if !cs.leads() {
 			cs.stepDown()
 		}
+		cs.saveAll()
 		if time.Since(reconciled) > pushPoll-leadershipPoll/2 {
 			cs.check(callbacks.reconcile())
 			reconciled = time.Now()
@@ -145,6 +154,20 @@ func (cs *cursors) follow(proxy core.ProxyOptions) {
 			cs.sweepDocuments()
 			swept = time.Now()
 		}
+	}
+}
+
+// list returns the cursors that this node has.
+func (cs *cursors) list() []*cursor {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return slices.Collect(maps.Values(cs.all))
+}
+
+// saveAll starts to commit what the next leader must know of the deliveries.
+func (cs *cursors) saveAll() {
+	for _, c := range cs.list() {
+		c.startSaving(cs.cluster.LocalView())
 	}
 }
 
@@ -161,7 +184,8 @@ func (cs *cursors) leadsLocked() bool {
 	}
 	if cs.leadership == nil {
 		cs.leadership, cs.all, cs.members = make(chan struct{}), map[cursorID]*cursor{}, map[string]*member{}
-		cs.inherited, cs.graceEnd = cs.cluster.LocalView(), time.Now().Add(reclaimGrace)
+		cs.inherited, cs.ledSince = cs.cluster.LocalView(), time.Now()
+		cs.graceEnd = cs.ledSince.Add(reclaimGrace)
 	} else if time.Now().After(cs.graceEnd) {
 		cs.inherited = nil
 	}
@@ -201,6 +225,7 @@ func (cs *cursors) get(id cursorID) (*cursor, error) {
 	c := cs.all[id]
 	if c == nil {
 		c = &cursor{cursors: cs, id: id, deposed: cs.leadership}
+		c.pending.ledSince = cs.ledSince
 		if cs.inherited != nil {
 			t, _ := cs.inherited.Topic(id.topic)
 			if _, existed := t.Cursor(id.name); existed {
@@ -215,28 +240,42 @@ func (cs *cursors) get(id cursorID) (*cursor, error) {
 // syncLocked updates the cursor from a view, and counts the events that the topic has dropped. It
 // returns false if the subscription was removed.
 func (c *cursor) syncLocked(v *fsm.View) bool {
-	created, lost, retries := c.pending.cursor.Created, c.pending.lost, c.pending.retries
+	created, lost, wakeups := c.pending.cursor.Created, c.pending.lost, c.pending.wakeups
 	known := c.pending.sync(v, c.id.topic, c.id.name)
+	if v.Revision() == c.pending.revision && c.pending.cursor.Schedule.Len() > 0 {
+		c.pending.clock = clockReading{cluster: c.timeOf(v), local: time.Now()}
+	}
 	if c.pending.cursor.Created != created {
 		c.health, lost = health{}, 0
 	}
 	if n := c.pending.lost - lost; n > 0 {
-		c.counters.lost.Add(n)
-		c.health.noteLoss(n, time.Now())
+		c.countLossLocked(n)
 	}
-	if c.pending.retries != retries {
+	if c.pending.wakeups != wakeups {
 		c.freed.Wake()
 	}
 	return known
 }
 
-// resume lets a subscriber retain the events that it got from the previous leader, or in its
-// previous session at this one, except those that another subscriber now holds. Running says more
-// about those of held that its program works on. It returns the retained ones.
-func (c *cursor) resume(ctx context.Context, m, previous *member, held []fsm.Range, running []protocol.Hold) ([]fsm.Range, error) {
+func (c *cursor) countLossLocked(events uint64) {
+	c.counters.lost.Add(events)
+	c.health.noteLoss(events, time.Now())
+}
+
+// claims are the events that a subscriber has from the previous leader, or from its previous session at
+// this one.
+type claims struct {
+	held    []fsm.Range
+	running []protocol.Hold // says more about those of held that its program works on
+	token   string          // under which it got them; empty if it had none
+}
+
+// resume lets a subscriber retain the events that it claims, except those that another subscriber now
+// holds. It returns the retained ones, and the token of the subscription.
+func (c *cursor) resume(ctx context.Context, m, previous *member, wanted claims) (retained []fsm.Range, token string, err error) {
 	view, err := c.cluster.LeaseView(ctx)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -247,22 +286,34 @@ func (c *cursor) resume(ctx context.Context, m, previous *member, held []fsm.Ran
 	} else {
 		m.notBefore = c.awaitsUntil
 	}
-	retained := m.retainLocked(running, now)
-	decided := make(map[uint64]bool, len(running))
-	for _, hold := range running {
+	token = tokenOf(view, &c.pending.cursor)
+	if token != "" {
+		m.tokenFor = c.pending.cursor.Created
+	}
+	if wanted.token == "" || wanted.token == token {
+		retained = m.reclaimLocked(wanted, now)
+	}
+	c.freed.Wake() // the events after these may have waited for them
+	return retained, token, nil
+}
+
+func (m *member) reclaimLocked(wanted claims, now time.Time) []fsm.Range {
+	retained := m.retainLocked(wanted.running, now)
+	decided := make(map[uint64]bool, len(wanted.running))
+	for _, hold := range wanted.running {
 		decided[hold.Offset] = true
 	}
+	oldest := oldestUnacked(&m.pending.cursor)
 	examined := 0
-	for _, r := range held {
-		for n := max(r.First, c.pending.next()); n <= min(r.Last, c.pending.last) && examined < protocol.MaxInFlight; n++ {
+	for _, r := range wanted.held {
+		for n := max(r.First, oldest); n <= min(r.Last, m.pending.last) && examined < protocol.MaxInFlight; n++ {
 			examined++
-			if !decided[n] && c.pending.claim(n, m, now, now.Add(m.ackWait)) != nil {
+			if !decided[n] && m.pending.reclaim(n, m, now) {
 				retained = append(retained, n)
 			}
 		}
 	}
-	c.freed.Wake() // the events after these may have waited for them
-	return protocol.RangesOf(retained), nil
+	return protocol.RangesOf(retained)
 }
 
 // delivery is an event on its way to a subscriber.
@@ -336,8 +387,13 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 	if m.ahead != nil {
 		size = c.pending.readSize(pushReadAhead)
 	}
+	created := c.pending.cursor.Created
+	var letter *fsm.LetterPlace // where to read the event instead
+	if s, _ := c.pending.cursor.Schedule.Get(from); from < c.pending.first {
+		letter = s.Letter
+	}
 	again.freed = c.freed.Channel()
-	gone := m.gone || m.awaited
+	gone := m.gone || m.awaited || m.needsTokenLocked(v)
 	c.mu.Unlock()
 	switch {
 	case gone || !c.cluster.IsLeader():
@@ -350,12 +406,17 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 		}
 		return nil, again, nil
 	}
-	found, err := m.read(ctx, from, size)
+	var found []fsm.Event
+	if letter != nil {
+		found, err = c.readRequeued(ctx, created, from, letter)
+	} else {
+		found, err = m.read(ctx, from, size)
+	}
 	if err != nil {
 		return nil, again, unavailable(err)
 	}
 	events, dead, unsaved := c.claim(found, m, most)
-	if err := c.commitFailures(ctx, c.id, unsaved); err != nil {
+	if err := c.commitFailures(ctx, c.id, created, unsaved); err != nil {
 		for i := range events {
 			m.requeue(events[i].Number)
 		}
@@ -390,18 +451,23 @@ func (m *member) read(ctx context.Context, from uint64, size int) ([]fsm.Event, 
 	if m.ahead != nil {
 		m.ahead.events = found
 	}
-	if ctx.Err() == nil {
-		m.cursor.mu.Lock()
-		defer m.cursor.mu.Unlock()
-		m.health.read.record(err)
-	}
+	m.recordRead(ctx, err)
 	return found, err
+}
+
+// recordRead notes the outcome of a read, unless its caller has given up.
+func (c *cursor) recordRead(ctx context.Context, err error) {
+	if ctx.Err() == nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.health.read.record(err)
+	}
 }
 
 // claim assigns the events that nobody else holds to a subscriber. Dead are those that have used up
 // their delivery attempts. Unsaved are earlier attempts of the assigned events, which the caller
 // must commit before it delivers them.
-func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []fsm.Event, unsaved []fsm.Failure) {
+func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []delivery, dead []death, unsaved []fsm.Failure) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	h, now := &c.pending, time.Now()
@@ -410,13 +476,16 @@ func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []deliver
 		if len(events) == most || m.gone {
 			break
 		}
+		if !h.hasTurn(e.Number) {
+			continue
+		}
 		switch x := h.claim(e.Number, m, now, now.Add(m.ackWait)); {
 		case x == nil:
 		case h.isExhausted(x):
 			x.free(now.Add(deadLetterRetry))
-			dead = append(dead, e)
+			dead = append(dead, x.death(e))
 		default:
-			if x.received {
+			if x.received || x.attempts > 0 {
 				c.counters.redelivered.Add(1)
 			}
 			if x.attempts > x.saved {
@@ -427,27 +496,6 @@ func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []deliver
 		}
 	}
 	return events, dead, unsaved
-}
-
-// deadLetter moves an event to the subscription's dead-letter topic. After a failure the event
-// becomes available again, and is retried, after deadLetterRetry.
-func (c *cursor) deadLetter(ctx context.Context, e *fsm.Event) {
-	c.mu.Lock()
-	x := c.pending.cursor
-	c.mu.Unlock()
-	// The id deduplicates the event if the leader fails between the append and the acknowledgement.
-	dead := fsm.NewEvent{ID: fmt.Sprintf("%d/%d", x.Created, e.Number), Key: e.Key, Data: e.Data}
-	_, err := c.run(ctx, fsm.Command{Kind: fsm.KindAppend, Name: x.Dead, Events: []fsm.NewEvent{dead}})
-	if err == nil {
-		err = c.acknowledge(ctx, c.id, []fsm.Range{{First: e.Number, Last: e.Number}})
-	}
-	if err == nil {
-		c.counters.dead.Add(1)
-	}
-	c.log.Warn("events: an event has exhausted its delivery attempts", "topic", c.id.topic, "subscription", c.id.name, "event", e.Number, "moved to", x.Dead, "error", err)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.health.deadLetter.record(err)
 }
 
 // receive notes that the subscriber's program has received events.
@@ -481,21 +529,31 @@ func (m *member) requeue(number uint64) {
 }
 
 // acknowledge commits acknowledgements. Once it has returned nil, no leader redelivers the events.
-// Any node can call it.
-func (cs *cursors) acknowledge(ctx context.Context, id cursorID, ranges []fsm.Range) error {
-	return cs.change(ctx, id, fsm.Command{Kind: fsm.KindAck, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Acked: ranges}})
+// Any node can call it. created is that of the [fsm.Cursor], and needs log format 8, or it is 0 for any.
+func (cs *cursors) acknowledge(ctx context.Context, id cursorID, created uint64, ranges []fsm.Range) error {
+	command := fsm.Command{Kind: fsm.KindAck, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Created: created, Acked: ranges}}
+	if created != 0 {
+		command.Kind = fsm.KindAckJobs
+	}
+	return cs.change(ctx, id, command)
 }
 
-// change commits a command about a subscription, and updates its cursor if this node has it.
+// change commits a command about a subscription, and refreshes its cursor.
 func (cs *cursors) change(ctx context.Context, id cursorID, command fsm.Command) error {
-	if _, err := cs.run(ctx, command); err != nil {
-		return err
+	_, err := cs.run(ctx, command)
+	if err == nil {
+		cs.refresh(id)
 	}
+	return err
+}
+
+// refresh updates the cursor of a subscription from the latest state, if this node has it.
+func (cs *cursors) refresh(id cursorID) {
 	cs.mu.Lock()
 	c := cs.all[id]
 	cs.mu.Unlock()
 	if c == nil {
-		return nil
+		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -504,5 +562,4 @@ func (cs *cursors) change(ctx context.Context, id cursorID, command fsm.Command)
 	if wasFull {
 		c.freed.Wake()
 	}
-	return nil
 }

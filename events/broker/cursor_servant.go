@@ -36,9 +36,14 @@ func (cs *cursors) methods() []expose.Method {
 		{Name: "subscription_problems", Contract: expose.ReadOnly, Func: cs.callProblems},
 		{Name: "subscribers_since", Params: params("name"), Contract: expose.ReadOnly, Func: cs.callSubscribersSince},
 		{Name: "leave_subscription", Params: params("subscriber"), Contract: expose.Idempotent, Func: cs.callLeave},
-		{Name: "ack_events", Params: params("topic", "name", "events"), Contract: expose.Idempotent, Func: cs.callAck},
+		{Name: "ack_events", Params: append(params("topic", "name", "events"), optional("group", "")), Contract: expose.Idempotent, Func: cs.callAck},
 		{Name: "extend_events", Params: params("subscriber", "events"), Contract: expose.Idempotent, Func: cs.callExtend},
-		{Name: "retry_events", Params: params("topic", "name", "events", "delay"), Contract: expose.Idempotent, Func: cs.callRetry},
+		{Name: "retry_events", Params: append(params("topic", "name", "events", "delay"), optional("error", ""), optional("group", "")),
+			Contract: expose.Idempotent, Func: cs.callRetry},
+		{Name: "reject_events", Params: append(params("topic", "name", "events"), optional("error", ""), optional("group", "")),
+			Contract: expose.Idempotent, Func: cs.callReject},
+		{Name: "requeue_events", Params: append(params("topic", "name"), optional("id", ""), optional("first", int64(0)), optional("last", int64(0))),
+			Contract: expose.Idempotent, Func: cs.callRequeue},
 		{Name: "remove_subscription", Params: params("topic", "name"), Contract: expose.Idempotent, Func: cs.callRemove},
 	}
 }
@@ -124,13 +129,13 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if !ok || !ok2 {
 		return nil, python.TypeError.New("want a dict of options and the bytes of ranges")
 	}
-	held, err := protocol.ParseRanges(encoded)
-	if err != nil {
+	var wanted claims
+	wanted.token, _ = options["group"].(string)
+	if wanted.held, err = protocol.ParseRanges(encoded); err != nil {
 		return nil, valueError(err)
 	}
-	var running []protocol.Hold
 	if options["running"] != nil {
-		if running, err = holdsOf(options["running"]); err != nil {
+		if wanted.running, err = holdsOf(options["running"]); err != nil {
 			return nil, err
 		}
 	}
@@ -163,12 +168,16 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err := core.Track(ctx, m); err != nil {
 		return nil, unavailable(err)
 	}
-	retained, err := c.resume(ctx, m, cs.member(left), held, running)
+	retained, token, err := c.resume(ctx, m, cs.member(left), wanted)
 	if err != nil {
 		return nil, unavailable(err)
 	}
 	cs.leave(ctx, left) // only now, since resume has moved the events of that session to the new one
-	return map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, retained), "receipts": m.receipts, "attempts": m.numbered}, nil
+	reply := map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, retained), "receipts": m.receipts, "attempts": m.numbered}
+	if m.wantsToken && token != "" {
+		reply["group"] = token
+	}
+	return reply, nil
 }
 
 // memberOptionsOf describes the caller of open_subscription.
@@ -176,6 +185,8 @@ func memberOptionsOf(ctx context.Context, options map[string]any, ackWait time.D
 	o := memberOptions{ackWait: ackWait}
 	o.receipts, _ = options["receipts"].(bool)
 	o.numbered, _ = options["attempts"].(bool)
+	o.wantsLetters, _ = options["letters"].(bool)
+	_, o.wantsToken = options["group"].(string)
 	if info := core.CallInfoFrom(ctx); info != nil && info.Peer != nil {
 		o.address = info.Peer.String()
 	}
@@ -255,6 +266,9 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 	for i := range events {
 		plain[i] = events[i].Event
 	}
+	if !m.wantsLetters {
+		hideLetters(plain)
+	}
 	result.Bytes(appendStored(answer, plain))
 	return nil
 }
@@ -333,8 +347,9 @@ func (cs *cursors) callAck(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, valueError(err)
 	}
-	if !cs.isRunning() {
-		return nil, errNotRunning()
+	created, err := cs.checkToken(ctx, id, args[3])
+	if err != nil {
+		return nil, err
 	}
 	var last uint64
 	for _, r := range ranges {
@@ -343,7 +358,7 @@ func (cs *cursors) callAck(ctx context.Context, args []any) (any, error) {
 	if err := cs.checkBounds(ctx, id.topic, last, false); err != nil {
 		return nil, err
 	}
-	return nil, cs.acknowledge(ctx, id, ranges)
+	return nil, cs.acknowledge(ctx, id, created, ranges)
 }
 
 func (cs *cursors) callRemove(ctx context.Context, args []any) (any, error) {

@@ -44,21 +44,8 @@ func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySetting
 	d := want.Delivery
 	d.Tries, d.Dead = cmp.Or(d.Tries, old.Tries), cmp.Or(d.Dead, old.Dead)
 	if d.Tries > 0 {
-		d.Dead = foldTopic(cmp.Or(d.Dead, deadTopic(id)))
-		if err := checkTopic(d.Dead); err != nil {
-			return python.ValueError.New("topic for dead events: %v", err)
-		}
-		if d.Dead == id.topic && d.Dead != old.Dead {
-			return python.ValueError.New("dead-letter topic %s: want another one than the topic of the subscription", quoted(d.Dead))
-		}
-		_, exists := view.Topic(d.Dead)
-		if err := cs.permitDead(ctx, id, d.Dead, exists || d.Dead == old.Dead); err != nil {
+		if d.Dead, err = cs.prepareDead(ctx, view, id, d.Dead, old.Dead); err != nil {
 			return err
-		}
-		if !exists {
-			if err := cs.create(ctx, d.Dead, fsm.Limits{}, ""); err != nil {
-				return err
-			}
 		}
 	}
 	by := "" // polling subscribers are authorized on each call instead
@@ -76,20 +63,3 @@ func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySetting
 	_, err = cs.run(ctx, fsm.Command{Kind: fsm.KindPutCursor, Actor: by, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Next: want.from, Delivery: d}})
 	return err
 }
-
-// permitDead checks that the caller may use dead as a dead-letter topic. The subscription's default
-// one needs no permission.
-func (cs *cursors) permitDead(ctx context.Context, id cursorID, dead string, exists bool) error {
-	if dead == foldTopic(deadTopic(id)) {
-		return nil
-	}
-	if !exists {
-		if err := cs.auth.Check(ctx, registerAction, dead); err != nil {
-			return err
-		}
-	}
-	return cs.auth.Check(ctx, publishAction, dead)
-}
-
-// deadTopic returns the default dead-letter topic of a subscription.
-func deadTopic(id cursorID) string { return "dead." + id.topic + "." + id.name }

@@ -68,6 +68,26 @@ func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	return r, protocol.Refusal(c.Name, r)
 }
 
+// jobsView is a linearizable read for a call that needs log format 8.
+func (d *durable) jobsView(ctx context.Context) (*fsm.View, error) {
+	if !d.isRunning() {
+		return nil, errNotRunning()
+	}
+	for waited := time.Duration(0); ; waited += formatPoll {
+		view, err := d.cluster.View(ctx)
+		if err != nil {
+			return nil, unavailable(err)
+		}
+		if view.SchedulesJobs() {
+			return view, nil
+		}
+		isNewCluster := view.Format() == 0 && waited < formatWindow
+		if !isNewCluster || !deadline.Sleep(ctx, formatPoll) {
+			return nil, protocol.JobsRefusal()
+		}
+	}
+}
+
 // errPurged means that events were purged during a search.
 var errPurged = errors.New("the topic has changed meanwhile")
 
@@ -117,9 +137,18 @@ func (d *durable) catchUp(ctx context.Context) error {
 	return err
 }
 
+// readRequest says which events to read.
+type readRequest struct {
+	topic    string
+	from     uint64
+	maxBytes int
+	letters  bool // with the details of dead letters
+}
+
 // read returns the events of a topic from an offset on, encoded by [appendStored]. If there are
 // none, it waits for one, and returns none after wait. Concurrent callers may share the result.
-func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes int, wait time.Duration) ([]byte, error) {
+func (d *durable) read(ctx context.Context, q readRequest, wait time.Duration) ([]byte, error) {
+	topic := q.topic
 	if !d.isRunning() {
 		return nil, errNotRunning()
 	}
@@ -129,9 +158,9 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 	defer over.Stop()
 	for confirmed := false; ; {
 		more := d.arrivals.next(topic)
-		events, err := d.readShared(ctx, topic, from, maxBytes)
+		events, err := d.readShared(ctx, q)
 		if errors.Is(err, fsm.ErrEventsLost) { // no other node would answer otherwise
-			return nil, python.ValueError.New("topic %s: event %d is lost on all nodes: restore a backup, or read or purge from a later one on", quoted(topic), from)
+			return nil, python.ValueError.New("topic %s: event %d is lost on all nodes: restore a backup, or read or purge from a later one on", quoted(topic), q.from)
 		}
 		if err != nil {
 			return nil, unavailable(err)
@@ -163,14 +192,17 @@ func (d *durable) read(ctx context.Context, topic string, from uint64, maxBytes 
 }
 
 // readShared coalesces concurrent reads of the same events, as when a new event wakes many readers.
-func (d *durable) readShared(ctx context.Context, topic string, from uint64, maxBytes int) ([]byte, error) {
+func (d *durable) readShared(ctx context.Context, q readRequest) ([]byte, error) {
 	own := false
 	read := func() (any, error) {
 		own = true
-		events, err := d.cluster.ReadEvents(ctx, topic, from, maxBytes)
+		events, err := d.cluster.ReadEvents(ctx, q.topic, q.from, q.maxBytes)
+		if !q.letters {
+			hideLetters(events)
+		}
 		return appendStored(nil, events), err
 	}
-	encoded, err, _ := d.reads.Do(fmt.Sprint(from, " ", maxBytes, " ", topic), read)
+	encoded, err, _ := d.reads.Do(fmt.Sprint(q.from, " ", q.maxBytes, " ", q.letters, " ", q.topic), read)
 	if !own && len(encoded.([]byte)) == 0 {
 		encoded, err = read() // the shared read may have started too early, or been canceled
 	}

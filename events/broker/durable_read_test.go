@@ -42,7 +42,7 @@ func TestReadShared(t *testing.T) {
 			var readers sync.WaitGroup
 			for i := range 4 {
 				readers.Go(func() {
-					encoded, err := d.readShared(t.Context(), "t", 1, protocol.MaxReplyBytes)
+					encoded, err := d.readShared(t.Context(), readRequest{topic: "t", from: 1, maxBytes: protocol.MaxReplyBytes})
 					if err != nil || i > 0 && len(encoded) == 0 {
 						t.Errorf("reader %d: got %q, %v, want the event", i, encoded, err)
 					}

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"math"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -28,7 +29,9 @@ func (d *durable) methods() []expose.Method {
 		{Name: "topic_status", Params: []expose.Param{topic}, Contract: expose.ReadOnly, Func: d.callStatus},
 		{Name: "event_at", Params: []expose.Param{topic, {Name: "nanoseconds"}}, Contract: expose.ReadOnly, Func: d.callNumberAt},
 		{Name: "append_events", Params: []expose.Param{topic, {Name: "next"}, {Name: "events"}}, Contract: expose.Idempotent, Direct: d.callAppend},
-		{Name: "read_events", Params: []expose.Param{topic, {Name: "first"}, {Name: "wait"}, zero("cluster", ""), zero("max_bytes", int64(protocol.MaxReplyBytes))}, Contract: expose.ReadOnly, Direct: d.callRead},
+		{Name: "store_events", Params: []expose.Param{topic, {Name: "next"}, {Name: "events"}, {Name: "delays"}}, Contract: expose.Idempotent, Direct: d.callStore},
+		{Name: "read_events", Params: []expose.Param{topic, {Name: "first"}, {Name: "wait"}, zero("cluster", ""), zero("max_bytes", int64(protocol.MaxReplyBytes)), zero("letters", false)},
+			Contract: expose.ReadOnly, Direct: d.callRead},
 	}
 }
 
@@ -65,6 +68,9 @@ func (d *durable) callRemove(ctx context.Context, args []any) (any, error) {
 	if err := d.checkRemoval(ctx, topic); err != nil {
 		return nil, err
 	}
+	if err := d.checkRequeued(ctx, topic, math.MaxUint64); err != nil {
+		return nil, err
+	}
 	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{topic}})
 	return r.Count > 0, err
 }
@@ -82,6 +88,9 @@ func (d *durable) callPurge(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	if err := d.checkPurge(ctx, topic, before); err != nil {
+		return nil, err
+	}
+	if err := d.checkRequeued(ctx, topic, before); err != nil {
 		return nil, err
 	}
 	r, err := d.apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topic, Number: before})
@@ -105,16 +114,29 @@ func (d *durable) callStatus(ctx context.Context, args []any) (any, error) {
 	if !ok {
 		return nil, protocol.Refusal(topic, fsm.Result{Code: fsm.UnknownTopic})
 	}
+	now := d.timeOf(view)
 	subscriptions := []any{}
 	for c := range t.Cursors() {
-		pending, _ := t.Pending(&c)
-		subscriptions = append(subscriptions, map[string]any{"name": c.Name, "next": c.Next, "pending": pending, "callback": c.Callback, "tries": c.Tries, "dead": c.Dead,
-			"callbacks": len(consumersOf(view, &c)), "timeout": timeoutOf(view, &c).Seconds()})
+		backlog := t.Backlog(&c, now, nil)
+		dead, letters := view.DeadLetters(&c)
+		subscriptions = append(subscriptions, map[string]any{
+			"name": c.Name, "next": oldestUnacked(&c), "pending": backlog.Ready, "waiting": backlog.Waiting,
+			"tries": c.Tries, "dead": cmp.Or(c.Dead, dead), "dead_letters": letters,
+			"callback": c.Callback, "callbacks": len(consumersOf(view, &c)), "timeout": timeoutOf(view, &c).Seconds(),
+		})
 	}
 	return map[string]any{
 		"topic": t.Name, "keep": t.Limits.Age.Seconds(), "max_bytes": t.Limits.Bytes, "max_events": t.Limits.Events, "settings": t.Settings,
-		"first": t.First, "last": t.Last, "bytes": t.Bytes, "subscriptions": subscriptions, "cluster": view.ClusterID(),
+		"first": t.First, "last": t.Last, "bytes": t.Bytes, "delayed": t.Delayed(now), "subscriptions": subscriptions, "cluster": view.ClusterID(),
 	}, nil
+}
+
+// oldestUnacked returns the offset before which a subscription has acknowledged all events.
+func oldestUnacked(x *fsm.Cursor) uint64 {
+	for scheduled := range x.Schedule.From(0) {
+		return min(x.Next, scheduled)
+	}
+	return x.Next
 }
 
 func (d *durable) callNumberAt(ctx context.Context, args []any) (any, error) {
@@ -137,20 +159,59 @@ func (d *durable) callAppend(ctx context.Context, args *expose.Decoder, result *
 	if err := args.Err(); err != nil {
 		return err
 	}
-	topic, err := d.auth.topicFor(ctx, publishAction, name)
-	if err != nil {
-		return err
-	}
-	events, err := protocol.ParseNewEvents(encoded)
-	if err != nil {
-		return valueError(err)
-	}
-	r, err := d.appendOne(ctx, fsm.Command{Kind: fsm.KindAppend, Name: topic, Events: events, Expect: next})
+	r, err := d.store(ctx, name, next, encoded, nil)
 	if err != nil {
 		return err
 	}
 	result.Uint64(r.Number)
 	return nil
+}
+
+// callStore is callAppend with delays, and also returns how many of the events were new.
+func (d *durable) callStore(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
+	name, next, encoded, delays := args.String(), args.Uint64(), args.Bytes(), args.Bytes()
+	if err := args.Err(); err != nil {
+		return err
+	}
+	r, err := d.store(ctx, name, next, encoded, delays)
+	if err != nil {
+		return err
+	}
+	result.Value([]any{r.Number, r.Count})
+	return nil
+}
+
+// store checks and appends the events of a call.
+func (d *durable) store(ctx context.Context, name string, next uint64, encoded, delays []byte) (fsm.Result, error) {
+	topic, err := d.auth.topicFor(ctx, publishAction, name)
+	if err != nil {
+		return fsm.Result{}, err
+	}
+	events, err := protocol.ParseNewEvents(encoded)
+	if err != nil {
+		return fsm.Result{}, valueError(err)
+	}
+	isDelayed, err := protocol.ParseDelays(delays, events)
+	if err != nil {
+		return fsm.Result{}, valueError(err)
+	}
+	command := fsm.Command{Kind: fsm.KindAppend, Name: topic, Events: events, Expect: next}
+	if isDelayed {
+		command.Kind = fsm.KindAppendDelayed
+		if err := d.checkSchedulesJobs(ctx); err != nil {
+			return fsm.Result{}, err
+		}
+	}
+	return d.appendOne(ctx, command)
+}
+
+// checkSchedulesJobs refuses a call below log format 8. It reads only if it is about to refuse.
+func (d *durable) checkSchedulesJobs(ctx context.Context) error {
+	if d.isRunning() && d.cluster.LocalView().SchedulesJobs() {
+		return nil
+	}
+	_, err := d.jobsView(ctx)
+	return err
 }
 
 func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
@@ -161,6 +222,7 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	if args.More() {
 		maxBytes = args.Uint64()
 	}
+	letters := args.More() && args.Bool()
 	if err := args.Err(); err != nil {
 		return err
 	}
@@ -182,7 +244,7 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	if err := d.checkBounds(ctx, topic, from, true); err != nil {
 		return cmp.Or(d.checkCluster(cluster), err) // another cluster explains it
 	}
-	events, err := d.read(ctx, topic, from, int(min(maxBytes, protocol.MaxReplyBytes)), min(wait, maxReadWait))
+	events, err := d.read(ctx, readRequest{topic, from, int(min(maxBytes, protocol.MaxReplyBytes)), letters}, min(wait, maxReadWait))
 	if err == nil {
 		err = d.auth.renew(ctx, reading) // it may have waited for long
 	}

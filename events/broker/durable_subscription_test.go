@@ -395,7 +395,6 @@ func TestRunningJobOutlastsLeader(t *testing.T) {
 			cluster.Lead([]string{"n1", "n2"}[round%2])
 			wantQuiet(t, idle, 5100*time.Millisecond)
 		}
-		cluster.Lead("n1")
 		busy.Close()
 		take(t, idle, 1)
 	})

@@ -1,6 +1,10 @@
 package broker
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
 
 // Tests that use the client are in package broker_test, because package events imports this one.
 // They see the following, and [FakeCluster].
@@ -20,11 +24,18 @@ func (b *Broker) Started() <-chan struct{} { return b.started }
 func (b *Broker) StepDown() { b.cursors.stepDown() }
 
 // LowerFormat gives the state the log format of an earlier release.
-func (s *Standalone) LowerFormat() error {
+func (s *Standalone) LowerFormat() error { return s.replaceState((*fsm.View).Portable) }
+
+// RestoreAsNewCluster gives the state another cluster id, as a restore does.
+func (s *Standalone) RestoreAsNewCluster() error {
+	return s.replaceState(func(v *fsm.View) *fsm.View { return v.ForNewCluster("restored", 0) })
+}
+
+func (s *Standalone) replaceState(change func(*fsm.View) *fsm.View) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var snapshot bytes.Buffer
-	if err := s.state.View().Portable().Persist(&snapshot); err != nil {
+	if err := change(s.state.View()).Persist(&snapshot); err != nil {
 		return err
 	}
 	return s.state.Restore(&snapshot)

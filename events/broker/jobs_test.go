@@ -90,8 +90,8 @@ func TestExtend(t *testing.T) {
 			j.must(busy.Extend(j.Context(), job))
 		}
 		waiting.Wait()
-		if got := j.state.LocalView().Revision(); got != revision {
-			j.Errorf("a first attempt has cost %d writes", got-revision)
+		if got := j.state.LocalView().Revision(); got != revision+1 {
+			j.Errorf("a long first attempt has cost %d writes, want one for its mark", got-revision)
 		}
 
 		second := j.next(idle, 2)

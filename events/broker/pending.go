@@ -25,7 +25,10 @@ type pendingSet struct {
 	deliveries  []pendingDelivery // sorted by offset
 	lost        uint64            // events that the topic dropped before they were handled
 	unreported  uint64            // part of lost that no delivery carries yet
-	retries     uint64            // count of the retries that were applied
+	wakeups     uint64            // count of the changes after which waiting subscribers must look again
+	frontier    uint64            // all events before it are acknowledged, scheduled or in flight
+	clock       clockReading      // for the times in the cursor's schedule
+	ledSince    time.Time         // when this node became the leader
 }
 
 // pendingDelivery is an event that a subscriber holds, or that awaits redelivery. The subscriber
@@ -44,6 +47,14 @@ type pendingDelivery struct {
 	// crashed it, so later subscribers send the receipt before their program gets the event.
 	orphaned bool
 	lost     uint64 // events lost before this one; each delivery reports them
+	cause    string // error of the latest failed call of a callback
+
+	life      uint64 // [fsm.Scheduled.Life]
+	scheduled int    // attempts that the schedule had when it was last looked at
+
+	notBegun time.Time   // the latest time at which the program cannot have been at work on it
+	mark     fsm.Failure // as committed for a long job, or zero
+	reserved bool        // it is kept for the subscriber that got it from an earlier leader
 }
 
 // receive counts the latest delivery as an attempt, once.
@@ -55,7 +66,7 @@ func (x *pendingDelivery) receive() {
 }
 
 // free makes the event available to any subscriber at the given time.
-func (x *pendingDelivery) free(at time.Time) { x.holder, x.until = nil, at }
+func (x *pendingDelivery) free(at time.Time) { x.holder, x.until, x.reserved = nil, at, false }
 
 // sync updates the set from a view, and ignores one that is older than the last. It returns false
 // if the subscription was removed.
@@ -63,7 +74,7 @@ func (h *pendingSet) sync(v *fsm.View, topic, name string) bool {
 	if v.Revision() > h.revision {
 		t, _ := v.Topic(topic)
 		x, _ := t.Cursor(name)
-		h.update(&t, &x)
+		h.update(&t, &x, time.Now())
 		h.loadFailures(v, time.Now())
 		h.revision = v.Revision()
 	}
@@ -71,24 +82,43 @@ func (h *pendingSet) sync(v *fsm.View, topic, name string) bool {
 	return h.cursor.Name != ""
 }
 
-func (h *pendingSet) update(t *fsm.Topic, x *fsm.Cursor) {
+func (h *pendingSet) update(t *fsm.Topic, x *fsm.Cursor, now time.Time) {
 	if x.Created != h.cursor.Created { // the subscription was removed and created again
-		*h = pendingSet{cursor: *x}
+		*h = pendingSet{cursor: *x, ledSince: h.ledSince}
 	}
 	if x.Name == "" {
 		return
 	}
 	// The previous cursor counts here: an acknowledgement moves Next past all that is gone.
-	h.recordLoss(h.undelivered(h.next(), t.First))
+	h.recordLoss(h.undelivered(h.next(), t.First) + h.droppedWhileWaiting(t.First))
+	if x.Schedule != h.cursor.Schedule {
+		h.wakeups++
+	}
 	h.first, h.last, h.cursor = t.First, t.Last, *x
 	h.average = t.Bytes / max(t.Last+1-t.First, 1)
-	acked := x.Acked
-	h.deliveries = slices.DeleteFunc(h.deliveries, func(o pendingDelivery) bool {
-		for len(acked) > 0 && acked[0].Last < o.number {
-			acked = acked[1:]
+	remaining := h.deliveries[:0]
+	for i := range h.deliveries {
+		if o := &h.deliveries[i]; !h.isOver(o, now) {
+			remaining = append(remaining, *o)
 		}
-		return o.number >= h.first && o.number < x.Next || len(acked) > 0 && acked[0].First <= o.number
-	})
+	}
+	clear(h.deliveries[len(remaining):])
+	h.deliveries = remaining
+}
+
+// isOver reports whether the cursor has ended a delivery. Those of dropped events are left to
+// [pendingSet.settleDropped].
+func (h *pendingSet) isOver(x *pendingDelivery, now time.Time) bool {
+	if s, scheduled := h.cursor.Schedule.Get(x.number); scheduled {
+		return h.followSchedule(x, s, now)
+	}
+	if x.life != 0 { // a requeued event leaves the schedule only by its acknowledgement
+		return true
+	}
+	if x.number < h.cursor.Next {
+		return x.number >= h.first
+	}
+	return h.cursor.HasPassed(x.number)
 }
 
 // undelivered counts the events in [from, to) that are neither acknowledged nor in flight.
@@ -104,7 +134,12 @@ func (h *pendingSet) undelivered(from, to uint64) uint64 {
 	}
 	i, _ := h.find(from)
 	j, _ := h.find(to)
-	return n - uint64(j-i)
+	for k := i; k < j; k++ {
+		if !h.cursor.HasPassed(h.deliveries[k].number) { // else its range was subtracted
+			n--
+		}
+	}
+	return n
 }
 
 // settleDropped forgets the deliveries whose events the topic has dropped. Such an event is not
@@ -112,6 +147,9 @@ func (h *pendingSet) undelivered(from, to uint64) uint64 {
 func (h *pendingSet) settleDropped(now time.Time) {
 	end, _ := h.find(h.first)
 	undecided := slices.DeleteFunc(h.deliveries[:end], func(o pendingDelivery) bool {
+		if o.life != 0 { // it is read from its dead letter
+			return false
+		}
 		if o.isHeld(now) {
 			return o.received
 		}
@@ -129,39 +167,58 @@ func (h *pendingSet) recordLoss(n uint64) {
 	h.unreported += n
 }
 
-// next returns the lowest offset that may need delivery.
+// next returns the lowest offset that may need delivery, apart from the scheduled events.
 func (h *pendingSet) next() uint64 { return max(h.first, h.cursor.Next) }
 
 func (h *pendingSet) find(number uint64) (place int, ok bool) {
 	return slices.BinarySearchFunc(h.deliveries, number, func(x pendingDelivery, n uint64) int { return cmp.Compare(x.number, n) })
 }
 
-// available returns the lowest offset that can be delivered now. If there is none, it returns the
-// earliest deadline of a held event, or the zero time.
+// available returns the offset to deliver next. If there is none, it returns when one will be available
+// at the earliest, or the zero time.
 func (h *pendingSet) available(now time.Time) (number uint64, later time.Time) {
-	acked, place := h.cursor.Acked, 0
-	for n := h.next(); n <= h.last; n++ {
-		if len(acked) > 0 && acked[0].First <= n {
-			n = max(n, acked[0].Last+1) - 1
-			acked = acked[1:]
+	again, later := h.nextRedelivery(now)
+	if h.isFull() {
+		return again, later
+	}
+	fresh := h.nextFresh()
+	if again != 0 && again < fresh {
+		return again, time.Time{}
+	}
+	due, dueAt := h.nextDue(now)
+	switch {
+	case due != 0:
+		return due, time.Time{}
+	case fresh <= h.last && !h.isCrowded():
+		return fresh, time.Time{}
+	case again != 0:
+		return again, time.Time{}
+	}
+	return 0, earlier(later, dueAt)
+}
+
+// nextRedelivery returns the lowest offset in flight whose time is over. If there is none, it returns the
+// earliest deadline, or the zero time.
+func (h *pendingSet) nextRedelivery(now time.Time) (number uint64, later time.Time) {
+	for i := range h.deliveries {
+		x := &h.deliveries[i]
+		if x.number < h.first && x.life == 0 { // the topic has dropped it
 			continue
 		}
-		for place < len(h.deliveries) && h.deliveries[place].number < n {
-			place++
+		if !x.until.After(now) {
+			return x.number, time.Time{}
 		}
-		if place == len(h.deliveries) || h.deliveries[place].number > n {
-			if h.isFull() {
-				break
-			}
-			return n, time.Time{}
-		}
-		if until := h.deliveries[place].until; !until.After(now) {
-			return n, time.Time{}
-		} else if later.IsZero() || until.Before(later) {
-			later = until
-		}
+		later = earlier(later, x.until)
 	}
 	return 0, later
+}
+
+// earlier returns the earlier of two times, where the zero time means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // readSize estimates the bytes to read for a number of events.
@@ -172,23 +229,24 @@ func (h *pendingSet) readSize(events int) int {
 // isFull reports whether the in-flight limit is reached, so that only redeliveries are possible.
 func (h *pendingSet) isFull() bool { return len(h.deliveries) >= protocol.MaxInFlight }
 
-// claim assigns an event to a subscriber until a deadline. It returns nil if the event is held or
-// acknowledged, or the set is full. The pointer is valid until h changes.
+// claim assigns an event to a subscriber until a deadline. It returns nil if the event is held,
+// acknowledged or not due, or the set is full. The pointer is valid until h changes.
 func (h *pendingSet) claim(number uint64, to *member, now, until time.Time) *pendingDelivery {
-	if number < h.first || number > h.last || h.cursor.IsAcked(number) {
+	if !h.isPending(number) {
 		return nil
 	}
 	place, ok := h.find(number)
 	switch {
-	case !ok && h.isFull():
+	case !ok && (h.isFull() || h.isWaiting(number, now)):
 		return nil
 	case !ok:
-		h.deliveries = slices.Insert(h.deliveries, place, pendingDelivery{number: number})
+		h.insert(place, number)
 	case h.deliveries[place].until.After(now):
 		return nil
 	}
 	x := &h.deliveries[place]
 	x.holder, x.since, x.until = to, now, until
+	x.notBegun, x.reserved = now, false
 	return x
 }
 
@@ -222,7 +280,9 @@ func (h *pendingSet) reconcile(m *member, buffered []fsm.Range, now time.Time) (
 	h.extend(buffered, m, now.Add(m.ackWait))
 	for x := range h.heldBy(m, allEvents) {
 		switch {
-		case x.received || protocol.InRanges(buffered, x.number):
+		case x.received:
+		case protocol.InRanges(buffered, x.number):
+			x.notBegun = now
 		case m.receipts:
 			x.free(now)
 			freed = true

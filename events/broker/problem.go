@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
@@ -71,7 +70,11 @@ func (h *health) noteLoss(n uint64, now time.Time) {
 	h.lost, h.unlogged, h.lostAt = h.lost+n, h.unlogged+n, now
 }
 
-var errFull = errors.New("too many unacknowledged events")
+// The reasons why a subscription gets no new events.
+var (
+	errFull    = fmt.Errorf("%d events are unacknowledged", protocol.MaxInFlight)
+	errCrowded = fmt.Errorf("%d events are delayed, retried or requeued", fsm.MaxScheduled)
+)
 
 // check adds the problems of all cursors to those of the callbacks, stores the list, and logs the
 // new ones.
@@ -84,19 +87,14 @@ func (cs *cursors) check(problems []Problem) {
 			continue
 		}
 		for x := range t.Cursors() {
-			if x.Next < t.First { // a subscription without subscribers loses events, too
+			// A subscription without subscribers loses events, too. Scheduled ones leave no trace in the state.
+			if x.Next < t.First || x.Schedule.Len() > 0 {
 				_, _ = cs.get(cursorID{t.Name, x.Name})
 			}
 		}
 	}
-	cs.mu.Lock()
-	all := slices.Collect(maps.Values(cs.all))
-	cs.mu.Unlock()
-	for _, c := range all {
+	for _, c := range cs.list() {
 		problems = append(problems, c.check(time.Now())...)
-		if cs.cluster.LocalView().KeepsFailures() {
-			c.startSaving()
-		}
 	}
 	order := func(a, b Problem) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Subscription, b.Subscription), cmp.Compare(a.Kind, b.Kind))
@@ -127,7 +125,7 @@ func (c *cursor) check(now time.Time) (problems []Problem) {
 		return problems
 	}
 	if h.full.persists(now) {
-		report(protocol.ProblemFull, "%d events are unacknowledged, so no new ones are delivered; fix the subscribers, or limit the delivery attempts", protocol.MaxInFlight)
+		report(protocol.ProblemFull, "%v, so no new ones are delivered; fix the subscribers, or limit the delivery attempts", h.full.err)
 	}
 	if job, count := c.longestHeld(now); count > 0 {
 		report(protocol.ProblemOverdue, "event %d has been held for %v by the worker at %s, in attempt %d (events held for over %v: %d); restart that worker if it hangs, or have the job extend itself between its steps",
@@ -196,12 +194,20 @@ func (c *cursor) examine(now time.Time) (h health, pending bool, deadTopic strin
 	if !c.syncLocked(c.cluster.LocalView()) {
 		return health{}, false, ""
 	}
-	if c.pending.isFull() {
+	switch {
+	case c.pending.isFull():
 		c.health.full.record(errFull)
-	} else if c.health.full.record(nil); wasFull {
+	case c.pending.isCrowded():
+		c.health.full.record(errCrowded)
+	default:
+		c.health.full.record(nil)
+	}
+	if wasFull && !c.pending.isFull() {
 		c.freed.Wake() // a purge has made room, or an acknowledgement at another node
 	}
-	if pending = c.pending.next() <= c.pending.last; !pending {
+	due, _ := c.pending.nextDue(now)
+	pending = len(c.pending.deliveries) > 0 || c.pending.nextFresh() <= c.pending.last || due != 0
+	if !pending {
 		c.health.read, c.health.deadLetter = failure{}, failure{}
 	}
 	if h = c.health; now.Sub(h.loggedAt) < lossLogPeriod {

@@ -204,7 +204,7 @@ func (c *pushConsumer) recordResult(number uint64, err error) (handled bool) {
 		c.requeue(number)
 	default: // it raised an exception, or the outcome is unknown
 		c.log.Warn("events: callback failed", "topic", c.id.topic, "subscription", c.id.name, "event", number, "error", err)
-		c.retry(number)
+		c.retry(number, err)
 	}
 	return err == nil
 }
@@ -307,7 +307,7 @@ func (c *pushConsumer) commit(ctx context.Context, numbers []uint64) {
 		if t, _ := c.cluster.LocalView().Topic(c.id.topic); t.Created != c.topic {
 			return // the offsets are those of a topic that is gone
 		}
-		err := c.acknowledge(ctx, c.id, protocol.RangesOf(numbers))
+		err := c.acknowledge(ctx, c.id, 0, protocol.RangesOf(numbers))
 		if err == nil || isRefused(err) {
 			return
 		}
@@ -315,7 +315,7 @@ func (c *pushConsumer) commit(ctx context.Context, numbers []uint64) {
 			// Try once more, so that the next leader does not redeliver them.
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalAckTimeout)
 			defer cancel()
-			_ = c.acknowledge(last, c.id, protocol.RangesOf(numbers))
+			_ = c.acknowledge(last, c.id, 0, protocol.RangesOf(numbers))
 			return
 		}
 	}

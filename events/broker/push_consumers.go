@@ -129,8 +129,11 @@ func (cs *pushConsumers) serve(t *fsm.Topic, x *fsm.Cursor, consumers []consumer
 		report(protocol.ProblemOverdue, "the call of %s for event %d has been running for %v; restart that program if it hangs",
 			overdue.uri, overdue.offset, now.Sub(overdue.calling).Round(time.Second))
 	}
-	switch pending, _ := t.Pending(x); {
-	case pending == 0 || working > 0:
+	if working > 0 {
+		return problems
+	}
+	switch pending := t.Backlog(x, now.UnixNano(), nil).Ready; {
+	case pending == 0:
 	case latest != nil:
 		report(protocol.ProblemUnreachable, "%d events wait, and no callback can be called (%s: %v); start a subscriber, or remove the subscription", pending, latest.uri, latest.failure.err)
 	case denied > 0:

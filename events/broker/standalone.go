@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"sync"
 	"time"
@@ -28,8 +29,11 @@ func NewStandalone(changes func([]fsm.Change)) *Standalone {
 		s.state.Observe(changes)
 	}
 	s.state.Store(s.events.write)
-	if _, err := s.Apply(context.Background(), fsm.Command{Kind: fsm.KindSetFormat, Format: fsm.Format}); err != nil {
-		panic(err) // the first command of an empty state
+	// The id tells clients that the offsets of an earlier run of the program no longer apply.
+	for _, c := range []fsm.Command{{Kind: fsm.KindInit, ClusterID: rand.Text()}, {Kind: fsm.KindSetFormat, Format: fsm.Format}} {
+		if _, err := s.Apply(context.Background(), c); err != nil {
+			panic(err) // the first commands of an empty state
+		}
 	}
 	return s
 }

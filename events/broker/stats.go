@@ -27,7 +27,7 @@ type Stats struct {
 	DeliveredCallbacks uint64              // events that callbacks were called with
 	Dropped            [dropReasons]uint64 // events dropped, by the reasons in DropReasons
 	Redelivered        uint64              // durable events redelivered while this node was the leader
-	Dead               uint64              // events that it moved to dead-letter topics
+	Dead               uint64              // events that this node moved to dead-letter topics
 	Lost               uint64              // unhandled events that retention or a purge dropped while it was the leader
 	Streams            int                 // streams open at this node
 	Callbacks          int                 // callbacks that this node owns

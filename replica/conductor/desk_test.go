@@ -74,6 +74,20 @@ func (d *desk) checkTopic(topic string) error {
 	return err
 }
 
+// OrderLater publishes one event with a delay.
+func (d *desk) OrderLater(topic string, seconds float64) error {
+	if err := d.nodes.Call(d.office.Context(), "may_publish", nil, "desk", d.token, topic, seconds); err != nil {
+		return err
+	}
+	if hook := d.office.duringCall.Swap(nil); hook != nil {
+		(*hook)()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.events = append(d.events, python.Tuple{topic, "", "", []byte{python.Marshal{}.ID(), 'N'}, seconds})
+	return nil
+}
+
 // Smuggle publishes without asking the nodes.
 func (d *desk) Smuggle(topic string) {
 	d.mu.Lock()

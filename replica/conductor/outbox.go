@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
@@ -62,6 +63,9 @@ const (
 	// entryCommit has the number of the entries directly before it that it commits.  Staged entries
 	// before those belong to a batch that was rolled back.
 	entryCommit = 2
+	// entryDelayedEvent is an entryEvent that begins with its delay in nanoseconds.  It is written from
+	// log format 8 on.
+	entryDelayedEvent = 3
 )
 
 // publication is an event that a call has published.
@@ -73,16 +77,23 @@ type publication struct {
 
 func (e *publication) entry() fsm.NewEvent {
 	b := []byte{entryEvent}
+	if e.event.Delay > 0 {
+		b = varint.AppendUint([]byte{entryDelayedEvent}, uint64(e.event.Delay))
+	}
 	for _, text := range []string{e.topic, e.who, e.event.ID, e.event.Key} {
 		b = varint.AppendBytes(b, text)
 	}
 	return fsm.NewEvent{Data: append(b, e.event.Data...)}
 }
 
-// readPublication reads the rest of an entryEvent.
-func readPublication(d *varint.Reader) publication {
+// readPublication reads the rest of an entryEvent or entryDelayedEvent.
+func readPublication(kind byte, d *varint.Reader) publication {
+	var delay time.Duration
+	if kind == entryDelayedEvent {
+		delay = time.Duration(d.Uint())
+	}
 	e := publication{topic: string(d.Bytes()), who: string(d.Bytes())}
-	e.event = fsm.NewEvent{ID: string(d.Bytes()), Key: string(d.Bytes()), Data: d.Rest()}
+	e.event = fsm.NewEvent{ID: string(d.Bytes()), Key: string(d.Bytes()), Data: d.Rest(), Delay: delay}
 	return e
 }
 

@@ -47,6 +47,8 @@ type queuedEvent struct {
 	number uint64 // of its entry
 	time   time.Time
 	size   int // in a command
+
+	committedAt int64 // from when its delay counts; 0 while it is staged
 }
 
 // run forwards events until ctx ends, or the outbox has been removed.
@@ -156,8 +158,8 @@ func (r *relay) catchUp(ctx context.Context, t *fsm.Topic, next uint64) error {
 func (r *relay) take(entry *fsm.Event) error {
 	d := newReader(entry.Data)
 	switch kind := d.Byte(); kind {
-	case entryEvent:
-		e := queuedEvent{readPublication(d), entry.Number, time.Unix(0, entry.Time), len(entry.Data) + entryOverhead}
+	case entryEvent, entryDelayedEvent:
+		e := queuedEvent{publication: readPublication(kind, d), number: entry.Number, time: time.Unix(0, entry.Time), size: len(entry.Data) + entryOverhead}
 		if err := d.Err(); err != nil {
 			return err
 		}
@@ -168,7 +170,10 @@ func (r *relay) take(entry *fsm.Event) error {
 		if err := d.End(); err != nil {
 			return err
 		}
-		r.committed = append(r.committed, r.staged[len(r.staged)-count:]...)
+		for _, e := range r.staged[len(r.staged)-count:] {
+			e.committedAt = entry.Time
+			r.committed = append(r.committed, e)
+		}
 		r.staged, r.settled = nil, entry.Number
 	default:
 		return fmt.Errorf("kind %d: %w", kind, versions.ErrNewer)
@@ -200,8 +205,12 @@ func (r *relay) readyEvents(ctx context.Context, view *fsm.View) ([]queuedEvent,
 func (r *relay) forwarding(events []queuedEvent, entries fsm.Range) fsm.Command {
 	steps := []fsm.Command{{Kind: fsm.KindAck, Name: r.outbox, Cursor: &fsm.Cursor{Name: relayCursor, Acked: []fsm.Range{entries}}}}
 	for _, e := range events {
-		if steps[len(steps)-1].Name != e.topic {
-			steps = append(steps, fsm.Command{Kind: fsm.KindAppend, Name: e.topic})
+		want := fsm.Command{Kind: fsm.KindAppend, Name: e.topic}
+		if e.event.Delay > 0 {
+			want.Kind, want.Number = fsm.KindAppendDelayed, uint64(e.committedAt)
+		}
+		if last := &steps[len(steps)-1]; last.Kind != want.Kind || last.Name != want.Name || last.Number != want.Number {
+			steps = append(steps, want)
 		}
 		step := &steps[len(steps)-1]
 		step.Events = append(step.Events, e.event)

@@ -128,6 +128,29 @@ func TestPublishingIsRefusedAtOnce(t *testing.T) {
 	})
 }
 
+// A delay counts from the commit, and is checked only before it.
+func TestDelayedEventOfACall(t *testing.T) {
+	withOffice(t, deskKind{}, func(w *office) {
+		w.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "orders", Limits: fsm.Limits{Age: 2 * time.Hour}})
+		w.expectError(w.client, "longer than its retention of 2h", "order_later", "orders", 7201.0)
+		w.expectError(w.client, "delay: got -1", "order_later", "orders", -1.0)
+
+		w.duringCall.Store(new(func() { w.apply(fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{"orders"}}) }))
+		if err := w.client.Call(w.Context(), "order_later", nil, "orders", 3600.0); err != nil {
+			w.Fatal(err)
+		}
+		due := time.Now().Add(time.Hour)
+		time.Sleep(time.Minute)
+		w.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "orders", Limits: fsm.Limits{Age: 30 * time.Minute}})
+		time.Sleep(time.Second)
+		orders, _ := w.state.View().Topic("orders")
+		before, after := orders.Delayed(due.Add(-time.Second).UnixNano()), orders.Delayed(due.UnixNano())
+		if orders.Last != 1 || before != 1 || after != 0 {
+			w.Errorf("got %d events, of which %d wait just before their time, and %d at it", orders.Last, before, after)
+		}
+	})
+}
+
 func TestEventsWaitForTheirTopic(t *testing.T) {
 	withEachOffice(t, func(w *office) {
 		w.orderThatWaits(2, 0)

@@ -7,11 +7,13 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/delays"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -26,7 +28,9 @@ import (
 //	pc_get_state()                        ends a batch.  It returns [result, events, notes] in place of its
 //	                                      result, if there are events, or if the notes have changed
 //
-// The room is the number of bytes that the outbox still takes.  An event is (topic, id, key, data).
+// The room is the number of bytes that the outbox still takes.  An event is (topic, id, key, data), and may
+// have a delay in seconds as its fifth element.  The server passes each delay to may_publish first, as a fourth
+// argument, because nothing refuses it after the commit.
 
 // maxGrants bounds the topics that a batch begins with.  Beyond it, the server has to ask again.
 const maxGrants = 256
@@ -61,8 +65,12 @@ func (s *Service) callMayPublish(ctx context.Context, args []any) (any, error) {
 	if err := s.opts.Guard.Check(ctx, publishAction, folded); err != nil {
 		return nil, err
 	}
-	if _, exists := view.Topic(folded); !exists {
+	t, exists := view.Topic(folded)
+	if !exists {
 		return nil, python.ValueError.New("%s is no durable topic, and a call can publish to no other: create it first, with create_topic", topic.Quote(g.Topic))
+	}
+	if err := checkDelay(view, &t, args[3]); err != nil {
+		return nil, err
 	}
 	g.Who = guard.Who(ctx)
 	request, err := json.Marshal(g)
@@ -74,6 +82,34 @@ func (s *Service) callMayPublish(ctx context.Context, args []any) (any, error) {
 		return nil, asException(err)
 	}
 	return strconv.Atoi(string(room))
+}
+
+// checkDelay returns the exception for a delay that a topic does not take now.
+func checkDelay(view *fsm.View, t *fsm.Topic, seconds any) error {
+	delay, ok := delayOf(seconds)
+	switch {
+	case !ok:
+		return python.ValueError.New("delay: got %v, want 0 to %.0f seconds", seconds, delays.Max.Seconds())
+	case delay == 0:
+		return nil
+	case !view.SchedulesJobs():
+		return python.RuntimeError.New("%s", delays.NeedUpgrade)
+	}
+	r := t.CheckDelays(max(time.Now().UnixNano(), view.Time()), 1, delay)
+	if r.Code == fsm.OK {
+		return nil
+	}
+	e := python.ValueError.New("topic %s: %s", topic.Quote(t.Name), delays.Refusal(r))
+	e.Attributes = map[string]any{"code": int64(r.Code)} // as the event service has it
+	return e
+}
+
+// delayOf converts a number of seconds, and reports whether that is a valid delay.
+func delayOf(value any) (delay time.Duration, ok bool) {
+	var seconds float64
+	err := python.Convert(&seconds, value)
+	ok = err == nil && seconds >= 0 && seconds <= delays.Max.Seconds()
+	return time.Duration(seconds * float64(time.Second)), ok
 }
 
 // grant serves requestGrant.
@@ -178,7 +214,8 @@ func (p *primary) parseEvents(m *primaryMember, value any) ([]publication, error
 			return nil, errMalformedReport
 		}
 		who, granted := grants[name]
-		if !granted {
+		mayDelay := event.Delay == 0 || p.cluster.LocalView().SchedulesJobs()
+		if !granted || !mayDelay {
 			return nil, unsavable(joinedGet, "the server has published to %s without asking the nodes", topic.Quote(name))
 		}
 		events[i] = publication{topic: topic.Fold(name), who: who, event: event}
@@ -188,8 +225,13 @@ func (p *primary) parseEvents(m *primaryMember, value any) ([]publication, error
 
 func parseEvent(value any) (topic string, e fsm.NewEvent, ok bool) {
 	fields, _ := python.Sequence(value)
-	if len(fields) != 4 {
+	if len(fields) != 4 && len(fields) != 5 {
 		return "", e, false
+	}
+	if len(fields) == 5 {
+		if e.Delay, ok = delayOf(fields[4]); !ok {
+			return "", e, false
+		}
 	}
 	err := errors.Join(python.Convert(&topic, fields[0]), python.Convert(&e.ID, fields[1]), python.Convert(&e.Key, fields[2]))
 	e.Data, _ = fields[3].([]byte)

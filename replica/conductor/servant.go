@@ -56,7 +56,8 @@ func (s *Service) Servant() *expose.Servant {
 		{Name: "load_parts", Params: []expose.Param{name, {Name: "upload"}}, Func: s.callLoadParts},
 		{Name: "join", Params: []expose.Param{name, uri, {Name: "lease"}, {Name: "token"}}, Contract: expose.Idempotent, Func: s.callJoin},
 		{Name: "member", Params: []expose.Param{name, uri}, Contract: expose.ReadOnly, Func: s.callMember},
-		{Name: "may_publish", Params: []expose.Param{name, {Name: "token"}, {Name: "topic"}}, Contract: expose.Idempotent, Func: s.callMayPublish},
+		{Name: "may_publish", Params: []expose.Param{name, {Name: "token"}, {Name: "topic"}, {Name: "delay", Optional: true, Default: 0.0}},
+			Contract: expose.Idempotent, Func: s.callMayPublish},
 		{Name: "leave", Params: []expose.Param{name, uri}, Contract: expose.Idempotent, Func: s.callLeave},
 	}}
 }

@@ -124,8 +124,11 @@ func resync(b []byte, at int, damaged, last uint64) (offset int, number uint64) 
 
 var zeroSector [sectorBytes]byte
 
-// numberAt is where an event has its number, see [fsm.AppendEvent].
-const numberAt = 8
+// numberAt is where an event has its number, and letterBit is no part of that, see [fsm.AppendEvent].
+const (
+	numberAt  = 8
+	letterBit = 1 << 63
+)
 
 // eventAt returns the number and the size of the event at an offset.  The size is 0 unless there is
 // a sound event with a number from least to most.
@@ -133,7 +136,7 @@ func eventAt(b []byte, at int, least, most uint64) (number uint64, size int) {
 	if b = b[at:]; len(b) < numberAt+8 {
 		return 0, 0
 	}
-	if number = binary.BigEndian.Uint64(b[numberAt:]); number < least || number > most {
+	if number = binary.BigEndian.Uint64(b[numberAt:]) &^ letterBit; number < least || number > most {
 		return 0, 0 // which is cheaper to tell than a wrong checksum
 	}
 	if _, size, err := fsm.ParseEvent(b); err == nil {

@@ -1,11 +1,13 @@
 package protocol
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/delays"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
@@ -29,7 +31,11 @@ func Refusal(name string, r fsm.Result) error {
 	case fsm.OK:
 		return nil
 	case fsm.UnknownTopic:
-		text = fmt.Sprintf("topic %s: it was not created, or is removed", topic.Quote(name))
+		text = fmt.Sprintf("topic %s: it was not created, or is removed", topic.Quote(cmp.Or(r.Text, name)))
+	case fsm.DelayTooLong, fsm.TooManyWaiting:
+		text = fmt.Sprintf("topic %s: %s", topic.Quote(name), delays.Refusal(r))
+	case fsm.OtherCursor:
+		text = fmt.Sprintf("topic %s: the job is from before a restore of the cluster, or from a subscription that was removed since", topic.Quote(name))
 	case fsm.ConditionFailed:
 		text = fmt.Sprintf("topic %s: its last event has the number %d", topic.Quote(name), r.Number)
 	case fsm.DiskFull:

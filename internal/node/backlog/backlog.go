@@ -2,7 +2,6 @@
 package backlog
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -27,11 +26,11 @@ type Reader interface {
 type Lag struct {
 	Topic, Subscription string
 	Created             uint64        // revision of the subscription
-	Pending             uint64        // number of unacknowledged events
-	Age                 time.Duration // age of the oldest of them; 0 if there is none
+	Pending             uint64        // number of unacknowledged events, without those that are not due
+	Age                 time.Duration // how long the oldest of them has been due; 0 if there is none
 
 	topic  fsm.Topic
-	oldest uint64 // offset
+	oldest uint64 // offset of the oldest pending event that was due when it was published, or 0
 }
 
 // Ages computes the age of pending events.  The state has timestamps only for segments, so some
@@ -50,26 +49,30 @@ type eventPlace struct{ topic, number uint64 } // topic is [fsm.Topic].Created
 // All returns the lag of all subscriptions.  If not all events can be read within a second, the
 // remaining ages are underestimated by up to the time span of their segment.
 func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) {
+	now := time.Now().UnixNano()
 	for t := range v.Topics("") {
 		if topic.IsCluster(t.Name) { // its cursor is no subscription
 			continue
 		}
 		for c := range t.Cursors() {
+			var inProgress []uint64
 			if l.InProgress != nil {
-				c.Acked = withOffsets(c.Acked, slices.DeleteFunc(l.InProgress(t.Name, c.Name), func(offset uint64) bool {
-					return offset > t.Last || c.IsAcked(offset) // the broker may have another view
-				}))
+				inProgress = slices.Sorted(slices.Values(l.InProgress(t.Name, c.Name)))
 			}
-			pending, oldest := t.Pending(&c)
-			all = append(all, Lag{Topic: t.Name, Subscription: c.Name, Created: c.Created, Pending: pending, topic: t, oldest: oldest})
+			b := t.Backlog(&c, max(now, v.Time()), inProgress)
+			lag := Lag{Topic: t.Name, Subscription: c.Name, Created: c.Created, Pending: b.Ready, topic: t, oldest: b.Oldest}
+			if b.DueSince != 0 {
+				lag.Age = time.Duration(max(now-b.DueSince, 0))
+			}
+			all = append(all, lag)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
-	known, next, now := l.known.Load(), map[eventPlace]int64{}, time.Now().UnixNano()
+	known, next := l.known.Load(), map[eventPlace]int64{}
 	for _, i := range rand.Perm(len(all)) { // so that all get their turn if the time is too short
 		x := &all[i]
-		if x.Pending == 0 {
+		if x.oldest == 0 {
 			continue
 		}
 		place := eventPlace{x.topic.Created, x.oldest}
@@ -83,19 +86,9 @@ func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) 
 		if ok {
 			next[place] = at
 		}
-		x.Age = time.Duration(max(now-at, 0))
+		x.Age = max(x.Age, time.Duration(now-at))
 	}
 	l.known.Store(&next)
-	return all
-}
-
-// withOffsets returns a sorted copy of the ranges that also covers the offsets.
-func withOffsets(ranges []fsm.Range, offsets []uint64) []fsm.Range {
-	all := slices.Clone(ranges)
-	for _, offset := range offsets {
-		all = append(all, fsm.Range{First: offset, Last: offset})
-	}
-	slices.SortFunc(all, func(a, b fsm.Range) int { return cmp.Compare(a.First, b.First) })
 	return all
 }
 

@@ -1,0 +1,65 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+)
+
+// A new leader keeps unacknowledged events for reclaimGrace, which is too short for a worker that cannot
+// talk while it works.  So the leader commits a mark for each job that runs for long, and its successors
+// keep that job for the whole ackWait of its worker.
+
+// longJob is the time after which a job is marked.  With leadershipPoll and a commit, it is about a second.
+const longJob = 800 * time.Millisecond
+
+// unsavedMarks returns the marks that differ from those in the replicated state.
+func (h *pendingSet) unsavedMarks(now time.Time) (marks []fsm.Failure) {
+	for i := range h.deliveries {
+		x := &h.deliveries[i]
+		if mark := x.wantedMark(now); mark != x.mark && h.isPending(x.number) {
+			marks = append(marks, mark)
+		}
+	}
+	return marks
+}
+
+// wantedMark returns the mark that a delivery should have.
+func (x *pendingDelivery) wantedMark(now time.Time) fsm.Failure {
+	mark := x.mark
+	if x.isLongJob(now) {
+		return fsm.Failure{Number: x.number, Attempts: x.attempt(), Running: true, Delay: x.holder.ackWait}
+	}
+	// A failure replaces the mark.  But an event may also be released without costing an attempt.
+	if isReleased := !x.until.After(now) && mark.Attempts > x.attempts; isReleased {
+		mark.Delay = 0
+	}
+	return mark
+}
+
+// isLongJob does not wait for the receipt, which a worker that cannot talk never sends.
+func (x *pendingDelivery) isLongJob(now time.Time) bool {
+	if !x.isHeld(now) || x.holder.awaited || x.holder.isCallback() {
+		return false
+	}
+	hasFailed := x.saved >= x.attempt() // it has timed out before its worker extended it
+	return !hasFailed && now.Sub(x.notBegun) >= longJob
+}
+
+// loadMark applies a committed mark.  If it is that of an earlier leader, it reserves the event.
+func (h *pendingSet) loadMark(x *pendingDelivery, mark fsm.Failure, isInherited bool) {
+	x.mark = mark
+	x.saved = max(x.saved, mark.Attempts-1)
+	if isInherited {
+		x.attempts = x.saved
+		x.until, x.reserved = h.ledSince.Add(mark.Delay), true
+	}
+}
+
+// reclaim is [pendingSet.claim] for a subscriber that had the event before, and so also gets a reserved one.
+func (h *pendingSet) reclaim(number uint64, to *member, now time.Time) bool {
+	if place, ok := h.find(number); ok && h.deliveries[place].reserved {
+		h.deliveries[place].free(now)
+	}
+	return h.claim(number, to, now, now.Add(to.ackWait)) != nil
+}

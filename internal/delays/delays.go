@@ -1,0 +1,35 @@
+// Package delays holds the rules for delayed events that the event broker and the conductor share.
+package delays
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+)
+
+// Max bounds the delay of an event.
+const Max = 3650 * 24 * time.Hour
+
+// NeedUpgrade says why a cluster below log format 8 refuses a call.
+const NeedUpgrade = "delaying, rejecting and requeueing jobs needs log format 8, and so release 0.6 or later on all nodes: upgrade them" + versions.EndHold
+
+// Check returns an error unless a delay is from 0 to [Max].
+func Check(delay time.Duration) error {
+	if delay < 0 || delay > Max {
+		return fmt.Errorf("delay: got %v, want 0 to %d days", delay, Max/(24*time.Hour))
+	}
+	return nil
+}
+
+// Refusal explains a result with the code [fsm.DelayTooLong] or [fsm.TooManyWaiting].
+func Refusal(r fsm.Result) string {
+	switch {
+	case r.Code == fsm.DelayTooLong:
+		return fmt.Sprintf("the delay is longer than its retention of %s, which would drop the job before it is due", r.Text)
+	case r.Text == "":
+		return fmt.Sprintf("at most %d of its events can be delayed at a time: wait until some are due", fsm.MaxDelayed)
+	}
+	return fmt.Sprintf("the group %q has too many unfinished jobs that were delayed, retried or requeued: let it catch up, or remove it", r.Text)
+}
