@@ -14,8 +14,12 @@ type place struct {
 	number uint64
 }
 
+// landmark is an event, and where it begins in its segment.  A segment that has been read has one for
+// each readBytes, so that a delayed event is found without scanning the megabytes before it.
+type landmark struct{ number, offset uint64 }
+
 const (
-	maxPlaces = 4096     // that are remembered
+	maxPlaces = 4096     // that are remembered, and segments that have landmarks
 	readBytes = 64 << 10 // that are read at a time, unless an event is larger
 )
 
@@ -60,7 +64,9 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 	defer file.Close()
 	next, at := f.nearest(id, s, from)
 	size := readBytes
+	var passed []landmark
 	for at < s.Bytes && bytes < maxBytes {
+		passed = append(passed, landmark{next, at})
 		b := make([]byte, min(uint64(size), s.Bytes-at))
 		// If a part is missing, the events before it are good.  Its zeros fail the checksum.
 		if n, err := file.ReadAt(b, int64(at)); n == 0 {
@@ -96,12 +102,15 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 		}
 	}
 	f.remember(place{id, next}, at)
+	if bytes > 0 && len(passed) > 1 { // only a sound event shows that the lengths before it were right
+		f.rememberLandmarks(id, passed)
+	}
 	return bytes, nil
 }
 
 // nearest returns an event that is not after the given one, and where it begins.  A reader that
 // goes on where an earlier read ended is there at once.  Anybody else begins with the segment, or
-// behind the last gap before the event.
+// at the last landmark or behind the last gap before the event.
 func (f *Files) nearest(id ID, s *fsm.Segment, from uint64) (number, offset uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,12 +118,34 @@ func (f *Files) nearest(id ID, s *fsm.Segment, from uint64) (number, offset uint
 		return from, at
 	}
 	number = s.First
+	for _, l := range f.landmarks[id] {
+		if l.number > number && l.number <= from {
+			number, offset = l.number, l.offset
+		}
+	}
 	for _, g := range f.missing[id] {
 		if g.Next > number && g.Next <= from {
 			number, offset = g.Next, g.To
 		}
 	}
 	return number, offset
+}
+
+func (f *Files) rememberLandmarks(id ID, passed []landmark) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if len(f.landmarks) >= maxPlaces {
+		clear(f.landmarks)
+	}
+	known := f.landmarks[id]
+	for _, l := range passed {
+		slot := int(l.offset / readBytes)
+		for len(known) <= slot {
+			known = append(known, landmark{})
+		}
+		known[slot] = l
+	}
+	f.landmarks[id] = known
 }
 
 func (f *Files) remember(p place, offset uint64) {

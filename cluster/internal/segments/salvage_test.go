@@ -90,6 +90,7 @@ func TestRepairKeepsEveryGoodEvent(t *testing.T) {
 		for _, n := range nodes {
 			n.files.forget(id)
 			clear(n.files.places)
+			clear(n.files.landmarks)
 			b := slices.Clone(sound)
 			for range 1 + random.IntN(3) {
 				switch at := random.IntN(len(b) + 1); random.IntN(3) {

@@ -65,10 +65,11 @@ type Files struct {
 	saved  string         // what the file of the missing parts has
 
 	// mu guards what follows.  It is never held across I/O, since health checks and metrics take it.
-	mu      sync.Mutex
-	places  map[place]uint64
-	missing map[ID][]gap // segments that may be wrong, with the parts that they are known to lack
-	unsure  bool         // that file was damaged, and the next Compare believes no segment
+	mu        sync.Mutex
+	places    map[place]uint64
+	landmarks map[ID][]landmark // by their offsets divided by readBytes; zero where none is known
+	missing   map[ID][]gap      // segments that may be wrong, with the parts that they are known to lack
+	unsure    bool              // that file was damaged, and the next Compare believes no segment
 }
 
 // ID names a segment, or all of a topic if Segment is 0.
@@ -88,7 +89,7 @@ func Open(path string) (*Files, error) {
 		path: path, Removed: make(chan struct{}, 1), Compared: make(chan struct{}, 1), Grown: make(chan struct{}, 1),
 		postponed: make(chan struct{}, 1),
 		open:      map[ID]*os.File{}, dirty: map[ID]struct{}{}, named: map[uint64]bool{}, cached: map[ID]int64{},
-		places: map[place]uint64{}, missing: map[ID][]gap{}, inherited: map[ID]uint64{},
+		places: map[place]uint64{}, landmarks: map[ID][]landmark{}, missing: map[ID][]gap{}, inherited: map[ID]uint64{},
 	}
 	if err := os.Mkdir(path, 0o700); err == nil {
 		if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
