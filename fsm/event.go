@@ -1,13 +1,10 @@
 package fsm
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"time"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // Event is an event in a durable topic.
@@ -63,11 +60,10 @@ func AppendEvent(b []byte, e *Event) []byte {
 	}
 	b = binary.BigEndian.AppendUint64(b, number)
 	b = binary.BigEndian.AppendUint64(b, uint64(e.Time))
-	b = append(binary.AppendUvarint(b, uint64(len(e.ID))), e.ID...)
-	b = append(binary.AppendUvarint(b, uint64(len(e.Key))), e.Key...)
+	b = appendSized(b, e.ID)
+	b = appendSized(b, e.Key)
 	if e.Letter != nil {
-		letter := e.Letter.appendTo(nil)
-		b = append(binary.AppendUvarint(b, uint64(len(letter))), letter...)
+		b = appendSized(b, e.Letter.appendTo(nil))
 	}
 	b = append(b, e.Data...)
 	body := b[start+eventFrame:]
@@ -101,14 +97,46 @@ func ParseEvent(b []byte) (e Event, n int, err error) {
 	number := binary.BigEndian.Uint64(body)
 	e.Number = number &^ letterBit
 	e.Time = int64(binary.BigEndian.Uint64(body[8:]))
-	r := varint.NewReader(body[eventFixed:], ErrCorrupt)
-	e.ID, e.Key = string(r.Bytes()), string(r.Bytes())
+	r := eventFields{rest: body[eventFixed:]}
+	e.ID, e.Key = string(r.bytes()), string(r.bytes())
 	if number&letterBit != 0 {
-		e.Letter, err = parseLetter(r.Bytes())
+		letter := eventFields{rest: r.bytes()}
+		e.Letter = readLetter(&letter)
+		r.failed = r.failed || letter.failed
 	}
-	if err := cmp.Or(r.Err(), err); err != nil {
-		return Event{}, 0, fmt.Errorf("fsm: event %d: length of a text: %w", e.Number, err)
+	if r.failed {
+		return Event{}, 0, fmt.Errorf("fsm: event %d: length of a text: %w", e.Number, ErrCorrupt)
 	}
-	e.Data = r.Rest()
+	e.Data = r.rest
 	return e, n, nil
+}
+
+// eventFields reads the fields of variable size in an event.  After a failure they are all zero.
+type eventFields struct {
+	rest   []byte
+	failed bool
+}
+
+func (r *eventFields) uint() uint64 {
+	n, used := binary.Uvarint(r.rest)
+	if used <= 0 {
+		*r = eventFields{failed: true}
+		return 0
+	}
+	r.rest = r.rest[used:]
+	return n
+}
+
+func (r *eventFields) bytes() (b []byte) {
+	length := r.uint()
+	if length > uint64(len(r.rest)) {
+		*r = eventFields{failed: true}
+		return nil
+	}
+	b, r.rest = r.rest[:length], r.rest[length:]
+	return b
+}
+
+func appendSized[T string | []byte](b []byte, field T) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(field))), field...)
 }

@@ -259,6 +259,30 @@ func TestLimitOfDelays(t *testing.T) {
 	want("when one is done", OK, "", Command{Kind: KindAck, Name: "t", Cursor: &Cursor{Name: "c", Acked: []Range{{7, 7}}}}, delayed(1, 1))
 }
 
+// A snapshot of version 12 must be readable for ever.
+func TestSnapshotOfJobs(t *testing.T) {
+	t.Parallel()
+	const golden = "7079726f66736d0c0a99030ca0010000000000039200000291000493080000039201000594020000000d9ba16404000000a001036401000b96010364ce0972025201010e9ba17402000000a00105cc8201010c960105cc82ced44b4e7701010b99a1630306a0a000a090a00291000291000291010594050a00900291040a940101009193a16404010594030802900a940401009193a16404030594050a00900492a164040291010392020202910103920303c18ea915"
+	s := jobsState(t, Limits{})
+	apply(t, s, Command{Kind: KindPutTopic, Name: "d"})
+	group, deadCreated := &Cursor{Name: "c", Delivery: Delivery{Dead: "d"}}, s.View().Revision()
+	bury := func(number uint64) Command {
+		return Command{Kind: KindBury, Name: "t", Cursor: group, Events: make([]NewEvent, 1), Letter: &Letter{Number: number}}
+	}
+	apply(t, s, delayed(4, 0), delayed(1, 9), bury(1), bury(2),
+		Command{Kind: KindFailJobs, Name: "t", Cursor: group, Failures: []Failure{{Number: 3, Attempts: 2, Retry: true, Delay: 7}}},
+		Command{Kind: KindAppend, Name: "d", Events: make([]NewEvent, 1)},
+		Command{Kind: KindAck, Name: "t", Cursor: &Cursor{Name: "c", Acked: []Range{{4, 4}}}},
+		Command{Kind: KindRequeue, Name: "t", Cursor: group, Number: deadCreated, Requeues: []Requeue{{1, 1, false}, {3, 4, true}}})
+	snapshot := persist(t, s.View())
+	if got := fmt.Sprintf("%x", snapshot); got != golden {
+		t.Errorf("got\n%s\nwant\n%s", got, golden)
+	}
+	if again := persist(t, restore(t, snapshot).View()); !bytes.Equal(again, snapshot) {
+		t.Errorf("restored: got\n%x", again)
+	}
+}
+
 func TestLetterInAnEvent(t *testing.T) {
 	t.Parallel()
 	letter := Letter{ID: "i", Topic: "t", Group: "g", Number: 300, Time: 4, Attempts: 5, Error: "e"}

@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
 // Letter describes the event that a dead letter is a copy of, and why it failed.
@@ -22,21 +20,22 @@ type Letter struct {
 // as uvarints.
 func (l *Letter) appendTo(b []byte) []byte {
 	for _, text := range []string{l.ID, l.Topic, l.Group} {
-		b = varint.AppendBytes(b, text)
+		b = appendSized(b, text)
 	}
 	b = binary.AppendUvarint(b, l.Number)
 	b = binary.AppendUvarint(b, uint64(l.Time))
 	b = binary.AppendUvarint(b, uint64(l.Attempts))
-	return varint.AppendBytes(b, l.Error)
+	return appendSized(b, l.Error)
 }
 
-// parseLetter ignores further bytes, so that a later release can add fields.
-func parseLetter(b []byte) (*Letter, error) {
-	r := varint.NewReader(b, ErrCorrupt)
-	l := &Letter{ID: string(r.Bytes()), Topic: string(r.Bytes()), Group: string(r.Bytes())}
-	l.Number, l.Time, l.Attempts = r.Uint(), int64(r.Uint()), int(min(r.Uint(), math.MaxInt32))
-	l.Error = string(r.Bytes())
-	return l, r.Err()
+// readLetter ignores further bytes, so that a later release can add fields.
+func readLetter(r *eventFields) *Letter {
+	l := &Letter{ID: string(r.bytes()), Topic: string(r.bytes()), Group: string(r.bytes())}
+	l.Number = r.uint()
+	l.Time = int64(r.uint())
+	l.Attempts = int(min(r.uint(), math.MaxInt32))
+	l.Error = string(r.bytes())
+	return l
 }
 
 // LetterPlace says where a dead letter is stored.

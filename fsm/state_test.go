@@ -255,7 +255,7 @@ func TestPure(t *testing.T) {
 	}
 	allowed := []string{
 		"bufio", "bytes", "cmp", "encoding/binary", "errors", "fmt", "hash", "hash/crc32", "io", "iter", "math", "slices", "strconv", "strings", "sync", "sync/atomic",
-		"time", "github.com/vmihailenco/msgpack/v5", "github.com/pyro-cluster/pyro-cluster/internal/varint",
+		"time", "github.com/vmihailenco/msgpack/v5",
 	}
 	for _, path := range pkg.Imports {
 		if !slices.Contains(allowed, path) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
@@ -23,13 +22,15 @@ func Check(delay time.Duration) error {
 	return nil
 }
 
-// Refusal explains a result with the code [fsm.DelayTooLong] or [fsm.TooManyWaiting].
-func Refusal(r fsm.Result) string {
-	switch {
-	case r.Code == fsm.DelayTooLong:
-		return fmt.Sprintf("the delay is longer than its retention of %s, which would drop the job before it is due", r.Text)
-	case r.Text == "":
-		return fmt.Sprintf("at most %d of its events can be delayed at a time: wait until some are due", fsm.MaxDelayed)
+// TooLong explains why a topic with an age limit refuses a delay.
+func TooLong(age string) string {
+	return fmt.Sprintf("the delay is longer than its retention of %s, which would drop the job before it is due", age)
+}
+
+// TooMany explains why a topic refuses a delay at its limit, or at that of a group if one is named.
+func TooMany(group string, limit int) string {
+	if group == "" {
+		return fmt.Sprintf("at most %d of its events can be delayed at a time: wait until some are due", limit)
 	}
-	return fmt.Sprintf("the group %q has too many unfinished jobs that were delayed, retried or requeued: let it catch up, or remove it", r.Text)
+	return fmt.Sprintf("the group %q has too many unfinished jobs that were delayed, retried or requeued: let it catch up, or remove it", group)
 }

@@ -99,7 +99,11 @@ func checkDelay(view *fsm.View, t *fsm.Topic, seconds any) error {
 	if r.Code == fsm.OK {
 		return nil
 	}
-	e := python.ValueError.New("topic %s: %s", topic.Quote(t.Name), delays.Refusal(r))
+	reason := delays.TooMany(r.Text, fsm.MaxDelayed)
+	if r.Code == fsm.DelayTooLong {
+		reason = delays.TooLong(r.Text)
+	}
+	e := python.ValueError.New("topic %s: %s", topic.Quote(t.Name), reason)
 	e.Attributes = map[string]any{"code": int64(r.Code)} // as the event service has it
 	return e
 }

@@ -32,8 +32,10 @@ func Refusal(name string, r fsm.Result) error {
 		return nil
 	case fsm.UnknownTopic:
 		text = fmt.Sprintf("topic %s: it was not created, or is removed", topic.Quote(cmp.Or(r.Text, name)))
-	case fsm.DelayTooLong, fsm.TooManyWaiting:
-		text = fmt.Sprintf("topic %s: %s", topic.Quote(name), delays.Refusal(r))
+	case fsm.DelayTooLong:
+		text = fmt.Sprintf("topic %s: %s", topic.Quote(name), delays.TooLong(r.Text))
+	case fsm.TooManyWaiting:
+		text = fmt.Sprintf("topic %s: %s", topic.Quote(name), delays.TooMany(r.Text, fsm.MaxDelayed))
 	case fsm.OtherCursor:
 		text = fmt.Sprintf("topic %s: the job is from before a restore of the cluster, or from a subscription that was removed since", topic.Quote(name))
 	case fsm.ConditionFailed:
