@@ -499,6 +499,29 @@ func TestACLOfDeadTopic(t *testing.T) {
 	})
 }
 
+// A worker's permission is not enough to requeue, nor to reject into a topic that it has merely named.
+func TestACLOfDeadLetters(t *testing.T) {
+	t.Parallel()
+	inGuardedWorld(t, `["subscribe:orders"]`, func(t *testing.T, w *guarded) {
+		ann, joe, ctx := w.clientOf("ann"), w.proxy("joe", events.ObjectID), t.Context()
+		mustCreate(t, ann, "orders", events.TopicOptions{})
+		mustCreate(t, ann, "other", events.TopicOptions{})
+		mustAppend(t, ann, "orders", events.NewEvent{})
+		options := map[string]any{"from": 1, "tries": 0, "ack_wait": 1, "dead": "other"}
+		if err := joe.Call(ctx, "open_subscription", nil, "orders", "s", options, []byte{}); err != nil {
+			t.Fatal(err)
+		}
+		for needs, err := range map[string]error{
+			"publish:other":  joe.Call(ctx, "reject_events", nil, "orders", "s", []byte{1, 1, 0, 0}),
+			"publish:orders": joe.Call(ctx, "requeue_events", nil, "orders", "s"),
+		} {
+			if !errors.Is(err, python.PermissionError) || !strings.Contains(err.Error(), needs) {
+				t.Errorf("got %v, want it to need %s", err, needs)
+			}
+		}
+	})
+}
+
 // TestUnsubscribeWithACL: a text may stand for a topic and for an expression, and the caller
 // needs no right to the other.
 func TestUnsubscribeWithACL(t *testing.T) {

@@ -45,5 +45,6 @@
 //
 // Only the leader knows which subscriber of a durable subscription holds which event.
 // Acknowledgements are in the replicated state, so the next leader redelivers only what is
-// unacknowledged.
+// unacknowledged. So are the times of events that are delayed, retried or requeued, which take no
+// room at the leader until they are due.
 package broker

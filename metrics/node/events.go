@@ -23,7 +23,7 @@ var (
 	listening = desc("pyro_events_subscribers", "Subscribers that this node delivers to, by their kind: stream or callback.", "subscriber")
 	queued    = desc("pyro_events_queued", "Events that wait in the queues of this node's subscribers.")
 	again     = desc("pyro_events_redelivered_total", "Events redelivered for lack of an acknowledgement, counted by the leader.")
-	dead      = desc("pyro_events_dead_total", "Events moved to a dead-letter topic, counted by the leader.")
+	dead      = desc("pyro_events_dead_total", "Events that this node has moved to a dead-letter topic.")
 	unhandled = desc("pyro_events_lost_total", "Events that retention or a purge dropped before a durable subscription had handled them, counted by the leader.")
 	refused   = desc("pyro_events_refused_total", "Calls of publishers that this node refused because durable topics were overloaded. Each retry counts.")
 	admitting = desc("pyro_events_waiting_bytes", "Size of the durable events whose publishers wait at this node for admission to the log.")

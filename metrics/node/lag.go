@@ -10,8 +10,8 @@ import (
 
 // The metrics of durable subscriptions.
 var (
-	pendingEvents = desc("pyro_subscription_pending_events", "On the leader: events of its topic that a durable subscription has not acknowledged.", "subscription", "topic")
-	lagSeconds    = desc("pyro_subscription_lag_seconds", "On the leader: age of the oldest event that a durable subscription has not acknowledged, 0 if there is none.", "subscription", "topic")
+	pendingEvents = desc("pyro_subscription_pending_events", "On the leader: events that are due, and that a durable subscription has not acknowledged.", "subscription", "topic")
+	lagSeconds    = desc("pyro_subscription_lag_seconds", "On the leader: how long the oldest event that a durable subscription has not acknowledged has been due, 0 if there is none.", "subscription", "topic")
 )
 
 func collectLags(all []backlog.Lag, c chan<- prometheus.Metric) {

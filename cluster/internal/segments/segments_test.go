@@ -109,6 +109,26 @@ func (n *node) want(topic string, first, last, size int) {
 	}
 }
 
+func TestReadInAnyOrder(t *testing.T) {
+	t.Parallel()
+	const count, size = 300, 3000
+	n := newNode(t)
+	n.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "t"})
+	n.publish("t", 1, count, size)
+	topic, segments := n.topic("t")
+	for i := range count {
+		number := count - i*37%count
+		events, damage := n.files.Read(&topic, uint64(number), 1)
+		if damage != nil || events[0].Number != uint64(number) || !bytes.Equal(events[0].Data, data(number, size)) {
+			t.Fatalf("event %d: got %d events, %v", number, len(events), damage)
+		}
+		clear(n.files.places)
+		if start, _ := n.files.nearest(ID{topic.Created, 1}, &segments[0], uint64(number)); (number-int(start))*size > 2*readBytes {
+			t.Fatalf("a read of event %d begins at %d", number, start)
+		}
+	}
+}
+
 // small has a topic begin a new segment after each 64 KiB.
 var small = fsm.Limits{Bytes: 1 << 30 / 1024}
 

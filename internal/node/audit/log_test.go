@@ -83,6 +83,29 @@ func TestLog(t *testing.T) {
 	}
 }
 
+func TestRequeueIsRecorded(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "audit")
+	l, state := open(t, path), fsm.New()
+	state.Observe(l.Changed)
+	group := &fsm.Cursor{Name: "builders", Delivery: fsm.Delivery{Dead: "dead"}}
+	requeue := fsm.Command{Kind: fsm.KindRequeue, Actor: "ann@h", Name: "reports", Cursor: group, Number: 2, Requeues: []fsm.Requeue{{Letter: 1, Number: 1}}}
+	entry, err := fsm.EncodeEntry([]fsm.Command{
+		{Kind: fsm.KindSetFormat, Format: fsm.Format}, {Kind: fsm.KindPutTopic, Name: "dead"}, {Kind: fsm.KindPutTopic, Name: "reports"},
+		{Kind: fsm.KindPutCursor, Name: "reports", Cursor: group}, {Kind: fsm.KindAppend, Name: "reports", Events: make([]fsm.NewEvent, 1)},
+		{Kind: fsm.KindBury, Name: "reports", Cursor: group, Events: make([]fsm.NewEvent, 1), Letter: &fsm.Letter{Number: 1}},
+		requeue, requeue, // the second one changes nothing
+	})
+	if err == nil {
+		_, err = state.Apply(1, entry)
+	}
+	closeLog(t, l)
+	const want = `"event":"requeued","who":"ann@h","name":"reports","reason":"dead letters of the group builders: 1"`
+	if text := string(read(t, path)); err != nil || strings.Count(text, want) != 1 {
+		t.Errorf("got %v, and\n%s\nwant one %s", err, text, want)
+	}
+}
+
 // Whatever happens to a line shows, unless it is the last one.
 func TestVerifyFindsChanges(t *testing.T) {
 	t.Parallel()
