@@ -324,7 +324,7 @@ bench-rpc:
 	bin/bench $(BENCHRPC)
 
 .PHONY: bench-models
-bench-models: build venv ## the CPU time of pydantic models in typed calls, against pydantic's own JSON
+bench-models: build venv ## the CPU time of models and unions in typed calls, against pydantic's own JSON and release 0.4
 	PCLUSTER_PROGRAM=$$PWD/bin/pyro-cluster .venv/bin/python python/bench/models.py
 
 .PHONY: bench-peers

@@ -294,8 +294,17 @@ func (g *Gateway) authorize(ctx context.Context, c *request, d *description) err
 	return nil
 }
 
+// shownResult is the annotation that names the member whose result goes to an HTTP caller.  A typed
+// Python method then masks what its models mask in JSON.  With the name, the annotation has no effect
+// on other methods when a stock server sends it on with calls of its own.
+const shownResult = "PCGW"
+
 // run makes the call.
 func (c *request) run(ctx context.Context, o *object, d *description) (result core.Raw, err error) {
+	signature := d.signatures[c.method]
+	if signature == nil {
+		ctx = core.WithAnnotation(ctx, shownResult, []byte(c.method))
+	}
 	if slices.Contains(d.Attrs, c.method) {
 		if len(c.texts)+len(c.args)+len(c.kwargs) > 0 {
 			return result, python.ExceptionClass("builtins.AssertionError").New("attribute lookup can't have query parameters")
@@ -306,7 +315,6 @@ func (c *request) run(ctx context.Context, o *object, d *description) (result co
 		}
 		return result, err
 	}
-	signature := d.signatures[c.method]
 	args, err := c.arguments(signature)
 	if err == nil && signature == nil {
 		ctx, err = c.withTextArguments(ctx)

@@ -36,6 +36,7 @@ from ._client._proxy import Proxy
 from ._contract import idempotent, read_only
 from ._errors import (
     CommunicationError,
+    InvalidArgument,
     MessageTooLargeError,
     NamingError,
     NotExecuted,
@@ -44,6 +45,7 @@ from ._errors import (
     RemoteError,
     SecurityError,
     SerializeError,
+    ValueChangedWarning,
 )
 from ._interceptor import Invocation
 from ._server._atomic import atomic
@@ -66,6 +68,7 @@ __all__ = [
     "CommunicationError",
     "Event",
     "Holder",
+    "InvalidArgument",
     "Invocation",
     "Lease",
     "Lock",
@@ -81,6 +84,7 @@ __all__ = [
     "Server",
     "Stream",
     "Table",
+    "ValueChangedWarning",
     "aio",
     "atomic",
     "connect",

@@ -17,13 +17,14 @@ PyroError
 
 `NotExecuted`, `OutcomeUnknown` and `RemoteError` belong to this package. The others are the classes of Pyro5, so code
 that catches those keeps working. The ACL raises the built-in `PermissionError`, and locks and streams raise the
-built-in `TimeoutError`. `docs/retries.md` shows how to handle each outcome.
+built-in `TimeoutError`. A typed call refuses an argument with `InvalidArgument`, which is a `TypeError`.
+`docs/retries.md` shows how to handle each outcome.
 """
 
 from __future__ import annotations
 
 import types
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:  # Pyro5 has no type annotations
@@ -167,6 +168,76 @@ class RemoteError(PyroError):
 
     def __str__(self) -> str:
         return f"{self.args[0]}: {', '.join(map(str, self.args[1:]))}" if self.args else ""
+
+
+@public_name
+class InvalidArgument(TypeError):
+    """An argument does not match its type hint, so the method has not run.
+
+    Callers without this package get a plain `TypeError`. So does the caller of a method that lets this error escape
+    from a call of its own, since that caller's arguments were not at fault.
+
+    Args:
+        message: The text of the error, which names the first fault.
+        errors: The faults.
+
+    Attributes:
+        errors: A dict for each fault, with its `"path"` and its `"reason"`, and without the refused value. There are
+            at most 1,000.
+
+    Example:
+        ```python
+        try:
+            shop.order(items, due)
+        except pc.InvalidArgument as error:
+            response = JSONResponse({"detail": error.errors}, status_code=422)
+        ```
+    """
+
+    def __init__(self, message: str, errors: Iterable[dict[str, str]] = ()) -> None:
+        """Make an error with its faults, as the stand-in for a proxy in a test may want to."""
+        super().__init__(message)
+        self.errors = list(errors)
+
+
+_FAULTS = "_pyroInvalidArguments"
+
+
+def refusal_of_arguments(message: str, errors: Iterable[dict[str, str]]) -> TypeError:
+    """Return an InvalidArgument in the form in which it travels, which stock callers can load."""
+    refusal = TypeError(message)
+    setattr(refusal, _FAULTS, list(errors))
+    return refusal
+
+
+def as_received(error: BaseException) -> BaseException:
+    """Make an InvalidArgument of its travelling form, and return any other remote exception as it is."""
+    if type(error) is not TypeError or _FAULTS not in vars(error):
+        return error
+    invalid = InvalidArgument(str(error), vars(error).pop(_FAULTS))
+    vars(invalid).update(vars(error))
+    invalid.__cause__ = error.__cause__
+    return invalid
+
+
+def is_nested_refusal(error: BaseException) -> bool:
+    """Report whether an error in a server is about the arguments of a call that its method has made."""
+    has_come_through_stock_proxy = _FAULTS in vars(error) and "_pyroTraceback" in vars(error)
+    return has_come_through_stock_proxy or isinstance(error, InvalidArgument)
+
+
+@public_name
+class ValueChangedWarning(UserWarning):
+    """A serializer or a validator of the application's changes a typed value on its way.
+
+    The sender finds that out by reading back the first ten values that it writes with such a hint. The message names
+    the path, and no value. If a filter makes this warning an error, the sender reads back every value.
+
+    Example:
+        ```python
+        warnings.simplefilter("error", pc.ValueChangedWarning)  # in tests
+        ```
+    """
 
 
 def is_unavailable(error: BaseException) -> bool:

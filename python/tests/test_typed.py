@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from decimal import Decimal
 
 import attrs
+import msgspec
 import numpy
 import pydantic
 import Pyro5.api
@@ -122,7 +123,8 @@ def test_wrong_data(hint, data, message):
         dict[Item, int],
         Iterator[int],
         Private,
-        str | Decimal,
+        type[Item],
+        typing.Annotated[int, msgspec.Meta(gt=0)] | str | Decimal,
     ],
 )
 def test_unsupported_hint(hint):

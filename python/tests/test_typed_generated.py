@@ -1,5 +1,8 @@
 """A generated value arrives equal and with its class, or somebody gets an error that names its path.
 
+Every hint that pydantic takes is served, and none of these values is reported as changed. test_typed_oracles.py has the
+values that pydantic converts, and releases/test_generated_calls.py the comparison with the released packages.
+
 PCLUSTER_TEST_HINTS sets the number of hints, and PCLUSTER_TEST_SEED their seed.
 """
 
@@ -179,6 +182,14 @@ def generate():
             return list(found.values())
 
 
+def is_known_to_pydantic(kind):
+    try:
+        pydantic.TypeAdapter(kind.hint)
+    except pydantic.PydanticUserError:
+        return False
+    return "Meta(" not in kind.text  # it would ignore that constraint
+
+
 class World:
     """One server with a pair of methods for each generated hint, and the faults that were seen."""
 
@@ -189,7 +200,7 @@ class World:
             try:
                 one = service_class(kind.hint, self.slot)
             except TypeError as error:
-                is_allowed = kind.has_union and "differ on the wire" in str(error)
+                is_allowed = kind.has_union and "differ on the wire" in str(error) and not is_known_to_pydantic(kind)
                 if not is_allowed:
                     self.refused_hints.append(f"{kind.text}: {error}")
                 continue
@@ -211,7 +222,9 @@ class World:
                 got = send(number, kind, value)
             except (TypeError, pc.PyroError) as error:
                 has_reason = violates or kind.has_union or may_refuse
-                fault = None if has_reason and path in str(error) and not self.slot else f"raised {error!r}"
+                shows_the_value = str(VIOLATION) in str(getattr(error, "errors", ""))
+                is_clear = path in str(error) and not shows_the_value
+                fault = None if has_reason and is_clear and not self.slot else f"raised {error!r}"
             else:
                 # A union may take an invalid value as another alternative, which pydantic converts it to.
                 is_right = kind.has_union if violates else Comparison(with_unset, kind.has_union).same(value, got)
@@ -329,6 +342,7 @@ def events(world):
     world.check(send, "data")
 
 
+@pytest.mark.filterwarnings("error::pyro_cluster.ValueChangedWarning")
 def test_generated_values(world):
     """This is one test, so that the workers of pytest do not each generate the hints."""
     checks = [(hints_are_accepted,), (arguments_without_a_class,), (plain_results_sent_back,)]

@@ -1,5 +1,6 @@
 """A union finds the alternative of a value, in a number of steps that grows with the value and no faster."""
 
+import datetime as dt
 import typing
 from dataclasses import dataclass
 from decimal import Decimal
@@ -12,6 +13,7 @@ import typed_service
 from pydantic import BaseModel, Field
 from pyro_cluster._codec._hints import Hint
 from pyro_cluster._codec._notes import Notes
+from pyro_cluster._codec._pydantic._preparation import Preparation
 from pyro_cluster._codec._pydantic._validated import Validated
 from pyro_cluster._codec._shapes._records import Record
 from pyro_cluster._codec._values import SERPENT
@@ -115,6 +117,27 @@ def test_the_sender_does_not_validate_what_cannot_be_confused(monkeypatch, hint,
     assert not validations
 
 
+class Memo(BaseModel):
+    text: str
+
+
+@pytest.mark.parametrize(
+    ("hint", "values"),
+    [
+        (str | int | float | dt.datetime | None, ["tea", 1, 1.5, None]),
+        (int | dt.datetime, [1, dt.datetime.min]),
+        (Decimal | str, ["1.10"]),
+        (Credit | Memo | str, [Credit(amount=1), Memo(text=""), ""]),
+    ],
+)
+def test_pydantic_alone_reads_a_union_whose_data_leaves_no_choice(monkeypatch, hint, values):
+    table = pydantic.create_model("Table", cells=(list[hint], ...))
+    converter, value = Hint(table, "value"), table(cells=values)
+    validations, steps = counting(monkeypatch, Validated, "load"), counting(monkeypatch, Preparation, "prepare")
+    assert converter.load(converter.dump(value, SERPENT)) == value
+    assert (len(validations), steps) == (1, [])
+
+
 def test_a_model_without_the_tag_is_none_of_the_alternatives(service):
     pytest.raises(TypeError, service.argument, Card | Bank, Debit(amount=1)).match("none of the classes")
 
@@ -129,6 +152,12 @@ class Refunded(msgspec.Struct, tag=True):
 
 def test_a_struct_without_its_tag_is_refused(service):
     pytest.raises(TypeError, service.argument, Paid | Refunded, {"amount": 1}, False).match("required field `type`")
+
+
+def test_tagged_structs_travel_in_one_pass():
+    hint, value = Hint(list[Paid | Refunded | None], "value"), [Paid(1), Refunded(2), None]
+    assert hint.load(hint.pack(value)) == value
+    pytest.raises(TypeError, Hint(list[Paid | int], "value").load, hint.pack(value)).match(r"value\[1\]")
 
 
 class Page(BaseModel, typing.Generic[T]):

@@ -15,6 +15,7 @@ from Pyro5.callcontext import current_context
 
 from .._codec._codes import Code
 from .._codec._encoding import NotUnpacked
+from .._codec._notes import UNSET
 from .._codec._remote_exceptions import with_remote_traceback
 from .._interceptor import Interceptor, Invocation, arguments, intercept
 from .._io._ids import fresh_id
@@ -85,7 +86,10 @@ class Group:
 
     async def _intercept(self, call: Call) -> Any:
         args = arguments(call.method.request, call.args)
+        unset = call.annotations.pop(UNSET, None)  # it is a part of the arguments, which interceptors cannot change
         with intercept(self.interceptors, Invocation(self.name, call.name, args, call.kwargs, call.annotations)):
+            if unset:
+                call.annotations[UNSET] = unset
             return await self._call(call)
 
     async def _call(self, call: Call) -> Any:

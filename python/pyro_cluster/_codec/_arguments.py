@@ -8,15 +8,11 @@ import operator
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from Pyro5.callcontext import current_context
-
+from .._errors import InvalidArgument, refusal_of_arguments
 from ._hints import Hint
-from ._notes import Notes
+from ._notes import DIGITS, TEXTS, UNSET, Notes
 from ._parameters import Unsendable
-
-UNSET = "PCUS"
-_TEXTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
-_DIGITS = "PCDG"  # the command line gives the text of the numbers that it has sent as floats
+from ._shapes._shape import MAX_FAULTS
 
 
 class Arguments:
@@ -29,17 +25,25 @@ class Arguments:
         self._unset: dict[int, Any] = {}
         self._texts: set[int] = set()
 
-        annotations = current_context.annotations
+        annotations = notes.annotations
         if unset := annotations.pop(UNSET, None):
-            self._unset = _decode_unset(bytes(unset), len(args), list(kwargs))
-        if texts := annotations.pop(_TEXTS, None):
-            names = json.loads(bytes(texts))
+            self._unset = _decode_unset(unset, len(args), list(kwargs))
+        if texts := annotations.pop(TEXTS, None):
+            names = json.loads(texts)
             self._texts = {place for place, name in enumerate(kwargs, len(args)) if name in names}
-        if digits := annotations.pop(_DIGITS, None):
-            _note_digits(bytes(digits), dict([*enumerate(args), *kwargs.items()]), notes)
+        if digits := annotations.pop(DIGITS, None):
+            _note_digits(digits, dict([*enumerate(args), *kwargs.items()]), notes)
 
     def load(self, hints: Sequence[Hint]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
-        values = [self._load(place, hint) for place, hint in enumerate(hints)]
+        """Raise InvalidArgument with the faults of all arguments."""
+        values, refusals = [], []
+        for place, hint in enumerate(hints):
+            try:
+                values.append(self._load(place, hint))
+            except InvalidArgument as error:
+                refusals.append(error)
+        if refusals:
+            raise InvalidArgument(str(refusals[0]), [fault for each in refusals for fault in each.errors][:MAX_FAULTS])
         self._loaded = list(zip(hints, values, strict=True))
         return split(values, self._kwargs)
 
@@ -47,10 +51,10 @@ class Arguments:
         data = self._data[place]
         if place in self._texts:
             data = hint.from_parameter(data, self._notes)
-        try:
-            return hint.load(data, self._notes, unset=self._unset.get(place))
-        except TypeError as error:
-            raise TypeError(f"{self._method}() argument {error}") from None
+        return hint.load(data, self._notes, unset=self._unset.get(place))
+
+    def refusal(self, error: InvalidArgument, advice: str = "") -> TypeError:
+        return refusal_of_arguments(f"{self._method}() argument {error}{advice}", error.errors)
 
     def correct(self, hint: Hint | None, value: object) -> Any:
         """Load an argument anew if it has reached another parameter than the one whose hint has loaded it."""
@@ -58,7 +62,17 @@ class Arguments:
         is_supplied = not places or (value is None and isinstance(hint, Unsendable))
         if hint is None or is_supplied or any(self._loaded[place][0] is hint for place in places):
             return value
-        return self._load(places[0], hint)
+        try:
+            return self._load(places[0], hint)
+        except InvalidArgument as error:
+            raise self.refusal(error) from None
+
+    def default(self, hint: Hint) -> Any:
+        """Return the value of an omitted argument whose default is a marker."""
+        try:
+            return hint.default()
+        except InvalidArgument as error:
+            raise self.refusal(error) from None
 
 
 def split(values: list[Any], names: Mapping[str, Any]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:

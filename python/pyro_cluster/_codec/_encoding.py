@@ -19,7 +19,7 @@ from Pyro5 import errors
 from Pyro5.callcontext import current_context
 
 from . import _msgpack, _packed, _serpent, _values
-from ._notes import Notes
+from ._notes import Notes, take_annotations
 from ._packed import Packed
 from ._subclasses import writer_for
 from ._values import JSON, MSGPACK, SERPENT, Serializer
@@ -159,7 +159,7 @@ class ServerCodec:
         self._arguments = annotations.pop(PACKED, None)
         self._offsets = annotations.pop(_msgpack.OFFSETS, None)
         self._fingerprints = annotations.pop(_FINGERPRINTS, None)
-        self.notes: Notes | None = None
+        self.notes = Notes(take_annotations(annotations)) if annotations else None
         """What a request for a typed class has said beside its plain data."""
 
     def loadsCall(self, payload: bytes) -> Any:
@@ -175,7 +175,7 @@ class ServerCodec:
             self._reply_packed = mark == _WANTS_PACKED
         serializer, kind = self._serializer, self._serializer.serializer_id
         if self._typed:
-            self.notes = Notes()
+            self.notes = self.notes or Notes()
             call = _values.load_plain(kind, payload, self._offsets or b"", self.notes)
             return (call["object"], call["method"], call["params"], call["kwargs"]) if kind == JSON else call
         if kind == MSGPACK:

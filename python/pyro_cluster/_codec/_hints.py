@@ -8,35 +8,46 @@ from typing import Any
 
 import msgspec
 
-from .._errors import SerializeError
+from .._errors import InvalidArgument, SerializeError
 from . import _pydantic, _values
 from ._notes import Noted, Notes
 from ._packed import Packed, expand
+from ._read_back import ReadBack, warn_of_changes, warn_of_failure
+from ._serpent import restore_bytes
 from ._shapes import _http, _plain
+from ._shapes._containers import Row
 from ._shapes._leaves import Leaf, is_duration
+from ._shapes._markers import Marked
 from ._shapes._one_pass import OnePass
 from ._shapes._records import Record
 from ._shapes._resolve import shape_of
-from ._shapes._shape import Mismatch, Reading, Shape, Writing, unwrapped
+from ._shapes._shape import MAX_FAULTS, Mismatch, Reading, Shape, Writing, unwrapped
+from ._shapes._unions import leaves_of_union
 from ._values import JSON, SERPENT
 
 SCALARS = _plain.SCALARS
 
 
 class Hint:
-    """A supported type hint. ``name`` begins the path in its errors, all of which are TypeErrors."""
+    """A supported type hint. ``name`` begins the path in its errors, all of which are InvalidArguments.
 
-    def __init__(self, hint: Any, name: str) -> None:
-        self._name = name
+    ``default`` is that of a parameter, if it is a marker. A hint ``for_http`` writes the results that the gateway shows.
+    """
+
+    def __init__(self, hint: Any, name: str, default: object = None, for_http: bool = False) -> None:
+        self._name, self._for_http = name, for_http
         try:
-            self._shape = shape = shape_of(hint)
+            shape, self.is_left_to_pydantic = shape_of(hint, for_http)
         except TypeError as error:
-            raise TypeError(f"{name} has an unsupported type hint: {error}") from None
+            raise TypeError(f"{name} has an unsupported type hint: {error}") from error.__cause__
+        self.marked = None if default is None else Marked(shape, default)
+        self._shape = shape = self.marked.inner if self.marked else shape
         self.scalar = shape.scalar if isinstance(shape, Leaf) else None
         """The type of the values that need no conversion, if there is one."""
         self.sends_scalars_as_they_are = not shape.has_serializers and not shape.needs_rehearsal
         self._has_durations = any(map(is_duration, shape.reachable))
         self._one_pass = OnePass.of(hint, shape)
+        self._read_back = ReadBack() if shape.has_code and not for_http else None
 
     @staticmethod
     def of(hint: Any, name: str) -> Hint:
@@ -50,22 +61,42 @@ class Hint:
         """Return a value as a part of a packed message, if that can be done in one pass."""
         return self._one_pass.pack(value, is_result) if self._one_pass else None
 
-    def dump(self, value: object, serializer_id: int, is_result: bool = False, is_argument: bool = False) -> Any:
-        """Return the plain data of a result, of an argument, or else of an event."""
+    def dump(
+        self, value: object, serializer_id: int, is_result: bool = False, is_argument: bool = False, subject: str = ""
+    ) -> Any:
+        """Return the plain data of a result, of an argument, or else of an event. ``subject`` begins its warnings."""
         if type(value) in SCALARS and self.sends_scalars_as_they_are:
             return value
         try:
             data = self._one_pass.dump(value, is_result) if self._one_pass else None
             if data is None:
-                data = self._shape.dump(value, Writing(for_json=serializer_id == JSON, cuts=is_result))
+                data = self._dump_by_shape(value, serializer_id, is_result)
             data = self._for_serializer(data, serializer_id)
-            if self._shape.needs_rehearsal:
-                self._rehearse(value, data, serializer_id, is_argument)
+            reads_back = self._read_back is not None and self._read_back.wants_next()
+            if reads_back or self._may_arrive_as_another_class(data, serializer_id):
+                reading = Reading(is_argument=is_argument, is_result=is_result, is_rehearsal=True)
+                self._rehearse(value, data, serializer_id, reading, subject + self._name if reads_back else "")
         except Mismatch as error:
             raise self._explain(error) from None
         except RecursionError:
-            raise TypeError(f"{self._name}: the value contains itself, or is nested too deeply") from None
+            raise self._explain(Mismatch("the value contains itself, or is nested too deeply")) from None
         return data
+
+    def _dump_by_shape(self, value: object, serializer_id: int, is_result: bool) -> Any:
+        # A validator may expect the text of a Decimal, which it has always got.
+        converts_numbers = is_result and not self._shape.has_code
+        writing = Writing(for_json=serializer_id == JSON, cuts=is_result, converts_numbers=converts_numbers)
+        token = _pydantic.FOR_HTTP.set(self._for_http)
+        try:
+            return self._shape.dump(value, writing)
+        finally:
+            _pydantic.FOR_HTTP.reset(token)
+
+    def _may_arrive_as_another_class(self, data: object, serializer_id: int) -> bool:
+        if self._for_http or not self._shape.needs_rehearsal:  # an HTTP caller makes no classes
+            return False
+        # JSON has yet to make texts of keys, so the data is not what will arrive.
+        return serializer_id == JSON or _pydantic.may_arrive_as_another_class(self._shape, data)
 
     def _for_serializer(self, data: Any, serializer_id: int) -> Any:
         if serializer_id == SERPENT and not self._has_durations:  # it writes seconds for those within Any
@@ -76,20 +107,32 @@ class Hint:
         except ValueError as error:
             raise Mismatch(str(error)) from None
 
-    def _rehearse(self, value: object, data: Any, serializer_id: int, is_argument: bool) -> None:
-        """Load the data as the receiver will, which is the only way to know what pydantic makes of a union."""
-        reading = Reading(is_argument=is_argument, is_rehearsal=True)
-        if serializer_id == JSON:
-            data = _values.load_plain(JSON, json.dumps(data).encode())
-        if is_argument and (unset := self.unset_fields(value)):
-            _pydantic.note_unset(self._shape, data, unset, reading.notes.add_unset)
+    def _rehearse(self, value: object, data: Any, serializer_id: int, reading: Reading, subject: str) -> None:
+        """Load the data as the receiver will, which is the only way to know what pydantic and the validators make of it.
+
+        Without a ``subject`` for warnings, only the alternatives of unions are checked.
+        """
+        # Both ways make a copy, since a validator may change its input.
+        data = _values.load_plain(JSON, json.dumps(data).encode()) if serializer_id == JSON else restore_bytes(data)
+        unset = self.unset_fields(value) if reading.is_argument else None
         try:
-            arrived = self._shape.load(data, reading)
-        except Exception:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
+            arrived = self._load(data, reading, unset)
+            changes = list(_pydantic.changed_paths(self._shape, value, arrived)) if subject else []
+        except Exception as error:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
+            if subject and self._shape.holds(value):
+                warn_of_failure(subject, error)
             return
         _pydantic.check_arrival(self._shape, value, arrived)
+        warn_of_changes(subject, changes)
 
-    def load(self, data: object, notes: Notes | None = None, is_argument: bool = True, unset: Any = None) -> Any:
+    def load(
+        self,
+        data: object,
+        notes: Notes | None = None,
+        is_argument: bool = True,
+        unset: Any = None,
+        is_result: bool = False,
+    ) -> Any:
         """``unset`` is what unset_fields() has returned at the sender."""
         if type(data) is self.scalar:
             return data
@@ -98,7 +141,7 @@ class Hint:
             if value is not msgspec.NODEFAULT:
                 return value
             data = expand(data)
-        reading = Reading(notes or Notes(), is_argument)
+        reading = Reading(notes or Notes(), is_argument, is_result)
         try:
             if reading.notes.has_digits:
                 data = _http.with_digits(self._shape, data, reading.notes)
@@ -107,7 +150,7 @@ class Hint:
         except Mismatch as error:
             raise self._explain(error) from None
         except RecursionError:
-            raise TypeError(f"{self._name}: the value is nested too deeply") from None
+            raise self._explain(Mismatch("the value is nested too deeply")) from None
 
     def _load(self, data: object, reading: Reading, unset: Any) -> Any:
         rest = unset and _pydantic.note_unset(self._shape, data, unset, reading.notes.add_unset)
@@ -116,13 +159,21 @@ class Hint:
             _pydantic.mark_unset(self._shape, value, rest)
         return value
 
-    def read(self, received: object, context: str) -> Any:
+    def read(self, received: object, context: str, is_result: bool = False) -> Any:
         """Like load, for a result or an event."""
         data, notes = received if type(received) is Noted else (received, None)
         try:
-            return self.load(data, notes, is_argument=False)
+            return self.load(data, notes, is_argument=False, is_result=is_result)
         except Exception as error:  # also those of __post_init__
             raise SerializeError(f"{context}: {error}") from error
+
+    def default(self) -> Any:
+        """Return the default that the marker of a parameter has."""
+        assert self.marked
+        try:
+            return self.marked.default()
+        except Mismatch as error:
+            raise self._explain(error) from None
 
     def from_parameter(self, given: object, notes: Notes) -> Any:
         """Return the plain data that a parameter of a URL or a form stands for."""
@@ -137,6 +188,13 @@ class Hint:
     def wants_a_record(self) -> bool:
         return unwrapped(self._shape).is_record
 
+    def is_for(self, *classes: type) -> bool:
+        """Report whether all values of the hint, other than None, are containers of these classes."""
+        found = [
+            tuple if isinstance(each, Row) else getattr(each, "cls", None) for each in leaves_of_union(self._shape)
+        ]
+        return all(cls in classes for cls in found)
+
     def describes(self, value: object) -> bool:
         """Report whether the hint says something about a value, and would not cut it down."""
         return type(self._shape) is not Shape and self._shape.holds(value) and not _is_cut(self._shape, value)
@@ -146,8 +204,9 @@ class Hint:
         is_for_records = any(shape.is_record and shape.wire == (dict,) for shape in self._shape.reachable)
         return is_for_records and _plain.is_record_class(type(value)) and not self._shape.holds(value)
 
-    def _explain(self, error: Mismatch) -> TypeError:
-        return TypeError(f"{self._name}{error.path}: {error.reason}")
+    def _explain(self, error: Mismatch) -> InvalidArgument:
+        faults = [{"path": self._name + each.path, "reason": each.reason} for each in (error, *error.others)]
+        return InvalidArgument(f"{self._name}{error.path}: {error}", faults[:MAX_FAULTS])
 
 
 def _is_cut(shape: Shape, value: object) -> bool:

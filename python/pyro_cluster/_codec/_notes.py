@@ -8,6 +8,16 @@ from typing import Any, NamedTuple
 NAMELESS = "?"
 """The class name of a model whose serializer has written its state without that name."""
 
+UNSET = "PCUS"  # a typed proxy names the unset fields of the models in the arguments
+TEXTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
+DIGITS = "PCDG"  # the command line gives the text of the numbers that it has sent as floats
+GATEWAY = "PCGW"  # the gateway names the member whose result it shows to an HTTP caller
+
+
+def take_annotations(annotations: dict[str, bytes]) -> dict[str, bytes]:
+    """Remove those about the values of a request, before an interceptor can clear them or a stock proxy send them on."""
+    return {key: bytes(annotations.pop(key)) for key in (UNSET, TEXTS, DIGITS, GATEWAY) if key in annotations}
+
 
 class Notes:
     """Facts about dicts and floats within parsed data. They stand beside the data, so that it stays plain.
@@ -15,9 +25,10 @@ class Notes:
     Each is kept by the identity of its object, and holds the object so that no other can get that identity.
     """
 
-    __slots__ = ("_class_names", "_digits", "_unset")
+    __slots__ = ("_class_names", "_digits", "_unset", "annotations")
 
-    def __init__(self) -> None:
+    def __init__(self, annotations: dict[str, bytes] | None = None) -> None:
+        self.annotations = annotations or {}
         self._class_names: dict[int, tuple[object, str]] = {}
         self._unset: dict[int, tuple[object, frozenset[str]]] = {}
         self._digits: dict[int, tuple[object, str]] = {}

@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from inspect import Parameter
 from typing import Any
 
+from .._errors import InvalidArgument
 from ._hints import SCALARS, Hint
 
 ANY = Hint(Any, "argument")
@@ -40,7 +41,7 @@ class Unsendable(Hint):
         return False
 
     def load(self, *args: Any, **options: Any) -> Any:
-        raise TypeError(self._message)
+        raise InvalidArgument(self._message)
 
 
 def as_list(hint: Any, origins: tuple[type, ...]) -> Any:
@@ -50,10 +51,21 @@ def as_list(hint: Any, origins: tuple[type, ...]) -> Any:
 
 
 class Parameters:
-    def __init__(self, parameters: Sequence[Parameter], hints: Mapping[str, Any], is_decorated: bool) -> None:
+    """``markers`` are the defaults such as ``Field(gt=0)``, by the names of their parameters."""
+
+    def __init__(
+        self,
+        parameters: Sequence[Parameter],
+        hints: Mapping[str, Any],
+        is_decorated: bool,
+        markers: Mapping[str, object],
+    ) -> None:
         self._parameters, self.is_decorated = parameters, is_decorated
         self._hinted = hints.keys()
-        self.by_name = {each.name: self._hint(each.name, hints.get(each.name, Any)) for each in parameters}
+        self.by_name = {
+            each.name: self._hint(each.name, hints.get(each.name, Any), markers.get(each.name)) for each in parameters
+        }
+        self.marked = {name: hint for name, hint in self.by_name.items() if hint.marked}
         self._positional = [each.name for each in parameters if each.kind in _POSITIONAL]
         self._positional_hints = [self.by_name[name] for name in self._positional]
         self._named = {each.name: self.by_name[each.name] for each in parameters if each.kind in _NAMED}
@@ -65,9 +77,9 @@ class Parameters:
         self.scalars = [hint.scalar for hint in self._positional_hints]
         """The types of arguments that need no conversion."""
 
-    def _hint(self, name: str, hint: Any) -> Hint:
+    def _hint(self, name: str, hint: Any, marker: object) -> Hint:
         try:
-            return Hint(as_list(hint, (abc.Iterable,)), name)
+            return Hint(as_list(hint, (abc.Iterable,)), name, marker)
         except TypeError as error:
             if not self.is_decorated:
                 raise
@@ -95,12 +107,13 @@ class Parameters:
     def _oddities(self, given: set[str]) -> int:
         found = 0
         for each in self._parameters:
-            is_sendable = not isinstance(self.by_name[each.name], Unsendable)
+            hint = self.by_name[each.name]
+            may_be_supplied = isinstance(hint, Unsendable) or hint.is_left_to_pydantic
             is_required = each.default is Parameter.empty and each.kind in (*_POSITIONAL, *_NAMED)
             if each.name in given:
-                found += not is_sendable
+                found += isinstance(hint, Unsendable)
             else:
-                found += is_required and is_sendable and each.name in self._hinted
+                found += is_required and not may_be_supplied and each.name in self._hinted
         return found
 
     def likely(self, pairings: list[Pairing], args: Sequence[Any]) -> list[Pairing]:
@@ -113,6 +126,11 @@ class Parameters:
 
         possible = [each for each in pairings if not gives_a_scalar_to_a_record(each)] or pairings
         return [each for each in possible if each.oddities == possible[0].oddities]
+
+    def lacks(self, name: str, pairing: Pairing) -> bool:
+        """Report whether a marked parameter gets no argument. Another library's marker may be for the decorator."""
+        hint = self.marked[name]
+        return hint not in pairing.hints and hint.marked is not None and not hint.marked.is_foreign
 
     def hints_of_values(self, args: Sequence[Any], names: abc.Collection[str]) -> list[Hint]:
         """Return the hints for a sender, which cannot watch the decorator, but has the classes of its values."""
@@ -140,21 +158,22 @@ def parameters_of_wrapper(method: Any, parameters: Sequence[Parameter]) -> list[
     return own if are_the_methods and not takes_any else []
 
 
-def watching(method: Any, convert: Callable[[str, Any], Any]) -> Any:
+def watching(method: Any, convert: Callable[[str, Any], Any], defaults: Mapping[str, Callable[[], Any]]) -> Any:
     """Return a copy of a decorated method whose innermost function passes each argument through ``convert``.
 
-    The result is None if a decorator keeps its function elsewhere than in a closure, as a class does.
+    ``defaults`` make the values of omitted arguments. The result is None if a decorator keeps its function
+    elsewhere than in a closure, as a class does.
     """
     # The classes must be exact. A proxy, such as wrapt's, passes for its function, and a copy of that would skip it.
     if type(method) is types.MethodType:
-        function = watching(method.__func__, convert)
+        function = watching(method.__func__, convert, defaults)
         return function and types.MethodType(function, method.__self__)
     if type(method) is not types.FunctionType:
         return None
     wrapped = getattr(method, "__wrapped__", None)
     if wrapped is None:
-        return lambda *args, **kwargs: _call_converted(method, convert, args, kwargs)
-    inner = watching(wrapped, convert)
+        return lambda *args, **kwargs: _call_converted(method, convert, defaults, args, kwargs)
+    inner = watching(wrapped, convert, defaults)
     return inner and _with_stand_in(method, wrapped, _StandIn(wrapped, inner), above=())
 
 
@@ -189,7 +208,9 @@ def names_own_arguments(method: Any) -> bool:
     return code is not None and code.co_argcount > 1
 
 
-def _call_converted(function: Any, convert: Callable[[str, Any], Any], args: Any, kwargs: Any) -> Any:
+def _call_converted(
+    function: Any, convert: Callable[[str, Any], Any], defaults: Mapping[str, Callable[[], Any]], args: Any, kwargs: Any
+) -> Any:
     signature = inspect.signature(function)
     try:
         bound = signature.bind(*args, **kwargs)
@@ -203,6 +224,8 @@ def _call_converted(function: Any, convert: Callable[[str, Any], Any], args: Any
             bound.arguments[name] = {key: convert(name, each) for key, each in value.items()}
         else:
             bound.arguments[name] = convert(name, value)
+    for name in defaults.keys() & signature.parameters.keys() - bound.arguments.keys():
+        bound.arguments[name] = defaults[name]()
     return function(*bound.args, **bound.kwargs)
 
 

@@ -2,36 +2,34 @@
 
 from __future__ import annotations
 
-import asyncio
-import contextlib
 import functools
 import inspect
 import typing
-from collections import abc
-from collections.abc import AsyncIterator, Awaitable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from inspect import Parameter
 from typing import Any
 
 from Pyro5.callcontext import current_context
 
-from .._errors import PyroError
-from ._arguments import UNSET, Arguments, encode_unset, split
-from ._hints import SCALARS, Hint
-from ._notes import Notes
+from .._errors import InvalidArgument
+from . import _pydantic
+from ._arguments import Arguments, encode_unset, split
+from ._hints import SCALARS
+from ._notes import GATEWAY, UNSET, Notes
 from ._parameters import (
     Parameters,
-    as_list,
     is_decorated,
     names_own_arguments,
     parameters_of_wrapper,
     watching,
 )
+from ._results import Result
 from ._shapes._generics import bindings_by_base, substitute, type_parameters
+from ._shapes._markers import is_marker
 from ._values import SERPENT
 
-_ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
-_NEVER = (typing.NoReturn, getattr(typing, "Never", typing.NoReturn))
 _UNREADABLE = "the call ran, but its result cannot be read"
+_PASS_BY_KEYWORD = " (if a decorator supplies that parameter, pass the arguments by keyword)"
 _PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # its name travels as the first argument
 
 
@@ -45,19 +43,21 @@ class Signature:
         hints: Mapping[str, Any],
         accessor: Any = None,
         is_decorated: bool = False,
+        markers: Mapping[str, object] | None = None,
     ) -> None:
         self._name, self._accessor = name, accessor
-        self._parameters = Parameters(parameters, hints, is_decorated)
+        self._subject = f"{name}() argument "
+        self._parameters = Parameters(parameters, hints, is_decorated, markers or {})
         self._sends_scalars_as_they_are = all(
             hint.sends_scalars_as_they_are for hint in self._parameters.by_name.values()
         )
 
-        result = hints.get("return", Any)
-        if typing.get_origin(result) in (abc.Awaitable, abc.Coroutine):
-            result = typing.get_args(result)[-1]
-        listed = as_list(result, _ITERATORS)
-        self._result = Hint(None if result in _NEVER else listed, "result")
-        self._item = self._result if listed is result else Hint(typing.get_args(listed)[0], "item")
+        self._result_hint = hints.get("return", Any)
+        self._result = Result(name, self._result_hint)
+
+    @functools.cached_property
+    def _result_for_http(self) -> Result:
+        return Result(self._name, self._result_hint, for_http=True)
 
     def dump_arguments(
         self,
@@ -75,7 +75,8 @@ class Signature:
 
         dumped, unset = [], {}
         for place, (value, hint) in enumerate(zip((*args, *kwargs.values()), hints, strict=True)):
-            dumped.append((may_pack and hint.pack(value)) or hint.dump(value, serializer_id, is_argument=True))
+            packed = may_pack and hint.pack(value)
+            dumped.append(packed or hint.dump(value, serializer_id, is_argument=True, subject=self._subject))
             if found := hint.unset_fields(value):
                 unset[place] = found
         if unset:
@@ -83,81 +84,52 @@ class Signature:
         return split(dumped, kwargs)
 
     def load_result(self, data: object) -> Any:
-        return data if type(data) is self._result.scalar else self._result.read(data, _UNREADABLE)
+        hint = self._result.whole
+        return data if type(data) is hint.scalar else hint.read(data, _UNREADABLE, is_result=True)
 
     def load_item(self, data: object) -> Any:
-        return self._item.read(data, _UNREADABLE)
+        return self._result.item.read(data, _UNREADABLE, is_result=True)
 
     def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
         """Run the member with converted arguments. The result is, awaits or yields plain data, or is Packed."""
         serializer_id = current_context.serializer_id
         member = functools.partial(self._accessor, obj) if self._accessor else getattr(obj, self._name)
         has_hinted_scalars = not kwargs and list(map(type, args)) == self._parameters.scalars
-        result = member(*args) if has_hinted_scalars else self._call(member, args, kwargs, notes or Notes())
-        if type(result) in SCALARS and self._result.sends_scalars_as_they_are:
+        needs_nothing = has_hinted_scalars and not self._parameters.marked
+        result = member(*args) if needs_nothing else self._call(member, args, kwargs, notes or Notes())
+        if type(result) in SCALARS and self._result.whole.sends_scalars_as_they_are:
             return result
-        return self._outcome(result, serializer_id)
+        is_for_http = notes is not None and notes.annotations.get(GATEWAY) == self._name.encode()
+        return (self._result_for_http if is_for_http else self._result).dump(result, serializer_id)
 
     def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:
-        arguments = Arguments(self._name, args, kwargs, notes)
-        pairings = self._parameters.pairings(len(args), kwargs)
+        arguments, parameters = Arguments(self._name, args, kwargs, notes), self._parameters
+        pairings = parameters.pairings(len(args), kwargs)
+        defaults = {name: functools.partial(arguments.default, hint) for name, hint in parameters.marked.items()}
         watched = None
-        if self._parameters.is_decorated and (len(pairings) > 1 or names_own_arguments(member)):
-            watched = watching(member, lambda name, value: arguments.correct(self._parameters.by_name.get(name), value))
+        if defaults or (parameters.is_decorated and (len(pairings) > 1 or names_own_arguments(member))):
+            watched = watching(
+                member, lambda name, value: arguments.correct(parameters.by_name.get(name), value), defaults
+            )
 
-        # Another pairing than the first is tried only if the stand-in will see the true one.
-        likely = self._parameters.likely(pairings, args) if watched else pairings[:1]
+        # Another pairing than the first is tried only if the stand-in will see the true one, or if the first has a hint
+        # that only pydantic knows. Releases have taken such a parameter for a supplied one.
+        may_try_others = watched or any(hint.is_left_to_pydantic for hint in pairings[0].hints)
+        likely = parameters.likely(pairings, args) if may_try_others else pairings[:1]
         errors = []
         for pairing in likely:
             try:
                 args, kwargs = arguments.load(pairing.hints)
                 break
-            except TypeError as error:
+            except InvalidArgument as error:
                 errors.append(error)
         else:
-            if len(pairings) == 1 and not watched:
-                raise errors[0]
-            raise TypeError(f"{errors[0]} (if a decorator supplies that parameter, pass the arguments by keyword)")
-        return (watched or member)(*args, **kwargs)
-
-    def _outcome(self, result: Any, serializer_id: int) -> Any:
-        kind = type(result)
-        if hasattr(kind, "__await__"):
-            return self._awaited(result, serializer_id)
-        if hasattr(kind, "__anext__"):
-            return self._async_items(result, serializer_id)
-        if hasattr(kind, "__next__"):
-            return (self._dump(self._item, item, serializer_id) for item in result)
-        packed = self._result.pack(result, is_result=True) if serializer_id == SERPENT else None
-        return packed or self._dump(self._result, result, serializer_id)
-
-    async def _awaited(self, result: Awaitable[Any], serializer_id: int) -> Any:
-        return self._outcome(await result, serializer_id)
-
-    async def _async_items(self, items: AsyncIterator[Any], serializer_id: int) -> AsyncIterator[Any]:
-        """Pass cancellation and closing on, as ``yield from`` would."""
-        with contextlib.suppress(StopAsyncIteration):
-            item = await anext(items)
-            while True:
-                try:
-                    yield self._dump(self._item, item, serializer_id)
-                except BaseException as error:
-                    if not isinstance(items, abc.AsyncGenerator):
-                        raise
-                    if not isinstance(error, asyncio.CancelledError):
-                        await items.aclose()
-                        raise
-                    item = await items.athrow(error)
-                else:
-                    item = await anext(items)
-
-    def _dump(self, hint: Hint, value: object, serializer_id: int) -> Any:
-        try:
-            return hint.dump(value, serializer_id, is_result=True)
-        except TypeError as error:  # to the caller, that would mean a wrong argument
-            raise PyroError(f"{self._name} ran, but cannot return its {error}") from None
-        except Exception as error:  # such as from the lazy attribute of a row whose session has ended
-            raise PyroError(f"{self._name} ran, but reading its result raised {error!r}") from error
+            is_certain = not parameters.is_decorated or (len(pairings) == 1 and not watched)
+            raise arguments.refusal(errors[0], "" if is_certain else _PASS_BY_KEYWORD)
+        if watched:
+            return watched(*args, **kwargs)
+        omitted = {name: default() for name, default in defaults.items() if parameters.lacks(name, pairing)}
+        return member(*args, **kwargs, **omitted)
 
 
 def signatures_of(
@@ -184,11 +156,13 @@ def signatures_of(
 def _method_signature(cls: type, name: str) -> Signature:
     method = getattr(cls, name)
     parameters, hints = _describe_method(cls, name)
+    applies_markers_itself = _pydantic.validates_calls(method)
+    markers = {each.name: each.default for each in parameters if is_marker(each.default) and not applies_markers_itself}
     if not is_decorated(method):
-        return Signature(name, parameters, hints)
+        return Signature(name, parameters, hints, markers=markers)
     is_static = isinstance(inspect.getattr_static(cls, name), staticmethod)
     named_by_wrapper = [] if is_static else parameters_of_wrapper(method, parameters)
-    return Signature(name, named_by_wrapper or parameters, hints, is_decorated=not named_by_wrapper)
+    return Signature(name, named_by_wrapper or parameters, hints, is_decorated=not named_by_wrapper, markers=markers)
 
 
 def _describe_property(cls: type, name: str) -> tuple[Any, Any]:

@@ -9,6 +9,7 @@ import uuid
 from Pyro5.callcontext import current_context
 from Pyro5.protocol import FLAGS_CORR_ID, FLAGS_ONEWAY
 
+from .._codec._notes import GATEWAY
 from .._codec._wire import Message
 from .._io._ids import fresh_id
 from ._connection import Connection
@@ -66,3 +67,5 @@ def _take_annotations(call: CallInfo, annotations: dict[str, bytes], is_ours: bo
         call._may_hand_back = may_hand_back
         if len(call_id) == 16:
             call._id = bytes(call_id)
+    else:
+        annotations.pop(GATEWAY, None)

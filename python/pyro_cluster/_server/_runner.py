@@ -17,7 +17,7 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._codec._packed import Packed
-from .._errors import CommunicationError, NamingError, PyroError
+from .._errors import CommunicationError, NamingError, PyroError, is_nested_refusal
 from ._abandonment import WATCH
 from ._context import task_factory, with_pyro_context
 from ._expose import Operation
@@ -57,7 +57,7 @@ def _without_false_outcome(error: Exception) -> Exception:
     is_nested_naming = isinstance(error, NamingError) and "_pyroTraceback" in vars(error)
     if is_nested_naming or isinstance(error, CommunicationError):
         return PyroError(f"{type(error).__name__} in the remote method: {error}")
-    return error
+    return TypeError(*error.args) if is_nested_refusal(error) else error
 
 
 class _Steps:

@@ -1,12 +1,14 @@
-"""The third rule of test_typed_generated.py: what a release has served or delivered rightly stays so."""
+"""The first rule of typed calls: what a release has served or delivered rightly stays so."""
 
 import contextlib
 import functools
 import importlib.util
+import itertools
 import sys
 import uuid
 
 import generated_fields
+import generated_oracles as oracles
 import pyro_cluster
 import pytest
 from generated_hints import VIOLATION
@@ -29,60 +31,63 @@ def package_of(commit):
     return package
 
 
-class Calls:
-    """A server and a proxy of one package, with a pair of methods for each hint that it serves."""
+class End:
+    """A package's server and client, with a pair of methods for each hint that it serves."""
 
     def __init__(self, package, address, cases, stack):
-        self.refusals, self._slot, self._package = {}, [], package
+        self.refusals, self.slot = {}, []
         methods = {}
         for number, (kind, _) in enumerate(cases):
             try:
-                one = service_class(kind.hint, self._slot, package)
+                one = service_class(kind.hint, self.slot, package)
             except (TypeError, NotImplementedError) as error:
                 self.refusals[number] = error
             else:
                 methods |= {f"take{number}": one.take, f"give{number}": one.give}
-        cls, name = package.typed(type("Generated", (), methods)), f"generated-{uuid.uuid4()}"
+        cls, self.name = package.typed(type("Generated", (), methods)), f"generated-{uuid.uuid4()}"
         cluster = stack.enter_context(package.connect(address, timeout=TIMEOUT))
-        server = stack.enter_context(package.Server(name, cls(), cluster=cluster, drain_timeout=0))
+        server = stack.enter_context(package.Server(self.name, cls(), cluster=cluster, drain_timeout=0))
         assert server.ready.wait(TIMEOUT)
-        self._proxy = cluster.proxy(name, cls)
+        self._proxy_for = functools.cache(lambda name: cluster.proxy(name, cls))
 
-    def send(self, number, value, is_argument):
-        """Return what arrives, or the error."""
+    def send(self, server, number, value, is_argument):
+        """Call the server of an end. Return what arrives, or the error."""
         if number in self.refusals:
             return self.refusals[number]
-        self._slot[:] = [value]
+        proxy = self._proxy_for(server.name)
+        server.slot[:] = [value]
         try:
             if not is_argument:
-                return getattr(self._proxy, f"give{number}")()
-            getattr(self._proxy, f"take{number}")(value)
-            return self._slot.pop()
-        except (TypeError, self._package.PyroError) as error:
+                return getattr(proxy, f"give{number}")()
+            getattr(proxy, f"take{number}")(value)
+            return server.slot.pop()
+        except (TypeError, pyro_cluster.PyroError) as error:
             return error
 
 
-def compare(cluster, cases, judge):
+def compare(cluster, cases, judge, releases=RELEASES):
     """Send each value through all packages. ``judge`` says whether today's outcome is as good as a release's."""
-    faults, delivered = [], dict.fromkeys(RELEASES, 0)
+    faults, delivered = [], dict.fromkeys(releases, 0)
     with contextlib.ExitStack() as stack:
-        today = Calls(pyro_cluster, cluster.address, cases, stack)
-        for release, commit in RELEASES.items():
-            earlier = Calls(package_of(commit), cluster.address, cases, stack)
+        today = End(pyro_cluster, cluster.address, cases, stack)
+        for release in releases:
+            earlier = End(package_of(RELEASES[release]), cluster.address, cases, stack)
             for number in today.refusals.keys() - earlier.refusals.keys():
                 faults.append(f"{release} serves {cases[number][0].text}: {today.refusals[number]}")
+            pairs = {"today": (today, today), "its client": (earlier, today), "its server": (today, earlier)}
 
             for number, (kind, values) in enumerate(cases):
-                for value, is_argument in ((value, way) for value in values for way in (True, False)):
-                    then = earlier.send(number, value, is_argument)
+                for value, is_argument in itertools.product(values, (True, False)):
+                    then = earlier.send(earlier, number, value, is_argument)
                     if isinstance(then, Exception) or number in today.refusals:
                         continue
                     delivered[release] += 1
-                    now = today.send(number, value, is_argument)
                     same = Comparison(with_unset=is_argument, has_union=kind.has_union).same
-                    if not judge(release, same, value, then, now):
-                        way = "argument" if is_argument else "result"
-                        faults.append(f"{kind.text} as {way}: {release} gives {then!r}, and today {now!r}")
+                    for name, (client, server) in pairs.items():
+                        now = client.send(server, number, value, is_argument)
+                        if not judge(release, same, value, then, now):
+                            way = "argument" if is_argument else "result"
+                            faults.append(f"{kind.text} as {way}: {release} gives {then!r}, and {name} {now!r}")
     assert_none(faults)
     assert min(delivered.values()) > len(cases) // 2
 
@@ -108,3 +113,13 @@ def test_unset_defaults_arrive_as_release_04_has_converted_them(shared_cluster):
         return release != "0.4" or same(then, now)
 
     compare(shared_cluster, generated_fields.unset_defaults(), is_as_before)
+
+
+@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
+def test_what_pydantic_converts_or_masks_arrives_as_before(shared_cluster):
+    def is_as_before(release, same, sent, then, now):
+        return repr(then) == repr(now)
+
+    tables = oracles.HINTS_OF_PYDANTIC + oracles.LOOSE_RESULTS + oracles.MASKED_FOR_JSON
+    cases = oracles.placed(tables + oracles.CHANGED_BY_CODE + oracles.KEPT_BY_CODE, oracles.PLACES_OF_RESULTS)
+    compare(shared_cluster, cases, is_as_before, ["0.5"])  # 0.4 ignores marks outside models

@@ -12,27 +12,37 @@ the first to check when a new version breaks a test:
 Marks, such as ``PlainSerializer``, are known by the names of their classes.
 """
 
-from ._arrival import check_arrival
-from ._instances import fields_in_state, is_model_class, is_root_model, type_variables
+from ._arrival import changed_paths, check_arrival, may_arrive_as_another_class
+from ._instances import fields_in_state, is_field, is_model_class, is_root_model, type_variables, validates_calls
+from ._masks import FOR_HTTP
 from ._own_dumps import has_serializer
-from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown
+from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown, shape_of_whole, with_constraints
 from ._serializing import dump_model, own_dump, root_of
 from ._unset import mark_unset, note_unset, unset_fields
+from ._validated import converted
 
 __all__ = [
+    "FOR_HTTP",
+    "changed_paths",
     "check_arrival",
+    "converted",
     "dump_model",
     "fields_in_state",
     "has_serializer",
+    "is_field",
     "is_model_class",
     "is_root_model",
     "mark_unset",
+    "may_arrive_as_another_class",
     "note_unset",
     "own_dump",
     "root_of",
     "shape_of_marked",
     "shape_of_type",
     "shape_of_unknown",
+    "shape_of_whole",
     "type_variables",
     "unset_fields",
+    "validates_calls",
+    "with_constraints",
 ]

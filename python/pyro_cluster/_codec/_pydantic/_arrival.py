@@ -1,20 +1,34 @@
-"""The sender's check that the values of a union arrive as what they are."""
+"""Compares a value with what its sender has read back: the alternatives of its unions, and all that code may change."""
 
 from __future__ import annotations
 
 import collections
 import contextlib
 import datetime
+import json
 from collections import abc
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
+from .._shapes._columns import are_usual
 from .._shapes._containers import Entries, Items, is_sequence
-from .._shapes._plain import is_record_class
+from .._shapes._plain import SCALARS, is_record_class
+from .._shapes._records import MISSING, Field, Record
 from .._shapes._shape import Mismatch, Part, Shape
 from .._shapes._unions import Union
 from ._cutting import fields_as_dict
+from ._models import Model, ModelField, Root
 from ._serializing import plain_of_pydantic
+
+
+def may_arrive_as_another_class(shape: Shape, data: object) -> bool:
+    """Report whether some union might take the data for another alternative, or two items for one."""
+
+    def may_merge_items(part: Shape) -> bool:
+        is_set = isinstance(part, Items) and part.make in (set, frozenset)
+        return (is_set and part.needs_rehearsal) or (isinstance(part, Entries) and part.key.needs_rehearsal)
+
+    return not are_usual(shape, (data,), may_merge_items)
 
 
 def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:
@@ -41,6 +55,82 @@ def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:
             if isinstance(shape, Items) and _are_among(arrived, sent):  # a validator has sorted or filtered them
                 return
             raise error.below(shape.spell(step)) from None
+
+
+def changed_paths(shape: Shape, sent: Any, arrived: Any, must_stay: bool = False) -> Iterator[str]:
+    """Yield the places at which a value has changed, other than by a conversion that the manual lists.
+
+    What a validator makes of a value that it sees for the first time is such a conversion. So a value ``must_stay``
+    only within a model, which has been validated already, and where code gets another form than the sender has given.
+    """
+    is_model = isinstance(shape, Model | Root)
+    meets_wire_form = shape.is_opaque or (shape.reads_input and type(sent) not in (*SCALARS, list, dict))
+    if not must_stay and (is_model or (shape.runs_code and meets_wire_form)):
+        must_stay = shape.holds(sent)
+    if not (must_stay or shape.has_code):
+        return
+
+    pairs = _compared_parts(shape, sent, arrived)
+    if pairs is None:
+        is_set_with_code = isinstance(sent, abc.Set) and (shape.has_models or shape.has_serializers)
+        if (must_stay or is_set_with_code) and shape.holds(sent) and not _is_same(sent, arrived):
+            yield ""
+    elif must_stay or not (isinstance(shape, Items) and _is_reordered(sent, arrived)):
+        for (step, part, sent_part), arrived_part in pairs:
+            for path in changed_paths(part, sent_part, arrived_part, must_stay):
+                yield shape.spell(step) + path
+
+
+def _compared_parts(shape: Shape, sent: Any, arrived: Any) -> list[tuple[Part, Any]] | None:
+    """Return each part of a value with what has arrived for it, or None if they can be compared only as a whole."""
+    parts = list(shape.parts(sent))
+    if isinstance(shape, Union):
+        return [(part, arrived) for part in parts] or None
+    if isinstance(shape, Record) and shape.holds(arrived):
+        if not parts:  # it is an object such as a row of a database
+            parts = [(field.name, field.shape, shape.attribute(sent, field)) for field in shape.fields]
+        by_name = {name: item for name, _, item in shape.parts(arrived)}
+        names = {field.name for field in shape.fields if _is_meant_to_arrive(field, sent)}
+        return [(part, by_name.get(part[0])) for part in parts if part[0] in names and part[2] is not MISSING]
+    items = [item for _, _, item in shape.parts(arrived)]
+    has_other_keys = isinstance(shape, Entries) and parts and items and not _is_same(_keys(sent), _keys(arrived))
+    if not parts or len(parts) != len(items) or isinstance(sent, abc.Set) or has_other_keys:
+        return None
+    return list(zip(parts, items, strict=True))
+
+
+def _is_meant_to_arrive(field: Field, record: object) -> bool:
+    if not isinstance(field, ModelField):
+        return field.travels
+    is_converted_default = field.has_default_in(record) and field.has_raw_default
+    return field.travels and not field.may_be_excluded and not is_converted_default
+
+
+def _is_reordered(sent: Any, arrived: Any) -> bool:
+    """Report whether a validator has sorted a list, so that its items cannot be paired by their positions."""
+    return _are_among(arrived, sent) and repr(_comparable(sent)) != repr(_comparable(arrived))
+
+
+def _keys(entries: abc.Mapping[Any, Any]) -> dict[Any, None]:
+    return dict.fromkeys(entries)
+
+
+def _is_same(sent: Any, arrived: Any) -> bool:
+    """Report whether two values are equal, or are written the same. Those that cannot be compared count as the same."""
+    with contextlib.suppress(TypeError, ValueError):  # arrays and data frames have no plain equality
+        if sent == arrived:
+            return True
+    try:
+        return repr(_comparable(sent, _as_text)) == repr(_comparable(arrived, _as_text))
+    except (TypeError, ValueError):
+        has_equality = any("__eq__" in vars(cls) for cls in type(sent).__mro__[:-1]) and (sent == arrived) is False
+        return type(sent) is type(arrived) and not has_equality
+
+
+def _as_text(key: object) -> str:
+    """Spell a key as JSON does."""
+    data = _comparable(key)
+    return data if isinstance(data, str) else json.dumps(data, default=repr)
 
 
 def _paired(shape: Shape, sent: Any, arrived: Any) -> Iterator[tuple[Part, Part]]:
@@ -79,17 +169,20 @@ def _check_nothing_is_lost(sent: Any, arrived: Any) -> None:
             if _comparable(sent) == _comparable(arrived) or sent == arrived:
                 return
     raise Mismatch(
-        f"this {type(sent).__qualname__} would arrive as another alternative of its union, as {arrived!r:.80}: "
+        f"this {type(sent).__qualname__} would arrive as another alternative of its union, "
+        f"as a {type(arrived).__qualname__}: "
         "give models a field with a discriminator, or use a hint whose alternatives differ on the wire"
     )
 
 
-def _comparable(value: Any) -> Any:
+def _comparable(value: Any, spell_key: Callable[[Any], Any] | None = None) -> Any:
     """Return plain data in which neither the kind of a sequence nor the order of a set matters."""
-    if isinstance(value, abc.Set):
-        return sorted(map(_comparable, value), key=repr)
     if isinstance(value, abc.Mapping):
-        return [(_comparable(key), _comparable(item)) for key, item in value.items()]
-    if isinstance(value, abc.Sequence) and not isinstance(value, str | bytes | bytearray):
-        return [_comparable(item) for item in value]
-    return value.total_seconds() if isinstance(value, datetime.timedelta) else plain_of_pydantic(value)
+        return [((spell_key or _comparable)(key), _comparable(item, spell_key)) for key, item in value.items()]
+    if is_sequence(value):
+        items = [_comparable(item, spell_key) for item in value]
+        return sorted(items, key=repr) if isinstance(value, abc.Set) else items
+    if isinstance(value, datetime.timedelta):
+        return value.total_seconds()
+    data = plain_of_pydantic(value)
+    return _comparable(data, spell_key) if isinstance(data, dict | list) else data

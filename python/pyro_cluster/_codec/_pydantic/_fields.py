@@ -71,6 +71,7 @@ def of_model(hint: Any, resolve: Resolve) -> list[ModelField]:
             or (cls.__dataclass_fields__[name].init and info.init is not False),
             travels=not info.exclude,
             is_always_written=not (getattr(info, "exclude_if", None) or overrides_dump(cls)),
+            may_be_excluded=bool(getattr(info, "exclude_if", None)),
             has_validators=bool(info.metadata or {name, "*"} & validated),
             runs_code=bool({name, "*"} & validated) or _has_mark(annotated(bare, marks), _VALIDATORS),
             convert=Conversion(bare, config_of(cls)),
@@ -90,6 +91,13 @@ def reads_whole_input(cls: Any) -> bool:
     if is_root_model(cls):
         validators += decorators.field_validators.values()
     return any(each.info.mode != "after" for each in validators)
+
+
+def has_code(cls: Any) -> bool:
+    """Report whether a model has methods that serialize or validate it or its fields."""
+    decorators = cls.__pydantic_decorators__
+    tables = [table for each in dataclasses.fields(decorators) if (table := getattr(decorators, each.name))]
+    return overrides_dump(cls) or any(table is not decorators.computed_fields for table in tables)
 
 
 def _decorated_names(*tables: Any) -> set[str]:

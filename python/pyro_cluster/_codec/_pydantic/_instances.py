@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import collections
 import sys
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Iterator
 from typing import Any
 
 from .._shapes._plain import SCALARS, is_subclass
@@ -12,6 +12,16 @@ from .._shapes._plain import SCALARS, is_subclass
 
 def is_model_class(cls: Any) -> bool:
     return is_subclass(cls, "pydantic", "BaseModel")
+
+
+def is_field(default: object) -> bool:
+    """Report whether something is a ``Field``, or of a subclass, as FastAPI's ``Query`` is."""
+    return is_subclass(type(default), "pydantic.fields", "FieldInfo")
+
+
+def validates_calls(function: object) -> bool:
+    """Report whether a function is under ``validate_call``, which applies the defaults of its Fields itself."""
+    return hasattr(function, "raw_function")
 
 
 def is_root_model(cls: Any) -> bool:
@@ -36,8 +46,12 @@ def load_expired_rows(value: Any, include: Container[str] | None = None, exclude
 
     ``include`` and ``exclude`` choose among the fields of the value itself.
     """
-    if "sqlmodel" not in sys.modules:
-        return
+    if "sqlmodel" in sys.modules:
+        collections.deque(records_within(value, include, exclude), maxlen=0)
+
+
+def records_within(value: Any, include: Container[str] | None = None, exclude: Container[str] = ()) -> Iterator[Any]:
+    """Yield the models and dataclasses that a dump of the value has. Reading their fields loads the expired ones."""
     seen: set[int] = set()
     pending = [value]
     while pending:
@@ -53,6 +67,7 @@ def load_expired_rows(value: Any, include: Container[str] | None = None, exclude
             if item is value:
                 included = [name for name in names if include is None or name in include]
                 names = [name for name in included if name not in exclude]
+            yield item
             pending += _loaded_fields(item, names)
         if extra := is_model_class(type(item)) and getattr(item, "__pydantic_extra__", None):
             pending.append(extra)

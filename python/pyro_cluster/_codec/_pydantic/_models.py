@@ -12,12 +12,12 @@ from typing import Any, get_origin
 
 from .._shapes._plain import SCALARS, is_record_class
 from .._shapes._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
-from .._shapes._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
+from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
 from ._defaults import Conversion
 from ._instances import is_model_class, is_root_model, load_expired_rows
 from ._own_dumps import dumps_as_a_whole, has_serializer, masked_names, overrides_dump
-from ._serializing import DUMP_OPTIONS, plain_of_pydantic, serialized
+from ._serializing import serialize, serialized
 
 _SERIALIZED = Writing(cuts=True, is_serialized=True)
 _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
@@ -29,6 +29,7 @@ class ModelField(Field):
     has_serializer: bool = False
     """Whether a method of the model serializes it."""
     is_sent_whole: bool = False
+    may_be_excluded: bool = False
     runs_code: bool = False
     """Whether one of its validators is a function, and no mere constraint."""
     convert: Conversion = dataclasses.field(kw_only=True)
@@ -65,6 +66,11 @@ class ModelField(Field):
         except Mismatch:
             return MISSING
 
+    def has_default_in(self, model: object) -> bool:
+        with contextlib.suppress(ValueError):  # numpy's arrays have no plain equality
+            return bool(getattr(model, self.name, None) == self._stable_default)
+        return False
+
     def is_default(self, data: object) -> bool:
         """Report whether plain data is the default, so that pydantic would make the same value without it."""
         is_equal = type(data) is type(self._default_data) and bool(data == self._default_data)
@@ -88,6 +94,7 @@ class Model(Record):
         self._config = config = config_of(cls)
         self.is_strict = bool(config.get("strict"))
         self.keeps_extra_fields = config.get("extra") == "allow"
+        self.forbids_extra_fields = config.get("extra") == "forbid"
         self.validates_by_name = bool(config.get("validate_by_name") or config.get("populate_by_name"))
         self.has_own_form = bool(cls.__pydantic_decorators__.model_serializers)
         self.origin = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
@@ -207,8 +214,8 @@ class Model(Record):
             except Exception:  # noqa: BLE001 - a detached row may be in a field that is cut off; the shapes find out
                 return None
         try:
-            return plain_of_pydantic(serializer.to_python(value, warnings="error", **DUMP_OPTIONS))
-        except (TypeError, ValueError):
+            return serialize(serializer.to_python, value, warnings="error")
+        except Mismatch:
             return None
 
     def _dump_converted(self, value: object, writing: Writing) -> Any:
@@ -217,7 +224,7 @@ class Model(Record):
         by_alias = not (has_crossed_aliases and is_dict(value))  # the dict may be a dump
         options: dict[str, object] = {"strict": False, "from_attributes": True, "by_name": True, "by_alias": by_alias}
         can_ignore_keys = not sys.modules["pydantic"].VERSION.startswith("2.11.")
-        if self._config.get("extra") == "forbid" and can_ignore_keys:
+        if self.forbids_extra_fields and can_ignore_keys:
             options["extra"] = "ignore"  # the unhinted keys of a dict are to be dropped, not refused
         source: Any = value
         dumped: dict[str, Any] = {}
@@ -313,11 +320,17 @@ def _has_masking_model(shape: Shape, value: object) -> bool:
 
 
 def explained(error: Exception) -> Exception:
-    """Return the first complaint of pydantic's as a Mismatch."""
-    for first in details(error):
-        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in first["loc"])
-        return Mismatch(first["msg"], path)
-    return Mismatch(str(error)) if isinstance(error, TypeError | ValueError) else error
+    """Return the complaints of pydantic's as a Mismatch."""
+    faults = []
+    for each in details(error)[:MAX_FAULTS]:
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in each["loc"])
+        names_the_value = each["type"] == "union_tag_invalid"
+        reason = f"The tag should be one of {each['ctx']['expected_tags']}" if names_the_value else each["msg"]
+        faults.append(Mismatch(reason, path, each["msg"]))
+    if not faults:
+        return Mismatch(str(error)) if isinstance(error, TypeError | ValueError) else error
+    faults[0].others = faults[1:]
+    return faults[0]
 
 
 def details(error: Exception) -> list[Any]:
@@ -373,7 +386,7 @@ class Root(Wrapper):
 class Serialized(Wrapper):
     """A field that a method of its model serializes. Only the model can dump it."""
 
-    is_opaque = True
+    is_opaque = runs_code = True
 
     def __init__(self, inner: Shape) -> None:
         self.inner = inner

@@ -23,6 +23,7 @@ from .._shapes._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, 
 from .._shapes._unions import Union, leaves_of_union, narrowed
 from ._fields import reads_whole_input
 from ._models import Model, ModelField, Root
+from ._unset import AS_DEFAULT
 
 
 class Preparation:
@@ -62,6 +63,8 @@ class Preparation:
 
     def input_of(self, data: Any) -> Any:
         """Return what pydantic is to validate."""
+        if self._is_usual(self._root, data):
+            return data
         try:
             return self.prepare(self._root, data)
         except RecursionError:
@@ -121,8 +124,8 @@ class Preparation:
             return is_strict or bool(shape.assigned_names) or shape.binds_a_generic_base
         return isinstance(shape, Dataclass | Struct)
 
-    def _is_usual(self, shape: Items, data: Any) -> bool:
-        """Report whether a list needs no preparation."""
+    def _is_usual(self, shape: Shape, data: Any) -> bool:
+        """Report whether data needs no preparation, without a step in Python for each item of a list."""
 
         def needs_care(part: Shape) -> bool:
             return self._needs_instance(part) or _is_assigned_to(part) or (isinstance(part, Model) and part.is_strict)
@@ -144,8 +147,8 @@ class Preparation:
         return shape.map(data, prepare)
 
     def _prepare_union(self, union: Union, data: Any) -> Any:
-        if data is None:
-            return None
+        if data is None or type(data) in union.scalars:
+            return data
         if len(union.alternatives) == 1:
             [only] = union.alternatives
             could_become_none = union.has_lookalikes and self._notes.class_name(data)
@@ -179,6 +182,8 @@ class Preparation:
         if model.assigned_fields:
             unwanted.update(field.key for field in model.assigned_fields)
             self._must_settle = True
+        if model.forbids_extra_fields:
+            unwanted.update(self._added_fields(model, data))
         if self._notes.class_name(data):
             unwanted.add("__class__")
         given = {key: item for key, item in data.items() if key not in unwanted} if unwanted else data
@@ -193,6 +198,15 @@ class Preparation:
             return self._prepare_parts(model, given)
         finally:
             self._wants_conversions, self._is_in_strict_model = before
+
+    def _added_fields(self, model: Model, data: dict[str, Any]) -> set[str]:
+        """Return the keys that are fields in the sender's version of a model, and that this one is not to refuse."""
+        may_be_wanted = model.has_own_form or (self._is_read_by_validator and not self._is_thorough)
+        unknown = set() if may_be_wanted else data.keys() - model.by_key.keys()
+        if self._reading.is_result:  # the server has cut it down to its hint, so no key is a mistake
+            return unknown
+        unset = self._notes.unset(data) or ()
+        return {key for key in unknown if key in unset or f"{AS_DEFAULT}{key}" in unset}
 
     def _leave_out(self, model: Model, data: dict[str, Any], union: Union | None) -> list[ModelField]:
         """Choose the fields that pydantic must not see, and note what settle() has to do about them."""
@@ -258,7 +272,7 @@ class Preparation:
             return shape.load(data, self._reading)
         return data
 
-    def settle(self, shape: Shape, value: Any, data: Any) -> None:
+    def settle(self, shape: Shape, value: Any, data: Any, may_be_reordered: bool) -> None:
         """Give each model in a validated value the unset fields that it had at the sender."""
         if not self._must_settle or not shape.has_models or value is None or isinstance(value, abc.Set):
             return
@@ -270,11 +284,13 @@ class Preparation:
                 return
         if isinstance(shape, Root):
             data = self._root_of(data)
+        if isinstance(shape, Items) and may_be_reordered:
+            data = _in_order_of(value, shape.item, data)
         sent = _data_by_step(shape, value, data)
         for step, part, item in shape.parts(value):
             try:
                 if step in sent:
-                    self.settle(part, item, sent[step])
+                    self.settle(part, item, sent[step], may_be_reordered)
             except Mismatch as error:
                 raise error.below(shape.spell(step)) from None
 
@@ -303,8 +319,6 @@ def _is_assigned_to(shape: Shape) -> bool:
 
 def _data_by_step(shape: Shape, value: Any, data: Any) -> dict[Step, Any]:
     """Return the data from which each part of a validated value has come."""
-    if isinstance(shape, Items):
-        data = _in_order_of(value, shape.item, data)
     if not (isinstance(shape, Entries) and isinstance(value, abc.Mapping) and isinstance(data, dict)):
         return {step: item for step, _, item in shape.data_parts(data)}
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import enum
+import importlib
 import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, get_args, get_origin
@@ -15,7 +16,8 @@ from .._shapes._records import log
 from .._shapes._shape import Instance, Shape
 from .._shapes._unions import Union
 from . import _fields
-from ._instances import is_model_class, is_root_model
+from ._instances import is_field, is_model_class, is_root_model
+from ._masks import has_json_serializer
 from ._models import AnyModel, Model, Root
 from ._own_dumps import KEEP_THE_FORM
 from ._validated import Checked, Validated, checked_adapter
@@ -46,7 +48,22 @@ def shape_of_type(resolver: Resolver, hint: Any, within_pydantic: bool) -> Shape
         return None
     if not within_pydantic:
         resolver.checks.append(lambda: checked_adapter(hint))
-    return Validated(hint, inner, is_opaque=True)
+    return Validated(hint, inner, is_opaque=True, runs_code=_runs_code(cls))
+
+
+def shape_of_whole(resolver: Resolver, hint: Any, refusal: TypeError) -> Shape:
+    """Leave a hint that the resolver has refused to pydantic. Raise TypeError if that does not take it either."""
+    try:
+        pydantic = importlib.import_module("pydantic")
+    except ImportError:
+        raise TypeError(f"{refusal}. With pydantic more hints work: install pyro-cluster[pydantic]") from None
+    _fields.check_version(pydantic)
+    try:
+        pydantic.TypeAdapter(hint)  # unlike that of Validated, it takes no arbitrary classes
+    except Exception as error:  # its own errors have changed their base class, and it lets others through
+        raise TypeError(f"{refusal}. pydantic does not take the hint either") from error
+    shape = resolver.finished(hint, within_pydantic=True)
+    return shape if shape.is_validated else Validated(hint, shape)
 
 
 def shape_of_unknown(hint: Any) -> Shape:
@@ -57,7 +74,7 @@ def shape_of_unknown(hint: Any) -> Shape:
 def _model(resolver: Resolver, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
     _fields.check_model(cls)
     model = Root(cls) if is_root_model(cls) else Model(cls, hint)
-    shape = Validated(hint, model, reads_input=_fields.reads_whole_input(cls))
+    shape = Validated(hint, model, reads_input=_fields.reads_whole_input(cls), runs_code=_fields.has_code(cls))
 
     def complete() -> None:
         fields = _fields.of_model(hint, lambda each: resolver.resolve(each, within_pydantic=True))
@@ -73,6 +90,8 @@ def _model(resolver: Resolver, hint: Any, cls: Any, within_pydantic: bool) -> Sh
 def shape_of_marked(resolver: Resolver, hint: Any, limits: Sequence[object], within_pydantic: bool) -> Shape | None:
     """Return None unless an ``Annotated`` has marks of pydantic's. ``limits`` are its constraints of msgspec's."""
     bare, *marks = get_args(hint)
+    if resolver.for_http and _masks_for_json(marks):
+        within_pydantic = True  # whatever else the hint has, the mask must not be left out
     if resolver.records_above and not within_pydantic:
         marks = _without_needless_serializers(resolver, bare, marks)
         hint = annotated(bare, marks)
@@ -94,20 +113,28 @@ def shape_of_marked(resolver: Resolver, hint: Any, limits: Sequence[object], wit
     if isinstance(inner, Union) and any(map(_is_discriminator, marks)):
         inner.is_discriminated = True
     reads_input = any(type(mark).__name__ in _fields.EARLY_VALIDATORS for mark in marks)
-    return Validated(hint, inner, is_opaque, reads_input)
+    return Validated(hint, inner, is_opaque, reads_input, runs_code=any(map(_runs_code, marks)))
 
 
 def _checked(resolver: Resolver, hint: Any, marks: list[Any]) -> Shape:
     """Load a hint that pydantic cannot, and let it apply only its marks."""
     inner = resolver.resolve(hint, within_pydantic=False)
+    return _checked_if_possible(inner, marks) if resolver.records_above else Checked(inner, marks)
+
+
+def with_constraints(shape: Shape, field: Any) -> Shape:
+    """Apply the constraints of a ``Field`` that is a default. The shape loads the value, and is as strict as before."""
+    marks = [mark for mark in field.metadata if type(mark).__name__ != "Strict"]
+    return _checked_if_possible(shape, marks) if marks else shape
+
+
+def _checked_if_possible(shape: Shape, marks: list[Any]) -> Shape:
     try:
-        return Checked(inner, marks)
+        return Checked(shape, marks)
     except TypeError as error:
-        if not resolver.records_above:
-            raise
-        # Release 0.4 serves every field of a plain record, so to refuse this one would break programs.
+        # Releases have served such hints, so to refuse this one would break programs.
         log.warning("the marks %r of a field are not checked: %s", marks, error)
-        return inner
+        return shape
 
 
 def _without_needless_serializers(resolver: Resolver, bare: Any, marks: list[Any]) -> list[Any]:
@@ -133,6 +160,21 @@ def _is_mark_of_pydantic(mark: object) -> bool:
     return is_of_a_subclass or hasattr(mark, "__get_pydantic_core_schema__")
 
 
+def _runs_code(mark: Any) -> bool:
+    """Report whether a mark or a class brings a serializer or a validator that is not pydantic's own."""
+    has_own_schema = hasattr(mark, "__get_pydantic_core_schema__") and not _is_of_pydantic(mark)
+    return has_own_schema or hasattr(mark, "func") or any(map(_runs_code, _within(mark)))
+
+
+def _masks_for_json(marks: list[Any]) -> bool:
+    serializers = [mark for mark in marks if type(mark).__name__.endswith("Serializer")]
+    return bool(serializers) and has_json_serializer(checked_adapter(annotated(Any, serializers)).core_schema)
+
+
+def _within(mark: object) -> list[Any]:
+    return list(getattr(mark, "metadata", ())) if is_field(mark) else []
+
+
 def _is_discriminator(mark: object) -> bool:
     """Report whether a mark names the field that tells the alternatives apart. A function might choose wrongly."""
     discriminator = getattr(mark, "discriminator", None)
@@ -140,6 +182,6 @@ def _is_discriminator(mark: object) -> bool:
 
 
 def _changes_the_form(mark: object) -> bool:
-    if any(map(_changes_the_form, getattr(mark, "metadata", ()))):  # those within a Field()
+    if any(map(_changes_the_form, _within(mark))):
         return True
     return hasattr(mark, "__get_pydantic_core_schema__") and type(mark).__name__ not in KEEP_THE_FORM

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import datetime
+import functools
 import sys
 from collections.abc import Callable, Collection, Mapping
 from typing import Any
@@ -12,9 +14,10 @@ import msgspec
 from .._shapes._plain import KEPT, SCALARS, convert_unknown, path_of_unsendable, record_classes
 from .._shapes._shape import Mismatch, Shape, Writing
 from ._instances import load_expired_rows
+from ._masks import FOR_HTTP, has_masking_model, is_unmasked, overlaid
 from ._own_dumps import computed_fields, dumps_as_a_whole, masked_names, names_with_own_types, overrides_dump
 
-DUMP_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True}
+_OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True, "warnings": False}
 
 
 def serialized(cls: Any, value: Any, serializer: Any = None, **options: Any) -> Any:
@@ -22,20 +25,45 @@ def serialized(cls: Any, value: Any, serializer: Any = None, **options: Any) -> 
     load_expired_rows(value, options.get("include"), options.get("exclude", ()))
     dumps_itself = type(value) is cls and overrides_dump(cls)
     dump = cls.model_dump if dumps_itself else (serializer or cls.__pydantic_serializer__).to_python
-    return serialize(lambda: dump(value, warnings=False, **(DUMP_OPTIONS | options)))
+    return serialize(dump, value, **options)
 
 
-def serialize(dump: Callable[[], object]) -> Any:
-    """Run a serializer of pydantic in its mode for Python, which keeps bytes and secrets as they are."""
+def serialize(dump: Callable[..., object], value: object, may_mask: bool = False, **options: Any) -> Any:
+    """Run a serializer of pydantic's. ``may_mask`` says that the hint of the value has one for JSON."""
     try:
-        dumped = dump()
+        return _plain_dump(dump, value, may_mask, **options)
+    except _Unsendable as error:
+        advice = "To send a class of your own, end its hint with a pydantic.PlainSerializer"
+        raise Mismatch(f"{error}. {advice}", error.path) from None
     except (TypeError, ValueError) as error:
         raise Mismatch(str(error)) from None
+
+
+class _Unsendable(TypeError):
+    path = ""
+
+
+def _plain_dump(dump: Callable[..., object], value: object, may_mask: bool = False, **options: Any) -> Any:
+    """Dump in pydantic's mode for Python, which keeps bytes and secrets. Raise TypeError or ValueError."""
+    run = functools.partial(dump, value, **(_OPTIONS | options))
+    dumped = run()
+    if FOR_HTTP.get() and (may_mask or has_masking_model(value)):
+        dumped = overlaid(dumped, run(mode="json", fallback=repr), stays=is_unmasked)
     try:
         return plain_of_pydantic(dumped)
     except (TypeError, ValueError) as error:
-        advice = "To send a class of your own, end its hint with a pydantic.PlainSerializer without when_used"
-        raise Mismatch(f"{error}. {advice}", path_of_unsendable(dumped, plain_of_pydantic)) from None
+        with contextlib.suppress(TypeError, ValueError):  # some classes, such as ZoneInfo, have a form only in JSON
+            return plain_of_pydantic(overlaid(dumped, run(mode="json"), stays=_can_be_sent))
+        unsendable = _Unsendable(error)
+        unsendable.path = path_of_unsendable(dumped, plain_of_pydantic)
+        raise unsendable from None
+
+
+def _can_be_sent(usual: object, in_json: object) -> bool:
+    with contextlib.suppress(TypeError, ValueError):
+        plain_of_pydantic(usual)
+        return True
+    return isinstance(usual, datetime.date)  # pandas' NaT is to be refused, and pydantic would make a time of it
 
 
 def dump_model(model: Any) -> Any:
@@ -43,7 +71,7 @@ def dump_model(model: Any) -> Any:
     for name in type(model).model_fields if model.model_config.get("table") else ():
         getattr(model, name)  # SQLModel loads an expired column only now, and would leave it out of the dump
     load_expired_rows(model)
-    return plain_of_pydantic(model.model_dump(warnings=False, **DUMP_OPTIONS))
+    return _plain_dump(type(model).model_dump, model)
 
 
 def plain_of_pydantic(dumped: object) -> Any:
@@ -53,7 +81,9 @@ def plain_of_pydantic(dumped: object) -> Any:
 
 def _convert_unknown(value: Any) -> Any:
     if hasattr(value, "get_secret_value"):
-        return value.get_secret_value()  # pydantic would send asterisks
+        secret = value.get_secret_value()
+        is_empty = secret in ("", b"")
+        return ("" if is_empty else "**********") if FOR_HTTP.get() else secret
     try:
         return convert_unknown(value)
     except TypeError:

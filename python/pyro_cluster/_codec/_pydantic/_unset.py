@@ -20,6 +20,9 @@ from ._models import Model
 
 _NOTHING: Any = [[], {}]
 
+AS_DEFAULT = "="
+"""Begins the name of a field that is set, but has its default. Earlier releases ignore it as an unknown name."""
+
 
 def unset_fields(shape: Shape, value: Any) -> Any:
     """Return the unset fields of the models in a value: ``[names, {step: the same}]``, or None.
@@ -42,6 +45,9 @@ def _unset_by_shape(shape: Shape, value: Any) -> Any:
     if isinstance(shape, Items) and _have_all_fields_set(shape.item, value):
         return None
     names = _unset_names(value) if shape.is_model else []
+    if isinstance(shape, Model) and shape.forbids_extra_fields and shape.holds(value):
+        optional = [field for field in shape.fields if field.name not in names and not field.is_required]
+        names += [AS_DEFAULT + field.name for field in optional if field.has_default_in(value)]
     if isinstance(shape, Model) and not shape.may_have_unset_fields_below:
         return [names, {}] if names else None
 
@@ -99,6 +105,8 @@ def _have_all_fields_set(shape: Shape, values: Any) -> bool:
     """Report at the speed of C that a long list has nothing to say."""
     model = unwrapped(shape)
     if not isinstance(model, Model) or not is_model_class(model.cls) or model.keeps_extra_fields:
+        return False
+    if model.forbids_extra_fields:  # its fields are named even if they are set
         return False
     if type(values) is not list or not {model.cls}.issuperset(map(type, values)):
         return False

@@ -13,13 +13,15 @@ from .._shapes._containers import Entries, Items
 from .._shapes._generics import annotated
 from .._shapes._leaves import Leaf, is_duration
 from .._shapes._plain import SCALARS, in_lists_and_seconds, mark_bytes
+from .._shapes._records import Record
 from .._shapes._shape import Fits, Mismatch, Reading, Shape, Wrapper, Writing
 from .._shapes._unions import Union
 from ._fields import check_version
 from ._instances import is_model_class
+from ._masks import FOR_HTTP, has_json_serializer
 from ._models import Model, ModelField, details, explained
 from ._preparation import Preparation
-from ._serializing import DUMP_OPTIONS, serialize
+from ._serializing import serialize
 
 # pydantic's names for the errors by which a strict field refuses plain data of another type.
 _STRICT_REFUSALS = frozenset({"bool_type", "bytes_type", "float_type", "int_type", "string_type"})
@@ -30,9 +32,11 @@ class Validated(Wrapper):
 
     is_validated = True
 
-    def __init__(self, hint: Any, inner: Shape, is_opaque: bool = False, reads_input: bool = False) -> None:
+    def __init__(
+        self, hint: Any, inner: Shape, is_opaque: bool = False, reads_input: bool = False, runs_code: bool = False
+    ) -> None:
         self.hint, self.inner, self.is_opaque = hint, inner, is_opaque
-        self.reads_input = reads_input
+        self.reads_input, self.runs_code = reads_input, runs_code
         self.is_table = is_model_class(hint) and bool(hint.model_config.get("table"))
 
     @property
@@ -55,10 +59,17 @@ class Validated(Wrapper):
         if not self.is_opaque:
             return self._in_wire_forms(self.inner.dump(value, writing), writing)
         is_plain_already = type(value) in (*SCALARS, dict, list) and not self.inner.holds(value)
-        if writing.is_serialized or is_plain_already:
+        may_mask = FOR_HTTP.get() and self._masks_for_json
+        if is_plain_already and may_mask and value is not None and not writing.is_serialized:
+            value = self.load(value, Reading(is_argument=False))  # a text for a SecretStr is masked only as that
+        elif writing.is_serialized or is_plain_already:
             return Shape.dump(self, value, writing)
-        data = serialize(lambda: self.adapter.dump_python(value, warnings=False, **DUMP_OPTIONS))
-        return self._in_wire_forms(data, writing)
+        return self._in_wire_forms(serialize(self.adapter.dump_python, value, may_mask), writing)
+
+    @functools.cached_property
+    def _masks_for_json(self) -> bool:
+        has_secret = any(hasattr(getattr(each, "cls", None), "get_secret_value") for each in self.reachable)
+        return has_secret or has_json_serializer(self.adapter.core_schema)
 
     def dump_all(self, values: Collection[Any], writing: Writing) -> list[Any]:
         if self.is_opaque:
@@ -132,12 +143,19 @@ class Validated(Wrapper):
         )
         return {"by_name": True, "by_alias": not has_ambiguous_alias}
 
+    @functools.cached_property
+    def _may_reorder(self) -> bool:
+        """Whether code of the application's runs in the validation, which may sort or filter a list."""
+        records = [each for each in self.reachable if isinstance(each, Record)]
+        hooks = (getattr(each, "sees_all_fields", hasattr(each.cls, "__post_init__")) for each in records)
+        return self.has_code or any(hooks)
+
     def _validate(self, validate: Callable[..., Any], shape: Shape, data: Any, reading: Reading) -> Any:
         """Try the data nearly as it came, then with all forms of the wire converted, and then without strictness."""
 
         def attempt(preparation: Preparation, **options: bool) -> Any:
             value = validate(preparation.input_of(data), **options)
-            preparation.settle(shape, value, data)
+            preparation.settle(shape, value, data, self._may_reorder)
             return value
 
         try:
@@ -179,6 +197,11 @@ class Checked(Wrapper):
             raise explained(error) from None
 
 
+def converted(cls: type, data: object) -> Any:
+    """Return what pydantic makes of data for a class. Raise TypeError without pydantic, and ValueError if it refuses."""
+    return _adapter_of_class(cls).validate_python(data)
+
+
 def checked_adapter(hint: Any) -> Any:
     """Raise TypeError if pydantic is missing, is too old, or cannot validate the hint."""
     try:
@@ -188,6 +211,9 @@ def checked_adapter(hint: Any) -> Any:
         raise TypeError(f"{hint!r} would not be checked without pydantic: install it") from None
     except RuntimeError as error:  # pydantic's own errors were TypeErrors before 2.13
         raise TypeError(str(error)) from None
+
+
+_adapter_of_class = functools.lru_cache(maxsize=256)(checked_adapter)
 
 
 def _adapter(hint: Any) -> Any:

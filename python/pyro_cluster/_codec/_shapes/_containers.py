@@ -15,7 +15,7 @@ import msgspec
 from .. import _pydantic
 from ._generics import annotated
 from ._plain import BYTES, is_record_class, serpent_form
-from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, unexpected
+from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, gather, unexpected
 
 ARRAYS = (list, tuple, set, frozenset)
 """The types in which a serializer may deliver a sequence."""
@@ -23,6 +23,14 @@ ARRAYS = (list, tuple, set, frozenset)
 
 def is_sequence(value: object) -> bool:
     return isinstance(value, abc.Sequence | abc.Set | abc.ValuesView) and not isinstance(value, (str, *BYTES))
+
+
+def collected(value: Any, writing: Writing) -> Any:
+    """Return the items of a lazy result, such as a query, as a list. Any other value stays as it is."""
+    if type(value) is list or not writing.cuts or not isinstance(value, abc.Iterable):
+        return value
+    has_a_form = isinstance(value, abc.Sequence | abc.Set | abc.Mapping) or is_record_class(type(value))
+    return value if has_a_form else list(value)
 
 
 def like(value: object, items: list[Any]) -> Sequence[Any]:
@@ -56,6 +64,7 @@ class Items(Shape):
         return (self.item,)
 
     def dump(self, value: Any, writing: Writing) -> Any:
+        value = collected(value, writing)
         if not is_sequence(value):
             return self._dump_misfit(value, writing)
         return like(value, self.item.dump_all(value, writing))
@@ -103,6 +112,7 @@ class Row(Shape):
         return is_sequence(value) and len(value) == len(self.items)
 
     def dump(self, value: Any, writing: Writing) -> Any:
+        value = collected(value, writing)
         if not self._has_form(value):
             return self._dump_misfit(value, writing)
         return like(value, self._convert(value, lambda shape, item: shape.dump(item, writing)))
@@ -115,12 +125,14 @@ class Row(Shape):
         return tuple(self._convert(data, lambda shape, item: shape.load(item, reading)))
 
     def _convert(self, row: Any, convert: Callable[[Shape, Any], Any]) -> list[Any]:
-        converted: list[Any] = []
-        try:
-            for shape, item in zip(self.items, row, strict=True):
+        converted, faults = [], None
+        for index, shape, item in self.parts(row):
+            try:
                 converted.append(convert(shape, item))
-        except Mismatch as error:
-            raise error.below(f"[{len(converted)}]") from None
+            except Mismatch as error:
+                faults = gather(faults, error.below(self.spell(index)))
+        if faults:
+            raise faults
         return converted
 
     def holds(self, value: object) -> bool:
@@ -170,20 +182,22 @@ class Entries(Shape):
         except Mismatch as error:
             with contextlib.suppress(Mismatch, TypeError, ValueError):
                 return self.key.load(json.loads(data), reading)  # JSON has only text as keys
-            raise Mismatch(f"{error.reason} as a key") from None
+            raise Mismatch(f"{error.reason} as a key", message=f"{error} as a key") from None
 
     def _convert(self, entries: Any, key_of: Callable[..., Any], item_of: Callable[..., Any], how: object) -> Any:
-        converted = {}
+        converted, faults = {}, None
         for key, item in entries.items():
             try:
                 new_key = key_of(key, how)
                 if not isinstance(new_key, abc.Hashable):
                     raise Mismatch(f"a {type(key).__qualname__} cannot be a key")
                 if new_key in converted:
-                    raise Mismatch(f"two keys would both become {new_key!r}")
+                    raise Mismatch("two keys would become one", message=f"two keys would both become {new_key!r}")
                 converted[new_key] = item_of(item, how)
             except Mismatch as error:
-                raise error.below(self.spell(key)) from None
+                faults = gather(faults, error.below(self.spell(key)))
+        if faults:
+            raise faults
         return converted
 
     def holds(self, value: Any) -> bool:

@@ -12,6 +12,7 @@ from typing import Annotated, Any, get_origin
 import msgspec
 
 from ._generics import bindings_by_base, substitute
+from ._markers import Marked, is_marker
 from ._record_kinds import ArrayStruct, AttrsClass, Dataclass, Positional, Struct, TypedDict
 from ._records import MISSING, Field, Record
 from ._shape import Shape
@@ -35,6 +36,15 @@ def empty_record(cls: Any) -> Record | None:
 
 
 def of_record(hint: Any, record: Record, resolve: Resolve) -> list[Field]:
+    fields = _declared_fields(hint, record, resolve)
+    for field in fields:
+        if is_marker(field.default):
+            field.shape = marked = Marked(field.shape, field.default)
+            field.is_required = marked.is_required and field.is_in_init
+    return fields
+
+
+def _declared_fields(hint: Any, record: Record, resolve: Resolve) -> list[Field]:
     cls, hints = record.cls, _hints_of_fields(hint)
 
     def shape(name: str) -> Shape:
@@ -52,7 +62,8 @@ def of_record(hint: Any, record: Record, resolve: Resolve) -> list[Field]:
         return [_dataclass_field(each, shape(each.name)) for each in dataclasses.fields(cls)]
     if isinstance(record, TypedDict):
         return [Field(name, shape(name), _is_required_key(cls, name, hints[name])) for name in hints]
-    return [Field(name, shape(name), name not in cls._field_defaults) for name in cls._fields]
+    defaults = cls._field_defaults
+    return [Field(name, shape(name), name not in defaults, default=defaults.get(name, MISSING)) for name in cls._fields]
 
 
 def _hints_of_fields(hint: Any) -> dict[str, Any]:

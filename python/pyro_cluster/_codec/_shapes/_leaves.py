@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import datetime
 import decimal
 import enum
@@ -12,10 +13,13 @@ from typing import Any
 
 import msgspec
 
+from .. import _pydantic
 from ._plain import ARRAY_KINDS, BYTES, SCALARS, is_subclass
 from ._shape import Fits, Mismatch, Reading, Shape, Writing, unexpected
 
 _EXACT, _CONVERTED, _TOLERATED = 3, 2, 1  # how well data fits a leaf
+_REFUSALS = (msgspec.ValidationError, ArithmeticError, TypeError, ValueError)
+_NO_MEMBER = "Invalid enum value"
 
 
 class Leaf(Shape):
@@ -33,8 +37,16 @@ class Leaf(Shape):
             return data
         try:
             return self._convert(data)
-        except (msgspec.ValidationError, ArithmeticError, TypeError, ValueError) as error:
-            raise Mismatch(str(error)) from None
+        except _REFUSALS as error:
+            message = str(error)
+            # msgspec names the value only for an enum. The constructors of other classes may do so anywhere.
+            has_no_value = isinstance(error, msgspec.ValidationError) and not message.startswith(_NO_MEMBER)
+            refusal = Mismatch(message if has_no_value else f"Invalid {self.cls.__name__}", message=message)
+        if reading.is_result and type(self) is Leaf:
+            with contextlib.suppress(*_REFUSALS):
+                is_bit = self.cls is bool and data in (0, 1)  # as databases have it
+                return self._convert(bool(data) if is_bit else _pydantic.converted(self.cls, data))
+        raise refusal
 
     def _convert(self, data: Any) -> Any:
         if self.cls is datetime.timedelta and type(data) in (int, float):
@@ -46,6 +58,10 @@ class Leaf(Shape):
     def dump(self, value: Any, writing: Writing) -> Any:
         if type(value) in SCALARS or self.holds(value):
             return super().dump(value, writing)
+        if writing.converts_numbers and type(value) is decimal.Decimal and self.cls in (int, float):
+            if self.cls is int and not (value.is_finite() and value == value.to_integral_value()):
+                raise unexpected("int", value)
+            return self.cls(value)
         if writing.is_serialized and isinstance(value, dict) and dict not in self.wire:  # it has been a record
             raise unexpected(self.cls.__name__, value)
         return self._dump_misfit(value, writing)
@@ -106,7 +122,7 @@ class Choice(Leaf):
 
     def _convert(self, data: Any) -> Any:
         if type(data) not in self.wire or _typed(data) not in self._by_data:
-            raise Mismatch(f"Invalid enum value {data!r:.80}")
+            raise Mismatch(_NO_MEMBER, message=f"{_NO_MEMBER} {data!r:.80}")
         return self._by_data[_typed(data)]
 
     def holds(self, value: object) -> bool:

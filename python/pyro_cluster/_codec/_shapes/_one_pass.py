@@ -101,6 +101,8 @@ def _fields_text(shape: Shape, above: tuple[Shape, ...]) -> str:
         raise _Unsuitable
     keys = [field.key for field in getattr(shape, "fields", ())]
     below = [_fields_text(child, (*above, shape)) for child in shape.children]
+    if isinstance(shape, Union) and len(shape.alternatives) > 1:
+        keys = [getattr(each, "tag", None) for each in shape.alternatives]
     return f"{keys}({','.join(below)})"
 
 
@@ -113,7 +115,8 @@ def _is_suitable(shape: Any) -> bool:
     if kind is Entries:
         return shape.make is dict and is_leaf_of(shape.key, str, int)
     if kind is Union:
-        return len(shape.alternatives) == 1
+        are_plain = (is_leaf_of(each, *SCALARS) or (type(each) is Struct and each.tag) for each in shape.alternatives)
+        return len(shape.alternatives) == 1 or all(are_plain)
     if kind is Dataclass:
         return not shape.assigned_names
     return kind is Struct or kind is Choice

@@ -14,8 +14,9 @@ import msgspec
 from .. import _pydantic
 from ._containers import Entries, as_dict, is_sequence
 from ._leaves import Choice, Leaf, is_leaf_of, tag_of
+from ._markers import Marked
 from ._plain import BYTES, SCALARS, TEXTS, is_record_class, is_subclass
-from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Writing, unwrapped
+from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Writing, gather, unwrapped
 
 log = logging.getLogger("pyro_cluster.typed")
 
@@ -226,17 +227,24 @@ class Record(Shape):
     def load(self, data: Any, reading: Reading) -> Any:
         data = as_dict(data)
         if self.tag and data.get(self.tag[0], self.tag[1]) != self.tag[1]:
-            raise Mismatch(f"Invalid value {data[self.tag[0]]!r:.80}", f".{self.tag[0]}")
+            raise Mismatch("Invalid value", f".{self.tag[0]}", f"Invalid value {data[self.tag[0]]!r:.80}")
 
-        values = {}
+        values, faults = {}, None
         for field in self.fields:
             item = data.get(field.key, MISSING)
-            if type(item) is field.scalar:
-                values[field.name] = item
-            elif item is not MISSING:
-                values[field.name] = field.load(item, reading)
-            elif field.is_required:
-                raise Mismatch(f"Object missing required field `{field.key}`")
+            try:
+                if type(item) is field.scalar:
+                    values[field.name] = item
+                elif item is not MISSING:
+                    values[field.name] = field.load(item, reading)
+                elif field.is_required:
+                    raise Mismatch(f"Object missing required field `{field.key}`")
+                elif isinstance(field.shape, Marked):
+                    values[field.name] = field.shape.default()
+            except Mismatch as error:
+                faults = gather(faults, error)
+        if faults:
+            raise faults
         if data.keys() != self.usual_keys:
             self.note_other_version(data, reading)
         return self._make_or_explain(values)

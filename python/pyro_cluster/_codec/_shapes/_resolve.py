@@ -42,20 +42,41 @@ _DICTS: dict[Any, Callable[[dict[Any, Any]], Any]] = {
 _CONSTRAINTS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
 
 
-def shape_of(hint: Any) -> Shape:
-    resolver = Resolver()
-    shape = resolver.resolve(hint, within_pydantic=False)
-    for check in resolver.checks:
-        check()
-    return shape
+def shape_of(hint: Any, for_http: bool = False) -> tuple[Shape, bool]:
+    """Return the shape, and whether the hint is left to pydantic because no other shape takes it."""
+    try:
+        return Resolver(for_http).finished(hint, within_pydantic=False), False
+    except TypeError as refusal:
+        resolver = Resolver(for_http)
+        shape = _pydantic.shape_of_whole(resolver, hint, refusal)
+        if resolver.has_limits or any(map(_cannot_travel, shape.reachable)):
+            raise
+        return shape, True
+
+
+def _cannot_travel(shape: Shape) -> bool:
+    """pydantic validates functions, classes and records as keys, but no message can have them."""
+    if isinstance(shape, Entries):
+        return shape.key.has_records
+    return isinstance(shape, Instance) and shape.cls in (abc.Callable, type)
 
 
 class Resolver:
-    def __init__(self) -> None:
+    def __init__(self, for_http: bool) -> None:
+        self.for_http = for_http
+        """Whether the shape is only for writing the results that the gateway shows."""
+        self.has_limits = False
+        """Whether the hint has a constraint of msgspec's, which pydantic would not check."""
         self.checks: list[Callable[[], object]] = []
         """These run at the end, since the shapes of a recursive hint are incomplete until then."""
         self._begun: list[tuple[Any, bool, Shape]] = []  # a list, since not every hint can be hashed
         self.records_above = 0
+
+    def finished(self, hint: Any, within_pydantic: bool) -> Shape:
+        shape = self.resolve(hint, within_pydantic)
+        for check in self.checks:
+            check()
+        return shape
 
     def resolve(self, hint: Any, within_pydantic: bool) -> Shape:
         """Within what pydantic validates, it decides which hints are supported."""
@@ -162,6 +183,7 @@ class Resolver:
     def _annotated(self, hint: Any, within_pydantic: bool) -> Shape:
         bare, *marks = get_args(hint)
         limits = [mark for mark in marks if _is_limit(mark)]
+        self.has_limits |= bool(limits)
         of_pydantic = _pydantic.shape_of_marked(self, hint, limits, within_pydantic)
         return of_pydantic or _limited(self.resolve(bare, within_pydantic), limits)
 

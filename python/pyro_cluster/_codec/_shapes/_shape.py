@@ -26,17 +26,36 @@ Without them, each alternative of a recursive union would look at all that is be
 _WIRE_NAMES = {dict: "object", list: "array", tuple: "array", set: "array", type(None): "null"}
 
 
-class Mismatch(Exception):
-    """A value does not fit its shape. Each shape above the place prepends its step to the path."""
+MAX_FAULTS = 1000
 
-    def __init__(self, reason: str, path: str = "") -> None:
-        super().__init__(reason)
+
+class Mismatch(Exception):
+    """A value does not fit its shape. Each shape above the place prepends its step to the path.
+
+    ``reason`` has no part of the value. ``message`` may say the same with it.
+    """
+
+    def __init__(self, reason: str, path: str = "", message: str = "") -> None:
+        super().__init__(message or reason)
         self.reason = reason
         self.path = path
+        self.others: list[Mismatch] = []
+        """The further faults of the same value."""
 
     def below(self, step: str) -> Mismatch:
-        self.path = step + self.path
+        for each in self, *self.others:
+            each.path = step + each.path
         return self
+
+
+def gather(first: Mismatch | None, fault: Mismatch) -> Mismatch:
+    """Add a fault to those found so far, and raise them once there are enough."""
+    if first is None:
+        return fault
+    first.others += [fault, *fault.others]
+    if len(first.others) >= MAX_FAULTS:
+        raise first
+    return first
 
 
 def unexpected(wanted: str, data: object) -> Mismatch:
@@ -53,6 +72,8 @@ class Writing:
     """Whether a dict or an object of another class is cut down to the fields of the hinted record."""
     is_serialized: bool = False
     """Whether pydantic has dumped the value already, so that its serializers must not run again."""
+    converts_numbers: bool = False
+    """Whether a Decimal becomes the float or the int that its hint names."""
 
 
 @dataclass
@@ -62,6 +83,8 @@ class Reading:
     notes: Notes = field(default_factory=Notes)
     is_argument: bool = True
     """Only an argument says which fields are unset."""
+    is_result: bool = False
+    """A result is converted as laxly as FastAPI would, and may have the fields of a newer version."""
     is_rehearsal: bool = False
     """Whether the sender is only trying how its value would arrive."""
 
@@ -83,6 +106,8 @@ class Shape:
     """Whether a validator of the application's gets its data before pydantic does."""
     is_opaque = False
     """Whether a serializer of pydantic's or of the application's chooses its form on the wire."""
+    runs_code = False
+    """Whether it has a serializer or a validator of the application's."""
     has_lookalikes = False
     """Whether it is a union in which one alternative may take the data of another."""
 
@@ -113,12 +138,14 @@ class Shape:
         return dumped
 
     def load_all(self, items: Collection[Any], reading: Reading) -> list[Any]:
-        loaded: list[Any] = []
-        try:
-            for item in items:
+        loaded, faults = [], None
+        for index, item in enumerate(items):
+            try:
                 loaded.append(self.load(item, reading))
-        except Mismatch as error:
-            raise error.below(f"[{len(loaded)}]") from None
+            except Mismatch as error:
+                faults = gather(faults, error.below(f"[{index}]"))
+        if faults:
+            raise faults
         return loaded
 
     def holds(self, value: object) -> bool:
@@ -214,6 +241,10 @@ class Shape:
     @functools.cached_property
     def has_serializers(self) -> bool:
         return any(shape.is_opaque for shape in self.reachable)
+
+    @functools.cached_property
+    def has_code(self) -> bool:
+        return any(shape.runs_code for shape in self.reachable)
 
     @functools.cached_property
     def needs_rehearsal(self) -> bool:

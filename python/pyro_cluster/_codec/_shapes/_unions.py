@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import datetime
 import enum
 import functools
 import itertools
 import math
+import uuid
 from collections import abc
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from .. import _pydantic
 from .._notes import NAMELESS, Notes
-from ._containers import Entries, Items, Row, is_sequence
-from ._leaves import Choice, Leaf, is_duration, tag_of
+from ._containers import Entries, Items, Row, collected, is_sequence
+from ._leaves import Choice, Leaf, is_duration, is_leaf_of, tag_of
 from ._plain import SCALARS, is_record_class, record_classes
 from ._records import MISSING, Record, is_dict
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Wrapper, Writing, unexpected, unwrapped
@@ -47,6 +49,11 @@ class Union(Shape):
             return False
         return any(self._may_confuse(*pair) for pair in itertools.combinations(self.alternatives, 2))
 
+    @functools.cached_property
+    def _may_try_several_lists(self) -> bool:
+        """Whether a lazy result must be collected first, since one alternative would use it up for the next."""
+        return len(self.alternatives) > 1 and list in self.wire
+
     def _may_confuse(self, first: Shape, second: Shape) -> bool:
         travel_as_themselves = all(isinstance(each, Leaf) and each.cls in SCALARS for each in (first, second))
         if travel_as_themselves or _are_told_apart(first, second):
@@ -57,7 +64,7 @@ class Union(Shape):
         """Return the alternative that holds a value. Of a class and its base, that is the class."""
         if len(self.alternatives) == 1:
             return self.alternatives[0]
-        if only := self._by_class.get(type(value)):
+        if only := self.by_class.get(type(value)):
             return only
         holders = [each for each in self.alternatives if each.holds(value)]
         if len(holders) < 2:
@@ -72,7 +79,7 @@ class Union(Shape):
         return nearest[distances.index(min(distances))] if min(distances) < math.inf else None
 
     @functools.cached_property
-    def _by_class(self) -> dict[type, Shape]:
+    def by_class(self) -> dict[type, Shape]:
         """The alternatives that are the only ones with their class of records."""
         records = [(each, unwrapped(each)) for each in self.alternatives]
         classes = {each: record.cls for each, record in records if isinstance(record, Record)}
@@ -100,6 +107,50 @@ class Union(Shape):
                 found = min(found, table.get(tag_of(tag), found), key=len)
         return found
 
+    @functools.cached_property
+    def _are_as_declared(self) -> bool:
+        """Whether each alternative takes only the form that it writes. A named tuple takes a dict too."""
+        found = [_as_declared(each) for each in self.alternatives]
+        return all(
+            isinstance(each, Leaf | Items | Entries) or (each and each.is_record and each.wire == (dict,))
+            for each in found
+        )
+
+    @functools.cached_property
+    def scalars(self) -> frozenset[type]:
+        """The types of the data that is the value of an alternative already, and so needs no choice."""
+        if self.has_lookalikes and not self._are_as_declared:
+            return frozenset()
+        found = {each.scalar for each in self.alternatives if isinstance(each, Leaf) and each.scalar}
+        found -= {
+            kind for each in self.alternatives if isinstance(each, Wrapper) for kind in each.wire
+        }  # it may validate
+        return frozenset(found | {type(None)} if self.is_optional else found)
+
+    @functools.cached_property
+    def _takers(self) -> dict[type, list[tuple[Shape, set[str]]]]:
+        """For lists, dicts and texts, the alternatives that may take them, each with the keys that it needs."""
+        if not self._are_as_declared:
+            return {}
+        # pydantic would make a number of the text of a Decimal, but it makes nothing else of that of a time.
+        others = [
+            each for each in self.alternatives if isinstance(unwrapped(each), Leaf) and not is_leaf_of(each, *SCALARS)
+        ]
+        has_plain_text = len(others) == 1 and is_leaf_of(
+            others[0], datetime.datetime, datetime.date, datetime.time, uuid.UUID
+        )
+        kinds = (list, dict, str) if has_plain_text else (list, dict)
+        return {kind: [(each, _needed_keys(each)) for each in self.alternatives if kind in each.wire] for kind in kinds}
+
+    def only_taker(self, data: Any) -> Shape | None:
+        """Return the alternative for plain data, if its type, tags and keys leave only one. This looks at no depth."""
+        takers = self._takers.get(type(data), ())
+        if type(data) is not dict:
+            return takers[0][0] if len(takers) == 1 else None
+        possible = self.with_tags_of(data) if self._by_tag else self.alternatives
+        found = [each for each, keys in takers if each in possible and keys <= data.keys()]
+        return found[0] if len(found) == 1 else None
+
     def matching(self, data: Any) -> list[Shape]:
         """Return the alternatives that plain data fits, the best first."""
         known: Fits = {}
@@ -109,7 +160,11 @@ class Union(Shape):
 
     def candidates(self, data: Any) -> Sequence[Shape]:
         """Return the alternatives to try. If none fits, one of the right kind can say best what is wrong."""
-        possible = self.with_tags_of(data) if len(self.alternatives) > 1 else self.alternatives
+        if len(self.alternatives) == 1:
+            return self.alternatives
+        if taker := self.only_taker(data):
+            return [taker]
+        possible = self.with_tags_of(data)
         if len(possible) == 1:
             return possible
         kind = list if is_sequence(data) else type(data)
@@ -148,6 +203,8 @@ class Union(Shape):
     def dump(self, value: Any, writing: Writing) -> Any:
         if value is None or (type(value) in SCALARS and not self.has_serializers):
             return value
+        if writing.cuts and self._may_try_several_lists:
+            value = collected(value, writing)
         if alternative := self.alternative_of(value):
             data = alternative.dump(value, writing)
             self._check_tag(alternative, value, data)
@@ -159,16 +216,16 @@ class Union(Shape):
         return self._dump_misfit(value, writing)
 
     def _check_tag(self, alternative: Shape, value: object, data: object) -> None:
-        """Models with tags are not rehearsed. But a subclass may leave the tag out, or change it."""
-        relies_on_tags = self.is_lax and bool(self._by_tag) and not self.has_lookalikes
-        is_subclass = is_record_class(type(value)) and type(value) not in self._by_class
+        """Models that their tags tell apart are not rehearsed. But a subclass may leave the tag out, or change it."""
+        relies_on_tags = self.is_lax and bool(self._by_tag)
+        is_subclass = is_record_class(type(value)) and type(value) not in self.by_class
         if not (relies_on_tags and is_subclass and isinstance(data, dict)):
             return
         own_tags = {key: getattr(value, key, None) for key in _tags(alternative)}
         rivals = [each for each in self.with_tags_of(data) if each is not alternative and _tags(each)]
         takers_of_own_tags = self.with_tags_of(own_tags)
         has_changed_a_tag = alternative not in takers_of_own_tags
-        has_left_out_a_tag = any(each not in takers_of_own_tags for each in rivals)
+        has_left_out_a_tag = not self.has_lookalikes and any(each not in takers_of_own_tags for each in rivals)
         if has_changed_a_tag or has_left_out_a_tag:
             raise Mismatch(
                 f"this {type(value).__qualname__} would arrive as another alternative of its union, "
@@ -201,8 +258,8 @@ class Union(Shape):
         return nearest[0]
 
     def load(self, data: Any, reading: Reading) -> Any:
-        if data is None and self.is_optional:
-            return None
+        if type(data) in self.scalars or (data is None and self.is_optional):
+            return data
         if len(self.alternatives) > 1 and (named := self.named(data, reading)):
             return named.load(data, reading)
         candidates = self.candidates(data)
@@ -210,7 +267,7 @@ class Union(Shape):
         if len(tags) > 1 and isinstance(data, dict) and tags[0][0] not in data:  # each would fill in its own
             raise Mismatch(f"Object missing required field `{tags[0][0]}`")
         errors = []
-        for each in candidates:
+        for each in candidates or (self.alternatives if reading.is_result else ()):
             try:
                 return each.load(data, reading)
             except Mismatch as error:
@@ -305,6 +362,12 @@ def _as_declared(shape: Shape) -> Shape | None:
     return None if getattr(shape, "has_own_form", False) else shape
 
 
+def _needed_keys(shape: Shape) -> set[str]:
+    """Return the keys without which a record refuses a dict, and which it always writes."""
+    fields = [field for field in getattr(unwrapped(shape), "fields", ()) if field.is_required and not field.aliases]
+    return {field.key for field in fields if field.travels and field.is_always_written}
+
+
 def _tags(shape: Shape) -> dict[str, frozenset[object]]:
     record = _as_declared(shape)
     return record.tags if isinstance(record, Record) and record.wire == (dict,) else {}
@@ -350,12 +413,10 @@ def look_alike(first: Shape, second: Shape) -> bool:
 
 
 def check_alternatives(alternatives: Sequence[Shape]) -> None:
-    """Refuse a union, unless pydantic knows it, in which one alternative would always arrive as another."""
+    """Leave a union to pydantic if one alternative would always arrive as another here."""
     whole_types = [each for each in alternatives if not isinstance(each, Choice)]
     for first, second in itertools.combinations(whole_types, 2):
         has_duration = is_duration(first) or is_duration(second)  # 0.4 took it with a float
         if look_alike(first, second) and not has_duration:
-            raise TypeError(
-                "the alternatives of a union must differ on the wire: for records, use tagged msgspec.Structs "
-                "or pydantic models with a discriminator"
-            )
+            advice = ": for records, use tagged msgspec.Structs" if first.is_record and second.is_record else ""
+            raise TypeError(f"the alternatives of a union must differ on the wire{advice}")

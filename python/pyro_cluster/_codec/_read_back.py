@@ -1,0 +1,50 @@
+"""Decides which values a sender reads back, and warns of those that the application's own code has changed."""
+
+from __future__ import annotations
+
+import logging
+import re
+import warnings
+from collections.abc import Iterable
+
+from .._errors import ValueChangedWarning
+
+log = logging.getLogger("pyro_cluster.typed")
+
+_FIRST_VALUES = 10
+
+
+class ReadBack:
+    """Serves one hint that has serializers or validators of the application's."""
+
+    def __init__(self) -> None:
+        self._count = 0
+
+    def wants_next(self) -> bool:
+        self._count += 1
+        return self._count <= _FIRST_VALUES or _may_be_an_error()
+
+
+def _may_be_an_error() -> bool:
+    for action, message, category, module, line in warnings.filters:
+        is_for_all = not (message or module or line)
+        if issubclass(ValueChangedWarning, category) and (action == "error" or is_for_all):
+            return action == "error"
+    return False
+
+
+def warn_of_changes(subject: str, paths: Iterable[str]) -> None:
+    """Warn of each path by itself, so that a filter for an intended mask hides no other change."""
+    one_per_field = {re.sub(r"\[.*?\]", "", path): path for path in reversed(list(paths))}
+    for path in reversed(one_per_field.values()):
+        message = f"{subject}{path} arrives with another value, because a serializer or a validator changes it"
+        warnings.warn(ValueChangedWarning(message), stacklevel=1)
+
+
+def warn_of_failure(subject: str, error: Exception) -> None:
+    """Never raise: the receiver says what is wrong with a value, and a validator may work only there."""
+    path = getattr(error, "path", "")
+    try:
+        warnings.warn(ValueChangedWarning(f"{subject}{path} could not be read back by its sender"), stacklevel=1)
+    except ValueChangedWarning as warning:
+        log.warning("%s", warning)

@@ -1,0 +1,84 @@
+"""The result of a typed member, which may be awaited, or be a stream of items."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+import typing
+from collections import abc
+from collections.abc import AsyncIterator, Awaitable
+from typing import Any
+
+from .._errors import PyroError, ValueChangedWarning
+from ._hints import Hint
+from ._parameters import as_list
+from ._values import SERPENT
+
+_ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
+_NEVER = (typing.NoReturn, getattr(typing, "Never", typing.NoReturn))
+
+
+class Result:
+    def __init__(self, member: str, hint: Any, for_http: bool = False) -> None:
+        self._member = member
+        if typing.get_origin(hint) in (abc.Awaitable, abc.Coroutine):
+            hint = typing.get_args(hint)[-1]
+        listed = as_list(hint, _ITERATORS)
+        self.whole = Hint(None if hint in _NEVER else listed, "result", for_http=for_http)
+        self.item = self.whole if listed is hint else Hint(typing.get_args(listed)[0], "item", for_http=for_http)
+        self._collects = listed is hint and self.whole.is_for(list, set, frozenset, tuple)
+        self._is_dict = self.whole.is_for(dict, collections.OrderedDict, collections.defaultdict, collections.Counter)
+
+    def dump(self, result: Any, serializer_id: int) -> Any:
+        """What this returns is, awaits or yields plain data, or is Packed."""
+        kind = type(result)
+        if hasattr(kind, "__await__"):
+            return self._awaited(result, serializer_id)
+        if hasattr(kind, "__anext__") or hasattr(kind, "__next__"):
+            return self._dump_lazy(result, serializer_id)
+        packed = self.whole.pack(result, is_result=True) if serializer_id == SERPENT else None
+        return packed or self._dump(self.whole, result, serializer_id)
+
+    def _dump_lazy(self, items: Any, serializer_id: int) -> Any:
+        if self._is_dict:
+            raise PyroError(f"{self._member} ran, but cannot return its result: a {type(items).__name__} is no dict")
+        if hasattr(type(items), "__anext__"):
+            return self._collected(items, serializer_id) if self._collects else self._async_items(items, serializer_id)
+        if self._collects:
+            return self.dump(list(items), serializer_id)
+        return (self._dump(self.item, item, serializer_id) for item in items)
+
+    async def _awaited(self, result: Awaitable[Any], serializer_id: int) -> Any:
+        dumped = self.dump(await result, serializer_id)
+        return await dumped if isinstance(dumped, abc.Coroutine) else dumped
+
+    async def _collected(self, items: AsyncIterator[Any], serializer_id: int) -> Any:
+        return self.dump([item async for item in items], serializer_id)
+
+    async def _async_items(self, items: AsyncIterator[Any], serializer_id: int) -> AsyncIterator[Any]:
+        """Pass cancellation and closing on, as ``yield from`` would."""
+        with contextlib.suppress(StopAsyncIteration):
+            item = await anext(items)
+            while True:
+                try:
+                    yield self._dump(self.item, item, serializer_id)
+                except BaseException as error:
+                    if not isinstance(items, abc.AsyncGenerator):
+                        raise
+                    if not isinstance(error, asyncio.CancelledError):
+                        await items.aclose()
+                        raise
+                    item = await items.athrow(error)
+                else:
+                    item = await anext(items)
+
+    def _dump(self, hint: Hint, value: object, serializer_id: int) -> Any:
+        try:
+            return hint.dump(value, serializer_id, is_result=True, subject=f"{self._member}() ")
+        except ValueChangedWarning:
+            raise
+        except TypeError as error:  # to the caller, that would mean a wrong argument
+            raise PyroError(f"{self._member} ran, but cannot return its {error}") from None
+        except Exception as error:  # such as from the lazy attribute of a row whose session has ended
+            raise PyroError(f"{self._member} ran, but reading its result raised {error!r}") from error
