@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 // ErrNotHeld means that a subscriber no longer has an event: its AckWait has passed and it went to
@@ -19,6 +20,16 @@ type hold struct {
 	since   time.Time // when the program received the event, or last extended it
 	until   time.Time // when other subscribers may have it
 	attempt int       // [Event].Attempt
+	inBody  bool      // keepBodies extends it, because the body of a loop works on it
+}
+
+// newHold returns the state of an event that the program has just received or extended.
+func (s *DurableSubscription) newHold(attempt int, inBody bool, now time.Time) hold {
+	limit := s.opts.AckWait
+	if inBody {
+		limit = maxBodyTime
+	}
+	return hold{since: now, until: now.Add(limit), attempt: attempt, inBody: inBody}
 }
 
 // isRunning reports whether the program has received the event.
@@ -46,10 +57,10 @@ func (s *DurableSubscription) Extend(ctx context.Context, event Event) error {
 		if !ok {
 			return s.notHeld(&event)
 		}
-		held, answered, err := conn.extend(ctx, h)
+		retained, answered, err := conn.extend(ctx, h)
 		err = clientError(s.topic, err)
 		switch {
-		case held:
+		case len(retained) > 0:
 			return nil
 		case answered:
 			s.drop(&event)
@@ -87,19 +98,24 @@ func (s *DurableSubscription) renew(e *Event) (*leaderConn, protocol.Hold, bool)
 	}
 	// If the event is unknown, its time is over, but perhaps nobody else has it yet.  An extension
 	// shows that the program makes progress, so the age by which the status finds a hung job restarts.
-	h = hold{since: now, until: now.Add(s.opts.AckWait), attempt: e.Attempt}
+	h = s.newHold(e.Attempt, h.inBody, now)
 	s.held[e.Number], s.active = h, now
 	return s.conn, h.describe(e.Number, now), true
 }
 
-// extend asks the leader for more time. It has not answered if it no longer knows the subscriber.
-func (c *leaderConn) extend(ctx context.Context, h protocol.Hold) (held, answered bool, err error) {
+// extend asks the leader for more time, and returns the events for which it got that. The leader has
+// not answered if it no longer knows the subscriber.
+func (c *leaderConn) extend(ctx context.Context, holds ...protocol.Hold) (retained []fsm.Range, answered bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	var reply any
-	err = c.proxy.Call(ctx, "extend_events", &reply, c.key, protocol.AppendHolds(nil, []protocol.Hold{h}))
-	retained, answered := reply.([]byte)
-	return len(retained) > 0, answered, err
+	err = c.proxy.Call(ctx, "extend_events", &reply, c.key, protocol.AppendHolds(nil, holds))
+	encoded, answered := reply.([]byte)
+	if !answered {
+		return nil, false, err
+	}
+	retained, err = protocol.ParseRanges(encoded)
+	return retained, err == nil, err
 }
 
 // Retry gives an event back, to be delivered to any subscriber after a delay of at most 24 hours.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -36,8 +35,9 @@ type DurableOptions struct {
 	// the next event fails with [ErrOffsetOutOfRange].
 	From uint64
 	// AckWait is the acknowledgement timeout: an event that is not acknowledged this long after
-	// Next returned it, or after the last Extend, is redelivered. Zero means 30 s. It is clamped to
-	// between 1 s and 24 h.
+	// Next returned it, or after the last Extend, is redelivered. It is clamped to between 1 s and
+	// 24 h. Zero means 30 s, and that [DurableSubscription.All] holds an event while the body of the
+	// loop runs.
 	AckWait time.Duration
 	// Pending bounds the unacknowledged events of this subscriber, prefetched ones included. Zero
 	// means 1,000, which is the maximum. Within that bound the subscriber prefetches about what the
@@ -60,6 +60,8 @@ type DurableSubscription struct {
 	c           *Client
 	topic, name string
 	opts        DurableOptions
+	holdsBodies bool            // the program has not set AckWait
+	keeping     sync.Once       // starts keepBodies
 	ctx         context.Context // ends with the subscription
 	cancel      context.CancelCauseFunc
 	running     sync.WaitGroup
@@ -95,11 +97,12 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	if err := errors.Join(CheckTopic(topic), checkText("subscription", name)); err != nil {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: %w", err)}
 	}
+	holdsBodies := o.AckWait == 0
 	o.AckWait = min(max(cmp.Or(o.AckWait, defaultAckWait), protocol.MinAckWait), protocol.MaxAckWait)
 	if o.Pending = cmp.Or(o.Pending, defaultPending); o.Pending < 0 || o.Pending > defaultPending || o.Tries < 0 {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: Pending is %d, Tries %d: want at most %d, and none below zero", o.Pending, o.Tries, defaultPending)}
 	}
-	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, progress: make(chan struct{}, 1), acks: make(chan struct{}, 1),
+	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, holdsBodies: holdsBodies, progress: make(chan struct{}, 1), acks: make(chan struct{}, 1),
 		held: map[uint64]hold{}, confirm: map[uint64]bool{}, active: time.Now(), arrived: time.Now()}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	ctx, cancel := c.withLifetime(ctx, openTimeout)
@@ -391,7 +394,8 @@ func (s *DurableSubscription) pop(forBody bool) (e Event, more <-chan struct{}, 
 	}
 	e, s.buffer[0] = s.buffer[0], Event{}
 	s.buffer = s.buffer[1:]
-	s.held[e.Number] = hold{since: s.active, until: s.active.Add(s.opts.AckWait), attempt: e.Attempt}
+	inBody := forBody && s.holdsBodies && e.Attempt > 0 // nodes before 0.5 cannot extend an event
+	s.held[e.Number] = s.newHold(e.Attempt, inBody, s.active)
 	if forBody {
 		s.bodies++
 	}
@@ -408,39 +412,6 @@ func (s *DurableSubscription) pop(forBody bool) (e Event, more <-chan struct{}, 
 		s.c.opts.Logger.Warn("events: topic dropped events before they were handled", "topic", s.topic, "subscription", s.name, "lost", e.Lost)
 	}
 	return e, nil, nil
-}
-
-// All yields the results of [DurableSubscription.Next] until ctx or the subscription ends. It yields
-// nothing after ctx has ended: neither prefetched events, nor the error of ctx.
-func (s *DurableSubscription) All(ctx context.Context) iter.Seq2[Event, error] {
-	return func(yield func(Event, error) bool) {
-		for {
-			e, err := s.next(ctx, true)
-			if err != nil {
-				if ctx.Err() == nil {
-					yield(e, err)
-				}
-				return
-			}
-			if !s.runBody(yield, e) {
-				return
-			}
-		}
-	}
-}
-
-// runBody passes an event to the body of a loop, and then completes a Close that was called meanwhile.
-func (s *DurableSubscription) runBody(yield func(Event, error) bool, e Event) bool {
-	defer func() {
-		s.mu.Lock()
-		s.bodies--
-		last := s.closing && s.bodies == 0
-		s.mu.Unlock()
-		if last {
-			s.shutDown()
-		}
-	}()
-	return yield(e, nil)
 }
 
 func (s *DurableSubscription) signalProgress() {
