@@ -18,15 +18,20 @@ const (
 	settleGrace = 5 * time.Second
 )
 
-// ackBatch holds the offsets that one call acknowledges.
+// ackBatch holds the offsets that are acknowledged together. Its maps are keyed by the token of the
+// group that has delivered the events, and have a single key except after a restore.
 type ackBatch struct {
-	numbers []uint64
-	done    chan struct{} // closed when err is known
-	err     error
+	numbers map[string][]uint64
+	done    chan struct{} // closed when errs is known
+	errs    map[string]error
 }
 
-// Ack acknowledges events. Once it has returned nil, no subscriber gets them again. After an error
-// they may or may not be redelivered. Concurrent calls are batched.
+// Ack acknowledges events. Once it has returned nil, no subscriber gets them again. Concurrent calls
+// are batched.
+//
+// If no leader answers within 30 s, Ack returns an error, and the subscriber acknowledges the events
+// when a leader is back. They are redelivered only if it is closed before that. The error wraps
+// [ErrNotHeld] if the cluster was restored, or the group created anew, since it delivered them.
 //
 // Ack also works if ctx has ended or is canceled, and then waits up to 5 s more. So a worker can
 // pass the context that stops it. A deadline that passes during the call ends the wait at once.
@@ -36,19 +41,13 @@ func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
 	}
 	s.mu.Lock()
 	s.active = time.Now()
-	b := s.acking
-	if b == nil {
-		b = &ackBatch{done: make(chan struct{})}
-		s.acking, s.lastAck = b, b
-	}
-	for _, e := range events {
-		b.numbers = append(b.numbers, e.Number)
+	b := s.nextBatchLocked()
+	for i := range events {
+		e := &events[i]
+		b.numbers[e.groupToken()] = append(b.numbers[e.groupToken()], e.Number)
+		s.finishLocked(e)
 	}
 	s.mu.Unlock()
-	select {
-	case s.acks <- struct{}{}:
-	default:
-	}
 	ctx, cancel := s.settlingContext(ctx)
 	defer cancel()
 	select {
@@ -57,15 +56,50 @@ func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
 	}
 	select {
 	case <-b.done: // Close ends ctx right after the reply
-		return b.err
+		return b.outcome(events)
 	default:
 		return context.Cause(ctx)
 	}
 }
 
+func (b *ackBatch) outcome(events []Event) error {
+	for i := range events {
+		if err := b.errs[events[i].groupToken()]; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nextBatchLocked returns the batch that is sent next.
+func (s *DurableSubscription) nextBatchLocked() *ackBatch {
+	if s.acking == nil {
+		s.acking = &ackBatch{numbers: map[string][]uint64{}, errs: map[string]error{}, done: make(chan struct{})}
+		s.lastAck = s.acking
+		select {
+		case s.acks <- struct{}{}:
+		default:
+		}
+	}
+	return s.acking
+}
+
+// finishLocked notes that the program is done with an event.
+func (s *DurableSubscription) finishLocked(e *Event) {
+	h := s.held[e.Number]
+	if !h.isRunning() || !s.isCurrentLocked(e) {
+		return
+	}
+	if h.inBody {
+		h = s.newHold(h.attempt, false, s.active)
+	}
+	h.finished = e.groupToken() != ""
+	s.held[e.Number] = h
+}
+
 // acknowledge sends the batches that Ack collects, until the subscription ends.
 func (s *DurableSubscription) acknowledge() {
-	for {
+	for wait := newBackoff(); ; {
 		select {
 		case <-s.acks:
 		case <-s.ctx.Done():
@@ -75,16 +109,58 @@ func (s *DurableSubscription) acknowledge() {
 		b := s.acking
 		s.acking = nil
 		s.mu.Unlock()
-		if b == nil {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(s.ctx, ackTimeout)
-		b.err = s.c.call(ctx, s.c.writers, s.topic, "ack_events", nil, s.name, protocol.AppendRanges(nil, protocol.RangesOf(b.numbers)))
-		cancel()
-		if b.err == nil {
-			s.forget(b.numbers)
+		postponed := false
+		for group, numbers := range b.numbers {
+			err := s.sendAcks(group, numbers)
+			b.errs[group] = err
+			switch {
+			case err == nil:
+				s.forget(numbers)
+			case group == "":
+				// Without a token, a later call could hit other events at these offsets of a restored cluster.
+			case isFinal(err, true):
+				s.abandon(group, numbers)
+			default:
+				s.postpone(group, numbers)
+				postponed = true
+			}
 		}
 		close(b.done)
+		if postponed {
+			pause(s.ctx, &wait)
+		} else {
+			wait.Reset()
+		}
+	}
+}
+
+func (s *DurableSubscription) sendAcks(group string, numbers []uint64) error {
+	ctx, cancel := context.WithTimeout(s.ctx, ackTimeout)
+	defer cancel()
+	args := []any{s.name, protocol.AppendRanges(nil, protocol.RangesOf(numbers))}
+	if group != "" {
+		args = append(args, group)
+	}
+	return s.c.call(ctx, s.c.writers, s.topic, "ack_events", nil, args...)
+}
+
+// postpone adds acknowledgements that have found no leader to the next batch.
+func (s *DurableSubscription) postpone(group string, numbers []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.nextBatchLocked()
+	b.numbers[group] = append(b.numbers[group], numbers...)
+}
+
+// abandon stops holding events whose acknowledgement the cluster has refused.
+func (s *DurableSubscription) abandon(group string, numbers []uint64) {
+	defer s.signalProgress()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, n := range numbers {
+		if group == s.conn.group && s.held[n].finished {
+			delete(s.held, n)
+		}
 	}
 }
 

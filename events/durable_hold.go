@@ -12,7 +12,8 @@ import (
 )
 
 // ErrNotHeld means that a subscriber no longer has an event: its AckWait has passed and it went to
-// another delivery attempt, or it was acknowledged or retried.
+// another delivery attempt, it was acknowledged, retried or rejected, or it is from before a restore
+// of the cluster.
 var ErrNotHeld = errors.New("events: the subscriber no longer holds the event")
 
 // hold is the state of an unacknowledged event. It is zero while the event is in the buffer.
@@ -21,6 +22,8 @@ type hold struct {
 	until   time.Time // when other subscribers may have it
 	attempt int       // [Event].Attempt
 	inBody  bool      // keepBodies extends it, because the body of a loop works on it
+	// finished says that its acknowledgement is on the way. It stays held however long that takes.
+	finished bool
 }
 
 // newHold returns the state of an event that the program has just received or extended.
@@ -34,6 +37,9 @@ func (s *DurableSubscription) newHold(attempt int, inBody bool, now time.Time) h
 
 // isRunning reports whether the program has received the event.
 func (h hold) isRunning() bool { return !h.until.IsZero() }
+
+// isOver reports whether the program has had the event for too long to reclaim it.
+func (h hold) isOver(now time.Time) bool { return h.isRunning() && !h.finished && now.After(h.until) }
 
 func (h hold) describe(offset uint64, now time.Time) protocol.Hold {
 	return protocol.Hold{Offset: offset, Attempt: h.attempt, Age: now.Sub(h.since), Left: h.until.Sub(now)}
@@ -86,14 +92,14 @@ func (s *DurableSubscription) endedBy() error {
 }
 
 // renew restarts the subscriber's own timeout of an event, by which it reclaims the event from a new
-// leader. It reports false if the subscriber has since got the event again.
+// leader. It reports false if the subscriber has since finished the event, or got it again.
 func (s *DurableSubscription) renew(e *Event) (*leaderConn, protocol.Hold, bool) {
 	defer s.signalProgress()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	h, known := s.held[e.Number]
-	if known && h.attempt != e.Attempt {
+	if h.finished || !s.isCurrentLocked(e) || (known && h.attempt != e.Attempt) {
 		return nil, protocol.Hold{}, false
 	}
 	// If the event is unknown, its time is over, but perhaps nobody else has it yet.  An extension
@@ -118,26 +124,11 @@ func (c *leaderConn) extend(ctx context.Context, holds ...protocol.Hold) (retain
 	return retained, err == nil, err
 }
 
-// Retry gives an event back, to be delivered to any subscriber after a delay of at most 24 hours.
-// After its last attempt it moves to the dead-letter topic instead. Once Retry has returned nil,
-// the attempt and the delay survive a change of leader. Like [DurableSubscription.Ack], it works
-// after ctx has ended.
-//
-// It changes nothing if the event was acknowledged, or has gone to a later attempt. The error wraps
-// [errors.ErrUnsupported] if the cluster had nodes of releases before 0.5 when it delivered the
-// event. After any other error the event comes again when its AckWait has passed, or earlier.
-func (s *DurableSubscription) Retry(ctx context.Context, event Event, delay time.Duration) error {
-	if delay < 0 || delay > protocol.MaxRetryDelay {
-		return &core.LocalError{Err: fmt.Errorf("events: the delay is %v: want 0 to %v", delay, protocol.MaxRetryDelay)}
-	}
-	if err := s.checkAttempt(&event); err != nil {
-		return err
-	}
-	ctx, cancel := s.settlingContext(ctx)
-	defer cancel()
-	s.drop(&event) // first, because the next attempt may arrive before the reply
-	holds := protocol.AppendHolds(nil, []protocol.Hold{{Offset: event.Number, Attempt: event.Attempt}})
-	return s.c.call(ctx, s.c.writers, s.topic, "retry_events", nil, s.name, holds, delay.Seconds())
+// isCurrentLocked reports whether an event is from the cluster and group that the subscriber is in now.
+// A restored cluster, and a group that was created anew, may have another job at its offset.
+func (s *DurableSubscription) isCurrentLocked(e *Event) bool {
+	token := e.groupToken()
+	return token == "" || token == s.conn.group
 }
 
 // checkAttempt refuses an event that can be neither extended nor retried.
@@ -158,7 +149,7 @@ func (s *DurableSubscription) drop(e *Event) {
 	defer s.signalProgress()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.held[e.Number].attempt == e.Attempt {
+	if s.isCurrentLocked(e) && s.held[e.Number].attempt == e.Attempt {
 		delete(s.held, e.Number)
 	}
 }

@@ -53,7 +53,7 @@ func (s *DurableSubscription) runBody(yield func(Event, error) bool, e Event) bo
 func (s *DurableSubscription) leaveBody(e *Event) (last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if h := s.held[e.Number]; h.inBody && h.attempt == e.Attempt {
+	if h := s.held[e.Number]; h.inBody && h.attempt == e.Attempt && s.isCurrentLocked(e) {
 		h.inBody = false
 		h.until = time.Now().Add(s.opts.AckWait)
 		s.held[e.Number] = h

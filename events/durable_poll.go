@@ -86,7 +86,7 @@ func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
 	for due := false; ; {
 		s.mu.Lock()
 		now := time.Now()
-		maps.DeleteFunc(s.held, func(_ uint64, h hold) bool { return h.isRunning() && now.After(h.until) })
+		maps.DeleteFunc(s.held, func(_ uint64, h hold) bool { return h.isOver(now) })
 		unwanted := s.closing || s.isTooSlowLocked(conn, now)
 		if unwanted && len(s.buffer) > 0 {
 			s.dropBufferLocked()
@@ -178,18 +178,22 @@ func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply,
 	}
 	var err error
 	answer.events, err = parseEvents(s.topic, r.Rest())
+	for i := range answer.events {
+		answer.events[i].group = &conn.group
+	}
 	for i := range min(len(attempts), len(answer.events)) {
 		answer.events[i].Attempt = attempts[i]
 	}
 	return &answer, err
 }
 
-// add buffers the events of a reply, except those that were acknowledged while it was in flight.
+// add buffers the events of a reply, except those that were acknowledged while it was in flight, or
+// are about to be.
 func (s *DurableSubscription) add(p pollRequest, answer *pollReply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.received, s.prefetch.contended = s.received[len(p.received):], answer.contended
-	events := slices.DeleteFunc(answer.events, func(e Event) bool { return s.acked[e.Number] })
+	events := slices.DeleteFunc(answer.events, func(e Event) bool { return s.acked[e.Number] || s.held[e.Number].finished })
 	if len(events) == 0 {
 		return
 	}

@@ -50,6 +50,9 @@ type DurableOptions struct {
 	// Dead is the dead-letter topic, which is created if necessary. Empty keeps the subscription's
 	// setting, which is "dead.TOPIC.NAME" at first.
 	Dead string
+	// Backoff is the delay of [DurableSubscription.Fail] after the first attempt, of at most 24 h. It
+	// then doubles, up to 5 minutes or Backoff, whichever is more. Zero means 1 s.
+	Backoff time.Duration
 }
 
 // DurableSubscription is one subscriber of a named subscription that the cluster stores.
@@ -102,6 +105,9 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	if o.Pending = cmp.Or(o.Pending, defaultPending); o.Pending < 0 || o.Pending > defaultPending || o.Tries < 0 {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: Pending is %d, Tries %d: want at most %d, and none below zero", o.Pending, o.Tries, defaultPending)}
 	}
+	if err := checkRetryDelay("Backoff", o.Backoff); err != nil {
+		return nil, err
+	}
 	s := &DurableSubscription{c: c, topic: topic, name: name, opts: o, holdsBodies: holdsBodies, progress: make(chan struct{}, 1), acks: make(chan struct{}, 1),
 		held: map[uint64]hold{}, confirm: map[uint64]bool{}, active: time.Now(), arrived: time.Now()}
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
@@ -130,6 +136,9 @@ type leaderConn struct {
 	key      string
 	receipts bool // the node accepts receipts; those of earlier releases do not
 	attempts bool // the node sends the numbers of attempts
+	// group identifies the cluster and this incarnation of the consumer group. It is empty while the
+	// cluster has nodes of releases before 0.6.
+	group string
 }
 
 // Unsubscribe removes a durable subscription, and reports whether there was one.
@@ -146,7 +155,7 @@ func (s *DurableSubscription) extendPeriod() time.Duration { return min(s.opts.A
 // node that failed, which is not tried first, and key is the subscriber's key there.
 func (s *DurableSubscription) open(ctx context.Context, left python.URI, key string) (*leaderConn, error) {
 	again := key != ""
-	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true, "attempts": true}
+	options := map[string]any{"from": s.opts.From, "ack_wait": (s.opts.AckWait + s.extendPeriod()).Seconds(), "tries": s.opts.Tries, "dead": s.opts.Dead, "again": again, "left": key, "receipts": true, "attempts": true, "letters": true}
 	var probing sync.WaitGroup
 	defer probing.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -251,16 +260,18 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	defer cancel()
 	conn = &leaderConn{proxy: s.c.shared.take(node)}
 	var answer struct {
-		Leader, Key        string
+		Leader, Key, Group string
 		Held               []byte
 		Receipts, Attempts bool
 	}
-	held, running := s.holds()
+	held, running, group := s.holds()
+	options["group"] = group
 	options["running"] = protocol.AppendHolds(nil, running)
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
 	if err == nil && answer.Key != "" {
 		retained, err := protocol.ParseRanges(answer.Held)
-		conn.key, conn.receipts, conn.attempts = answer.Key, answer.Receipts, answer.Attempts
+		conn.key, conn.group = answer.Key, answer.Group
+		conn.receipts, conn.attempts = answer.Receipts, answer.Attempts
 		s.resume(conn, retained)
 		return conn, leader, err
 	}
@@ -271,18 +282,25 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	return nil, leader, clientError(s.topic, err)
 }
 
-// holds returns the offsets of the unacknowledged events, and describes those that the program has.
-func (s *DurableSubscription) holds() (offsets []uint64, running []protocol.Hold) {
+// holds returns the offsets of the unacknowledged events, describes those that the program has, and
+// returns the token of the group that they are from.
+func (s *DurableSubscription) holds() (offsets []uint64, running []protocol.Hold, group string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	for n, h := range s.held {
 		offsets = append(offsets, n)
+		if h.finished {
+			h.until = now.Add(s.opts.AckWait) // the time in which its acknowledgement must arrive
+		}
 		if h.attempt > 0 {
 			running = append(running, h.describe(n, now))
 		}
 	}
-	return offsets, running
+	if s.conn != nil {
+		group = s.conn.group
+	}
+	return offsets, running, group
 }
 
 // resume continues at a new leader, which lets the subscriber retain the events in ranges. It drops
@@ -445,4 +463,5 @@ func (s *DurableSubscription) shutDown() {
 	s.awaitAcks()
 	s.cancel(core.ErrClosed)
 	s.running.Wait()
+	s.returnUnfinished()
 }

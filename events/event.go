@@ -46,9 +46,29 @@ type Event struct {
 	// Attempt is the number of this delivery to a durable subscription, from 1. It is zero for other
 	// events, and while the cluster has nodes of releases before 0.5.
 	Attempt int
+	// Letter says why an event of a dead-letter topic is there. It is nil for other events, for
+	// those from [Client.Subscribe], and for letters that releases before 0.6 have written.
+	Letter *DeadLetter
 
+	group      *string // the token of the cluster and consumer group that have delivered it, or nil
 	serializer uint8
 	payload    []byte // the encoded message; shared with other events, never modified
+}
+
+// DeadLetter describes a job that a consumer group has given up.
+type DeadLetter struct {
+	ID       string // of the job's [NewEvent]; the letter has an ID of its own
+	Attempts int
+	Error    string // what ended the last attempt, in at most 8 KiB
+}
+
+// groupToken returns the token with which the event was delivered. It is empty if the event is not
+// from a durable subscription, or if the cluster had nodes of releases before 0.6.
+func (e *Event) groupToken() string {
+	if e.group == nil {
+		return ""
+	}
+	return *e.group
 }
 
 // Decode stores the message in out, as [python.Convert] does. If out is a *[]byte with enough

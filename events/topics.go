@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -83,13 +84,16 @@ type TopicStatus struct {
 type SubscriptionStatus struct {
 	Name     string `pyro:"name"`
 	Next     uint64 `pyro:"next"`     // offset of the oldest unacknowledged event
-	Pending  uint64 `pyro:"pending"`  // lag: the number of retained events that are unacknowledged
+	Pending  uint64 `pyro:"pending"`  // lag: the number of retained events that are due and unacknowledged
 	Callback string `pyro:"callback"` // URI of the callback that subscribed last; empty if subscribers poll
 	Tries    int    `pyro:"tries"`    // maximum delivery attempts; zero means no limit
 	Dead     string `pyro:"dead"`     // dead-letter topic
 
 	Callbacks int     `pyro:"callbacks"` // number of callbacks that share the events
 	Timeout   float64 `pyro:"timeout"`   // seconds that the node waits for a call of one; zero means no limit
+
+	Waiting     uint64 `pyro:"waiting"`      // events that wait for their time or for a retry
+	DeadLetters uint64 `pyro:"dead_letters"` // its letters that were neither requeued nor purged, since release 0.6
 }
 
 // NewEvent is an event to append to a durable topic.
@@ -102,6 +106,9 @@ type NewEvent struct {
 	Key string
 	// Message is any value that [core.Proxy.Call] takes as an argument. A []byte is sent unchanged.
 	Message any
+	// Delay is the time from the commit until consumer groups get the event. Other readers get it at
+	// once. It must not exceed the topic's Keep.
+	Delay time.Duration
 }
 
 // CreateTopic makes a topic durable. From then on its events are stored, and acknowledged once a
@@ -133,7 +140,8 @@ func (c *Client) Purge(ctx context.Context, topic string, before uint64) (purged
 // one. It retries until they are committed or ctx ends, and never writes them twice.
 //
 // The error wraps [ErrUnknownTopic] or [ErrDiskFull] if the topic rejected the events, and
-// [ErrOverloaded] if ctx ended while the nodes refused them.
+// [ErrOverloaded] if ctx ended while the nodes refused them. For an event with a Delay, it wraps
+// [errors.ErrUnsupported] while the cluster has nodes of releases before 0.6.
 func (c *Client) Append(ctx context.Context, topic string, events ...NewEvent) (last uint64, err error) {
 	return c.AppendAt(ctx, topic, 0, events...)
 }
@@ -150,10 +158,29 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 	if len(encoded)+len(events)*protocol.EventOverhead > protocol.BulkBytes {
 		nodes = c.bulk
 	}
+	if slices.ContainsFunc(events, func(e NewEvent) bool { return e.Delay != 0 }) {
+		return c.appendDelayed(ctx, nodes, topic, next, encoded, events)
+	}
 	err = c.session.Change(ctx, func(ctx context.Context) error {
 		return c.call(ctx, nodes, topic, "append_events", &last, next, encoded)
 	})
 	return last, err
+}
+
+// appendDelayed uses a method that nodes before release 0.6 lack, so none can ignore the delays.
+func (c *Client) appendDelayed(ctx context.Context, nodes *failover.Proxy, topic string, next uint64, encoded []byte, events []NewEvent) (last uint64, err error) {
+	delays := make([]time.Duration, len(events))
+	for i := range events {
+		delays[i] = events[i].Delay
+		if delays[i] < 0 || delays[i] > protocol.MaxDelay {
+			return 0, &core.LocalError{Err: fmt.Errorf("events: topic %s: Delay is %v: want 0 to %v", quoted(topic), delays[i], protocol.MaxDelay)}
+		}
+	}
+	var reply [2]uint64 // the last offset, and how many events were new
+	err = c.session.Change(ctx, func(ctx context.Context) error {
+		return c.call(ctx, nodes, topic, "store_events", &reply, next, encoded, protocol.AppendDelays(nil, delays))
+	})
+	return reply[0], explainMissingMethod(err)
 }
 
 // TopicStatus returns the state of a durable topic. The read is linearizable: it reflects every
@@ -218,7 +245,11 @@ func (c *Client) readOnce(ctx context.Context, topic string, from uint64, maxByt
 		cluster = *known
 	}
 	var encoded []byte
-	if err := c.call(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes); err != nil {
+	err := c.call(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes, true)
+	if errors.Is(err, python.TypeError) { // a node before release 0.6 takes no request for the details of letters
+		err = c.call(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes)
+	}
+	if err != nil {
 		return nil, err
 	}
 	return parseEvents(topic, encoded)
@@ -262,11 +293,28 @@ func clientError(topic string, err error) error {
 		return &refusedError{ErrUnknownSubscription, e}
 	case fsm.DiskFull:
 		return &refusedError{ErrDiskFull, e}
+	case fsm.FormatNeeded:
+		return &refusedError{errors.ErrUnsupported, e}
+	case fsm.OtherCursor:
+		return &refusedError{ErrNotHeld, e}
+	case fsm.DelayTooLong, fsm.TooManyWaiting:
+		return &refusedError{python.ValueError, e}
 	case fsm.ConditionFailed:
 		last, _ := e.Attributes[protocol.NumberAttribute].(int64)
 		return &ConflictError{topic, uint64(last)}
 	}
 	return markOverloaded(err)
+}
+
+// errNeedsUpgrade is the error for delays, Reject and Requeue at nodes before release 0.6.
+var errNeedsUpgrade = &core.LocalError{Err: fmt.Errorf("events: %s: %w", protocol.JobsNeedUpgrade, errors.ErrUnsupported)}
+
+// explainMissingMethod translates the reply of such a node to a call that it does not know.
+func explainMissingMethod(err error) error {
+	if errors.Is(err, python.AttributeError) {
+		return errNeedsUpgrade
+	}
+	return err
 }
 
 // markOverloaded adds [ErrOverloaded] to the error of a call that a node refused for that reason.
@@ -323,5 +371,9 @@ func parseEvents(topic string, b []byte) (events []Event, err error) {
 
 // storedEvent converts an event of the log. Its Data must not be empty.
 func storedEvent(topic string, e *fsm.Event) Event {
-	return Event{Topic: topic, Time: time.Unix(0, e.Time), Number: e.Number, ID: e.ID, Key: e.Key, serializer: e.Data[0], payload: e.Data[1:]}
+	event := Event{Topic: topic, Time: time.Unix(0, e.Time), Number: e.Number, ID: e.ID, Key: e.Key, serializer: e.Data[0], payload: e.Data[1:]}
+	if e.Letter != nil {
+		event.Letter = &DeadLetter{ID: e.Letter.ID, Attempts: e.Letter.Attempts, Error: e.Letter.Error}
+	}
+	return event
 }

@@ -405,12 +405,26 @@ func TestDrainingLeaderReleasesNoJob(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, c *events.Client, _ *broker.Standalone, net *fakeNet) {
 		mustCreate(t, c, "t", events.TopicOptions{})
 		opts := events.DurableOptions{AckWait: time.Hour}
-		busy, idle := mustSubscribeDurable(t, c, "x", opts), mustSubscribeDurable(t, c, "x", opts)
+		cutOff := net.client("n1:9090")
+		busy, idle := mustSubscribeDurable(t, cutOff, "x", opts), mustSubscribeDurable(t, c, "x", opts)
 		defer idle.Close()
 		appendSome(t, c, 1)
 		take(t, busy, 1)
 		net.broker.Drain(t.Context())
-		busy.Close()
+		cutOff.Close()
 		wantQuiet(t, idle, 10*time.Second)
+	})
+}
+
+// TestCloseDuringAnElection: the new leader has never seen the worker that gives its job back.
+func TestCloseDuringAnElection(t *testing.T) {
+	t.Parallel()
+	withJobs(t, 1, func(j jobs) {
+		busy := j.worker(events.DurableOptions{AckWait: time.Hour})
+		j.next(busy, 1)
+		time.Sleep(10*time.Second + time.Millisecond) // just after a report, so that it has no time to reclaim the job
+		j.elect()
+		j.must(busy.Close())
+		j.next(j.worker(events.DurableOptions{}), 2)
 	})
 }

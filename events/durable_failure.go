@@ -1,0 +1,120 @@
+package events
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
+)
+
+const (
+	defaultJobBackoff = time.Second
+	maxJobBackoff     = 5 * time.Minute // as in Python, and for callbacks
+	returnTimeout     = 2 * time.Second // long enough for an election
+)
+
+// Fail ends an attempt that has failed. It is [DurableSubscription.Retry] with a delay that begins at
+// [DurableOptions].Backoff and doubles with each attempt. After the last attempt, the dead letter has
+// the text of cause as its error.
+func (s *DurableSubscription) Fail(ctx context.Context, event Event, cause error) error {
+	return s.retry(ctx, &event, jobBackoff(s.opts.Backoff, event.Attempt), cause)
+}
+
+// jobBackoff returns the delay after an attempt.
+func jobBackoff(first time.Duration, attempt int) time.Duration {
+	delay := cmp.Or(first, defaultJobBackoff)
+	for ; attempt > 1 && delay < maxJobBackoff; attempt-- {
+		delay = min(2*delay, maxJobBackoff)
+	}
+	return delay
+}
+
+// Retry gives an event back, to be delivered to any subscriber after a delay of at most 24 hours.
+// After its last attempt it moves to the dead-letter topic instead. Once Retry has returned nil,
+// the attempt and the delay survive a change of leader. Like [DurableSubscription.Ack], it works
+// after ctx has ended.
+//
+// It changes nothing if the event was acknowledged, or has gone to a later attempt. The error wraps
+// [errors.ErrUnsupported] if the cluster had nodes of releases before 0.5 when it delivered the
+// event. After any other error the event comes again when its AckWait has passed, or earlier.
+func (s *DurableSubscription) Retry(ctx context.Context, event Event, delay time.Duration) error {
+	if err := checkRetryDelay("the delay", delay); err != nil {
+		return err
+	}
+	return s.retry(ctx, &event, delay, nil)
+}
+
+func checkRetryDelay(what string, delay time.Duration) error {
+	if delay < 0 || delay > protocol.MaxRetryDelay {
+		return &core.LocalError{Err: fmt.Errorf("events: %s is %v: want 0 to %v", what, delay, protocol.MaxRetryDelay)}
+	}
+	return nil
+}
+
+func (s *DurableSubscription) retry(ctx context.Context, e *Event, delay time.Duration, cause error) error {
+	if err := s.checkAttempt(e); err != nil {
+		return err
+	}
+	if e.groupToken() == "" { // nodes before release 0.6 take no further arguments
+		return s.giveBack(ctx, "retry_events", e, delay.Seconds())
+	}
+	return s.giveBack(ctx, "retry_events", e, delay.Seconds(), errorText(cause), e.groupToken())
+}
+
+// Reject makes an event a dead letter at once, because no further attempt can succeed. The letter has
+// the text of cause as its error. Like [DurableSubscription.Ack], it works after ctx has ended.
+//
+// It changes nothing if the event was acknowledged, or is dead already. The error wraps
+// [errors.ErrUnsupported] if the cluster had nodes of releases before 0.6 when it delivered the
+// event, and the subscriber then still has the event. After any other error the event may come again.
+func (s *DurableSubscription) Reject(ctx context.Context, event Event, cause error) error {
+	if err := s.checkAttempt(&event); err != nil {
+		return err
+	}
+	if event.groupToken() == "" {
+		return errNeedsUpgrade
+	}
+	return s.giveBack(ctx, "reject_events", &event, errorText(cause), event.groupToken())
+}
+
+// giveBack calls a method that ends the attempt at an event.
+func (s *DurableSubscription) giveBack(ctx context.Context, method string, e *Event, more ...any) error {
+	ctx, cancel := s.settlingContext(ctx)
+	defer cancel()
+	s.drop(e) // first, because the next attempt may arrive before the reply
+	holds := protocol.AppendHolds(nil, []protocol.Hold{{Offset: e.Number, Attempt: e.Attempt}})
+	return s.c.call(ctx, s.c.writers, s.topic, method, nil, append([]any{s.name, holds}, more...)...)
+}
+
+// returnUnfinished gives back the events that the program still had at Close. A new leader, which has not
+// seen the subscriber leave, would keep them for their AckWait. It still does if this call fails.
+func (s *DurableSubscription) returnUnfinished() {
+	s.mu.Lock()
+	var holds []protocol.Hold
+	for n, h := range s.held {
+		if h.attempt > 0 && !h.finished {
+			holds = append(holds, protocol.Hold{Offset: n, Attempt: h.attempt})
+		}
+	}
+	clear(s.held)
+	group := s.conn.group
+	s.mu.Unlock()
+	if len(holds) == 0 || group == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), returnTimeout)
+	defer cancel()
+	const cause = "its worker has closed the subscription"
+	_ = s.c.call(ctx, s.c.writers, s.topic, "retry_events", nil, s.name, protocol.AppendHolds(nil, holds), 0.0, cause, group)
+}
+
+// errorText returns the text of an error as a dead letter can store it.
+func errorText(cause error) string {
+	if cause == nil {
+		return ""
+	}
+	return protocol.ShortenError(cause.Error())
+}

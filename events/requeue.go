@@ -1,0 +1,43 @@
+package events
+
+import "context"
+
+// Requeued counts the dead letters that [Client.Requeue] has looked at.
+type Requeued struct {
+	Jobs    int // letters whose jobs it has given back
+	Earlier int // letters that had been requeued before
+	Old     int // letters of releases before 0.6, which it has left because it got no id
+}
+
+// Requeue gives the jobs that are dead letters now back to the consumer group with that name, and to
+// no other. Each comes once, with its message, ID and Key, and with fresh attempts. The letters stay
+// in their topic. To repeat or interrupt the call doubles and loses nothing.
+//
+// Unless id is empty, it selects the letter that has this ID, or the letters of the job that has it.
+// Letters that releases before 0.6 have written are requeued only by their ID, since a program may
+// have published them again.
+//
+// It retries until ctx ends. After an error, the result counts what was done until then. The error
+// wraps [errors.ErrUnsupported] while the cluster has nodes of releases before 0.6.
+func (c *Client) Requeue(ctx context.Context, topic, name, id string) (Requeued, error) {
+	var total Requeued
+	// The first call changes nothing. It fixes the range of letters, so that a job which dies again
+	// meanwhile is not requeued again.
+	var first, last uint64
+	for {
+		var page struct {
+			First, Last            uint64
+			Requeued, Skipped, Old int
+		}
+		if err := c.write(ctx, topic, "requeue_events", &page, name, id, first, last); err != nil {
+			return total, explainMissingMethod(err)
+		}
+		total.Jobs += page.Requeued
+		total.Earlier += page.Skipped
+		total.Old += page.Old
+		first, last = page.First, page.Last
+		if first > last {
+			return total, nil
+		}
+	}
+}
