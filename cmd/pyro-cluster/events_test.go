@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"reflect"
@@ -194,7 +195,7 @@ func TestDurableEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	subscription := func(name string) map[string]any {
-		return map[string]any{"name": name, "next": 4.0, "pending": 0.0, "callback": "", "tries": 0.0, "dead": ""}
+		return map[string]any{"name": name, "next": 4.0, "pending": 0.0, "callback": "", "tries": 0.0, "dead": "", "waiting": 0.0, "dead_letters": 0.0}
 	}
 	want := map[string]any{"topic": "orders", "keep": "7d", "max_bytes": float64(10 << 30), "max_events": 100.0, "first": 3.0, "last": 3.0, "events": 1.0,
 		"bytes": info["bytes"], "subscriptions": []any{subscription("audit"), subscription("billing")}}
@@ -208,6 +209,7 @@ func TestDurableEvents(t *testing.T) {
 		!strings.Contains(r.stderr, "--queue has no effect") || !strings.Contains(r.stdout, "six") {
 		t.Errorf("after a purge: got %q and %q, want six and 2 lost", r.stdout, r.stderr)
 	}
+	t.Run("delays and dead letters", func(t *testing.T) { testJobCommands(t, nodes) })
 	run("remove", "orders")
 	for _, args := range [][]string{{"info", "orders"}, {"remove", "orders"}, {"pub", "orders", "x", "--id", "i"}, {"replay", "orders"}} {
 		r := cli(t, append([]string{"events", "--ns", nodes}, args...)...)
@@ -215,4 +217,53 @@ func TestDurableEvents(t *testing.T) {
 			t.Errorf("%v of a topic that is gone: exit %d, %q", args, r.code, r.stderr)
 		}
 	}
+}
+
+// testJobCommands delays a job, and shows and requeues a dead letter.
+func testJobCommands(t *testing.T, nodes string) {
+	want := func(text string, args ...string) {
+		t.Helper()
+		got := must(t, append([]string{"events", "--ns", nodes}, args...)...)
+		if !strings.Contains(strings.Join(strings.Fields(got), " "), text) {
+			t.Errorf("%v: got %q, want %q in it", args, got, text)
+		}
+	}
+	want("created", "create", "jobs", "--keep", "2d")
+	want("", "pub", "jobs", "tomorrow", "--delay", "1d")
+	want("", "pub", "jobs", "failing", "--id", "job-1")
+	client, err := events.NewClient(strings.Split(nodes, ","), events.ClientOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	worker, err := client.SubscribeDurable(t.Context(), "jobs", "workers", events.DurableOptions{From: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	job, err := worker.Next(t.Context())
+	if err := errors.Join(err, worker.Reject(t.Context(), job, errors.New("first line\nsecond line")), worker.Close()); err != nil {
+		t.Fatal(err)
+	}
+
+	want("workers 0 1 1", "info", "jobs")
+	want("job job-1, 1 attempt first line second line", "replay", "dead.jobs.workers")
+	want(`"letter":{"id":"job-1","attempts":1,"error":"first line\nsecond line"}`, "replay", "dead.jobs.workers", "-o", "json")
+	for refusal, args := range map[string][]string{
+		"got no --durable":     {"requeue", "jobs"},
+		"--id is empty":        {"requeue", "jobs", "--durable", "workers", "--id", ""},
+		"no dead letter":       {"requeue", "jobs", "--durable", "workers", "--id", "job-2"},
+		"unknown subscription": {"requeue", "jobs", "--durable", "others"},
+		"negative":             {"pub", "jobs", "never", "--delay", "-1s"},
+		"delay":                {"pub", "jobs", "never", "--delay", "3d"},
+		"not created":          {"pub", "ordinary", "never", "--delay", "1s"},
+	} {
+		r := cli(t, append([]string{"events", "--ns", nodes}, args...)...)
+		if r.code == 0 || !strings.Contains(r.stderr, refusal) {
+			t.Errorf("%v: exit %d, %q; want %q", args, r.code, r.stderr, refusal)
+		}
+	}
+	want("requeued 1 job", "requeue", "jobs", "--durable", "workers", "--id", "job-1")
+	want("requeued 0 jobs left 1 letter", "requeue", "jobs", "--durable", "workers")
+	want("workers 1 1 0", "info", "jobs")
+	want(`"id":"job-1","message":"failing"`, "sub", "jobs", "--durable", "workers", "--count", "1", "-o", "json")
 }

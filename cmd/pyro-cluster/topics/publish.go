@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,10 +20,13 @@ type publication struct {
 	topic   string
 	id, key string
 	allText bool
+	delayed bool // --delay was given
+	delay   time.Duration
 }
 
 func (p Program) pub() *cobra.Command {
 	f := &publication{Program: p}
+	var delay string
 	cmd := &cobra.Command{
 		Use:     "pub TOPIC MESSAGE...|-",
 		Aliases: []string{"publish"},
@@ -31,10 +35,11 @@ func (p Program) pub() *cobra.Command {
 
 A message that is JSON is sent as what it means (5, true, null, [1,2], {"a":1}, "5"), every other one as text; --string sends all as text.  Blank lines are skipped, except with --string.
 
-With --id a durable topic takes the event once, however often the command is repeated.`,
+With --id a durable topic takes the event once, however often the command is repeated.  With --delay the consumer groups of a durable topic get it that much later.`,
 		Example: `  pyro-cluster events pub news "hello, world"
   pyro-cluster events pub prices.stock.eur '{"symbol": "ABC", "price": 12.5}'
   pyro-cluster events pub orders '{"book": 17}' --id order-4711 --key book-17
+  pyro-cluster events pub reminders '{"customer": "ann"}' --delay 3d
   tail -f access.log | pyro-cluster events pub log.access - --string`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
@@ -49,7 +54,11 @@ With --id a durable topic takes the event once, however often the command is rep
 			return p.nonEmpty(cmd, "id")
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.topic = args[0]
+			f.topic, f.delayed = args[0], cmd.Flags().Changed("delay")
+			var err error
+			if f.delay, err = parseAge(delay); err != nil {
+				return p.Usage(fmt.Errorf("--delay: %w", err), "write it as 90s, 36h or 7d")
+			}
 			if args[1] == "-" {
 				return p.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error { return f.lines(ctx, c, cmd.InOrStdin()) })
 			}
@@ -60,8 +69,11 @@ With --id a durable topic takes the event once, however often the command is rep
 	flags.BoolVar(&f.allText, "string", false, "send all messages as text")
 	flags.StringVar(&f.id, "id", "", "`name` of the event, for a durable topic")
 	flags.StringVar(&f.key, "key", "", "`what` the events are about, for a durable topic")
+	flags.StringVar(&delay, "delay", "0", "`time` after which consumer groups get the events, such as 90s or 7d, for a durable topic")
 	return p.WithoutOutput(cmd)
 }
+
+func (f *publication) needsDurableTopic() bool { return f.id != "" || f.key != "" || f.delayed || f.delay > 0 }
 
 func (f *publication) value(text string) any {
 	if f.allText {
@@ -73,10 +85,10 @@ func (f *publication) value(text string) any {
 func (f *publication) messages(ctx context.Context, c *events.Client, texts []string) error {
 	for _, text := range texts {
 		err := error(nil)
-		if f.id+f.key == "" {
+		if !f.needsDurableTopic() {
 			err = c.Publish(ctx, f.topic, f.value(text))
 		} else {
-			_, err = c.Append(ctx, f.topic, events.NewEvent{ID: f.id, Key: f.key, Message: f.value(text)})
+			_, err = c.Append(ctx, f.topic, events.NewEvent{ID: f.id, Key: f.key, Message: f.value(text), Delay: f.delay})
 		}
 		if err != nil {
 			return err
@@ -101,7 +113,7 @@ func (f *publication) lines(ctx context.Context, c *events.Client, in io.Reader)
 			if !f.allText && strings.TrimSpace(line) == "" {
 				continue
 			}
-			if f.key != "" {
+			if f.needsDurableTopic() {
 				if err := f.messages(ctx, c, []string{line}); err != nil {
 					return err
 				}

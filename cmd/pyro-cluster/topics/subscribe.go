@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -189,9 +191,11 @@ func (p Program) replay() *cobra.Command {
 		Use:   "replay TOPIC",
 		Short: "Print the stored events of a durable topic",
 		Long: `replay prints the events that a durable topic has, and ends.  Nothing is acknowledged, and no subscription is needed.  With --latest it prints the last
-event of each key, and none without a key.  --timeout applies only to connecting.`,
+event of each key, and none without a key.  A dead letter is followed by its id, the id of its job, the attempts and the last error.
+--timeout applies only to connecting.`,
 		Example: `  pyro-cluster events replay orders --from 2h
-  pyro-cluster events replay temperatures --latest`,
+  pyro-cluster events replay temperatures --latest
+  pyro-cluster events replay dead.orders.billing`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if latest && cmd.Flags().Changed("from") {
 				return p.Usage(errors.New("--latest looks at all events"), "leave --from out")
@@ -246,9 +250,17 @@ type printed struct {
 	Key     string    `json:"key,omitempty"`
 	Lost    uint64    `json:"lost,omitempty"` // of a durable subscription
 	Message any       `json:"message"`
+	Letter  *letter   `json:"letter,omitempty"`
 }
 
-// printEvent writes one line.
+// letter is why an event is in a dead-letter topic.
+type letter struct {
+	ID       string `json:"id"` // of the job
+	Attempts int    `json:"attempts"`
+	Error    string `json:"error"`
+}
+
+// printEvent writes one line, and in the text form further ones for a dead letter.
 func (p Program) printEvent(w io.Writer, e *events.Event) error {
 	v, err := e.Message()
 	if err != nil {
@@ -256,7 +268,7 @@ func (p Program) printEvent(w io.Writer, e *events.Event) error {
 	}
 	message := p.JSON(v)
 	if p.IsJSON() {
-		return encodeLine(w, printed{e.Time.UTC(), e.Topic, e.Number, e.ID, e.Key, e.Lost, message})
+		return encodeLine(w, printed{e.Time.UTC(), e.Topic, e.Number, e.ID, e.Key, e.Lost, message, (*letter)(e.Letter)})
 	}
 	text, ok := message.(string)
 	if _, isText := v.(string); !ok || !isText {
@@ -267,7 +279,25 @@ func (p Program) printEvent(w io.Writer, e *events.Event) error {
 		text = string(raw)
 	}
 	_, err = fmt.Fprintf(w, "%s  %s  %s\n", formatTime(e.Time), p.Text(e.Topic), p.Text(text))
+	if err == nil && e.Letter != nil {
+		err = p.printLetter(w, e)
+	}
 	return err
+}
+
+func (p Program) printLetter(w io.Writer, e *events.Event) error {
+	summary := "letter " + e.ID
+	if e.Letter.ID != "" {
+		summary += ", job " + e.Letter.ID
+	}
+	summary += ", " + counted(e.Letter.Attempts, "attempt")
+	lines := slices.AppendSeq([]string{summary}, strings.Lines(e.Letter.Error))
+	for _, line := range lines {
+		if _, err := fmt.Fprintf(w, "    %s\n", p.Text(strings.TrimRight(line, "\r\n"))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func encodeLine(w io.Writer, v any) error {

@@ -44,7 +44,7 @@ type Program struct {
 
 // Commands returns the commands below "events".
 func Commands(p Program) []*cobra.Command {
-	return []*cobra.Command{p.create(), p.pub(), p.sub(), p.replay(), p.info(), p.purge(), p.remove(), p.list()}
+	return []*cobra.Command{p.create(), p.pub(), p.sub(), p.replay(), p.info(), p.requeue(), p.purge(), p.remove(), p.list()}
 }
 
 // Help is the help of "events".
@@ -131,6 +131,9 @@ type subscription struct {
 
 	Callbacks int     `json:"callbacks,omitempty"`
 	Timeout   float64 `json:"timeout,omitempty"` // seconds
+
+	Waiting     uint64 `json:"waiting"`
+	DeadLetters uint64 `json:"dead_letters"`
 }
 
 type problem struct {
@@ -144,8 +147,8 @@ func (p Program) info() *cobra.Command {
 		Use:   "info TOPIC",
 		Short: "Show the offsets and subscriptions of a durable topic",
 		Long: `info shows the oldest and the newest offset, the retention limits, and for each durable subscription how many events
-are PENDING, that is, not yet acknowledged. Subscriptions that are stuck or have lost events are listed with their
-PROBLEM.`,
+are PENDING, that is, due and not yet acknowledged, how many are WAITING for their time or a retry, and how many are
+DEAD letters. Subscriptions that are stuck or have lost events are listed with their PROBLEM.`,
 		Example: `  pyro-cluster events info orders
   pyro-cluster events info orders -o json`,
 		Args: p.Exactly("TOPIC"),
@@ -190,12 +193,12 @@ func (p Program) printStatus(w io.Writer, s *status) {
 		return
 	}
 	fmt.Fprintln(w)
-	p.Row(w, "SUBSCRIPTION", "PENDING", "NEXT", "MAX ATTEMPTS", "DEAD-LETTER", "CALLBACK")
+	p.Row(w, "SUBSCRIPTION", "PENDING", "WAITING", "DEAD", "NEXT", "MAX ATTEMPTS", "DEAD-LETTER", "CALLBACK")
 	for _, x := range s.Subscriptions {
 		if x.Callbacks > 1 {
 			x.Callback += fmt.Sprintf(" and %d more", x.Callbacks-1)
 		}
-		p.Row(w, x.Name, x.Pending, x.Next, orNone(int64(x.Tries)), x.Dead, x.Callback)
+		p.Row(w, x.Name, x.Pending, x.Waiting, x.DeadLetters, x.Next, orNone(int64(x.Tries)), x.Dead, x.Callback)
 	}
 	if len(s.Problems) == 0 {
 		return
@@ -205,6 +208,14 @@ func (p Program) printStatus(w io.Writer, s *status) {
 	for _, x := range s.Problems {
 		p.Row(w, x.Subscription, string(x.Kind), x.Detail)
 	}
+}
+
+// counted returns "1 event" or "2 events".
+func counted(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 func orNone(limit int64) any {
@@ -239,13 +250,7 @@ more.  An offset beyond the end of the topic is refused; --before 0s drops all e
 				if err != nil {
 					return p.explainOffset("--before", err)
 				}
-				return p.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) {
-					if n == 1 {
-						fmt.Fprintln(w, "purged 1 event")
-						return
-					}
-					fmt.Fprintf(w, "purged %d events\n", n)
-				})
+				return p.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) { fmt.Fprintln(w, "purged", counted(n, "event")) })
 			})
 		},
 	}

@@ -1,0 +1,78 @@
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/events"
+)
+
+// requeued is the result of "events requeue" in JSON.
+type requeued struct {
+	Jobs    int `json:"requeued"`
+	Earlier int `json:"requeued_earlier"`
+	Old     int `json:"need_id"`
+}
+
+func (p Program) requeue() *cobra.Command {
+	var durable, id string
+	cmd := &cobra.Command{
+		Use:   "requeue TOPIC --durable GROUP",
+		Short: "Give a consumer group its dead letters back",
+		Long: `requeue gives the jobs of TOPIC that are dead letters now back to the consumer group in which they failed, and to no other.  Each comes
+once, with its message, id and key, and with fresh attempts.  The letters stay in the dead-letter topic.  It is safe to interrupt the command,
+and to run it again.
+
+Letters that releases before 0.6 have written need --id, because somebody may have published them again.  --timeout applies only to connecting.`,
+		Example: `  pyro-cluster events requeue orders --durable billing
+  pyro-cluster events requeue orders --durable billing --id order-4711`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if err := p.Exactly("TOPIC")(cmd, args); err != nil {
+				return err
+			}
+			if durable == "" {
+				return p.Usage(errors.New("got no --durable"), "name the consumer group whose jobs have failed: --durable billing")
+			}
+			return p.nonEmpty(cmd, "id") // it would requeue all letters
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			beginning, cancel, err := p.Context(cmd)
+			if err != nil {
+				return err
+			}
+			defer cancel()
+			return p.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
+				if _, err := c.TopicStatus(beginning, args[0]); err != nil { // Requeue would try for ever
+					return err
+				}
+				result, err := c.Requeue(ctx, args[0], durable, id)
+				switch {
+				case err != nil && result.Jobs > 0:
+					return fmt.Errorf("after %s: %w", counted(result.Jobs, "requeued job"), err)
+				case err != nil:
+					return err
+				case id != "" && result == events.Requeued{}:
+					return fmt.Errorf("the group %q has no dead letter with the id %q, and none of such a job", durable, id)
+				}
+				return p.Print(cmd.OutOrStdout(), requeued(result), func(w io.Writer) { printRequeued(w, result) })
+			})
+		},
+	}
+	cmd.Flags().StringVar(&durable, "durable", "", "`name` of the consumer group")
+	cmd.Flags().StringVar(&id, "id", "", "requeue only the job or the letter with this `id`")
+	return cmd
+}
+
+func printRequeued(w io.Writer, result events.Requeued) {
+	fmt.Fprintln(w, "requeued", counted(result.Jobs, "job"))
+	if result.Earlier > 0 {
+		fmt.Fprintf(w, "left %s that had been requeued before\n", counted(result.Earlier, "letter"))
+	}
+	if result.Old > 0 {
+		fmt.Fprintf(w, "left %s from before release 0.6: requeue each with --id, which \"events replay -o json\" shows\n", counted(result.Old, "letter"))
+	}
+}
