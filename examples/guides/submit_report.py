@@ -8,4 +8,6 @@ customer, seconds = sys.argv[1], int(sys.argv[2])
 
 with pc.connect() as cluster:
     cluster.create_topic("reports", retention=7 * 86400)
-    cluster.publish("reports", {"customer": customer, "seconds": seconds}, id=f"report-{customer}")
+    is_new = cluster.publish("reports", {"customer": customer, "seconds": seconds}, id=f"report-{customer}")
+    if not is_new:
+        print("that report was submitted before")

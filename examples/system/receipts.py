@@ -1,7 +1,6 @@
 """A worker that sends the receipt of each transfer, and tells the bank."""
 
 import logging
-import signal
 
 import pyro_cluster as pc
 from bank import Bank
@@ -18,14 +17,7 @@ def main() -> None:
     with pc.connect(timeout=60) as cluster:
         cluster.create_topic("transfers")
         bank = cluster.proxy("bank", Bank)
-        with cluster.subscribe("transfers", durable="receipts") as jobs:
-            signal.signal(signal.SIGTERM, lambda *_: jobs.close())
-            for job in jobs:
-                try:
-                    with job:
-                        send_receipt(job, bank)
-                except Exception:
-                    log.exception("the job has failed, and will be retried")
+        pc.work("transfers", lambda job: send_receipt(job, bank), durable="receipts")
 
 
 if __name__ == "__main__":

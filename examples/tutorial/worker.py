@@ -1,12 +1,8 @@
 """Ships the shop's orders. Start as many workers as you like: each order goes to one of them."""
 
-import logging
-import signal
 import time
 
 import pyro_cluster as pc
-
-log = logging.getLogger("worker")
 
 
 def ship(job: pc.Event) -> None:
@@ -19,12 +15,5 @@ def ship(job: pc.Event) -> None:
 
 
 if __name__ == "__main__":
-    with pc.connect() as cluster, cluster.subscribe("orders", durable="shipping", max_attempts=5) as jobs:
-        signal.signal(signal.SIGTERM, lambda *_: jobs.close())
-        for job in jobs:
-            try:
-                with job:
-                    ship(job)
-            except Exception:
-                log.exception("the job has failed")
+    pc.work("orders", ship, durable="shipping", max_attempts=5)
     print("worker stopped")

@@ -12,6 +12,7 @@ clients find the servers by name. Programs import the package as `pc`.
   and a `Table` holds many records.
 - **Coordinate programs:** `Cluster.lock` and `Cluster.elect` return a `Lock`, and `Cluster.lease` a `Lease`.
 - **Send events and jobs:** `Cluster.publish` sends them, and `Cluster.subscribe` returns a `Stream` of `Event`.
+  `work` runs a function for each job.
 
 `pyro_cluster.aio` has the same for asyncio, `pyro_cluster.testing` starts a cluster for tests, `pyro_cluster.load`
 declares load tests, and `pyro_cluster.otel` adds tracing. The manual begins with `docs/tutorial.md`.
@@ -33,6 +34,7 @@ Example:
 from . import aio
 from ._client._cluster import Cluster, connect
 from ._client._proxy import Proxy
+from ._codec._event_wire import DeadLetter
 from ._contract import idempotent, read_only
 from ._errors import (
     CommunicationError,
@@ -52,6 +54,7 @@ from ._server._atomic import atomic
 from ._server._context import CallInfo, current_call
 from ._server._expose import typed
 from ._server._serve import Server, serve
+from ._server._work import work
 from ._services._lease import Lease
 from ._services._lock import Holder, Lock
 from ._services._names import Change
@@ -66,6 +69,7 @@ __all__ = [
     "Change",
     "Cluster",
     "CommunicationError",
+    "DeadLetter",
     "Event",
     "Holder",
     "InvalidArgument",
@@ -93,4 +97,5 @@ __all__ = [
     "read_only",
     "serve",
     "typed",
+    "work",
 ]

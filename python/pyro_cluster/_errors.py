@@ -155,6 +155,11 @@ class Closed(NotExecuted):
         super().__init__(message)
 
 
+@shown_as(NotExecuted)
+class NoRoom(NotExecuted, ValueError):
+    """The nodes have no room for an event now. Release 0.5 raised a plain ValueError, which programs may catch."""
+
+
 @public_name
 class RemoteError(PyroError):
     """The remote method raised an exception whose class this process has not imported.

@@ -165,6 +165,18 @@ def test_arguments_are_those_of_cluster_publish(cluster, name):
         assert (first.data, first.id, first.key, typed.data) == ("first", "1", "tea", {"number": 7})
 
 
+def test_a_delay_commits_with_the_call(cluster, name):
+    cluster.create_topic(name, retention=7200)
+    shop = cluster.proxy(name)
+    with serve(cluster, name, Shop()):
+        shop.publish(name, "in an hour", {"delay": 3600})
+        shop.publish(name, "now", {"delay": 0})
+        for delay in -1, 7201:
+            with pytest.raises(ValueError, match="delay"):
+                shop.publish(name, "never", {"delay": delay})
+        assert numbers_in(cluster, name) == ["now"]
+
+
 def test_line_raises(cluster, name):
     shop = cluster.proxy(name)
     with serve(cluster, name, Shop()):

@@ -397,7 +397,9 @@ class Cluster:
         """
         await _publish.create_topic(self._client, topic, retention, max_bytes, max_events)
 
-    async def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
+    async def publish(
+        self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None, delay: float | None = None
+    ) -> bool:
         """Publish an event. One call never publishes it twice.
 
         On a durable topic, this returns when a quorum of the nodes has the event on disk. With `id` or `key`, a topic
@@ -409,14 +411,21 @@ class Cluster:
             id: A unique id of at most 255 bytes, by which the topic ignores duplicates. By default the event has none.
             key: A text of at most 255 bytes that says what the event is about. By default the event has none.
             type: A type hint that `data` must match. By default the data must be plain.
+            delay: Seconds from the commit until consumer groups get the event, which needs a durable topic. Ordinary
+                subscribers get it at once. By default there is no delay.
+
+        Returns:
+            False if the topic has ignored the event because it knew the `id`, and otherwise True.
 
         Raises:
-            TypeError: `topic`, `id` or `key` is not a string, or `data` does not match `type`.
-            ValueError: A name or the data is too long, or the topic has refused the event, for example because a disk
-                is full.
+            TypeError: `topic`, `id` or `key` is not a string, `delay` is no number, or `data` does not match `type`.
+            ValueError: A name or the data is too long, or `delay` is negative, exceeds the topic's retention or lacks a
+                durable topic.
             SerializeError: The data cannot be encoded in a form that subscribers can read.
             PermissionError: The ACL does not let this client publish to the topic.
-            NotExecuted: The event was not published, because the nodes are unreachable or overloaded.
+            NotExecuted: The event was not published, because the nodes are unreachable, are overloaded, or have no
+                room for it. With full disks or too many waiting jobs, the error is also a `ValueError`.
+            RuntimeError: There is a `delay`, and the cluster has nodes of releases before 0.6 or holds their format.
             OutcomeUnknown: The event may have been published. With an `id`, it is safe to publish it again.
 
         Example:
@@ -424,7 +433,7 @@ class Cluster:
             await cluster.publish("orders", {"book": 17}, id="order-17")
             ```
         """
-        await self._publisher.publish(topic, data, id, key, type)
+        return await self._publisher.publish(topic, data, id, key, type, delay)
 
     @overload
     def subscribe(
@@ -435,6 +444,7 @@ class Cluster:
         start: Start | None = None,
         ack_wait: float | None = None,
         max_attempts: int | None = None,
+        backoff: float | None = None,
         type: Callable[..., T],
     ) -> AsyncStream[AsyncEvent[T]]: ...
 
@@ -447,6 +457,7 @@ class Cluster:
         start: Start | None = None,
         ack_wait: float | None = None,
         max_attempts: int | None = None,
+        backoff: float | None = None,
         type: Any = None,
     ) -> AsyncStream[AsyncEvent]: ...
 
@@ -458,6 +469,7 @@ class Cluster:
         start: Start | None = None,
         ack_wait: float | None = None,
         max_attempts: int | None = None,
+        backoff: float | None = None,
         type: object = None,
     ) -> AsyncStream[AsyncEvent]:
         """Subscribe to topics, or join a consumer group as a worker.
@@ -476,13 +488,15 @@ class Cluster:
                 30.
             max_attempts: The number of delivery attempts after which an event moves to the dead-letter topic. By
                 default there is no limit.
+            backoff: Seconds between a job's first attempt and its second, from 0 to 86400. The delay then doubles, up
+                to 300 seconds or `backoff`, whichever is more. The default is 1.
             type: A type hint to which `event.data` is converted. By default that is plain data.
 
         Returns:
             A stream of `AsyncEvent`, which ends only when it or the cluster is closed.
 
         Raises:
-            ValueError: `start`, `ack_wait` or `max_attempts` is out of range, or lacks `durable`.
+            ValueError: An option of a consumer group is out of range, or lacks `durable`.
             TypeError: A consumer group is given a list of topics, or `type` is an unsupported hint.
 
         Example:
@@ -492,7 +506,9 @@ class Cluster:
                     print(event.topic, event.data)
             ```
         """
-        return AsyncStream(subscription(self._client, AsyncEvent, topics, durable, start, ack_wait, max_attempts, type))
+        return AsyncStream(
+            subscription(self._client, AsyncEvent, topics, durable, start, ack_wait, max_attempts, backoff, type)
+        )
 
     async def lease(self, ttl: float = DEFAULT_TTL) -> AsyncLease:
         """Take a lease that a task renews for as long as the event loop runs.

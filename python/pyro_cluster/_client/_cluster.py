@@ -344,7 +344,9 @@ class Cluster:
         """
         run(_publish.create_topic(self._client, topic, retention, max_bytes, max_events))
 
-    def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
+    def publish(
+        self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None, delay: float | None = None
+    ) -> bool:
         """Publish an event. One call never publishes it twice.
 
         On an ordinary topic, only the current subscribers get the event. On a durable topic, this returns when a quorum
@@ -360,14 +362,21 @@ class Cluster:
                 default the event has none.
             type: A type hint that `data` must match. The data is then sent as the argument of a `typed` method would
                 be. By default it must be plain data.
+            delay: Seconds from the commit until consumer groups get the event, which needs a durable topic. Ordinary
+                subscribers get it at once. By default there is no delay.
+
+        Returns:
+            False if the topic has ignored the event because it knew the `id`, and otherwise True.
 
         Raises:
-            TypeError: `topic`, `id` or `key` is not a string, or `data` does not match `type`.
-            ValueError: A name or the data is too long, or the topic has refused the event, for example because a disk
-                is full.
+            TypeError: `topic`, `id` or `key` is not a string, `delay` is no number, or `data` does not match `type`.
+            ValueError: A name or the data is too long, or `delay` is negative, exceeds the topic's retention or lacks a
+                durable topic.
             SerializeError: The data cannot be encoded in a form that subscribers can read.
             PermissionError: The ACL does not let this client publish to the topic.
-            NotExecuted: The event was not published, because the nodes are unreachable or overloaded.
+            NotExecuted: The event was not published, because the nodes are unreachable, are overloaded, or have no
+                room for it. With full disks or too many waiting jobs, the error is also a `ValueError`.
+            RuntimeError: There is a `delay`, and the cluster has nodes of releases before 0.6 or holds their format.
             OutcomeUnknown: The event may have been published. With an `id`, it is safe to publish it again.
 
         Example:
@@ -375,7 +384,7 @@ class Cluster:
             cluster.publish("orders", {"book": 17}, id="order-17")
             ```
         """
-        run(self._publisher.publish(topic, data, id, key, type))
+        return run(self._publisher.publish(topic, data, id, key, type, delay))
 
     @overload
     def subscribe(
@@ -386,6 +395,7 @@ class Cluster:
         start: Start | None = None,
         ack_wait: float | None = None,
         max_attempts: int | None = None,
+        backoff: float | None = None,
         type: Callable[..., T],
     ) -> Stream[Event[T]]: ...
 
@@ -398,6 +408,7 @@ class Cluster:
         start: Start | None = None,
         ack_wait: float | None = None,
         max_attempts: int | None = None,
+        backoff: float | None = None,
         type: Any = None,
     ) -> Stream[Event]: ...
 
@@ -409,6 +420,7 @@ class Cluster:
         start: Start | None = None,
         ack_wait: float | None = None,
         max_attempts: int | None = None,
+        backoff: float | None = None,
         type: object = None,
     ) -> Stream[Event]:
         """Subscribe to topics, or join a consumer group as a worker.
@@ -429,13 +441,15 @@ class Cluster:
                 30.
             max_attempts: The number of delivery attempts after which an event moves to the dead-letter topic,
                 `dead.TOPIC.GROUP`. By default the group keeps its limit, and a new one has none.
+            backoff: Seconds between a job's first attempt and its second, from 0 to 86400. The delay then doubles, up
+                to 300 seconds or `backoff`, whichever is more. The default is 1.
             type: A type hint to which `event.data` is converted. By default that is plain data.
 
         Returns:
             A stream of `Event`, which waits through outages. It ends only when it or the cluster is closed.
 
         Raises:
-            ValueError: A topic is invalid, or `start`, `ack_wait` or `max_attempts` is out of range or lacks `durable`.
+            ValueError: A topic is invalid, or an option of a consumer group is out of range or lacks `durable`.
             TypeError: A consumer group is given a list of topics, or `type` is an unsupported hint.
             PermissionError: The ACL does not let this client subscribe.
             NotExecuted: No node took the subscription within the connection's timeout.
@@ -449,7 +463,7 @@ class Cluster:
                     print(event.topic, event.data)
             ```
         """
-        return Stream(subscription(self._client, Event, topics, durable, start, ack_wait, max_attempts, type))
+        return Stream(subscription(self._client, Event, topics, durable, start, ack_wait, max_attempts, backoff, type))
 
     def lease(self, ttl: float = DEFAULT_TTL) -> Lease:
         """Take a lease that renews itself for as long as this process lives.

@@ -2,12 +2,73 @@
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import NamedTuple
 
 from Pyro5.errors import ProtocolError
 
 EVENT_SERVICE = "Pyro.EventService"
 SERIALIZER = "msgpack"  # of the calls, not of the messages in them: it carries bytes as they are
+MAX_ERROR_BYTES = 8 << 10  # of a failed attempt
+
+_HAS_LETTER = 1 << 63  # in the offset of a record
+
+
+class Refusal(enum.IntEnum):
+    """The attribute ``code`` of a ValueError from the event service."""
+
+    FORMAT_NEEDED = 10
+    UNKNOWN_TOPIC = 11
+    DISK_FULL = 13
+    TOO_MANY_WAITING = 15
+    OTHER_GROUP = 16
+
+    def explains(self, error: BaseException) -> bool:
+        return isinstance(error, ValueError) and getattr(error, "code", None) == self
+
+
+@dataclass(frozen=True)
+class DeadLetter:
+    """Why an event of a dead-letter topic is there. You get one from `Event.letter`.
+
+    Attributes:
+        id: The id that the publisher gave the job. It is empty if there was none. The letter has an id of its own.
+        attempts: How many attempts the job has had.
+        error: What ended the last attempt, with the traceback if it was an exception. It has at most 8 KiB.
+    """
+
+    id: str
+    attempts: int
+    error: str
+
+
+class Record(NamedTuple):
+    """An event of a durable topic."""
+
+    offset: int
+    time: float
+    id: str
+    key: str
+    letter: DeadLetter | None
+    codec: int
+    message: bytes
+
+
+def read_record(reader: Reader) -> Record:
+    size, _checksum = reader.fixed(4), reader.take(4)
+    record = Reader(reader.take(size))
+    offset, nanoseconds = record.fixed(8), record.fixed(8)
+    id, key = record.text(), record.text()
+    letter = _read_letter(Reader(record.sized())) if offset & _HAS_LETTER else None
+    return Record(offset & ~_HAS_LETTER, nanoseconds / 1e9, id, key, letter, record.fixed(1), record.rest())
+
+
+def _read_letter(reader: Reader) -> DeadLetter:
+    id, _topic, _group = reader.text(), reader.text(), reader.text()
+    _offset, _time = reader.uvarint(), reader.uvarint()
+    return DeadLetter(id, attempts=reader.uvarint(), error=reader.text())
 
 
 def uvarint(number: int) -> bytes:

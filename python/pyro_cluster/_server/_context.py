@@ -85,7 +85,9 @@ class CallInfo:
         """
         return None if self._deadline == math.inf else max(self._deadline - time.monotonic(), 0.0)
 
-    def publish(self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None) -> None:
+    def publish(
+        self, topic: str, data: object, *, id: str = "", key: str = "", type: object = None, delay: float | None = None
+    ) -> None:
         """Publish an event to a durable topic if, and only if, this call of a replicated object commits.
 
         The event commits with the state. It reaches the topic exactly once, in the order of the commits.
@@ -98,9 +100,11 @@ class CallInfo:
                 has none of your own.
             key: A text of at most 255 bytes that says what the event is about. By default the event has none.
             type: A type hint that `data` must match. By default the data must be plain.
+            delay: Seconds from the commit of the call until consumer groups get the event. By default there is none.
 
         Raises:
-            ValueError: The topic is missing or not durable, or the event, its id or its key is too large.
+            ValueError: The topic is missing or not durable, the event, its id or its key is too large, `delay` is
+                negative or exceeds the topic's retention, or too many jobs wait in the topic.
             PermissionError: The ACL does not let this server publish to the topic.
             TypeError: The call is read-only, `topic`, `id` or `key` is not a string, or `data` does not match `type`.
             SerializeError: The data cannot be encoded in a form that subscribers can read.
@@ -120,7 +124,7 @@ class CallInfo:
                 "current_call().publish commits an event with the state, so it works only in a method of an object "
                 "that is served with replicated=True: elsewhere use cluster.publish"
             )
-        self._events.publish(topic, data, id, key, type)
+        self._events.publish(topic, data, id, key, type, delay)
 
 
 CURRENT = contextvars.ContextVar[CallInfo]("pyro_cluster.call")

@@ -9,14 +9,14 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import NamedTuple, TypeAlias
 
-from .._services._publish import encode_event
+from .._services._publish import check_delay, encode_event
 
 _MAX_DATA_BYTES = (1 << 20) + (1 << 10) + 1  # as in a durable topic, with the id of the serializer
 _MAX_OUTBOX_MIB = 40  # for messages only: the nodes set the limit, as maxOutboxBytes in replica/conductor/outbox.go
 _EVENT_OVERHEAD = 128  # about what the nodes store with each event
 
-Event: TypeAlias = tuple[str, str, str, bytes]
-"""Topic, id, key and data."""
+Event: TypeAlias = tuple[str, str, str, bytes] | tuple[str, str, str, bytes, float]
+"""Topic, id, key, data, and the delay if there is one."""
 
 
 class Offer(NamedTuple):
@@ -27,26 +27,29 @@ class Offer(NamedTuple):
 
 
 class Outbox:
-    """The events of one batch of calls. ``ask`` takes a token and a topic, and raises or returns the room in bytes."""
+    """The events of one batch of calls.
 
-    def __init__(self, name: str, ask: Callable[[str, str], int]) -> None:
+    ``ask`` takes a token, a topic and a delay, and raises or returns the room in bytes.
+    """
+
+    def __init__(self, name: str, ask: Callable[[str, str, float], int]) -> None:
         self.name, self.ask = name, ask
         self.lock = threading.Lock()  # guards what follows, and the calls: a method may publish from several threads
         self.events: list[Event] = []
-        self.topics: set[str] = set()  # that the nodes have granted for this batch
+        self.topics: dict[str, float] = {}  # that the nodes have granted for this batch, with the longest delay
         self.room = 0  # for the whole batch
         self.used = 0
 
     def begin(self, room: int, topics: Iterable[str]) -> None:
         """Start a batch with the grants of earlier ones that still hold."""
         with self.lock:
-            self.room, self.topics = room, set(topics)
+            self.room, self.topics = room, dict.fromkeys(topics, 0.0)
 
     def take(self) -> list[Event]:
         """End the batch, and return its events."""
         with self.lock:
             events, self.events, self.used = self.events, [], 0
-            self.topics = set()
+            self.topics = {}
             return events
 
 
@@ -61,7 +64,7 @@ class CallEvents:
         self._bytes = 0
         self._is_open = True
 
-    def publish(self, topic: str, data: object, id: str, key: str, hint: object) -> None:
+    def publish(self, topic: str, data: object, id: str, key: str, hint: object, delay: float | None) -> None:
         outbox = self._outbox
         self._check_open()
         if self._reads:
@@ -77,14 +80,16 @@ class CallEvents:
         encoded = codec + message
         if len(encoded) > _MAX_DATA_BYTES:
             raise ValueError(f"the event has {len(message):,} bytes: want at most 1 MiB")
-        room = None if topic in outbox.topics else outbox.ask(self._offer.token, topic)
+        seconds = 0.0 if delay is None else check_delay(delay)
+        is_granted = seconds <= outbox.topics.get(topic, -1.0)
+        room = None if is_granted else outbox.ask(self._offer.token, topic, seconds)
 
         size = len(encoded) + len(topic) + len(id) + len(key) + _EVENT_OVERHEAD
         with outbox.lock:
             self._check_open()  # the call may have ended while another thread was asking the nodes
             if room is not None:
                 outbox.room = room
-                outbox.topics.add(topic)
+                outbox.topics[topic] = seconds
             needed = self._bytes + size
             free = max(outbox.room - outbox.used, 0)
             if needed > free:
@@ -93,7 +98,8 @@ class CallEvents:
                     f"of at most {_MAX_OUTBOX_MIB} MiB. Publish fewer in one call. If little is free, "
                     'see "pyro-cluster cluster status" for what holds up the events of earlier calls'
                 )
-            self._events.append((topic, id, key, encoded))
+            event = (topic, id, key, encoded)
+            self._events.append((*event, seconds) if seconds else event)
             self._bytes += size
 
     def close(self) -> None:

@@ -19,6 +19,7 @@ from .._client._core import Client
 from .._codec._codes import Code, code_of
 from .._io._runtime import run
 from .._services._lease import Lease
+from .._services._publish import DELAYS_NEED_UPGRADE
 from ._reactor import REACTOR
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -137,10 +138,15 @@ class ReplicaMember:
             None if status["in_sync"] else f"not in sync: {status['trouble'] or 'waiting for the state'}",
         )
 
-    def may_publish(self, token: str, topic: str) -> int:
+    def may_publish(self, token: str, topic: str, delay: float) -> int:
         """Raise unless calls may publish to the topic. Return how many bytes of events the nodes still take."""
+        delays = [delay] if delay else []  # nodes of release 0.5 take no such argument
         try:
-            room: int = run(self.client.read("may_publish", self.name, token, topic, obj=_REPLICATOR))
+            room: int = run(self.client.read("may_publish", self.name, token, topic, *delays, obj=_REPLICATOR))
+        except TypeError:
+            if not delay:
+                raise
+            raise RuntimeError(DELAYS_NEED_UPGRADE) from None
         except AttributeError:
             raise RuntimeError("publishing with a call needs release 0.5 on all nodes: upgrade them first") from None
         except Pyro5.errors.PyroError as error:

@@ -51,7 +51,7 @@ class _Credentials(NamedTuple):
 class Replica:
     """Runs one call at a time, and saves and loads the object for the nodes."""
 
-    may_publish: Callable[[str, str], int]
+    may_publish: Callable[[str, str, float], int]
     """The question to the nodes before the first event for a topic. The server sets it before it joins."""
 
     def __init__(
@@ -68,7 +68,7 @@ class Replica:
         self._call_lock = threading.Lock()  # guards the next six
         self._state = ReplicaState(name, initial, allow, max_table_bytes, has_atomic)
         self._last_resync = 0  # serial of its connection
-        self._outbox = Outbox(name, lambda token, topic: self.may_publish(token, topic))
+        self._outbox = Outbox(name, lambda token, topic, delay: self.may_publish(token, topic, delay))
         self._reported_notes: list[str] = []
         self._has_joined_state = False  # it has run a call, or has loaded the object's state
         self._was_offered_state = False

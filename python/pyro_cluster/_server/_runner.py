@@ -17,7 +17,7 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._codec._packed import Packed
-from .._errors import CommunicationError, NamingError, PyroError, is_nested_refusal
+from .._errors import CommunicationError, NamingError, NoRoom, PyroError, is_nested_refusal
 from ._abandonment import WATCH
 from ._context import task_factory, with_pyro_context
 from ._expose import Operation
@@ -54,6 +54,8 @@ def _without_false_outcome(error: Exception) -> Exception:
         is_unchanged = all(map(operator.is_, members, error.exceptions))
         group: Exception = error if is_unchanged else error.derive(members)
         return group
+    if isinstance(error, NoRoom):
+        return ValueError(*error.args)
     is_nested_naming = isinstance(error, NamingError) and "_pyroTraceback" in vars(error)
     if is_nested_naming or isinstance(error, CommunicationError):
         return PyroError(f"{type(error).__name__} in the remote method: {error}")

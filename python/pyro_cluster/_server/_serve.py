@@ -41,7 +41,7 @@ from ._replica import Replica
 from ._reporter import Reporter
 from ._runner import Runner
 from ._shutdown import Shutdown
-from ._signals import Sigterm
+from ._signals import run_until_signal
 from ._tls import choose_tls
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -177,13 +177,13 @@ def serve(
         max_table_bytes=max_table_bytes,
         cancel_abandoned=cancel_abandoned,
     )
-    with Sigterm() as sigterm, contextlib.closing(server), contextlib.suppress(KeyboardInterrupt):
-        try:
-            server.start()
-            while True:
-                time.sleep(1)
-        finally:
-            sigterm.note_stop()
+
+    def run() -> None:
+        server.start()
+        while True:
+            time.sleep(1)
+
+    run_until_signal(run, server.close)
 
 
 class Server:

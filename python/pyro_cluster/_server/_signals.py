@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import signal
 import threading
 import time
+from collections.abc import Callable
 from typing import Any
 
 from .._io._forks import guard_forks, unguard_forks
@@ -16,6 +18,19 @@ REPEAT_WINDOW = 1.0
 
 A launcher such as ``uv run`` forwards SIGTERM, and systemd also sends it to the whole group of processes.
 """
+
+
+def run_until_signal(run: Callable[[], None], close: Callable[[], None]) -> None:
+    """Call ``run`` until it ends or SIGTERM or SIGINT interrupts it, and then ``close``, which a second signal ends."""
+    with Sigterm() as sigterm:
+        try:
+            with contextlib.suppress(KeyboardInterrupt):
+                try:
+                    run()
+                finally:
+                    sigterm.note_stop()
+        finally:
+            close()
 
 
 class Sigterm:
@@ -46,7 +61,7 @@ class Sigterm:
             unguard_forks(self)
 
     def note_stop(self) -> None:
-        """Record that the server stops, perhaps for another reason, so that no SIGTERM counts as the first."""
+        """Record that the program stops, perhaps for another reason, so that no SIGTERM counts as the first."""
         self._is_stopping = True
 
     def after_fork(self) -> None:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import time
 from collections.abc import Awaitable, Callable
 from functools import partial
+from typing import Any, TypeVar
 
 import Pyro5
 from Pyro5 import serializers
@@ -14,23 +16,31 @@ from Pyro5 import serializers
 from .._client._core import Client
 from .._client._slots import Slots
 from .._codec import _serpent, _values
-from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, sized
+from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Refusal, sized, uvarint
 from .._codec._hints import Hint
-from .._errors import NotExecuted, OutcomeUnknown
+from .._errors import NoRoom, NotExecuted, OutcomeUnknown
 from .._io._process import PerProcess, notice_fork
 from .._io._runtime import check_seconds, log, time_left
+
+T = TypeVar("T")
 
 _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
 _MAX_IN_FLIGHT = 16
 _ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscriber with the policy "block"
 _ATTEMPT_SHARE = 0.6  # of the timeout; in the rest, another node can confirm the event
-_UNKNOWN_TOPIC = 11
+_MAX_DELAY = 3650 * 86400.0
+_RECHECK_INTERVAL = 10.0  # after which nodes that lacked a method are asked again
+
+DELAYS_NEED_UPGRADE = "delay= needs release 0.6 or later on all nodes: upgrade them first"
 
 
-def is_unknown_topic(error: ValueError) -> bool:
-    """Report whether a node has refused a topic because it is not durable."""
-    return getattr(error, "code", None) == _UNKNOWN_TOPIC
+def check_delay(delay: float) -> float:
+    """Return the delay of an event in seconds, or raise."""
+    check_seconds("delay", delay)
+    if not 0 <= float(delay) <= _MAX_DELAY:
+        raise ValueError(f"delay must be from 0 seconds to 3650 days, got {delay!r}")
+    return float(delay)
 
 
 def encode_event(topic: str, data: object, id: str, key: str, hint: object) -> tuple[bytes, bytes]:
@@ -50,18 +60,19 @@ def encode_event(topic: str, data: object, id: str, key: str, hint: object) -> t
     return bytes([serializer.serializer_id]), _values.dump_event(serializer, data)
 
 
-async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[], Awaitable[object]]) -> None:
+async def _in_slot(slots: Slots, topic: str, deadline: float, send: Callable[[], Awaitable[T]]) -> T:
     with slots.ticket() as ticket:
         if not await slots.admit(ticket, "publish", deadline):
             raise NotExecuted(f"the event for {topic!r} was not published: earlier ones are still waiting for a node")
         started = time.monotonic()
         try:
-            await send()
+            result = await send()
         except BaseException:
             slots.observe_failure("publish", time.monotonic() - started)
             raise
         now = time.monotonic()
         slots.admission.observe("publish", now - started, now)
+        return result
 
 
 async def create_on_first_use(client: Client, topic: str, timeout: float | None = None) -> None:
@@ -100,27 +111,31 @@ class Publisher:
 
     def __init__(self, client: Client) -> None:
         self._client = client
+        self._has_old_nodes_until = 0.0
 
-    async def publish(self, topic: str, data: object, id: str, key: str, hint: object = None) -> None:
+    async def publish(self, topic: str, data: object, id: str, key: str, hint: object, delay: float | None) -> bool:
+        """Publish an event, and report whether it was new."""
         notice_fork()
         codec, message = encode_event(topic, data, id, key, hint)
         deadline = time.monotonic() + self._client.timeout
-        if id or key or len(message) > _MAX_LIVE_BYTES:
-            event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)
-            try:
-                await self._append(topic, event, deadline)
-            except ValueError as error:
-                if not is_unknown_topic(error):
-                    raise
-                if not id and not key:
-                    raise ValueError(
-                        f"a message of over 128 KiB needs a durable topic: call create_topic({topic!r}) first"
-                    ) from error
-                await create_on_first_use(self._client, topic, time_left(deadline))
-                await self._append(topic, event, deadline)
-            return
-        event = sized(topic.encode()) + codec + sized(message)
-        await _in_slot(self._slots, topic, deadline, lambda: self._number_and_submit(event, deadline))
+        is_for_any_topic = not id and not key and delay is None and len(message) <= _MAX_LIVE_BYTES
+        if is_for_any_topic:
+            event = sized(topic.encode()) + codec + sized(message)
+            await _in_slot(self._slots, topic, deadline, lambda: self._number_and_submit(event, deadline))
+            return True
+
+        event = sized(id.encode()) + sized(key.encode()) + sized(codec + message)
+        store = partial(self._store, topic, event, bool(id), 0.0 if delay is None else check_delay(delay), deadline)
+        try:
+            return await store()
+        except ValueError as error:
+            if not Refusal.UNKNOWN_TOPIC.explains(error):
+                raise
+            if delay is not None or not (id or key):
+                what = "a message of over 128 KiB" if delay is None else "a delay"
+                raise ValueError(f"{what} needs a durable topic: call create_topic({topic!r}) first") from error
+        await create_on_first_use(self._client, topic, time_left(deadline))
+        return await store()
 
     async def _number_and_submit(self, event: bytes, deadline: float) -> None:
         try:
@@ -133,16 +148,50 @@ class Publisher:
         finally:
             self._idle.append((publisher, number + 1))
 
-    async def _append(self, topic: str, event: bytes, deadline: float) -> None:
-        write = partial(self._client.write, "append_events", topic, 0, event, obj=EVENT_SERVICE, serializer=SERIALIZER)
-        if len(event) <= _BULK_BYTES:
-            await write(timeout=time_left(deadline))
-            return
-        # To send a large event again while it is queued would add to the overload. It also has slots of its own,
-        # so that acknowledgements and small events do not wait for it.
-        await _in_slot(
-            self._bulk_slots, topic, deadline, lambda: write(attempt=_ATTEMPT_TIMEOUT, timeout=time_left(deadline))
-        )
+    async def _store(self, topic: str, event: bytes, has_id: bool, delay: float, deadline: float) -> bool:
+        """Add an event to a durable topic, and report whether it was new."""
+        if delay:
+            return await self._store_delayed(topic, event, delay, deadline)
+        if has_id and time.monotonic() >= self._has_old_nodes_until:
+            try:
+                _last, stored = await self._write("store_events", topic, event, b"", deadline=deadline)
+            except AttributeError:
+                if not self._has_old_nodes_until:
+                    log.warning("nodes before release 0.6 do not tell whether they knew an id, so publish returns True")
+                self._has_old_nodes_until = time.monotonic() + _RECHECK_INTERVAL
+            else:
+                return bool(stored)
+        await self._write("append_events", topic, event, deadline=deadline)
+        return True
+
+    async def _store_delayed(self, topic: str, event: bytes, delay: float, deadline: float) -> bool:
+        nanoseconds = uvarint(math.ceil(delay * 1e9))
+        try:
+            _last, stored = await self._write("store_events", topic, event, nanoseconds, deadline=deadline)
+        except AttributeError:
+            raise RuntimeError(DELAYS_NEED_UPGRADE) from None
+        except ValueError as error:
+            if Refusal.FORMAT_NEEDED.explains(error):
+                raise RuntimeError(*error.args) from None
+            raise
+        return bool(stored)
+
+    async def _write(self, method: str, topic: str, event: bytes, *more: object, deadline: float) -> Any:
+        write = partial(self._client.write, method, topic, 0, event, *more, obj=EVENT_SERVICE, serializer=SERIALIZER)
+        try:
+            if len(event) <= _BULK_BYTES:
+                return await write(timeout=time_left(deadline))
+            # To send a large event again while it is queued would add to the overload. It also has slots of its own,
+            # so that acknowledgements and small events do not wait for it.
+            return await _in_slot(
+                self._bulk_slots, topic, deadline, lambda: write(attempt=_ATTEMPT_TIMEOUT, timeout=time_left(deadline))
+            )
+        except ValueError as error:
+            if Refusal.DISK_FULL.explains(error) or Refusal.TOO_MANY_WAITING.explains(error):
+                no_room = NoRoom(*error.args)
+                vars(no_room).update(vars(error))
+                raise no_room from None
+            raise
 
     async def _submit(self, deadline: float, *args: object) -> None:
         """Send an event once. If its fate is unknown, have any node make sure that a durable topic has it."""
@@ -170,6 +219,7 @@ class Publisher:
         for result in results or ():
             if result["denied"]:
                 raise PermissionError(result["denied"])
+            if result["code"] == Refusal.DISK_FULL:
+                raise NoRoom(f"topic {result['topic']!r} refused the event: the disk of node {result['text']} is full")
             if result["code"]:
-                reason = f"the disk of node {result['text']} is full" if result["text"] else f"code {result['code']}"
-                raise ValueError(f"topic {result['topic']!r} refused the event: {reason}")
+                raise ValueError(f"topic {result['topic']!r} refused the event: code {result['code']}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast
@@ -12,10 +13,10 @@ from Pyro5 import serializers
 
 from .._client._core import Client
 from .._codec import _values
-from .._codec._event_wire import Reader
+from .._codec._event_wire import DeadLetter, Reader
 from .._codec._hints import Hint
 from .._io._runtime import check_seconds, run
-from ._job import Job
+from ._job import Job, check_retry_delay
 from ._stream import Source
 from ._subscriber import REPLY_TIMEOUT, Subscriber
 from ._worker import Durable
@@ -48,6 +49,7 @@ class BaseEvent(Generic[T]):
     _subscription: Durable[Any] | None = field(default=None, repr=False)
     _hint: Hint | None = field(default=None, repr=False)
     _job: Job | None = field(default=None, repr=False)
+    letter: DeadLetter | None = field(default=None, repr=False)
 
     @functools.cached_property
     def data(self) -> T:
@@ -89,15 +91,19 @@ class BaseEvent(Generic[T]):
 
     async def _retry(self, delay: float | None) -> None:
         worker, job = self._delivery("can be retried")
-        await worker.retry(job, delay)
+        await worker.retry(job, delay, sys.exc_info()[1])
+
+    async def _reject(self, reason: str) -> None:
+        worker, job = self._delivery("can be rejected")
+        await worker.reject(job, reason, sys.exc_info()[1])
 
     async def _begin(self) -> None:
         worker, job = self._delivery("can be held in a with block")
         await worker.begin(job)
 
-    async def _finish(self, *, failed: bool) -> None:
+    async def _finish(self, error: BaseException | None, *, failed: bool) -> None:
         worker, job = self._delivery("can be held in a with block")
-        await worker.finish(job, failed=failed)
+        await worker.finish(job, error, failed=failed)
 
 
 class Event(BaseEvent[T]):
@@ -107,7 +113,7 @@ class Event(BaseEvent[T]):
 
     In a consumer group, a `with` block holds the event for as long as the block runs, also after the subscription is
     closed. The end of the block acknowledges the event. If the block raises, the event is retried with backoff, and the
-    exception goes on to your program. After `ack` or `retry`, the end of the block does nothing.
+    exception goes on to your program. After `ack`, `retry` or `reject`, the end of the block does nothing.
 
     Entering the block raises what `extend` does, so the body does not run for an event that has gone to another worker.
     A job can still run twice, for example if its worker dies just before the acknowledgement. `docs/jobs.md` is the
@@ -120,6 +126,8 @@ class Event(BaseEvent[T]):
         offset: The position in the topic, from 1. It is None outside a consumer group.
         id: The id that the publisher gave. It is empty if there is none, and outside a consumer group.
         key: The key that the publisher gave. It is empty if there is none, and outside a consumer group.
+        letter: For a consumer group of a dead-letter topic, why the event is there. It is None for other events, and
+            for letters that releases before 0.6 have written.
 
     Example:
         ```python
@@ -135,10 +143,14 @@ class Event(BaseEvent[T]):
     def ack(self) -> None:
         """Acknowledge the event. When this returns, no worker of the consumer group gets it again.
 
+        If no leader answers in time, this raises, and the worker acknowledges the event when a leader is back. The
+        event comes again only if the connection to the cluster is closed before that.
+
         Raises:
             RuntimeError: The event is not from a consumer group.
-            NotExecuted: No node took the acknowledgement within the connection's timeout, so the event will come again.
-            OutcomeUnknown: No reply came within the connection's timeout, so the event may come again.
+            NotExecuted: No node took the acknowledgement within the connection's timeout.
+            OutcomeUnknown: No reply came within the connection's timeout.
+            TimeoutError: The cluster was restored, or the group created anew, since it delivered the event.
         """
         run(self._ack())
 
@@ -159,11 +171,12 @@ class Event(BaseEvent[T]):
     def retry(self, delay: float | None = None) -> None:
         """Give the event back, for another attempt by any worker.
 
-        After its last attempt, the event moves to the dead-letter topic instead.
+        After its last attempt, the event moves to the dead-letter topic instead. If you call this in an `except`
+        clause, the letter has that exception as its error.
 
         Args:
-            delay: Seconds until the next attempt, from 0 to 86400. By default it is 1 after the first attempt, and
-                doubles up to 300. It survives a change of leader.
+            delay: Seconds until the next attempt, from 0 to 86400. By default it is the subscription's `backoff`
+                after the first attempt, and then doubles. It survives a change of leader.
 
         Raises:
             TypeError: The delay is not a number of seconds.
@@ -182,12 +195,35 @@ class Event(BaseEvent[T]):
         """
         run(self._retry(delay))
 
+    def reject(self, reason: str = "") -> None:
+        """Make the event a dead letter at once, because no further attempt can succeed.
+
+        Args:
+            reason: The error of the letter. If you call this in an `except` clause, the traceback follows it.
+
+        Raises:
+            TypeError: `reason` is not a string.
+            TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
+                back.
+            CommunicationError: No leader answered in time, so the event may come again.
+            ValueError: The dead-letter topic has refused the letter, because the disks are full.
+            RuntimeError: The event was acknowledged, retried or rejected, is not from a consumer group, or was
+                delivered while the cluster had nodes of releases before 0.6.
+
+        Example:
+            ```python
+            if "customer" not in job.data:
+                job.reject("the order has no customer")
+            ```
+        """
+        run(self._reject(reason))
+
     def __enter__(self) -> Self:
         run(self._begin())
         return self
 
-    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        run(self._finish(failed=kind is not None))
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None = None, *_: object) -> None:
+        run(self._finish(error, failed=kind is not None))
 
 
 class AsyncEvent(BaseEvent[T]):
@@ -208,6 +244,8 @@ class AsyncEvent(BaseEvent[T]):
         offset: The position in the topic, from 1. It is None outside a consumer group.
         id: The id that the publisher gave. It is empty if there is none, and outside a consumer group.
         key: The key that the publisher gave. It is empty if there is none, and outside a consumer group.
+        letter: For a consumer group of a dead-letter topic, why the event is there. It is None for other events, and
+            for letters that releases before 0.6 have written.
 
     Example:
         ```python
@@ -224,10 +262,14 @@ class AsyncEvent(BaseEvent[T]):
     async def ack(self) -> None:
         """Acknowledge the event. When this returns, no worker of the consumer group gets it again.
 
+        If no leader answers in time, this raises, and the worker acknowledges the event when a leader is back. The
+        event comes again only if the connection to the cluster is closed before that.
+
         Raises:
             RuntimeError: The event is not from a consumer group.
-            NotExecuted: No node took the acknowledgement within the connection's timeout, so the event will come again.
-            OutcomeUnknown: No reply came within the connection's timeout, so the event may come again.
+            NotExecuted: No node took the acknowledgement within the connection's timeout.
+            OutcomeUnknown: No reply came within the connection's timeout.
+            TimeoutError: The cluster was restored, or the group created anew, since it delivered the event.
         """
         await self._ack()
 
@@ -248,11 +290,12 @@ class AsyncEvent(BaseEvent[T]):
     async def retry(self, delay: float | None = None) -> None:
         """Give the event back, for another attempt by any worker.
 
-        After its last attempt, the event moves to the dead-letter topic instead.
+        After its last attempt, the event moves to the dead-letter topic instead. If you call this in an `except`
+        clause, the letter has that exception as its error.
 
         Args:
-            delay: Seconds until the next attempt, from 0 to 86400. By default it is 1 after the first attempt, and
-                doubles up to 300. It survives a change of leader.
+            delay: Seconds until the next attempt, from 0 to 86400. By default it is the subscription's `backoff`
+                after the first attempt, and then doubles. It survives a change of leader.
 
         Raises:
             TypeError: The delay is not a number of seconds.
@@ -265,13 +308,36 @@ class AsyncEvent(BaseEvent[T]):
         """
         await self._retry(delay)
 
+    async def reject(self, reason: str = "") -> None:
+        """Make the event a dead letter at once, because no further attempt can succeed.
+
+        Args:
+            reason: The error of the letter. If you call this in an `except` clause, the traceback follows it.
+
+        Raises:
+            TypeError: `reason` is not a string.
+            TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
+                back.
+            CommunicationError: No leader answered in time, so the event may come again.
+            ValueError: The dead-letter topic has refused the letter, because the disks are full.
+            RuntimeError: The event was acknowledged, retried or rejected, is not from a consumer group, or was
+                delivered while the cluster had nodes of releases before 0.6.
+
+        Example:
+            ```python
+            if "customer" not in job.data:
+                await job.reject("the order has no customer")
+            ```
+        """
+        await self._reject(reason)
+
     async def __aenter__(self) -> Self:
         await self._begin()
         return self
 
-    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None = None, *_: object) -> None:
         # A job that has finished would run again if a cancellation broke off its acknowledgement.
-        finishing = asyncio.create_task(self._finish(failed=kind is not None))
+        finishing = asyncio.create_task(self._finish(error, failed=kind is not None))
         finishing.add_done_callback(lambda task: task.cancelled() or task.exception())
         try:
             await asyncio.shield(finishing)
@@ -291,15 +357,33 @@ def subscription(
     start: Start | None,
     ack_wait: float | None,
     max_attempts: int | None,
-    hint: object = None,
+    backoff: float | None,
+    hint: object,
 ) -> Source[V]:
-    if hint is not None:
-        kind = functools.partial(kind, _hint=Hint.of(hint, "data"))
-    if durable is None:
-        if (start, ack_wait, max_attempts) != (None, None, None):
-            raise ValueError("start, ack_wait and max_attempts need durable=")
-        return Live(client, kind, [topics] if isinstance(topics, str) else list(topics))
-    if not isinstance(topics, str):
+    if durable is not None:
+        return consumer(client, kind, topics, durable, start, ack_wait, max_attempts, backoff, hint)
+    if (start, ack_wait, max_attempts, backoff) != (None, None, None, None):
+        raise ValueError("start, ack_wait, max_attempts and backoff need durable=")
+    return Live(client, _typed(kind, hint), [topics] if isinstance(topics, str) else list(topics))
+
+
+def _typed(kind: Callable[..., V], hint: object) -> Callable[..., V]:
+    return kind if hint is None else functools.partial(kind, _hint=Hint.of(hint, "data"))
+
+
+def consumer(
+    client: Client,
+    kind: Callable[..., V],
+    topic: object,
+    group: str,
+    start: Start | None,
+    ack_wait: float | None,
+    max_attempts: int | None,
+    backoff: float | None,
+    hint: object,
+) -> Durable[V]:
+    """Check the arguments of a worker, and return it unopened."""
+    if not isinstance(topic, str):
         raise TypeError("a durable subscription has one topic")
     offset = {None: 1, "first": 1, "new": 0}.get(start) if start is None or isinstance(start, str) else start or None
     if offset is None or offset < 0:
@@ -310,9 +394,10 @@ def subscription(
         raise ValueError(f"ack_wait must be from 1 to 86400 seconds, got {ack_wait!r}")
     if max_attempts is not None and max_attempts < 1:
         raise ValueError(f"max_attempts must be at least 1, got {max_attempts!r}")
-    return Durable(
-        client, kind, topics, durable, {"from": offset, "ack_wait": ack_wait or 30, "tries": max_attempts or 0}
-    )
+    if backoff is not None:
+        check_retry_delay("backoff", backoff)
+    options = {"from": offset, "ack_wait": ack_wait or 30, "tries": max_attempts or 0}
+    return Durable(client, _typed(kind, hint), topic, group, options, 1.0 if backoff is None else float(backoff))
 
 
 class Live(Subscriber[V]):

@@ -60,7 +60,7 @@ class Subscriber(Source[V]):
 
     async def _connect(self, timeout: float) -> None:
         client, deadline = self.client, time.monotonic() + timeout
-        failure: object = "no leader"
+        failure: BaseException | None = None
         redirect, self._redirect = self._redirect, None
         tried = {self._node}
         has_reached_a_node = False
@@ -91,12 +91,13 @@ class Subscriber(Source[V]):
                 raise Closed(f"{self.name} is closed")
             if redirected or not redirect:
                 await client.runtime.sleep(0.1)
+        reason = "no leader" if failure is None else str(failure)
         if unreached_leader:
-            failure = (
-                f"{failure}. The leader advertises {unreached_leader}: if you reach the nodes at other addresses, as "
+            reason += (
+                f". The leader advertises {unreached_leader}: if you reach the nodes at other addresses, as "
                 "through published ports, give the client all of those, or set advertise on the nodes"
             )
-        raise NotExecuted(f"{self.name} found no node within {timeout:g} s: {failure}")
+        raise NotExecuted(f"{self.name} found no node within {timeout:g} s: {reason}") from failure
 
     async def _dial(self, node: Endpoint, timeout: float) -> Link:
         nodes = self.client.nodes

@@ -19,15 +19,15 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
-from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Reader, holds, offsets_in, ranges
+from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Reader, Refusal, holds, offsets_in, ranges, read_record
 from .._errors import Closed, NotExecuted
 from .._io._forks import guard_forks, unguard_forks
 from .._io._hosts import check_main_guard
 from .._io._periodic import Periodic
 from .._io._process import notice_fork
-from .._io._runtime import Event, check_seconds, log
-from ._job import MAX_DELAY, End, Job
-from ._publish import create_on_first_use, is_unknown_topic
+from .._io._runtime import Event, log
+from ._job import End, Job, check_retry_delay, describe_failure
+from ._publish import create_on_first_use
 from ._subscriber import REPLY_TIMEOUT, Subscriber
 
 if TYPE_CHECKING:
@@ -58,15 +58,18 @@ class Durable(Subscriber[V]):
     """A worker of a consumer group. It fetches one event at a time, so a slow worker holds up no other."""
 
     def __init__(
-        self, client: Client, kind: Callable[..., V], topic: str, group: str, options: dict[str, float]
+        self, client: Client, kind: Callable[..., V], topic: str, group: str, options: dict[str, float], backoff: float
     ) -> None:
         super().__init__(client, kind, f"{topic} as {group}")
         self._topic, self._group, self._options = topic, group, options
         self._ack_wait = options["ack_wait"]
+        self._backoff = backoff
         self._jobs: dict[int, Job] = {}  # by offset: those that are prefetched, and those that the program has
         self._received: set[int] = set()  # offsets of which the node does not know yet that the program has them
         # Offsets whose receipts are to be withdrawn unless they are still prefetched, since the jobs have not begun.
         self._not_begun: set[int] = set()
+        self._owed: set[Job] = set()  # finished jobs, which stay here even if the leader gives them to another worker
+        self._token = ""  # of the cluster and the group; nodes before release 0.6 have none
         self._uses_blocks = False  # the program has entered the block of a job
         self._extending: dict[Event, Job] = {}  # the calls of extend() that wait for the leader
         self._refusal: Exception | None = None  # why the last claim has failed, unless that was an outage
@@ -83,7 +86,7 @@ class Durable(Subscriber[V]):
             if job.in_block:
                 job.settled = True  # the outcome of the block is the parent's, however the child leaves it
         self._jobs, self._received, self._extending, self._claiming = {}, set(), {}, False
-        self._not_begun = set()
+        self._not_begun, self._owed = set(), set()
 
     async def _open(self) -> None:
         check_main_guard(f"join the consumer group {self._group!r}")
@@ -115,22 +118,51 @@ class Durable(Subscriber[V]):
     def has_jobs(self) -> bool:
         return bool(self._running())
 
+    def owes_acknowledgements(self) -> bool:
+        return bool(self._owed)
+
     async def ack(self, job: Job) -> None:
         with self._settle(job, End.ACKNOWLEDGED):
-            await self._write("ack_events", ranges([job.offset]))
+            try:
+                await self._write("ack_events", ranges([job.offset]), *([job.group] if job.group else []))
+            except CommunicationError:
+                # Without a token, a later acknowledgement could hit another event at this offset of a restored cluster.
+                if job.group and job.end is not End.ACKNOWLEDGED:
+                    self._owe(job)
+                raise
 
-    async def retry(self, job: Job, delay: float | None) -> None:
+    def _owe(self, job: Job) -> None:
+        job.is_owed = True
+        self._owed.add(job)
+        self._jobs.setdefault(job.offset, job)  # so that a new leader keeps it from other workers
+        self._claimer.start()
+
+    async def retry(self, job: Job, delay: float | None, error: BaseException | None) -> None:
         if delay is not None:
-            check_seconds("delay", delay)
-        if delay is not None and not 0 <= delay <= MAX_DELAY:
-            raise ValueError(f"delay must be from 0 to {MAX_DELAY:g} seconds, got {delay!r}")
+            check_retry_delay("delay", delay)
+        await self._check_still_held(job)
+        seconds = job.backoff(self._backoff) if delay is None else float(delay)
+        with self._settle(job, End.RETRIED):
+            cause = [describe_failure(error), job.group] if job.group else []
+            await self._write("retry_events", holds([job.hold()]), seconds, *cause)
+
+    async def reject(self, job: Job, reason: str, error: BaseException | None) -> None:
+        if not isinstance(reason, str):
+            raise TypeError(f"reason must be a string, got {reason!r}")
+        if not job.group:
+            raise RuntimeError(
+                "reject() needs release 0.6 or later on all nodes: "
+                "upgrade them, and restart those that have --hold-format without it"
+            )
+        await self._check_still_held(job)
+        with self._settle(job, End.REJECTED):
+            await self._write("reject_events", holds([job.hold()]), describe_failure(error, reason), job.group)
+
+    async def _check_still_held(self, job: Job) -> None:
         job.check_held()
-        # The leader ignores the retry of a job that has gone to another attempt, but an extension finds that out.
+        # The leader ignores the outcome of a job that has gone to another attempt, but an extension finds that out.
         if not job.is_pinned and time.monotonic() > job.until:
             await self.extend(job)
-        seconds = job.backoff() if delay is None else float(delay)
-        with self._settle(job, End.RETRIED):
-            await self._write("retry_events", holds([job.hold()]), seconds)
 
     async def extend(self, job: Job) -> None:
         job.check_held()
@@ -178,7 +210,7 @@ class Durable(Subscriber[V]):
         self._claimer.start()
         guard_forks(job, keep_handler=False)
 
-    async def finish(self, job: Job, *, failed: bool) -> None:
+    async def finish(self, job: Job, error: BaseException | None, *, failed: bool) -> None:
         """Leave the block of a job."""
         notice_fork()
         unguard_forks(job)
@@ -188,14 +220,15 @@ class Durable(Subscriber[V]):
             if not failed:
                 await self.ack(job)
             elif job.end is None:
-                await self._retry_after_failure(job)
+                await self._retry_after_failure(job, error)
         finally:
             job.in_block = False
-            self._forget(job)
+            if not job.is_owed:
+                self._forget(job)
 
-    async def _retry_after_failure(self, job: Job) -> None:
+    async def _retry_after_failure(self, job: Job, failure: BaseException | None) -> None:
         try:
-            await self.retry(job, None)
+            await self.retry(job, None, failure)
         except Exception as error:  # noqa: BLE001 (the program must get the exception of its job)
             log.warning("%s cannot retry the event at offset %d before its ack_wait: %s", self.name, job.offset, error)
 
@@ -228,16 +261,19 @@ class Durable(Subscriber[V]):
             job.end = End.RELEASED
         if self._not_begun:
             await self._return_not_begun()
-        if all(job.end is End.RELEASED for job in self._jobs.copy().values()):
+        if not self._owed and all(job.end is End.RELEASED for job in self._jobs.copy().values()):
             await super().close()
             self._jobs.clear()
-            return
-        # The connection must stay for the other jobs. At nodes of earlier releases, these wait for its end.
+            if not self._token:
+                return  # nodes of earlier releases free the jobs when the connection ends
+        # The connection may have to stay for other jobs. And a new leader, which has not seen it end, would keep the
+        # jobs for their ack_wait.
         for job in released:
             self._forget(job)
-        if numbered := [job.hold() for job in released if job.attempt]:
-            with contextlib.suppress(CommunicationError, ValueError):  # then ack_wait releases them
-                await self._write("retry_events", holds(numbered), 0.0, timeout=REPLY_TIMEOUT)
+        if numbered := [job.hold() for job in released if job.attempt and job.group == self._token]:
+            cause = ["its worker has closed the subscription", self._token] if self._token else []
+            with contextlib.suppress(CommunicationError, ValueError, PermissionError):  # then ack_wait releases them
+                await self._write("retry_events", holds(numbered), 0.0, *cause, timeout=REPLY_TIMEOUT)
 
     async def _return_not_begun(self) -> None:
         """Withdraw receipts without waiting for the next claim, because the process may be about to exit."""
@@ -254,6 +290,12 @@ class Durable(Subscriber[V]):
             yield
             job.end = end
             self._forget(job)
+        except ValueError as error:
+            if Refusal.OTHER_GROUP.explains(error):
+                job.end = End.OTHER_GROUP
+                self._forget(job)
+                job.check_held()
+            raise
         finally:
             job.settling = False
 
@@ -306,7 +348,7 @@ class Durable(Subscriber[V]):
                 self._forget(_job_of(self.items.popleft()))
 
     def _is_over(self) -> bool:
-        return self.closed and not self._jobs and not self._not_begun
+        return self.closed and not self._jobs and not self._not_begun and not self._owed
 
     def _disconnect(self) -> None:
         self._not_begun = set()  # only the connection that has a job can withdraw its receipt
@@ -320,7 +362,7 @@ class Durable(Subscriber[V]):
 
     async def _claim(self) -> bool:
         """Follow the leader while the program works on events, so that no other worker gets them."""
-        if not self._running() and not self._buffered() and not self._not_begun:
+        if not self._running() and not self._buffered() and not self._not_begun and not self._owed:
             return False
         self._claiming = True
         try:
@@ -332,6 +374,8 @@ class Durable(Subscriber[V]):
         except Exception as error:  # noqa: BLE001 (extend() or the next poll raises it to the program)
             log.debug("%s may not claim its events: %s", self.name, error)
             self._refusal = error
+            for job in self._owed.copy():
+                self._give_up_owed(job, error)
         finally:
             self._claiming = False
         return not self.client.runtime.closed
@@ -364,20 +408,30 @@ class Durable(Subscriber[V]):
             "receipts": True,
             "attempts": True,
             "running": holds(described),
+            "group": self._token,
+            "letters": True,
         }
         try:
             answer = await self._call("open_subscription", self._topic, self._group, options, ranges(jobs))
         except ValueError as error:
-            if self.opened or not is_unknown_topic(error):  # a running worker must not undo the removal of its topic
-                raise
+            if self.opened or not Refusal.UNKNOWN_TOPIC.explains(error):
+                raise  # a running worker must not undo the removal of its topic
             await create_on_first_use(self.client, self._topic)
             return ""
         if not answer.get("key"):
             return str(answer.get("leader") or "")
         self._key = answer["key"]
         self._takes_receipts, self._sends_attempts = answer.get("receipts", False), answer.get("attempts", False)
-        for offset in jobs.keys() - offsets_in(answer["held"]):
-            self._lose(jobs[offset])
+        self._token = answer.get("group", "")
+        retained = offsets_in(answer["held"])
+        for offset, job in jobs.items():
+            if offset in retained:
+                job.group = job.group or self._token
+            else:
+                self._lose(job)
+        for job in self._owed.copy():
+            if job.group != self._token:
+                self._give_up_owed(job, End.OTHER_GROUP.value)
         self._received |= {job.offset for job in self._running()}
         self._leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
         return None
@@ -398,6 +452,26 @@ class Durable(Subscriber[V]):
         finally:
             self._not_begun -= offsets
         self._disconnect_if_over()
+
+    async def _send_owed(self) -> None:
+        """Acknowledge the jobs that have ended while no leader answered."""
+        for job in self._owed.copy():
+            try:
+                arguments = (self._topic, self._group, ranges([job.offset]), job.group)
+                await self._call("ack_events", *arguments, wait=_CLAIM_TIMEOUT, give_up=self._is_deposed)
+            except (ValueError, PermissionError) as error:
+                self._give_up_owed(job, error)
+            else:
+                job.end = End.ACKNOWLEDGED
+                self._owed.discard(job)
+                self._forget(job)
+
+    def _give_up_owed(self, job: Job, reason: object) -> None:
+        log.warning(
+            "%s cannot acknowledge the event at offset %d, which may run again: %s", self.name, job.offset, reason
+        )
+        self._owed.discard(job)
+        self._forget(job)
 
     async def _leave(self) -> None:
         await self._confirm(self._received.copy())
@@ -427,6 +501,7 @@ class Durable(Subscriber[V]):
     async def _next(self, most: int, wait: float, timeout: float) -> Reader | None:
         """Send extensions and receipts, and ask for events. Return None if another node leads."""
         await self._withdraw_receipts()
+        await self._send_owed()  # first, so that this worker does not get those jobs again
         if not await self._send_extensions():
             self._disconnect()
             return None
@@ -463,9 +538,8 @@ class Durable(Subscriber[V]):
                 attempt = answer.uvarint()
         if not answer or self.closed:
             return
-        size, _checksum = answer.fixed(4), answer.take(4)
-        record = Reader(answer.take(size))
-        offset, nanoseconds, id, key = record.fixed(8), record.fixed(8), record.text(), record.text()
+        record = read_record(answer)
+        offset = record.offset
         if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
             if attempt:  # nodes of earlier releases cannot take it back
                 self._not_begun.add(offset)
@@ -476,9 +550,20 @@ class Durable(Subscriber[V]):
         self._buffered_until = time.monotonic() + (self._ack_wait if costs_attempt else _KEEP_BUFFERED)
         if (earlier := self._jobs.get(offset)) is not None:
             self._lose(earlier)
-        job = self._jobs[offset] = Job(offset, attempt, extended=arrived)
+        job = self._jobs[offset] = Job(offset, attempt, extended=arrived, group=self._token)
         self._claimer.start()
-        codec, message = record.fixed(1), record.rest()
         self.items.append(
-            self._kind(self._topic, nanoseconds / 1e9, lost, codec, message, offset, id, key, self, _job=job)
+            self._kind(
+                self._topic,
+                record.time,
+                lost,
+                record.codec,
+                record.message,
+                offset,
+                record.id,
+                record.key,
+                self,
+                _job=job,
+                letter=record.letter,
+            )
         )

@@ -85,19 +85,22 @@ def test_a_subscriber_gets_the_events_that_match(start):
 
 
 def test_a_deployment_repeats_no_job_and_a_failing_job_becomes_a_dead_letter(nodes, start):
-    old = start("report_worker.py")
     start("submit_report.py", "ann", "3").finish()
+    old = start("report_worker.py")
     old.wait_for("report-ann: attempt 1 begins")
     new = start("report_worker.py")
     old.process.terminate()
-    assert old.finish() == ["waiting for jobs", "report-ann: attempt 1 begins", "report-ann: done", "stopped"]
+    assert old.finish()[-2:] == ["report-ann: done", "stopped"]
 
-    start("submit_report.py", "ann", "3").finish()  # the topic knows this id
+    assert start("submit_report.py", "ann", "3").finish() == ["that report was submitted before"]
     start("submit_report.py", "nobody", "1").finish()
-    wait_until(lambda: '{"customer":"nobody","seconds":1}' in nodes.run("events", "replay", "dead.reports.builders"))
+    new.wait_for("job report-nobody: attempt 3 has failed")
+    letters = nodes.run("events", "replay", "dead.reports.builders")
+    assert '{"customer":"nobody","seconds":1}' in letters
+    assert "LookupError: there is no such customer" in letters
     new.process.terminate()
     assert [line for line in new.finish() if line.startswith("report-")] == [
-        f"report-nobody: attempt {attempt} {what}" for attempt in (1, 2, 3) for what in ("begins", "has failed")
+        f"report-nobody: attempt {attempt} begins" for attempt in (1, 2, 3)
     ]
 
 

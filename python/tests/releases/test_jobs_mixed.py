@@ -1,4 +1,4 @@
-"""Jobs at nodes of the last release that can neither extend nor retry them, and during its upgrade."""
+"""Jobs at nodes of releases that lack some of their features, and during an upgrade."""
 
 import time
 
@@ -42,6 +42,56 @@ def test_jobs_are_refused_until_all_nodes_are_upgraded():
         job.retry(0)
         with jobs.get(BOUND) as again:
             assert (again.offset, again.attempt) == (job.offset, 2)
+
+
+def check_only_new_features_raise(cluster):
+    cluster.create_topic("jobs")
+    with pytest.raises(RuntimeError, match="all nodes"):
+        cluster.publish("jobs", "later", delay=60)
+    assert cluster.publish("jobs", "job", id="1") is True
+    with cluster.subscribe("jobs", durable="workers", max_attempts=2, backoff=0) as jobs:
+        for attempt in 1, 2:
+            with pytest.raises(RuntimeError, match="all nodes"), jobs.get(BOUND) as job:
+                job.reject()
+            assert (job.data, job.attempt) == ("job", attempt)
+        cluster.publish("jobs", "next")
+        jobs.get(BOUND).ack()
+    with cluster.subscribe("dead.jobs.workers", durable="audit") as letters:
+        letter = letters.get(BOUND)
+        assert (letter.data, letter.letter) == ("job", None)
+
+
+def test_a_held_format_refuses_delays_and_rejections_and_does_the_rest():
+    nodes = LocalCluster(1)
+    nodes._program = str(program("aae3759f"))
+    with nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
+        cluster.create_topic("jobs")
+        nodes._program, nodes._args = str(program(TODAY)), ["--hold-format"]
+        nodes.kill(0)
+        nodes.start(0)
+        check_only_new_features_raise(cluster)
+        assert cluster.publish("jobs", "job", id="1") is False
+
+
+class Shop:
+    def order(self, delay):
+        pc.current_call().publish("jobs", "from a call", delay=delay)
+
+
+def test_nodes_of_05_refuse_delays_and_rejections_and_do_the_rest():
+    nodes = LocalCluster(1)
+    nodes._program = str(program("aae3759f"))
+    with nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
+        check_only_new_features_raise(cluster)
+        with pc.Server("shop", Shop(), replicated=True, cluster=cluster):
+            with pytest.raises(RuntimeError, match="all nodes"):
+                cluster.proxy("shop").order(60)
+            cluster.proxy("shop").order(None)
+        nodes._program = str(program(TODAY))
+        assert "job" in nodes.run("events", "replay", "dead.jobs.workers")
+        for command in ["pub", "jobs", "later", "--delay", "1m"], ["requeue", "jobs", "--durable", "workers"]:
+            with pytest.raises(RuntimeError, match="all nodes"):
+                nodes.run("events", *command)
 
 
 def has_attempt(job):
