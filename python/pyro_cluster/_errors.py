@@ -208,16 +208,20 @@ class InvalidArgument(TypeError):
 _FAULTS = "_pyroInvalidArguments"
 
 
-def refusal_of_arguments(message: str, errors: Iterable[dict[str, str]]) -> TypeError:
+def refusal_of_arguments(method: str, message: str, errors: Iterable[dict[str, str]]) -> TypeError:
     """Return an InvalidArgument in the form in which it travels, which stock callers can load."""
-    refusal = TypeError(message)
+    refusal = TypeError(f"{method}() argument {message}")
     setattr(refusal, _FAULTS, list(errors))
     return refusal
 
 
-def as_received(error: BaseException) -> BaseException:
-    """Make an InvalidArgument of its travelling form, and return any other remote exception as it is."""
-    if type(error) is not TypeError or _FAULTS not in vars(error):
+def as_received(error: BaseException, method: str) -> BaseException:
+    """Make an InvalidArgument of its travelling form, and return any other remote exception as it is.
+
+    A server without this package passes on the refusal of a nested call as it came. That names another method.
+    """
+    is_refusal = type(error) is TypeError and _FAULTS in vars(error)
+    if not (is_refusal and str(error).startswith(f"{method}() ")):
         return error
     invalid = InvalidArgument(str(error), vars(error).pop(_FAULTS))
     vars(invalid).update(vars(error))

@@ -8,13 +8,14 @@ import itertools
 import pathlib
 import re
 import types
+import typing
 import uuid
 import zoneinfo
 from decimal import Decimal
 from typing import Annotated, Any
 
 import pydantic
-from generated_hints import Kind, Size
+from generated_hints import Kind, Size, T
 from pydantic import AfterValidator, BaseModel, BeforeValidator, PlainSerializer, SecretStr, create_model
 from typing_extensions import TypedDict
 
@@ -167,9 +168,16 @@ class Login(BaseModel):
         return {"user": self.user} if info.mode_is_json() else handler(self)
 
 
+@pydantic.dataclasses.dataclass
+class Wallet(typing.Generic[T]):
+    content: T
+
+
+Masked = Annotated[str, PlainSerializer(stars, when_used="json")]
 MASKED_FOR_JSON = [
+    (Wallet[Masked], [Wallet(NUMBER)]),
     (SecretStr, [SecretStr(NUMBER), NUMBER]),
-    (Annotated[str, PlainSerializer(stars, when_used="json")], [NUMBER]),
+    (Masked, [NUMBER]),
     (frozenset[SecretStr], [frozenset([SecretStr(NUMBER)])]),
     (Card, [Card(), {"number": NUMBER}]),
     (Login, [Login()]),

@@ -1,6 +1,7 @@
 """Arguments, results and events arrive as their hints say."""
 
 import asyncio
+import dataclasses
 import datetime as dt
 import enum
 import os
@@ -124,6 +125,8 @@ def test_wrong_data(hint, data, message):
         Iterator[int],
         Private,
         type[Item],
+        typing.Generator[Item, None, None],
+        dataclasses.make_dataclass("Login", [("password", dataclasses.InitVar[str])]),
         typing.Annotated[int, msgspec.Meta(gt=0)] | str | Decimal,
     ],
 )

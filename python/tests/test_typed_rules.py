@@ -10,6 +10,7 @@ import ipaddress
 import json
 import pickle
 import sys
+import threading
 import typing
 import uuid
 import warnings
@@ -104,6 +105,7 @@ LAZY = [Query, letters, lambda: map(str, "ab")]
     [
         (list[str] | None, ["a", "b"]),
         (set[str], {"a", "b"}),
+        (Iterable[str] | None, ["a", "b"]),
         (tuple[str, ...], ("a", "b")),
         (tuple[str, str], ("a", "b")),
     ],
@@ -127,6 +129,11 @@ def test_with_other_hints_a_lazy_result_streams(service, hint):
 def test_a_lazy_field_is_collected_once_for_all_alternatives(service):
     hint = dict[str, list[Report] | list[str]]
     assert service.result(hint, {"a": map(str, "ab")}) == {"a": ["a", "b"]}
+
+
+def test_an_iterable_alternative_of_a_union_is_not_collected(service):
+    network = ipaddress.IPv4Network("127.0.0.0/30")
+    assert service.result(list[int] | ipaddress.IPv4Network, network) == network
 
 
 @pc.typed
@@ -294,6 +301,24 @@ def test_a_refusal_is_plain_for_stock_callers_and_from_a_nested_call(serve):
     outer, _ = serve(forms)
     for forms.other in lambda: inner, lambda: Pyro5.api.Proxy(server.uri):
         assert pytest.raises(TypeError, outer.pass_on).type is TypeError
+
+
+def test_a_refusal_that_a_stock_server_passes_on_stays_plain(serve, cluster):
+    _, server = serve(Forms())
+
+    @Pyro5.api.expose
+    class Facade:
+        def pass_on(self):
+            with Pyro5.api.Proxy(server.uri) as forms:
+                forms.submit([1])
+
+    with Pyro5.api.Daemon("127.0.0.1") as daemon:
+        uri = daemon.register(Facade())
+        threading.Thread(target=daemon.requestLoop, daemon=True).start()
+        try:
+            assert pytest.raises(TypeError, cluster.proxy(uri).pass_on).type is TypeError
+        finally:
+            daemon.shutdown()
 
 
 # Changed values

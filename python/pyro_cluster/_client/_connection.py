@@ -14,7 +14,6 @@ from .._codec import _codes, _remote_exceptions, _values
 from .._codec._encoding import PACKED, ClientCodec
 from .._codec._values import Serializer
 from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations
-from .._errors import as_received
 from .._io._runtime import RemoteStopIteration, Stream
 from .._settings import _token
 
@@ -198,7 +197,7 @@ class Connection:
             return self.codec.load_result(reply, typed)
         if reply.flags & protocol.FLAGS_ITEMSTREAMRESULT:
             return None  # its exception is only a notice for clients that know no iterators
-        exception = as_received(_remote_exceptions.load(self.serializer, bytes(reply.data)))
+        exception = _remote_exceptions.load(self.serializer, bytes(reply.data))
         self.codec.check_unpacked(exception)
         if isinstance(exception, (errors.CommunicationError, errors.SecurityError)):
             self.close()  # the server closes its end after these

@@ -17,6 +17,7 @@ from .._codec._codes import Code
 from .._codec._encoding import NotUnpacked
 from .._codec._notes import UNSET
 from .._codec._remote_exceptions import with_remote_traceback
+from .._errors import as_received
 from .._interceptor import Interceptor, Invocation, arguments, intercept
 from .._io._ids import fresh_id
 from .._io._process import PerProcess, notice_fork
@@ -331,7 +332,7 @@ class Group:
             if not keeps_connection:
                 member.release(connection)
         if outcome is RAISED:
-            raise with_remote_traceback(value, member.location)
+            raise with_remote_traceback(as_received(value, call.name), member.location)
         return value
 
     def _iterator(self, call: Call, attempt: Attempt) -> AsyncRemoteIterator:

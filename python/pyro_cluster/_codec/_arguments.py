@@ -54,7 +54,7 @@ class Arguments:
         return hint.load(data, self._notes, unset=self._unset.get(place))
 
     def refusal(self, error: InvalidArgument, advice: str = "") -> TypeError:
-        return refusal_of_arguments(f"{self._method}() argument {error}{advice}", error.errors)
+        return refusal_of_arguments(self._method, f"{error}{advice}", error.errors)
 
     def correct(self, hint: Hint | None, value: object) -> Any:
         """Load an argument anew if it has reached another parameter than the one whose hint has loaded it."""

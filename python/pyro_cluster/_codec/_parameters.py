@@ -44,12 +44,6 @@ class Unsendable(Hint):
         raise InvalidArgument(self._message)
 
 
-def as_list(hint: Any, origins: tuple[type, ...]) -> Any:
-    if (typing.get_origin(hint) or hint) not in origins:
-        return hint
-    return list.__class_getitem__((typing.get_args(hint) or [Any])[0])
-
-
 class Parameters:
     """``markers`` are the defaults such as ``Field(gt=0)``, by the names of their parameters."""
 
@@ -79,7 +73,7 @@ class Parameters:
 
     def _hint(self, name: str, hint: Any, marker: object) -> Hint:
         try:
-            return Hint(as_list(hint, (abc.Iterable,)), name, marker)
+            return Hint(hint, name, marker)
         except TypeError as error:
             if not self.is_decorated:
                 raise

@@ -12,7 +12,6 @@ from typing import Any
 
 from .._errors import PyroError, ValueChangedWarning
 from ._hints import Hint
-from ._parameters import as_list
 from ._values import SERPENT
 
 _ITERATORS = (abc.Iterator, abc.Iterable, abc.Generator, abc.AsyncIterator, abc.AsyncIterable, abc.AsyncGenerator)
@@ -24,10 +23,12 @@ class Result:
         self._member = member
         if typing.get_origin(hint) in (abc.Awaitable, abc.Coroutine):
             hint = typing.get_args(hint)[-1]
-        listed = as_list(hint, _ITERATORS)
-        self.whole = Hint(None if hint in _NEVER else listed, "result", for_http=for_http)
-        self.item = self.whole if listed is hint else Hint(typing.get_args(listed)[0], "item", for_http=for_http)
-        self._collects = listed is hint and self.whole.is_for(list, set, frozenset, tuple)
+        streams = (typing.get_origin(hint) or hint) in _ITERATORS
+        item = (typing.get_args(hint) or [Any])[0]
+        whole = list.__class_getitem__(item) if streams else hint
+        self.whole = Hint(None if hint in _NEVER else whole, "result", for_http=for_http)
+        self.item = Hint(item, "item", for_http=for_http) if streams else self.whole
+        self._collects = not streams and self.whole.is_for(list, set, frozenset, tuple, abc.Iterable)
         self._is_dict = self.whole.is_for(dict, collections.OrderedDict, collections.defaultdict, collections.Counter)
 
     def dump(self, result: Any, serializer_id: int) -> Any:

@@ -92,8 +92,8 @@ def without_classes(value: Any, notes: Notes | None = None) -> Any:
         return float(value["value"])
     if name == "collections.OrderedDict":
         return dict(without_classes(value["items"], notes))
-    if "_secret_value" in value and value.keys() <= {"_secret_value", "__class__"}:  # pydantic's SecretStr
-        return without_classes(value["_secret_value"], notes)
+    if _pydantic.SECRET in value and value.keys() <= {_pydantic.SECRET, "__class__"}:
+        return without_classes(value[_pydantic.SECRET], notes)
 
     model = _pydantic.fields_in_state(value)
     fields, unset = model or (value, None)

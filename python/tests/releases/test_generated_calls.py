@@ -9,6 +9,7 @@ import uuid
 
 import generated_fields
 import generated_oracles as oracles
+import pydantic
 import pyro_cluster
 import pytest
 from generated_hints import VIOLATION
@@ -123,3 +124,8 @@ def test_what_pydantic_converts_or_masks_arrives_as_before(shared_cluster):
     tables = oracles.HINTS_OF_PYDANTIC + oracles.LOOSE_RESULTS + oracles.MASKED_FOR_JSON
     cases = oracles.placed(tables + oracles.CHANGED_BY_CODE + oracles.KEPT_BY_CODE, oracles.PLACES_OF_RESULTS)
     compare(shared_cluster, cases, is_as_before, ["0.5"])  # 0.4 ignores marks outside models
+
+
+def test_releases_ignore_the_note_of_a_field_that_is_set_to_its_default(shared_cluster):
+    order = pydantic.create_model("Order", note=(str, ""), count=(int, 1), __config__={"extra": "forbid"})
+    compare(shared_cluster, oracles.placed([(order, [order(note=""), order(note="", count=1)])]), is_still_right)

@@ -3,9 +3,10 @@
 pydantic is imported only for a hint that needs it. These attributes are not part of its stable interface, so they are
 the first to check when a new version breaks a test:
 
-    of a class      __pydantic_complete__, __pydantic_computed_fields__, __pydantic_config__, __pydantic_custom_init__,
-                    __pydantic_decorators__, __pydantic_fields__, __pydantic_generic_metadata__, __pydantic_post_init__,
-                    __pydantic_root_model__, __pydantic_serializer__, __pydantic_validator__
+    of a class      __pydantic_complete__, __pydantic_computed_fields__, __pydantic_config__, __pydantic_core_schema__,
+                    __pydantic_custom_init__, __pydantic_decorators__, __pydantic_fields__, __pydantic_generic_metadata__,
+                    __pydantic_post_init__, __pydantic_root_model__, __pydantic_serializer__, __pydantic_validator__
+    of a function   raw_function, under validate_call
     of an instance  __pydantic_extra__, __pydantic_fields_set__, and in the state of a secret _secret_value
     of SQLModel     __sqlmodel_relationships__, _sa_instance_state
 
@@ -13,7 +14,15 @@ Marks, such as ``PlainSerializer``, are known by the names of their classes.
 """
 
 from ._arrival import changed_paths, check_arrival, may_arrive_as_another_class
-from ._instances import fields_in_state, is_field, is_model_class, is_root_model, type_variables, validates_calls
+from ._instances import (
+    SECRET,
+    fields_in_state,
+    is_field,
+    is_model_class,
+    is_root_model,
+    type_variables,
+    validates_calls,
+)
 from ._masks import FOR_HTTP
 from ._own_dumps import has_serializer
 from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown, shape_of_whole, with_constraints
@@ -23,6 +32,7 @@ from ._validated import converted
 
 __all__ = [
     "FOR_HTTP",
+    "SECRET",
     "changed_paths",
     "check_arrival",
     "converted",

@@ -9,6 +9,9 @@ from typing import Any
 
 from .._shapes._plain import SCALARS, is_subclass
 
+SECRET = "_secret_value"
+"""The only key in the state of a SecretStr, as a sender without hints writes it."""
+
 
 def is_model_class(cls: Any) -> bool:
     return is_subclass(cls, "pydantic", "BaseModel")

@@ -11,7 +11,7 @@ import contextlib
 import contextvars
 import functools
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from ._instances import records_within
@@ -24,7 +24,7 @@ def has_json_serializer(schema: Any) -> bool:
     """Report whether a core schema has a serializer of the application's that may treat JSON otherwise."""
     if isinstance(schema, list | tuple):
         return any(map(has_json_serializer, schema))
-    if not isinstance(schema, dict):
+    if not isinstance(schema, Mapping):  # the schema of a class that is not built yet is no dict
         return False
     function = schema.get("function")
     is_applications = callable(function) and not str(getattr(function, "__module__", "")).startswith("pydantic")

@@ -91,6 +91,8 @@ class Model(Record):
     def __init__(self, cls: Any, hint: Any) -> None:
         super().__init__(cls)
         self._hint = hint
+        self._has_type_arguments = get_origin(hint) is not None
+        """Whether the hint may have serializers of which the class does not know."""
         self._config = config = config_of(cls)
         self.is_strict = bool(config.get("strict"))
         self.keeps_extra_fields = config.get("extra") == "allow"
@@ -128,7 +130,7 @@ class Model(Record):
     @functools.cached_property
     def _serializer(self) -> Any:
         """The class of a generic dataclass does not know its type arguments, and would take them for Any."""
-        if get_origin(self._hint) is not None:
+        if self._has_type_arguments:
             with contextlib.suppress(TypeError, RuntimeError):  # pydantic has no schema for an argument
                 return sys.modules["pydantic"].TypeAdapter(self._hint).serializer
         return self.cls.__pydantic_serializer__
@@ -164,7 +166,7 @@ class Model(Record):
         if self.holds(value):
             self._warn_of_relationships(value)
             if self.has_own_form:
-                return serialized(self.cls, value, self._serializer)
+                return serialized(self.cls, value, self._serializer, may_mask=self._has_type_arguments)
             return self._dump_other_model(value, writing)
         if is_dict(value):
             if writing.cuts and not writing.is_serialized and self._needs_conversion(value):
@@ -214,7 +216,7 @@ class Model(Record):
             except Exception:  # noqa: BLE001 - a detached row may be in a field that is cut off; the shapes find out
                 return None
         try:
-            return serialize(serializer.to_python, value, warnings="error")
+            return serialize(serializer.to_python, value, self._has_type_arguments, warnings="error")
         except Mismatch:
             return None
 
@@ -262,7 +264,13 @@ class Model(Record):
     def _dump_other_model(self, value: Any, writing: Writing) -> Any:
         """Let a model dump itself, since it may hide or mask a field, and keep the hinted part of that."""
         cls: Any = type(value)
-        own_dump = serialized(cls, value, self._serializer if cls is self.cls else None, **self._without_nested(cls))
+        own_dump = serialized(
+            cls,
+            value,
+            self._serializer if cls is self.cls else None,
+            may_mask=self._has_type_arguments,
+            **self._without_nested(cls),
+        )
         if not isinstance(own_dump, dict):
             return own_dump
         dumps_itself = dumps_as_a_whole(cls)

@@ -14,7 +14,7 @@ import msgspec
 
 from .. import _pydantic
 from ._generics import annotated
-from ._plain import BYTES, is_record_class, serpent_form
+from ._plain import BYTES, FLAT, is_record_class, serpent_form
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, gather, unexpected
 
 ARRAYS = (list, tuple, set, frozenset)
@@ -29,7 +29,7 @@ def collected(value: Any, writing: Writing) -> Any:
     """Return the items of a lazy result, such as a query, as a list. Any other value stays as it is."""
     if type(value) is list or not writing.cuts or not isinstance(value, abc.Iterable):
         return value
-    has_a_form = isinstance(value, abc.Sequence | abc.Set | abc.Mapping) or is_record_class(type(value))
+    has_a_form = isinstance(value, (abc.Sequence, abc.Set, abc.Mapping, *FLAT)) or is_record_class(type(value))
     return value if has_a_form else list(value)
 
 

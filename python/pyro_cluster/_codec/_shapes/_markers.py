@@ -22,7 +22,7 @@ _FOREIGN = frozenset(
 
 
 def is_marker(default: object) -> bool:
-    classes = ((cls.__module__.partition(".")[0], cls.__name__) for cls in type(default).__mro__)
+    classes = ((str(cls.__module__).partition(".")[0], cls.__name__) for cls in type(default).__mro__)
     return _pydantic.is_field(default) or not _FOREIGN.isdisjoint(classes)
 
 

@@ -16,7 +16,7 @@ from . import _fields
 from ._containers import Entries, Items, Limited, Row
 from ._generics import alias_value, annotated, is_alias
 from ._leaves import Array, Choice, Leaf, Text, is_duration
-from ._plain import TEXTS, is_subclass
+from ._plain import TEXTS, is_record_class, is_subclass
 from ._records import Record
 from ._shape import Instance, Shape, Wrapper
 from ._unions import Union, check_alternatives
@@ -55,10 +55,12 @@ def shape_of(hint: Any, for_http: bool = False) -> tuple[Shape, bool]:
 
 
 def _cannot_travel(shape: Shape) -> bool:
-    """pydantic validates functions, classes and records as keys, but no message can have them."""
+    """Report whether a part has no form in a message, or would not be cut down to its hint, although pydantic takes it."""
     if isinstance(shape, Entries):
         return shape.key.has_records
-    return isinstance(shape, Instance) and shape.cls in (abc.Callable, type)
+    if not isinstance(shape, Instance):
+        return False
+    return shape.cls in (abc.Callable, type, abc.Iterable, abc.Generator) or is_record_class(shape.cls)
 
 
 class Resolver:
@@ -144,6 +146,8 @@ class Resolver:
 
         if origin in _SEQUENCES:
             return Items(origin, _SEQUENCES[origin], part(0))
+        if origin is abc.Iterable and not within_pydantic:
+            return Items(origin, list, part(0))
         if origin in _DICTS:
             entries = Entries(origin, _DICTS[origin], part(0), part(1, int if origin is collections.Counter else Any))
             if not within_pydantic:

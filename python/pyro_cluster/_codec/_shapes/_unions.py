@@ -49,11 +49,6 @@ class Union(Shape):
             return False
         return any(self._may_confuse(*pair) for pair in itertools.combinations(self.alternatives, 2))
 
-    @functools.cached_property
-    def _may_try_several_lists(self) -> bool:
-        """Whether a lazy result must be collected first, since one alternative would use it up for the next."""
-        return len(self.alternatives) > 1 and list in self.wire
-
     def _may_confuse(self, first: Shape, second: Shape) -> bool:
         travel_as_themselves = all(isinstance(each, Leaf) and each.cls in SCALARS for each in (first, second))
         if travel_as_themselves or _are_told_apart(first, second):
@@ -203,12 +198,13 @@ class Union(Shape):
     def dump(self, value: Any, writing: Writing) -> Any:
         if value is None or (type(value) in SCALARS and not self.has_serializers):
             return value
-        if writing.cuts and self._may_try_several_lists:
-            value = collected(value, writing)
         if alternative := self.alternative_of(value):
             data = alternative.dump(value, writing)
             self._check_tag(alternative, value, data)
             return data
+        items = collected(value, writing) if list in self.wire else value
+        if items is not value:  # otherwise one alternative would use it up for the next
+            return self.dump(items, writing)
         if writing.cuts and (self.has_records or record_classes(value)):
             return self._dump_as_nearest(value, writing)
         if is_record_class(type(value)) and (self.has_lookalikes or self._lacks_a_tag(value)):
