@@ -147,6 +147,7 @@ nav:
           - guarantees.md
           - failover.md
           - python-reference.md
+          - typed-reference.md
           - go-reference.md
           - state-reference.md
           - names-reference.md

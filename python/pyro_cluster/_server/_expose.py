@@ -34,7 +34,7 @@ def typed(cls: T) -> T:
     """Declare that the arguments and results of a class arrive as their type hints say.
 
     Without this mark, only plain data arrives unchanged. With it, so do dataclasses, pydantic models, enums, `Decimal`,
-    `datetime` and more. A wrong argument raises `TypeError` in the caller, and the method does not run.
+    `datetime` and more. A wrong argument raises `InvalidArgument` in the caller, and the method does not run.
 
     The client must pass a typed class to `Cluster.proxy` too, or it gets plain data. `docs/typed.md` is the guide.
 
