@@ -112,18 +112,18 @@ class Hint:
 
         Without a ``subject`` for warnings, only the alternatives of unions are checked.
         """
-        # Both ways make a copy, since a validator may change its input.
-        data = _values.load_plain(JSON, json.dumps(data).encode()) if serializer_id == JSON else restore_bytes(data)
         unset = self.unset_fields(value) if reading.is_argument else None
         try:
+            # Both ways make a copy, since a validator may change its input.
+            data = _values.load_plain(JSON, json.dumps(data).encode()) if serializer_id == JSON else restore_bytes(data)
             arrived = self._load(data, reading, unset)
-            changes = list(_pydantic.changed_paths(self._shape, value, arrived)) if subject else []
         except Exception as error:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
             if subject and self._shape.holds(value):
                 warn_of_failure(subject, error)
             return
         _pydantic.check_arrival(self._shape, value, arrived)
-        warn_of_changes(subject, changes)
+        if subject:
+            warn_of_changes(subject, _pydantic.changed_paths(self._shape, value, arrived))
 
     def load(
         self,

@@ -35,8 +35,13 @@ def _may_be_an_error() -> bool:
 
 def warn_of_changes(subject: str, paths: Iterable[str]) -> None:
     """Warn of each path by itself, so that a filter for an intended mask hides no other change."""
-    one_per_field = {re.sub(r"\[.*?\]", "", path): path for path in reversed(list(paths))}
-    for path in reversed(one_per_field.values()):
+    first_by_field: dict[str, str] = {}
+    try:
+        for path in paths:
+            first_by_field.setdefault(re.sub(r"\[.*?\]", "", path), path)
+    except Exception as error:  # noqa: BLE001 - comparing runs the application's properties and its __eq__
+        warn_of_failure(subject, error)
+    for path in first_by_field.values():
         message = f"{subject}{path} arrives with another value, because a serializer or a validator changes it"
         warnings.warn(ValueChangedWarning(message), stacklevel=1)
 

@@ -27,7 +27,7 @@ def is_sequence(value: object) -> bool:
 
 def collected(value: Any, writing: Writing) -> Any:
     """Return the items of a lazy result, such as a query, as a list. Any other value stays as it is."""
-    if type(value) is list or not writing.cuts or not isinstance(value, abc.Iterable):
+    if type(value) in ARRAYS or not writing.cuts or not isinstance(value, abc.Iterable):
         return value
     has_a_form = isinstance(value, (abc.Sequence, abc.Set, abc.Mapping, *FLAT)) or is_record_class(type(value))
     return value if has_a_form else list(value)
@@ -126,7 +126,7 @@ class Row(Shape):
 
     def _convert(self, row: Any, convert: Callable[[Shape, Any], Any]) -> list[Any]:
         converted, faults = [], None
-        for index, shape, item in self.parts(row):
+        for index, (shape, item) in enumerate(zip(self.items, row, strict=True)):
             try:
                 converted.append(convert(shape, item))
             except Mismatch as error:
