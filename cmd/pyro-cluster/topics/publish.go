@@ -73,7 +73,9 @@ With --id a durable topic takes the event once, however often the command is rep
 	return p.WithoutOutput(cmd)
 }
 
-func (f *publication) needsDurableTopic() bool { return f.id != "" || f.key != "" || f.delayed || f.delay > 0 }
+func (f *publication) needsDurableTopic() bool {
+	return f.id != "" || f.key != "" || f.delayed || f.delay > 0
+}
 
 func (f *publication) value(text string) any {
 	if f.allText {
