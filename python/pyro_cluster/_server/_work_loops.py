@@ -69,7 +69,7 @@ class Worker(ABC):
             raise self._error
 
     def _awaited(self) -> str:
-        awaited = sorted(_name_of(job) for job in self._running.copy())
+        awaited = [_name_of(job) for job in sorted(self._running.copy(), key=lambda job: job.offset or 0)]
         if self._jobs.owes_acknowledgements():
             awaited.append("a leader to acknowledge its finished jobs")
         return ", ".join(awaited)
