@@ -346,7 +346,7 @@ func (l *eventLedger) awaitAcked(t *testing.T, c *events.Client) {
 		}
 		pending := uint64(0)
 		for _, x := range s.Subscriptions {
-			pending += x.Pending
+			pending += x.Pending + x.Waiting
 		}
 		if pending == 0 {
 			return

@@ -22,7 +22,7 @@
 // one log of all nodes and faults.
 //
 // Two further tests use the same nodes without random faults.  TestOutages crosses kinds and lengths of
-// outages with all kinds of Go programs, and TestHandover changes the member that is active in a group.
+// outages with all kinds of Go programs and jobs, and TestHandover changes the member that is active in a group.
 //
 // # Limits
 //

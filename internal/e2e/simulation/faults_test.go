@@ -211,6 +211,7 @@ func shutDown(t target) func() {
 func jumpClock(t target) func() {
 	jump := t.between(time.Second, 365*24*time.Hour) * pick[time.Duration](t.dice, 1, -1)
 	t.log.Info("affected", "jump", jump)
+	t.clockJumped.Store(true)
 	t.m.skew.Add(int64(jump))
 	return func() { t.m.skew.Add(-int64(jump)) }
 }

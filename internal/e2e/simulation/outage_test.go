@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sidecar"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/workload"
@@ -76,6 +77,8 @@ func (w *world) checkOutage(o outage, length time.Duration) {
 	w.must("keep", err)
 	defer endKeep(ctx)
 	holders := w.startLockHolders(programs)
+	jobs := workload.New(w.t, w.config)
+	jobs.StartDelayedJobs()
 	proxies := map[string]*failover.Proxy{}
 	for _, name := range []string{"balanced", "standby", "sidecar"} {
 		proxies[name] = failover.New(name, programs, failover.Options{Proxy: w.config.Proxy})
@@ -97,6 +100,7 @@ func (w *world) checkOutage(o outage, length time.Duration) {
 		w.must("the clients do not recover", w.clients.AwaitProgress(recoveryTimeout))
 	}
 	awaitService()
+	finishJob, checkJob := w.startLongJob()
 	before, err := w.admin.Revision(ctx)
 	w.must("revision", err)
 	locks := map[string]*naming.Lock{}
@@ -105,6 +109,7 @@ func (w *world) checkOutage(o outage, length time.Duration) {
 	}
 
 	end := o.begin(w, append(hosts, programHost, clientHost))
+	finishJob()
 	time.Sleep(length)
 	for name, lock := range locks {
 		if isLost := lock.Left() == 0; isLost != (length > outageTTL) {
@@ -133,6 +138,48 @@ func (w *world) checkOutage(o outage, length time.Duration) {
 	if mayExpire && len(changes) == 0 {
 		w.t.Error("no lease has expired")
 	}
+	if !o.nodesWorkOn { // else the leader gives the job to the other worker, since the first seems dead
+		checkJob()
+	}
+	w.clients.Stop() // the last delayed job takes most of a minute, in which their calls would cost real time
+	jobs.Check()
+}
+
+// startLongJob has one of two workers begin a job.  finish acknowledges it in the background, and check
+// fails unless the job has run once, and is done.
+func (w *world) startLongJob() (finish, check func()) {
+	const topic, group = "long", "workers"
+	ctx, client := w.t.Context(), w.config.Events(w.t)
+	w.t.Cleanup(func() { client.Close() })
+	w.must("create a topic", client.CreateTopic(ctx, topic, events.TopicOptions{}))
+	_, err := client.Append(ctx, topic, events.NewEvent{})
+	w.must("publish a job", err)
+	worker := func() *events.DurableSubscription {
+		s, err := client.SubscribeDurable(ctx, topic, group, events.DurableOptions{From: 1, AckWait: 5 * time.Minute})
+		w.must("subscribe", err)
+		return s
+	}
+	busy, idle := worker(), worker()
+	job, err := busy.Next(ctx)
+	w.must("take a job", err)
+	var isRepeated atomic.Bool
+	w.background(func(ctx context.Context) {
+		_, err := idle.Next(ctx)
+		isRepeated.Store(err == nil)
+	})
+	time.Sleep(1500 * time.Millisecond)
+
+	finish = func() {
+		w.background(func(ctx context.Context) { _ = busy.Ack(ctx, job) }) // it gives up in a long outage
+	}
+	check = func() {
+		status, err := client.TopicStatus(ctx, topic)
+		w.must("status of a topic", err)
+		if pending := status.Subscriptions[0].Pending; pending > 0 || isRepeated.Load() {
+			w.t.Errorf("a job that ended in the outage: pending %d, repeated %t", pending, isRepeated.Load())
+		}
+	}
+	return finish, check
 }
 
 // counter is the object of a plain group.

@@ -56,6 +56,7 @@ var workloads = []func(*world){
 	func(w *world) {
 		w.clients.StartConsumers()
 		w.clients.StartJobs()
+		w.clients.StartDelayedJobs()
 	},
 	(*world).startGroups,
 	func(w *world) { w.startReplicated("active", conductor.ModeActive) },

@@ -48,6 +48,8 @@ type world struct {
 	replacing atomic.Bool // a node is being replaced
 	filled    atomic.Bool // a disk was full in this round
 
+	clockJumped atomic.Bool // in this schedule
+
 	redefining atomic.Bool            // a member is out of its object
 	started    sync.Map               // ids of the calls of Add at the object "primary"
 	repeated   atomic.Pointer[string] // one of them that has started twice
@@ -68,6 +70,7 @@ func startWorld(t *testing.T, d dice, dir string, sizes ...int) *world {
 	w.config = workload.Config{
 		Proxy: core.ProxyOptions{Dial: w.net.Start(clientHost).Dial},
 		Seed:  d.Uint64(), Think: d.between(100*time.Millisecond, 500*time.Millisecond), Deadlines: true, Artifacts: dir,
+		ClockError: w.clockError,
 	}
 	for i := range pick(d, sizes...) {
 		m := newMachine(w, i+1, d.split())
@@ -81,6 +84,15 @@ func startWorld(t *testing.T, d dice, dir string, sizes ...int) *world {
 	}
 	w.awaitReady()
 	return w
+}
+
+// clockError is what docs/clocks.md allows: a leader goes by a clock that is up to 10 s off, both when a
+// job is published and when it is due.
+func (w *world) clockError() time.Duration {
+	if w.clockJumped.Load() {
+		return 20 * time.Second
+	}
+	return 0
 }
 
 func (w *world) stop() {

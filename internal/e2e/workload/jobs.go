@@ -163,7 +163,10 @@ func (j *jobs) check(config Config) {
 		defer cancel()
 		var err error
 		status, err = c.TopicStatus(ctx, jobsTopic)
-		return err == nil && len(status.Subscriptions) == 1 && status.Subscriptions[0].Pending == 0
+		if err != nil || len(status.Subscriptions) != 1 {
+			return false
+		}
+		return status.Subscriptions[0].Pending+status.Subscriptions[0].Waiting == 0
 	}
 	if !await(4*timeout, isDone) {
 		j.t.Errorf("jobs: some are stuck: %+v", status)
