@@ -271,7 +271,9 @@ func (t topicTxn) putCursor(topic string, c *Cursor) Code {
 		changed = *before
 		changed.Delivery = c.Delivery
 	} else {
-		changed.Schedule = old.delays.waitingFrom(changed.Next, t.time)
+		changed.Schedule = old.delays.filtered(func(number uint64, due int64) bool {
+			return number >= changed.Next && due > t.time
+		})
 	}
 	changed.By = subscribedBy(t.txn)
 	t.setCursor(old, &changed)

@@ -127,8 +127,12 @@ func (s *Schedule) removeIn(mark uint64, r Range, spareRequeued bool) {
 			numbers = append(numbers, number)
 		}
 	}
-	if len(numbers) == s.Len() { // as at a purge, which may drop a million
-		*s = Schedule{}
+	// Retention or a purge may drop so many that to remove them one by one would stall the log for seconds.
+	if isCopyFaster := len(numbers) > 1+s.Len()/16; isCopyFaster {
+		*s = s.filtered(func(number uint64, _ int64) bool {
+			_, isRemoved := slices.BinarySearch(numbers, number)
+			return !isRemoved
+		})
 		return
 	}
 	for _, number := range numbers {
@@ -145,18 +149,18 @@ func (s *Schedule) removeDue(mark uint64, now int64, most int) {
 	}
 }
 
-// waitingFrom returns a copy with the events from an offset on that are not due at a time.  It shares
-// no node with s, because a log entry may change both in place.
-func (s Schedule) waitingFrom(first uint64, now int64) Schedule {
+// filtered returns a copy with the events that keep accepts.  It shares no node with s, because a log
+// entry may change both in place.
+func (s Schedule) filtered(keep func(number uint64, due int64) bool) Schedule {
 	var byOffset treeBuilder[uint64, Scheduled]
-	for number, x := range s.From(first) {
-		if x.Due > now {
+	for number, x := range s.From(0) {
+		if keep(number, x.Due) {
 			byOffset.add(number, x, maxKeys)
 		}
 	}
 	var byDue treeBuilder[string, struct{}]
 	for key := range s.byDue.all() {
-		if number, due := parseDueKey(key); number >= first && due > now {
+		if keep(parseDueKey(key)) {
 			byDue.add(key, struct{}{}, maxKeys)
 		}
 	}

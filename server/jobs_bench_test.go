@@ -37,20 +37,14 @@ func BenchmarkWaitingJobs(b *testing.B) {
 	ratesBefore := plain.medianRate()
 
 	before := liveHeap()
-	crowded.run(1, waitingJobs, 2*waitingJobs/benchBatch, func() []events.NewEvent {
-		batch := benchEvents(benchBatch)
-		for i := 0; i < len(batch); i += 2 {
-			batch[i].Delay = 24*time.Hour + rand.N(24*time.Hour)
-		}
-		return batch
-	})
+	crowded.fill()
 	b.ReportMetric(float64(liveHeap()-before)/benchNodes/1e6, "MB/node")
 	reportSnapshot(b, c)
 	b.ReportMetric(ratesBefore, "jobs/s-before")
 	b.ReportMetric(crowded.medianRate(), "jobs/s-between")
 
 	// These come due in random order, all within a second.
-	b.ReportMetric(plain.run(1, 5*measuredJobs, 5*measuredJobs/benchBatch, func() []events.NewEvent {
+	b.ReportMetric(plain.run(1, 2*measuredJobs, 2*measuredJobs/benchBatch, func() []events.NewEvent {
 		batch := benchEvents(benchBatch)
 		for i := range batch {
 			batch[i].Delay = 1 + rand.N(time.Second)
@@ -114,6 +108,25 @@ func newBenchGroup(b *testing.B, client *events.Client, topic string) *benchGrou
 	jobs, err := client.SubscribeDurable(b.Context(), topic, "workers", events.DurableOptions{})
 	must(b, err)
 	return &benchGroup{b, client, topic, jobs}
+}
+
+// fill publishes the jobs that wait, with an acknowledged one after each.
+func (g *benchGroup) fill() {
+	ctx := g.b.Context()
+	for range 2 * waitingJobs / benchBatch {
+		batch := benchEvents(benchBatch)
+		for i := 0; i < len(batch); i += 2 {
+			batch[i].Delay = 24*time.Hour + rand.N(24*time.Hour)
+		}
+		_, err := g.client.Append(ctx, g.topic, batch...)
+		must(g.b, err)
+		taken := make([]events.Event, benchBatch/2)
+		for i := range taken {
+			taken[i], err = g.jobs.Next(ctx)
+			must(g.b, err)
+		}
+		must(g.b, g.jobs.Ack(ctx, taken...))
+	}
 }
 
 // medianRate measures three rounds of jobs that are published one by one.
