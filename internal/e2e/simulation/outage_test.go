@@ -77,8 +77,12 @@ func (w *world) checkOutage(o outage, length time.Duration) {
 	w.must("keep", err)
 	defer endKeep(ctx)
 	holders := w.startLockHolders(programs)
+	// To wait for the last delayed job costs real time, so only one length has them.  Some are due within it.
+	hasDelayedJobs := length == 2*outageTTL
 	jobs := workload.New(w.t, w.config)
-	jobs.StartDelayedJobs()
+	if hasDelayedJobs {
+		jobs.StartDelayedJobs()
+	}
 	proxies := map[string]*failover.Proxy{}
 	for _, name := range []string{"balanced", "standby", "sidecar"} {
 		proxies[name] = failover.New(name, programs, failover.Options{Proxy: w.config.Proxy})
@@ -141,8 +145,10 @@ func (w *world) checkOutage(o outage, length time.Duration) {
 	if !o.nodesWorkOn { // else the leader gives the job to the other worker, since the first seems dead
 		checkJob()
 	}
-	w.clients.Stop() // the last delayed job takes most of a minute, in which their calls would cost real time
-	jobs.Check()
+	if hasDelayedJobs {
+		w.clients.Stop()
+		jobs.Check()
+	}
 }
 
 // startLongJob has one of two workers begin a job.  finish acknowledges it in the background, and check
