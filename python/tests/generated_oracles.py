@@ -47,6 +47,7 @@ PLACES = {
     "model": _in_model,
 }
 PLACES_OF_RESULTS = PLACES | {"row": _in_row}
+PLACES_OF_RAW_RESULTS = {name: place for name, place in PLACES_OF_RESULTS.items() if name != "model"}
 
 
 def placed(table, places=PLACES):
@@ -151,6 +152,27 @@ KEPT_BY_CODE = [
 ]
 
 
+class Product(BaseModel):
+    """The server has to make one of a row, because of its serializer."""
+
+    price: Annotated[Decimal, AfterValidator(lambda cents: cents / 100)]
+    added: dt.date
+
+    @pydantic.field_serializer("added")
+    def as_text(self, added):
+        return added.isoformat()
+
+
+class Post(BaseModel):
+    tags: Annotated[list[str], BeforeValidator(lambda tags: [tag.name for tag in tags])]
+
+
+VALIDATED_AT_BOTH_ENDS = [
+    (Product, [types.SimpleNamespace(price=1999, added=DAY), {"price": 1999, "added": DAY}]),
+    (Post, [types.SimpleNamespace(tags=[types.SimpleNamespace(name="tea")])]),
+]
+
+
 class Card(BaseModel):
     number: str = NUMBER
 
@@ -183,4 +205,27 @@ MASKED_FOR_JSON = [
     (Login, [Login()]),
     (pydantic.RootModel[list[Card]], [pydantic.RootModel[list[Card]]([Card()])]),
     (Any, [Card(), {"a": [Card()]}]),
+]
+
+
+class Page(BaseModel, typing.Generic[T]):
+    items: list[T]
+
+
+class Account(BaseModel):
+    number: Masked
+
+
+class OpenAccount(Account):
+    number: str
+
+
+MASKED_ONLY_BY_THE_HINT = [
+    (pydantic.Secret[Decimal], [Decimal(NUMBER), NUMBER]),
+    (pydantic.Secret[dt.date], [dt.date(1111, 1, 1)]),
+    (pydantic.SecretBytes, [NUMBER.encode()]),
+    (SecretStr | int, [NUMBER]),
+    (Page[Masked], [Page(items=[NUMBER])]),
+    (Page[SecretStr], [Page(items=[NUMBER])]),
+    (Account, [OpenAccount(number=NUMBER)]),
 ]

@@ -35,6 +35,8 @@ class Line:
 class User(pydantic.BaseModel):
     name: str
     password_hash: str = pydantic.Field(default="", exclude=True)
+    token: pydantic.SecretStr = pydantic.SecretStr("the token")
+    home: pydantic.HttpUrl = pydantic.HttpUrl("http://localhost/")
 
 
 @dataclasses.dataclass
@@ -187,7 +189,7 @@ def test_foreign_objects_stay_at_the_server(cluster, server, serializer):
 @pytest.mark.parametrize("serializer", ["serpent", "msgpack", "marshal", "json"])
 def test_a_model_travels_by_its_fields(cluster, server, serializer):
     error = pytest.raises(Failing.Refused, cluster.proxy(server.name, serializer=serializer).decline).value
-    ann = {"name": "ann"}
+    ann = {"name": "ann", "token": "**********", "home": "http://localhost/"}
     assert (error.args, error.user, error.orders) == (("declined", ann), ann, [{"buyer": ann}])
 
 

@@ -5,6 +5,7 @@ releases/test_generated_calls.py sends the same cases through the released packa
 
 import contextlib
 import dataclasses
+import functools
 import http.client
 import json
 import uuid
@@ -126,6 +127,12 @@ def test_the_gateway_masks_what_pydantic_masks_for_json(serve):
     assert all(NUMBER in json.dumps(calls.result(number, value), default=revealed) for number, _, value in calls)
 
 
+def test_the_gateway_masks_by_the_hint_whatever_class_is_returned(serve):
+    calls = serve(placed(oracles.MASKED_ONLY_BY_THE_HINT, oracles.PLACES_OF_RAW_RESULTS))
+    shown = {f"{kind.text}: {value!r}": json.dumps(calls.by_http(number, value)) for number, kind, value in calls}
+    assert_none([f"{case} gave {text}" for case, text in shown.items() if "****" not in text or "1111" in text])
+
+
 def revealed(value):
     return list(value) if isinstance(value, frozenset) else vars(value)
 
@@ -149,6 +156,14 @@ def test_the_sender_reports_what_the_code_of_a_hint_changes(serve, table, change
     assert_none(faults)
 
 
+def test_the_sender_reports_a_validator_that_runs_at_both_ends(serve):
+    calls, faults = serve(placed(oracles.VALIDATED_AT_BOTH_ENDS, oracles.PLACES_OF_RAW_RESULTS)), []
+    for number, kind, value in calls:
+        if not reports(functools.partial(outcome, calls.result), number, value):
+            faults.append(f"{kind.text}: {value!r} gave no warning")
+    assert_none(faults)
+
+
 FIELDS = [
     (int, Field(gt=0), [1, -5]),
     (bool, Field(default=False, description="even with a balance"), [True]),
@@ -157,6 +172,9 @@ FIELDS = [
     (str | None, Field(None, pattern="^a"), ["ab", "b", None]),
     (Decimal, Field(max_digits=3), [Decimal("1.5"), Decimal("100.5")]),
     (int, Field(1, strict=True), [2]),
+    (Decimal, Field(ge=0.01, le=99.99), [Decimal(text) for text in ("0.01", "99.99", "0.009", "Infinity", "NaN")]),
+    (Decimal | None, Field(None, gt=0), [Decimal(1), Decimal("Infinity"), None]),
+    (float, Field(multiple_of=0.01), [19.99, 19.995]),
 ]
 
 

@@ -7,6 +7,7 @@ import msgspec
 import pyro_cluster as pc
 import pytest
 import typed_service
+from pydantic import BaseModel
 
 
 @pytest.fixture(scope="module")
@@ -57,3 +58,19 @@ ANN = User("ann", "hash")
 def test_a_record_in_the_place_of_a_text_stays_at_the_server(service, fields):
     with pytest.raises(pc.PyroError, match=rf"cannot return its result\[0\]\.{next(iter(fields))}"):
         service.result(list[Post], [Post(**fields)], with_class=False)
+
+
+def test_a_row_that_is_a_dataclass_is_asked_only_for_the_hinted_fields(service):
+    class Name(BaseModel):
+        name: str
+
+    @dataclass(init=False)
+    class Row:
+        name: str = "ann"
+        orders: list
+
+        @property
+        def orders(self):  # as a relationship of SQLAlchemy's MappedAsDataclass
+            raise RuntimeError("the session is closed")
+
+    assert service.result(Name, Row()) == Name(name="ann")

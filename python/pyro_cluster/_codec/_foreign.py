@@ -57,7 +57,7 @@ def has_models(value: object) -> bool:
 
 
 def _walk(value: object) -> Iterator[object]:
-    """Yield a value and its parts, except single values and instances of registered classes."""
+    """Yield a value and its parts, except single values, and instances of registered classes."""
     seen: dict[int, object] = {}  # it keeps the objects, so that their identities stay theirs
     pending = [value]
     while pending:
@@ -85,6 +85,8 @@ def _contents(value: Any) -> Iterable[object] | None:
         return list(vars(value).values())
     if isinstance(value, BaseException):
         return None if hides_parameters(value) else [*value.args, *vars(value).values()]
+    if _pydantic.is_model_class(cls):  # its dump has only its fields, and fails if one is foreign
+        return ()
     if is_subclass(cls, "numpy", "ndarray") or is_subclass(cls, "numpy", "generic"):
         return ()
     if not is_record_class(cls):

@@ -118,12 +118,12 @@ class Hint:
             data = _values.load_plain(JSON, json.dumps(data).encode()) if serializer_id == JSON else restore_bytes(data)
             arrived = self._load(data, reading, unset)
         except Exception as error:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there
-            if subject and self._shape.holds(value):
+            if subject and (reading.is_result or self._shape.holds(value)):
                 warn_of_failure(subject, error)
             return
         _pydantic.check_arrival(self._shape, value, arrived)
         if subject:
-            warn_of_changes(subject, _pydantic.changed_paths(self._shape, value, arrived))
+            warn_of_changes(subject, _pydantic.changed_paths(self._shape, value, arrived, reading.is_result))
 
     def load(
         self,

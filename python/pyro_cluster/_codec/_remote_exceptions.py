@@ -88,8 +88,9 @@ def _for_caller(value: object) -> object:
     if not has_models(value):
         return value
     # A serializer would write the internals of a model, and with them the fields that it excludes.
+    # Exceptions end up in logs and in answers to browsers, so what the model masks for JSON is masked for all callers.
     with contextlib.suppress(Exception):  # the serializers of a model raise all kinds
-        return Hint.of(Any, "exception").dump(value, _values.SERPENT)
+        return Hint(Any, "exception", for_http=True).dump(value, _values.SERPENT)
     return _STAYS
 
 

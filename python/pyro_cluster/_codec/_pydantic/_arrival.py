@@ -57,12 +57,14 @@ def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:
             raise error.below(shape.spell(step)) from None
 
 
-def changed_paths(shape: Shape, sent: Any, arrived: Any, must_stay: bool = False) -> Iterator[str]:
+def changed_paths(shape: Shape, sent: Any, arrived: Any, is_result: bool, must_stay: bool = False) -> Iterator[str]:
     """Yield the places at which a value has changed, other than by a conversion that the manual lists.
 
     What a validator makes of a value that it sees for the first time is such a conversion. So a value ``must_stay``
     only within a model, which has been validated already, and where code gets another form than the sender has given.
     """
+    if is_result and isinstance(shape, Model):
+        sent = shape.as_sent(sent)
     is_model = isinstance(shape, Model | Root)
     meets_wire_form = shape.is_opaque or (shape.reads_input and type(sent) not in (*SCALARS, list, dict))
     if not must_stay and (is_model or (shape.runs_code and meets_wire_form)):
@@ -75,10 +77,15 @@ def changed_paths(shape: Shape, sent: Any, arrived: Any, must_stay: bool = False
         is_set_with_code = isinstance(sent, abc.Set) and (shape.has_models or shape.has_serializers)
         if (must_stay or is_set_with_code) and shape.holds(sent) and not _is_same(sent, arrived):
             yield ""
-    elif must_stay or not (isinstance(shape, Items) and _is_reordered(sent, arrived)):
-        for (step, part, sent_part), arrived_part in pairs:
-            for path in changed_paths(part, sent_part, arrived_part, must_stay):
-                yield shape.spell(step) + path
+        return
+    paths = [
+        shape.spell(step) + path
+        for (step, part, sent_part), arrived_part in pairs
+        for path in changed_paths(part, sent_part, arrived_part, is_result, must_stay)
+    ]
+    # To look for another order takes long, so that is done only if something seems changed.
+    if paths and (must_stay or not (isinstance(shape, Items) and _is_reordered(sent, arrived))):
+        yield from paths
 
 
 def _compared_parts(shape: Shape, sent: Any, arrived: Any) -> list[tuple[Part, Any]] | None:

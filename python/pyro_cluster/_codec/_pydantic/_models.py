@@ -16,6 +16,7 @@ from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading,
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
 from ._defaults import Conversion
 from ._instances import is_model_class, is_root_model, load_expired_rows
+from ._masks import FOR_HTTP
 from ._own_dumps import dumps_as_a_whole, has_serializer, masked_names, overrides_dump
 from ._serializing import serialize, serialized
 
@@ -149,10 +150,16 @@ class Model(Record):
             return False
         if self.has_own_form or any(field.has_serializer for field in self.fields):
             return True
+        reads_whole = any(
+            each.info.mode != "after" for each in self.cls.__pydantic_decorators__.model_validators.values()
+        )
+        reading_fields = [field for field in self.fields if field.reads_input]
+        if not reads_whole and not reading_fields:
+            return False  # without reading all fields, since a row that is a dataclass would load its relationships
         given = fields_as_dict(value)
-        if any(each.info.mode != "after" for each in self.cls.__pydantic_decorators__.model_validators.values()):
+        if reads_whole:
             return given is None or not given.keys() <= self.by_key.keys()
-        for field in (field for field in self.fields if field.reads_input):
+        for field in reading_fields:
             names = (*field.aliases, field.name)
             items = [given.get(name) if given is not None else getattr(value, name, None) for name in names]
             if not all(map(is_flat, items)):
@@ -220,15 +227,27 @@ class Model(Record):
         except Mismatch:
             return None
 
-    def _dump_converted(self, value: object, writing: Writing) -> Any:
-        """Let pydantic make the hinted model of a result, since only the model knows what it takes from that."""
+    def as_sent(self, result: Any) -> Any:
+        """Return the model that is written in place of a result of another class, or else that result."""
+        value = row_as_dict(result)
+        is_record = is_dict(value) or may_have_fields(value)
+        if self.holds(value) or not is_record or not (self._needs_conversion(value) and self._can_convert(value)):
+            return result
+        with contextlib.suppress(Exception):  # it has worked once, but a validator may have used up an iterator
+            return self._converted(value)[0]
+        return result
+
+    def _converted(self, value: object) -> tuple[Any, Collection[str]]:
+        """Let pydantic make the hinted model of a result, since only the model knows what it takes from that.
+
+        Also return the names of the fields that the result has serialized itself.
+        """
         has_crossed_aliases = any(alias in self.usual_keys for field in self.fields for alias in field.aliases)
         by_alias = not (has_crossed_aliases and is_dict(value))  # the dict may be a dump
         options: dict[str, object] = {"strict": False, "from_attributes": True, "by_name": True, "by_alias": by_alias}
         can_ignore_keys = not sys.modules["pydantic"].VERSION.startswith("2.11.")
         if self.forbids_extra_fields and can_ignore_keys:
             options["extra"] = "ignore"  # the unhinted keys of a dict are to be dropped, not refused
-        source: Any = value
         dumped: dict[str, Any] = {}
         given = fields_as_dict(value)
         if given is not None:  # a validator expects a dict, and may change it
@@ -237,9 +256,12 @@ class Model(Record):
             dumped, hidden = self._own_dump(value)
             value = copied({name: item for name, item in (given | dumped).items() if name not in hidden})
         try:
-            instance = self.cls.__pydantic_validator__.validate_python(value, **options)
+            return self.cls.__pydantic_validator__.validate_python(value, **options), dumped
         except ValueError as error:
             raise explained(error) from None
+
+    def _dump_converted(self, source: Any, writing: Writing) -> Any:
+        instance, dumped = self._converted(source)
         data = self.dump(instance, writing)
 
         # pydantic has read the attributes of nested models, and so has passed over their serializers.
@@ -297,6 +319,10 @@ class Model(Record):
         if dumps_as_a_whole(cls):
             return {}
         nested = {field.name for field in self.fields if field.shape.has_records and not field.shape.is_opaque}
+        if FOR_HTTP.get() and cls is not self.cls:  # the other class may lack a mask that the hint has
+            nested |= {
+                field.name for field in self.fields if any(each.masks_for_json for each in field.shape.reachable)
+            }
         unhinted = () if self.keeps_extra_fields else cls.__pydantic_fields__.keys() - self.usual_keys
         return {"exclude": {*unhinted, *(nested - masked_names(cls))}}
 

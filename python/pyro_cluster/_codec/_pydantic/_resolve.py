@@ -7,6 +7,7 @@ import enum
 import importlib
 import sys
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 from .._shapes._containers import Entries
@@ -125,12 +126,12 @@ def _checked(resolver: Resolver, hint: Any, marks: list[Any]) -> Shape:
 def with_constraints(shape: Shape, field: Any) -> Shape:
     """Apply the constraints of a ``Field`` that is a default. The shape loads the value, and is as strict as before."""
     marks = [mark for mark in field.metadata if type(mark).__name__ != "Strict"]
-    return _checked_if_possible(shape, marks) if marks else shape
+    return _checked_if_possible(shape, marks, (int, float, Decimal)) if marks else shape
 
 
-def _checked_if_possible(shape: Shape, marks: list[Any]) -> Shape:
+def _checked_if_possible(shape: Shape, marks: list[Any], number_classes: Sequence[type] = ()) -> Shape:
     try:
-        return Checked(shape, marks)
+        return Checked(shape, marks, number_classes)
     except TypeError as error:
         # Releases have served such hints, so to refuse this one would break programs.
         log.warning("the marks %r of a field are not checked: %s", marks, error)

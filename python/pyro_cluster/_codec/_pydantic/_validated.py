@@ -58,16 +58,17 @@ class Validated(Wrapper):
     def dump(self, value: Any, writing: Writing) -> Any:
         if not self.is_opaque:
             return self._in_wire_forms(self.inner.dump(value, writing), writing)
-        is_plain_already = type(value) in (*SCALARS, dict, list) and not self.inner.holds(value)
-        may_mask = FOR_HTTP.get() and self._masks_for_json
-        if is_plain_already and may_mask and value is not None and not writing.is_serialized:
-            value = self.load(value, Reading(is_argument=False))  # a text for a SecretStr is masked only as that
-        elif writing.is_serialized or is_plain_already:
+        is_raw = not self.inner.holds(value)
+        may_mask = FOR_HTTP.get() and self.masks_for_json
+        if is_raw and may_mask and value is not None and not writing.is_serialized:
+            # A text for a SecretStr is masked only as that, and so is a column of a row for any other secret.
+            value = self.load(Shape.dump(self, value, Writing()), Reading(is_argument=False, is_result=True))
+        elif writing.is_serialized or (is_raw and type(value) in (*SCALARS, dict, list)):
             return Shape.dump(self, value, writing)
         return self._in_wire_forms(serialize(self.adapter.dump_python, value, may_mask), writing)
 
     @functools.cached_property
-    def _masks_for_json(self) -> bool:
+    def masks_for_json(self) -> bool:  # type: ignore[override]
         has_secret = any(hasattr(getattr(each, "cls", None), "get_secret_value") for each in self.reachable)
         return has_secret or has_json_serializer(self.adapter.core_schema)
 
@@ -181,18 +182,27 @@ class Validated(Wrapper):
 
 
 class Checked(Wrapper):
-    """A hint with marks of pydantic's, whose type pydantic does not know. It checks the value that ``inner`` loads."""
+    """A hint with marks of pydantic's, whose type pydantic does not know. It checks the value that ``inner`` loads.
 
-    def __init__(self, inner: Shape, marks: list[Any]) -> None:
+    A value of one of the ``number_classes`` is checked as that class. As ``Any``, pydantic would compare it with
+    Python's operators, for which ``Decimal("0.01")`` is less than 0.01, and an infinite amount is fine.
+    """
+
+    def __init__(self, inner: Shape, marks: list[Any], number_classes: Collection[type] = ()) -> None:
         self.inner = inner
         # Of a Field, only the constraints apply to a finished value. A discriminator would need the type.
         checks = [check for mark in marks for check in getattr(mark, "metadata", [mark])]
         self._adapter = checked_adapter(annotated(Any, checks))
+        self._adapter_by_class = {}
+        for cls in number_classes:
+            with contextlib.suppress(Exception):  # pydantic refuses a fraction as the bound of an int, in several ways
+                self._adapter_by_class[cls] = _adapter(annotated(cls, checks))
 
     def load(self, data: Any, reading: Reading) -> Any:
         value = self.inner.load(data, reading)
+        adapter = self._adapter_by_class.get(type(value), self._adapter)
         try:
-            return None if value is None else self._adapter.validate_python(value)
+            return None if value is None else adapter.validate_python(value)
         except (TypeError, ValueError) as error:
             raise explained(error) from None
 

@@ -108,6 +108,8 @@ class Shape:
     """Whether a serializer of pydantic's or of the application's chooses its form on the wire."""
     runs_code = False
     """Whether it has a serializer or a validator of the application's."""
+    masks_for_json = False
+    """Whether it has a secret, or a serializer of the application's that is meant for JSON."""
     has_lookalikes = False
     """Whether it is a union in which one alternative may take the data of another."""
 

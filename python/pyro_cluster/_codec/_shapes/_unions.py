@@ -18,7 +18,7 @@ from .. import _pydantic
 from .._notes import NAMELESS, Notes
 from ._containers import Entries, Items, Row, collected, is_sequence
 from ._leaves import Choice, Leaf, is_duration, is_leaf_of, tag_of
-from ._plain import SCALARS, is_record_class, record_classes
+from ._plain import FLAT, SCALARS, is_record_class, record_classes
 from ._records import MISSING, Record, is_dict
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Wrapper, Writing, unexpected, unwrapped
 
@@ -202,6 +202,10 @@ class Union(Shape):
             data = alternative.dump(value, writing)
             self._check_tag(alternative, value, data)
             return data
+        for each in self.alternatives if _pydantic.FOR_HTTP.get() and isinstance(value, FLAT) else ():
+            if each.is_opaque and each.masks_for_json:
+                with contextlib.suppress(Mismatch):  # a text for `SecretStr | int` is a secret
+                    return each.dump(value, writing)
         items = collected(value, writing) if list in self.wire else value
         if items is not value:  # otherwise one alternative would use it up for the next
             return self.dump(items, writing)
