@@ -36,6 +36,9 @@ func TestEventsEqualCommitsThroughFaults(t *testing.T) {
 				apply()
 				return fsm.Result{}, errors.New("the result was lost")
 			case 2:
+				// A server of the package refuses the late calls of a deposed leader.  A desk does not, so those
+				// that are on their way must end first, at a moment at which nothing else happens.
+				time.Sleep(time.Duration(1 + pick(1e6)))
 				w.elect([]string{"a", "b"}[pick(2)])
 			case 3:
 				time.AfterFunc(time.Duration(pick(300))*time.Millisecond, func() { apply() })
