@@ -244,6 +244,8 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 	var events []delivery
 	if most > 0 {
 		events, err = m.take(ctx, m, min(most, maxNext), min(wait, maxReadWait))
+	} else if m.needsToken() { // a busy worker must learn it too, since its extensions are refused until then
+		err = errNotLeader
 	}
 	if errors.Is(err, errNotLeader) {
 		result.Bytes([]byte{byte(protocol.NextGone)})

@@ -66,3 +66,9 @@ func (m *member) needsTokenLocked(v *fsm.View) bool {
 	exists := m.pending.cursor.Name != ""
 	return m.wantsToken && exists && v.SchedulesJobs() && m.tokenFor != m.pending.cursor.Created
 }
+
+func (m *member) needsToken() bool {
+	m.cursor.mu.Lock()
+	defer m.cursor.mu.Unlock()
+	return m.needsTokenLocked(m.cluster.LocalView())
+}

@@ -84,20 +84,27 @@ func (h *pendingSet) hasTurn(number uint64) bool {
 	return number <= h.nextFresh()
 }
 
-// nextDue returns the scheduled event that has been due for the longest time, if it has its turn.  If none
-// is due, it returns when the first will be, or the zero time.
+// maxPassedOver bounds the work of one delivery: it is how many due events that wait behind a backlog
+// nextDue passes over.  If there are more, the events that became due after those wait for their turns too.
+const maxPassedOver = 10_000
+
+// nextDue returns the scheduled event that has been due for the longest time, of those that have their
+// turn.  If there is none, it returns when the next will be due, or the zero time.
 func (h *pendingSet) nextDue(now time.Time) (number uint64, later time.Time) {
+	backlog, passedOver := h.nextFresh(), 0
 	for number, due := range h.cursor.Schedule.ByDue() {
 		if at := h.clock.localTime(due); at.After(now) {
 			return 0, at
 		}
-		if _, inFlight := h.find(number); inFlight {
+		if isBehindBacklog := number > backlog && !h.isCrowded(); isBehindBacklog {
+			if passedOver++; passedOver == maxPassedOver {
+				break
+			}
 			continue
 		}
-		if h.hasTurn(number) {
+		if _, inFlight := h.find(number); !inFlight {
 			return number, time.Time{}
 		}
-		break
 	}
 	return 0, time.Time{}
 }

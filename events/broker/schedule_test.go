@@ -96,6 +96,36 @@ func TestDueJobsKeepTheirPlaceInABacklog(t *testing.T) {
 	})
 }
 
+func TestDueJobBehindABacklogHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	withJobs(t, 0, func(j jobs) {
+		w := j.join("x", nil)
+		j.publish("", 0, time.Minute, 0, 0, time.Second)
+		j.must(w.retry(w.get(1, 1, 0), 2*time.Minute, "e"))
+		time.Sleep(3 * time.Minute)
+		j.must(w.ack(w.get(2, 1, 0)))
+		j.must(w.ack(w.get(1, 2, 0)))
+		j.must(w.ack(w.get(3, 1, 0)))
+	})
+}
+
+// A Go worker that is busy asks for no job, and its extensions are refused until it has a token.
+func TestBusyWorkerLearnsOfARaisedFormat(t *testing.T) {
+	t.Parallel()
+	withJobs(t, 0, func(j jobs) {
+		j.holdFormat()
+		j.publish("a", 0)
+		w := j.join("x", nil)
+		w.get(1, 1, 0)
+		j.raiseFormat()
+		var answer []byte
+		j.must(w.proxy.Call(j.Context(), "next_events", &answer, w.session.Key, 0, []byte{}, 0, []byte{}))
+		if protocol.NextStatus(answer[0]) != protocol.NextGone {
+			j.Error("the worker was not told to open its subscription again")
+		}
+	})
+}
+
 func TestDroppedWaitingJobsAreLost(t *testing.T) {
 	t.Parallel()
 	withJobs(t, 0, func(j jobs) {
