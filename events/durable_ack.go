@@ -18,12 +18,18 @@ const (
 	settleGrace = 5 * time.Second
 )
 
-// ackBatch holds the offsets that are acknowledged together. Its maps are keyed by the token of the
-// group that has delivered the events, and have a single key except after a restore.
+// outcome is how events have ended.
+type outcome struct {
+	group   string   // the token of the group that has delivered them
+	failure *failure // nil if they are acknowledged
+}
+
+// ackBatch holds the outcomes that are sent together: new acknowledgements, and whatever has found no
+// leader before. Its maps usually have a single key.
 type ackBatch struct {
-	numbers map[string][]uint64
+	numbers map[outcome][]uint64
 	done    chan struct{} // closed when errs is known
-	errs    map[string]error
+	errs    map[outcome]error
 }
 
 // Ack acknowledges events. Once it has returned nil, no subscriber gets them again. Concurrent calls
@@ -44,7 +50,8 @@ func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
 	b := s.nextBatchLocked()
 	for i := range events {
 		e := &events[i]
-		b.numbers[e.groupToken()] = append(b.numbers[e.groupToken()], e.Number)
+		o := outcome{group: e.groupToken()}
+		b.numbers[o] = append(b.numbers[o], e.Number)
 		s.finishLocked(e)
 	}
 	s.mu.Unlock()
@@ -56,15 +63,15 @@ func (s *DurableSubscription) Ack(ctx context.Context, events ...Event) error {
 	}
 	select {
 	case <-b.done: // Close ends ctx right after the reply
-		return b.outcome(events)
+		return b.errorOf(events)
 	default:
 		return context.Cause(ctx)
 	}
 }
 
-func (b *ackBatch) outcome(events []Event) error {
+func (b *ackBatch) errorOf(events []Event) error {
 	for i := range events {
-		if err := b.errs[events[i].groupToken()]; err != nil {
+		if err := b.errs[outcome{group: events[i].groupToken()}]; err != nil {
 			return err
 		}
 	}
@@ -74,7 +81,7 @@ func (b *ackBatch) outcome(events []Event) error {
 // nextBatchLocked returns the batch that is sent next.
 func (s *DurableSubscription) nextBatchLocked() *ackBatch {
 	if s.acking == nil {
-		s.acking = &ackBatch{numbers: map[string][]uint64{}, errs: map[string]error{}, done: make(chan struct{})}
+		s.acking = &ackBatch{numbers: map[outcome][]uint64{}, errs: map[outcome]error{}, done: make(chan struct{})}
 		s.lastAck = s.acking
 		select {
 		case s.acks <- struct{}{}:
@@ -93,11 +100,11 @@ func (s *DurableSubscription) finishLocked(e *Event) {
 	if h.inBody {
 		h = s.newHold(h.attempt, false, s.active)
 	}
-	h.finished = e.groupToken() != ""
+	h.finished, h.failure = e.groupToken() != "", nil
 	s.held[e.Number] = h
 }
 
-// acknowledge sends the batches that Ack collects, until the subscription ends.
+// acknowledge sends the batches of outcomes, until the subscription ends.
 func (s *DurableSubscription) acknowledge() {
 	for wait := newBackoff(); ; {
 		select {
@@ -110,19 +117,17 @@ func (s *DurableSubscription) acknowledge() {
 		s.acking = nil
 		s.mu.Unlock()
 		postponed := false
-		for group, numbers := range b.numbers {
-			err := s.sendAcks(group, numbers)
-			b.errs[group] = err
+		for o, numbers := range b.numbers {
+			err := s.send(s.ctx, o, numbers)
+			b.errs[o] = err
 			switch {
-			case err == nil:
-				s.forget(numbers)
-			case group == "":
-				// Without a token, a later call could hit other events at these offsets of a restored cluster.
-			case isFinal(err, true):
-				s.abandon(group, numbers)
-			default:
-				s.postpone(group, numbers)
+			case o.isOwedAfter(err):
+				s.postpone(o, numbers)
 				postponed = true
+			case err == nil && o.failure == nil:
+				s.forget(numbers)
+			default:
+				s.letGo(o, numbers)
 			}
 		}
 		close(b.done)
@@ -134,31 +139,45 @@ func (s *DurableSubscription) acknowledge() {
 	}
 }
 
-func (s *DurableSubscription) sendAcks(group string, numbers []uint64) error {
-	ctx, cancel := context.WithTimeout(s.ctx, ackTimeout)
+// send reports the outcome of events to the cluster.
+func (s *DurableSubscription) send(ctx context.Context, o outcome, numbers []uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, ackTimeout)
 	defer cancel()
-	args := []any{s.name, protocol.AppendRanges(nil, protocol.RangesOf(numbers))}
-	if group != "" {
-		args = append(args, group)
+	method, args := "ack_events", []any{s.name}
+	if o.failure == nil {
+		args = append(args, protocol.AppendRanges(nil, protocol.RangesOf(numbers)))
+	} else {
+		method = o.failure.method
+		args = append(args, protocol.AppendHolds(nil, []protocol.Hold{{Offset: numbers[0], Attempt: o.failure.attempt}}))
+		args = append(args, o.failure.args...)
 	}
-	return s.c.call(ctx, s.c.writers, s.topic, "ack_events", nil, args...)
+	if o.group != "" {
+		args = append(args, o.group)
+	}
+	return s.c.call(ctx, s.c.writers, s.topic, method, nil, args...)
 }
 
-// postpone adds acknowledgements that have found no leader to the next batch.
-func (s *DurableSubscription) postpone(group string, numbers []uint64) {
+// isOwedAfter reports whether the outcome must be sent again after that result. Without a token it must
+// not, because a later call could hit other events at the same offsets of a restored cluster.
+func (o outcome) isOwedAfter(err error) bool {
+	return err != nil && o.group != "" && !isFinal(err, true)
+}
+
+// postpone adds an outcome that has found no leader to the next batch.
+func (s *DurableSubscription) postpone(o outcome, numbers []uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := s.nextBatchLocked()
-	b.numbers[group] = append(b.numbers[group], numbers...)
+	b.numbers[o] = append(b.numbers[o], numbers...)
 }
 
-// abandon stops holding events whose acknowledgement the cluster has refused.
-func (s *DurableSubscription) abandon(group string, numbers []uint64) {
+// letGo stops holding events that were held only until the cluster would answer to this outcome.
+func (s *DurableSubscription) letGo(o outcome, numbers []uint64) {
 	defer s.signalProgress()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, n := range numbers {
-		if group == s.conn.group && s.held[n].finished {
+		if h := s.held[n]; o.group == s.conn.group && h.finished && h.failure == o.failure {
 			delete(s.held, n)
 		}
 	}
@@ -179,7 +198,7 @@ func (s *DurableSubscription) forget(numbers []uint64) {
 	s.signalProgress()
 }
 
-// awaitAcks waits until the acknowledgements so far are answered, or settleGrace has passed.
+// awaitAcks waits until the outcomes so far are answered, or settleGrace has passed.
 func (s *DurableSubscription) awaitAcks() {
 	s.mu.Lock()
 	last := s.lastAck

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"testing"
@@ -66,6 +67,90 @@ func TestAckAfterAnOutage(t *testing.T) {
 				}
 			}
 			must(t, s.Extend(t.Context(), next))
+		})
+	}
+}
+
+// TestFailureAfterAnOutage: the failure of a job in an outage is reported afterwards, but not to a
+// restored cluster.
+func TestFailureAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	type ending func(*DurableSubscription, context.Context, Event, error) error
+	for _, test := range []struct {
+		name        string
+		end         ending
+		tries       int
+		restored    bool
+		wantAttempt int // of the delivery after the backoff; zero for none
+	}{
+		{name: "fail", end: (*DurableSubscription).Fail, wantAttempt: 2},
+		{name: "last attempt", end: (*DurableSubscription).Fail, tries: 1},
+		{name: "reject", end: (*DurableSubscription).Reject},
+		{name: "restored", end: (*DurableSubscription).Reject, restored: true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, f := runBroker(t, "c-1"), newFakeNet(t)
+				node, c := f.Serve("n1:9090", b.Servant()), f.client("n1:9090")
+				s := worker(t, c, DurableOptions{AckWait: time.Hour, Tries: test.tries, Backoff: 2 * time.Minute})
+				job := mustNext(t, s)
+				node.Cut()
+				if err := test.end(s, t.Context(), job, errors.New("no such customer")); err == nil {
+					t.Fatal("got nil without a commit")
+				}
+				time.Sleep(5 * time.Minute)
+
+				if test.restored {
+					b = runBroker(t, "c-2")
+				}
+				f.Serve("n1:9090", b.Servant())
+				if _, got := nextWithin(t, s, time.Minute); got != test.restored {
+					t.Fatalf("got a job within the backoff: %v", got)
+				}
+				if test.restored {
+					return
+				}
+				if next, _ := nextWithin(t, s, 5*time.Minute); next.Attempt != test.wantAttempt {
+					t.Fatalf("got attempt %d, want %d", next.Attempt, test.wantAttempt)
+				}
+				if test.wantAttempt == 0 {
+					dead, err := c.ReadOne(t.Context(), "dead.t.g", 1)
+					must(t, err)
+					if dead.Letter == nil || dead.Letter.Error != "no such customer" {
+						t.Errorf("got the letter %+v, want the error of the job", dead.Letter)
+					}
+				}
+			})
+		})
+	}
+}
+
+// TestExtendInAnOutage: Extend fails for an outage only if the subscriber does not hold the job by itself.
+func TestExtendInAnOutage(t *testing.T) {
+	t.Parallel()
+	for _, ackWait := range []time.Duration{0, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			b, f := runBroker(t, "c-1"), newFakeNet(t)
+			node := f.Serve("n1:9090", b.Servant())
+			s := worker(t, f.client("n1:9090"), DurableOptions{AckWait: ackWait})
+			for job, err := range s.All(t.Context()) {
+				must(t, err)
+				node.Cut()
+				start := time.Now()
+				for range 3 {
+					if err := s.Extend(t.Context(), job); (err == nil) != (ackWait == 0) {
+						t.Fatalf("AckWait is %v: got %v", ackWait, err)
+					}
+				}
+				if waited := time.Since(start); ackWait == 0 && waited > ackTimeout {
+					t.Errorf("the job has waited for %v, want only its first Extend to wait", waited)
+				}
+				f.Serve("n1:9090", b.Servant())
+				time.Sleep(time.Minute)
+				must(t, s.Extend(t.Context(), job))
+				must(t, s.Ack(t.Context(), job))
+				break
+			}
 		})
 	}
 }

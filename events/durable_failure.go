@@ -16,6 +16,13 @@ const (
 	returnTimeout     = 2 * time.Second // long enough for an election
 )
 
+// failure is the call that ends one attempt at one event without an acknowledgement.
+type failure struct {
+	method  string
+	attempt int
+	args    []any // those between the event and the token of its group
+}
+
 // Fail ends an attempt that has failed. It is [DurableSubscription.Retry] with a delay that begins at
 // [DurableOptions].Backoff and doubles with each attempt. After the last attempt, the dead letter has
 // the text of cause as its error.
@@ -39,7 +46,8 @@ func jobBackoff(first time.Duration, attempt int) time.Duration {
 //
 // It changes nothing if the event was acknowledged, or has gone to a later attempt. The error wraps
 // [errors.ErrUnsupported] if the cluster had nodes of releases before 0.5 when it delivered the
-// event. After any other error the event comes again when its AckWait has passed, or earlier.
+// event. If no leader answers in time, Retry returns an error, and the subscriber gives the event back
+// when a leader is back.
 func (s *DurableSubscription) Retry(ctx context.Context, event Event, delay time.Duration) error {
 	if err := checkRetryDelay("the delay", delay); err != nil {
 		return err
@@ -61,7 +69,7 @@ func (s *DurableSubscription) retry(ctx context.Context, e *Event, delay time.Du
 	if e.groupToken() == "" { // nodes before release 0.6 take no further arguments
 		return s.giveBack(ctx, "retry_events", e, delay.Seconds())
 	}
-	return s.giveBack(ctx, "retry_events", e, delay.Seconds(), errorText(cause), e.groupToken())
+	return s.giveBack(ctx, "retry_events", e, delay.Seconds(), errorText(cause))
 }
 
 // Reject makes an event a dead letter at once, because no further attempt can succeed. The letter has
@@ -69,7 +77,9 @@ func (s *DurableSubscription) retry(ctx context.Context, e *Event, delay time.Du
 //
 // It changes nothing if the event was acknowledged, or is dead already. The error wraps
 // [errors.ErrUnsupported] if the cluster had nodes of releases before 0.6 when it delivered the
-// event, and the subscriber then still has the event. After any other error the event may come again.
+// event, and the subscriber then still has the event. If no leader answers in time, Reject returns an
+// error, and the subscriber rejects the event when a leader is back. After any other error the event
+// may come again.
 func (s *DurableSubscription) Reject(ctx context.Context, event Event, cause error) error {
 	if err := s.checkAttempt(&event); err != nil {
 		return err
@@ -77,16 +87,34 @@ func (s *DurableSubscription) Reject(ctx context.Context, event Event, cause err
 	if event.groupToken() == "" {
 		return errNeedsUpgrade
 	}
-	return s.giveBack(ctx, "reject_events", &event, errorText(cause), event.groupToken())
+	return s.giveBack(ctx, "reject_events", &event, errorText(cause))
 }
 
 // giveBack calls a method that ends the attempt at an event.
-func (s *DurableSubscription) giveBack(ctx context.Context, method string, e *Event, more ...any) error {
+func (s *DurableSubscription) giveBack(ctx context.Context, method string, e *Event, args ...any) error {
 	ctx, cancel := s.settlingContext(ctx)
 	defer cancel()
 	s.drop(e) // first, because the next attempt may arrive before the reply
-	holds := protocol.AppendHolds(nil, []protocol.Hold{{Offset: e.Number, Attempt: e.Attempt}})
-	return s.c.call(ctx, s.c.writers, s.topic, method, nil, append([]any{s.name, holds}, more...)...)
+	o := outcome{group: e.groupToken(), failure: &failure{method: method, attempt: e.Attempt, args: args}}
+	numbers := []uint64{e.Number}
+	err := s.send(ctx, o, numbers)
+	if o.isOwedAfter(err) {
+		s.holdFailed(e, o.failure)
+		s.postpone(o, numbers)
+	}
+	return err
+}
+
+// holdFailed holds an event again, so that a new leader gives it to nobody before it knows of the failure.
+func (s *DurableSubscription) holdFailed(e *Event, f *failure) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, hasComeAgain := s.held[e.Number]; hasComeAgain || !s.isCurrentLocked(e) {
+		return
+	}
+	h := s.newHold(e.Attempt, false, time.Now())
+	h.finished, h.failure = true, f
+	s.held[e.Number] = h
 }
 
 // returnUnfinished gives back the events that the program still had at Close. A new leader, which has not

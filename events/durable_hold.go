@@ -22,8 +22,9 @@ type hold struct {
 	until   time.Time // when other subscribers may have it
 	attempt int       // [Event].Attempt
 	inBody  bool      // keepBodies extends it, because the body of a loop works on it
-	// finished says that its acknowledgement is on the way. It stays held however long that takes.
+	// finished says that its outcome is on the way. It stays held however long that takes.
 	finished bool
+	failure  *failure // that outcome, unless it is an acknowledgement
 }
 
 // newHold returns the state of an event that the program has just received or extended.
@@ -41,6 +42,12 @@ func (h hold) isRunning() bool { return !h.until.IsZero() }
 // isOver reports whether the program has had the event for too long to reclaim it.
 func (h hold) isOver(now time.Time) bool { return h.isRunning() && !h.finished && now.After(h.until) }
 
+// settles reports whether the outcome that is on the way makes a delivery needless. A failure does not
+// settle the attempts that follow it.
+func (h hold) settles(attempt int) bool {
+	return h.finished && (h.failure == nil || attempt <= h.attempt)
+}
+
 func (h hold) describe(offset uint64, now time.Time) protocol.Hold {
 	return protocol.Hold{Offset: offset, Attempt: h.attempt, Age: now.Sub(h.since), Left: h.until.Sub(now)}
 }
@@ -48,6 +55,9 @@ func (h hold) describe(offset uint64, now time.Time) protocol.Hold {
 // Extend restarts the AckWait of an event that Next has returned. A program that works for longer
 // than AckWait calls it periodically, so that no other subscriber gets the event. Like
 // [DurableSubscription.Ack], it works after ctx has ended, and waits for a new leader.
+//
+// An outage is no error for an event that [DurableSubscription.All] holds. Extend then waits up to 30 s
+// once, and returns nil. The next leader learns of the progress.
 //
 // The error wraps [ErrNotHeld] if it is too late, and the program should then give up the work. It
 // wraps [errors.ErrUnsupported] if the cluster had nodes of releases before 0.5 when it delivered
@@ -62,6 +72,9 @@ func (s *DurableSubscription) Extend(ctx context.Context, event Event) error {
 		conn, h, ok := s.renew(&event)
 		if !ok {
 			return s.notHeld(&event)
+		}
+		if s.outlastsOutage(&event) {
+			return nil
 		}
 		retained, answered, err := conn.extend(ctx, h)
 		err = clientError(s.topic, err)
@@ -78,10 +91,31 @@ func (s *DurableSubscription) Extend(ctx context.Context, event Event) error {
 			return err
 		}
 		// The poll finds the new leader meanwhile, and reclaims the event there.
-		if !pause(ctx, &wait) {
-			return errors.Join(context.Cause(ctx), err)
+		if pause(ctx, &wait) {
+			continue
 		}
+		s.noteOutage()
+		if s.outlastsOutage(&event) {
+			return nil
+		}
+		return errors.Join(context.Cause(ctx), err)
 	}
+}
+
+// noteOutage records that an extension has found no leader. The next reply to a poll ends the outage.
+func (s *DurableSubscription) noteOutage() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inOutage = true
+}
+
+// outlastsOutage reports whether there is an outage, through which the subscriber holds the event by itself.
+func (s *DurableSubscription) outlastsOutage(e *Event) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.held[e.Number]
+	isAlive := s.terminal == nil && s.ctx.Err() == nil
+	return s.inOutage && isAlive && h.inBody && h.attempt == e.Attempt
 }
 
 // endedBy returns why the subscription has ended, or nil.

@@ -192,8 +192,9 @@ func (s *DurableSubscription) poll(conn *leaderConn, p pollRequest) (*pollReply,
 func (s *DurableSubscription) add(p pollRequest, answer *pollReply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.inOutage = false
 	s.received, s.prefetch.contended = s.received[len(p.received):], answer.contended
-	events := slices.DeleteFunc(answer.events, func(e Event) bool { return s.acked[e.Number] || s.held[e.Number].finished })
+	events := slices.DeleteFunc(answer.events, func(e Event) bool { return s.acked[e.Number] || s.held[e.Number].settles(e.Attempt) })
 	if len(events) == 0 {
 		return
 	}

@@ -83,10 +83,11 @@ type DurableSubscription struct {
 	active   time.Time        // when the program last called Next or Ack
 	arrived  time.Time        // when the last events came
 	terminal error            // why the subscription has ended
+	inOutage bool             // Extend has found no leader, and no poll was answered since
 	closing  bool             // Close was called
 	bodies   int              // bodies of loops over All that run
-	lastAck  *ackBatch        // the latest batch of acknowledgements, sent or not
-	acking   *ackBatch        // the next batch of acknowledgements; nil if there is none
+	lastAck  *ackBatch        // the latest batch of outcomes, sent or not
+	acking   *ackBatch        // the next batch of outcomes; nil if there is none
 	acks     chan struct{}    // has a token when acking is set
 }
 
@@ -291,7 +292,7 @@ func (s *DurableSubscription) holds() (offsets []uint64, running []protocol.Hold
 	for n, h := range s.held {
 		offsets = append(offsets, n)
 		if h.finished {
-			h.until = now.Add(s.opts.AckWait) // the time in which its acknowledgement must arrive
+			h.until = now.Add(s.opts.AckWait) // the time in which its outcome must arrive
 		}
 		if h.attempt > 0 {
 			running = append(running, h.describe(n, now))
@@ -439,7 +440,7 @@ func (s *DurableSubscription) signalProgress() {
 	}
 }
 
-// Close ends this subscriber. It sends the acknowledgements that it has been given, and waits up to
+// Close ends this subscriber. It sends the outcomes that it has been given, and waits up to
 // 5 s for them. The subscription remains, and unacknowledged events go to other subscribers.
 //
 // While the body of a loop over [DurableSubscription.All] runs, Close gives back only the
