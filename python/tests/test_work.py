@@ -168,7 +168,7 @@ def test_workers_start_in_an_outage_and_repeat_no_job_that_ends_in_one(start, tm
         for worker in workers:
             worker.wait_for("will be acknowledged when a leader is back")
         workers[1].process.terminate()
-        workers[1].wait_for("a leader to acknowledge its finished jobs")
+        workers[1].wait_for("a leader to record its finished jobs")
         nodes.start(0)
         assert workers[1].finish() == ["a 1"]
         publish(cluster, "plain", b="return")

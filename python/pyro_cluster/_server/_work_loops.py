@@ -70,8 +70,8 @@ class Worker(ABC):
 
     def _awaited(self) -> str:
         awaited = [_name_of(job) for job in sorted(self._running.copy(), key=lambda job: job.offset or 0)]
-        if self._jobs.owes_acknowledgements():
-            awaited.append("a leader to acknowledge its finished jobs")
+        if self._jobs.owes_outcomes():
+            awaited.append("a leader to record its finished jobs")
         return ", ".join(awaited)
 
     def _start_thread(self, target: Callable[[], None]) -> threading.Thread:
@@ -116,7 +116,7 @@ class Worker(ABC):
     async def _leave(self) -> None:
         """Close the connection, but only once no finished job would run again."""
         try:
-            while self._jobs.owes_acknowledgements():
+            while self._jobs.owes_outcomes():
                 await self._jobs.client.runtime.sleep(_POLL_INTERVAL)
             await self._jobs.release()
         finally:
@@ -134,8 +134,9 @@ class Worker(ABC):
         except BaseException as error:
             if os.getpid() != self._pid:
                 raise
-            if job._job is not None and job._job.is_owed:
-                log.warning("%s is done, and will be acknowledged when a leader is back: %s", _name_of(job), error)
+            state = job._job
+            if state is not None and state.owed is not None and error is state.outage:
+                log.warning("%s will be %s when a leader is back: %s", _name_of(job), state.owed.name.lower(), error)
             else:
                 log.exception("%s: attempt %d has failed", _name_of(job), job.attempt)
         finally:

@@ -66,9 +66,14 @@ class Job:
     in_block: bool = False
     settled: bool = False  # ack(), retry() or reject() was called
     settling: bool = False  # and has not returned yet
-    is_owed: bool = False  # ack() has found no leader, so the worker acknowledges the job later
+    owed: End | None = None  # the outcome that has found no leader, so that the worker reports it later
+    outage: Exception | None = None  # what that call has raised
     end: End | None = None
     _reservation: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def is_owed(self) -> bool:
+        return self.owed is not None
 
     @property
     def is_pinned(self) -> bool:

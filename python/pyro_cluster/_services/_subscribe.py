@@ -19,6 +19,7 @@ from .._io._runtime import check_seconds, run
 from ._job import Job, check_retry_delay
 from ._stream import Source
 from ._subscriber import REPLY_TIMEOUT, Subscriber
+from ._unawaited import end_watch, watch
 from ._worker import Durable
 
 if TYPE_CHECKING:
@@ -157,12 +158,13 @@ class Event(BaseEvent[T]):
     def extend(self) -> None:
         """Restart the event's `ack_wait`, and wait until the leader has confirmed that.
 
-        Call it between the steps of a long job. An event that is held in a block is extended without it.
+        Call it between the steps of a long job. An event that is held in a block is extended without it, and there an
+        outage is no error: only the first call waits, and the next leader learns of the progress.
 
         Raises:
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
-            NotExecuted: No leader answered within the connection's timeout.
+            NotExecuted: No leader answered within the connection's timeout, and the event is not in a block.
             RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
                 the cluster had nodes of releases before 0.5.
         """
@@ -183,7 +185,7 @@ class Event(BaseEvent[T]):
             ValueError: The delay is out of range.
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
-            CommunicationError: No leader answered in time. The event comes again after `ack_wait` at the latest.
+            CommunicationError: No leader answered in time. The worker gives the event back when a leader is back.
             RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
                 the cluster had nodes of releases before 0.5.
 
@@ -205,7 +207,7 @@ class Event(BaseEvent[T]):
             TypeError: `reason` is not a string.
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
-            CommunicationError: No leader answered in time, so the event may come again.
+            CommunicationError: No leader answered in time. The worker rejects the event when a leader is back.
             ValueError: The dead-letter topic has refused the letter, because the disks are full.
             RuntimeError: The event was acknowledged, retried or rejected, is not from a consumer group, or was
                 delivered while the cluster had nodes of releases before 0.6.
@@ -234,8 +236,8 @@ class AsyncEvent(BaseEvent[T]):
 
     In a consumer group, an `async with` block holds the event for as long as the block runs, and acknowledges it at the
     end. If the block raises, the event is retried with backoff, and the exception goes on to your program. Entering the
-    block raises what `extend` does. The event loop extends the event, so a block must not stall the loop for half of
-    `ack_wait`.
+    block raises what `extend` does. The event loop extends the event, so a block must not stall the loop for
+    `ack_wait`. A block that has called `retry` or `reject` without `await` fails with RuntimeError.
 
     Attributes:
         topic: The topic to which the event was published.
@@ -276,12 +278,13 @@ class AsyncEvent(BaseEvent[T]):
     async def extend(self) -> None:
         """Restart the event's `ack_wait`, and wait until the leader has confirmed that.
 
-        Call it between the steps of a long job. An event that is held in a block is extended without it.
+        Call it between the steps of a long job. An event that is held in a block is extended without it, and there an
+        outage is no error: only the first call waits, and the next leader learns of the progress.
 
         Raises:
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
-            NotExecuted: No leader answered within the connection's timeout.
+            NotExecuted: No leader answered within the connection's timeout, and the event is not in a block.
             RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
                 the cluster had nodes of releases before 0.5.
         """
@@ -302,7 +305,7 @@ class AsyncEvent(BaseEvent[T]):
             ValueError: The delay is out of range.
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
-            CommunicationError: No leader answered in time. The event comes again after `ack_wait` at the latest.
+            CommunicationError: No leader answered in time. The worker gives the event back when a leader is back.
             RuntimeError: The event was acknowledged or retried, is not from a consumer group, or was delivered while
                 the cluster had nodes of releases before 0.5.
         """
@@ -318,7 +321,7 @@ class AsyncEvent(BaseEvent[T]):
             TypeError: `reason` is not a string.
             TimeoutError: It is too late, because the event has gone to another attempt, or its subscription gave it
                 back.
-            CommunicationError: No leader answered in time, so the event may come again.
+            CommunicationError: No leader answered in time. The worker rejects the event when a leader is back.
             ValueError: The dead-letter topic has refused the letter, because the disks are full.
             RuntimeError: The event was acknowledged, retried or rejected, is not from a consumer group, or was
                 delivered while the cluster had nodes of releases before 0.6.
@@ -333,7 +336,19 @@ class AsyncEvent(BaseEvent[T]):
 
     async def __aenter__(self) -> Self:
         await self._begin()
+        watch(self, "retry", "reject")
         return self
+
+    async def _finish(self, error: BaseException | None, *, failed: bool) -> None:
+        # This runs in a new task, so the tasks that the block has created for its calls have begun by now.
+        unawaited = end_watch(self)
+        _, job = self._delivery("can be held in a with block")
+        if unawaited and not failed and not job.settled:
+            method = unawaited[0]
+            mistake = RuntimeError(f"{method}() was called but never awaited: write `await job.{method}(...)`")
+            await super()._finish(mistake, failed=True)
+            raise mistake
+        await super()._finish(error, failed=failed)
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None = None, *_: object) -> None:
         # A job that has finished would run again if a cancellation broke off its acknowledgement.

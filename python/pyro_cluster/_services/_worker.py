@@ -27,6 +27,7 @@ from .._io._periodic import Periodic
 from .._io._process import notice_fork
 from .._io._runtime import Event, log
 from ._job import End, Job, check_retry_delay, describe_failure
+from ._outcome import Outcome, Owed
 from ._publish import create_on_first_use
 from ._subscriber import REPLY_TIMEOUT, Subscriber
 
@@ -37,6 +38,10 @@ V = TypeVar("V", bound="BaseEvent[Any]")
 
 _CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
 _CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
+_EXTEND_INTERVAL = 0.5  # between the extensions of a job in a block
+# A worker may fall silent just before an extension, so the leader is asked to wait for this much more than ack_wait.
+# It is short, because it also delays the jobs outside a block.
+_ACK_WAIT_MARGIN = _EXTEND_INTERVAL + _CLAIM_INTERVAL
 _LEADER_TIMEOUT = 0.6
 _KEEP_BUFFERED = 0.75  # for the next get(), after the one that asked for the event has left
 
@@ -68,7 +73,8 @@ class Durable(Subscriber[V]):
         self._received: set[int] = set()  # offsets of which the node does not know yet that the program has them
         # Offsets whose receipts are to be withdrawn unless they are still prefetched, since the jobs have not begun.
         self._not_begun: set[int] = set()
-        self._owed: set[Job] = set()  # finished jobs, which stay here even if the leader gives them to another worker
+        self._owed = Owed(self.name)
+        self._in_outage = False  # extend() has found no leader, and none has answered since
         self._token = ""  # of the cluster and the group; nodes before release 0.6 have none
         self._uses_blocks = False  # the program has entered the block of a job
         self._extending: dict[Event, Job] = {}  # the calls of extend() that wait for the leader
@@ -86,7 +92,7 @@ class Durable(Subscriber[V]):
             if job.in_block:
                 job.settled = True  # the outcome of the block is the parent's, however the child leaves it
         self._jobs, self._received, self._extending, self._claiming = {}, set(), {}, False
-        self._not_begun, self._owed = set(), set()
+        self._not_begun, self._owed = set(), Owed(self.name)
 
     async def _open(self) -> None:
         check_main_guard(f"join the consumer group {self._group!r}")
@@ -118,33 +124,18 @@ class Durable(Subscriber[V]):
     def has_jobs(self) -> bool:
         return bool(self._running())
 
-    def owes_acknowledgements(self) -> bool:
+    def owes_outcomes(self) -> bool:
         return bool(self._owed)
 
     async def ack(self, job: Job) -> None:
-        with self._settle(job, End.ACKNOWLEDGED):
-            try:
-                await self._write("ack_events", ranges([job.offset]), *([job.group] if job.group else []))
-            except CommunicationError:
-                # Without a token, a later acknowledgement could hit another event at this offset of a restored cluster.
-                if job.group and job.end is not End.ACKNOWLEDGED:
-                    self._owe(job)
-                raise
-
-    def _owe(self, job: Job) -> None:
-        job.is_owed = True
-        self._owed.add(job)
-        self._jobs.setdefault(job.offset, job)  # so that a new leader keeps it from other workers
-        self._claimer.start()
+        await self._settle(Outcome.acknowledged(job))
 
     async def retry(self, job: Job, delay: float | None, error: BaseException | None) -> None:
         if delay is not None:
             check_retry_delay("delay", delay)
-        await self._check_still_held(job)
+        job.check_held()
         seconds = job.backoff(self._backoff) if delay is None else float(delay)
-        with self._settle(job, End.RETRIED):
-            cause = [describe_failure(error), job.group] if job.group else []
-            await self._write("retry_events", holds([job.hold()]), seconds, *cause)
+        await self._give_back(Outcome.retried(job, seconds, describe_failure(error)))
 
     async def reject(self, job: Job, reason: str, error: BaseException | None) -> None:
         if not isinstance(reason, str):
@@ -154,17 +145,30 @@ class Durable(Subscriber[V]):
                 "reject() needs release 0.6 or later on all nodes: "
                 "upgrade them, and restart those that have --hold-format without it"
             )
-        await self._check_still_held(job)
-        with self._settle(job, End.REJECTED):
-            await self._write("reject_events", holds([job.hold()]), describe_failure(error, reason), job.group)
-
-    async def _check_still_held(self, job: Job) -> None:
         job.check_held()
+        await self._give_back(Outcome.rejected(job, describe_failure(error, reason)))
+
+    async def _give_back(self, outcome: Outcome) -> None:
+        job = outcome.job
         # The leader ignores the outcome of a job that has gone to another attempt, but an extension finds that out.
         if not job.is_pinned and time.monotonic() > job.until:
-            await self.extend(job)
+            with self._owing_in_an_outage(outcome):
+                await self._extend_at_the_leader(job)
+        await self._settle(outcome)
 
     async def extend(self, job: Job) -> None:
+        job.check_held()
+        if job.in_block and self._in_outage and self._refusal is None:
+            job.taken = time.monotonic()  # the next leader learns of the progress from the claims
+            return
+        try:
+            await self._extend_at_the_leader(job)
+        except NotExecuted:
+            if not job.in_block or self.client.runtime.closed:
+                raise
+            self._in_outage = True
+
+    async def _extend_at_the_leader(self, job: Job) -> None:
         job.check_held()
         deadline = time.monotonic() + self.client.timeout
         answered = self.client.runtime.event()
@@ -201,8 +205,9 @@ class Durable(Subscriber[V]):
         self._uses_blocks = True
         try:
             # A job that has waited, as in the queue of a thread pool, may be running elsewhere by now.
-            if self._is_due(job) or self._jobs.get(job.offset) is not job:
-                await self.extend(job)
+            has_waited = time.monotonic() - job.extended >= self._ack_wait / 3
+            if has_waited or self._jobs.get(job.offset) is not job:
+                await self._extend_at_the_leader(job)
         except BaseException:
             job.in_block = False
             job.unreserve()
@@ -230,7 +235,8 @@ class Durable(Subscriber[V]):
         try:
             await self.retry(job, None, failure)
         except Exception as error:  # noqa: BLE001 (the program must get the exception of its job)
-            log.warning("%s cannot retry the event at offset %d before its ack_wait: %s", self.name, job.offset, error)
+            when = "a leader is back" if job.is_owed else "its ack_wait"
+            log.warning("%s cannot retry the event at offset %d before %s: %s", self.name, job.offset, when, error)
 
     async def close(self) -> None:
         # This takes no lock and calls no node. If the connection stays, the next claim returns what was prefetched.
@@ -282,13 +288,14 @@ class Durable(Subscriber[V]):
                 self._drop_buffered()
                 await self._withdraw_receipts()
 
-    @contextlib.contextmanager
-    def _settle(self, job: Job, end: End) -> Iterator[None]:
+    async def _settle(self, outcome: Outcome) -> None:
         """Keep a job while the cluster records its outcome, which may take an election."""
+        job = outcome.job
         job.settled = job.settling = True
         try:
-            yield
-            job.end = end
+            with self._owing_in_an_outage(outcome):
+                await self._write(outcome.method, *outcome.arguments)
+            job.end = outcome.end
             self._forget(job)
         except ValueError as error:
             if Refusal.OTHER_GROUP.explains(error):
@@ -298,6 +305,21 @@ class Durable(Subscriber[V]):
             raise
         finally:
             job.settling = False
+
+    @contextlib.contextmanager
+    def _owing_in_an_outage(self, outcome: Outcome) -> Iterator[None]:
+        """Remember an outcome for the next leader if the block finds none."""
+        job = outcome.job
+        try:
+            yield
+        except CommunicationError as error:
+            # Without a token, a later call could hit another event at this offset of a restored cluster.
+            if job.group and job.end is not End.ACKNOWLEDGED:
+                job.settled, job.owed, job.outage = True, outcome.end, error
+                self._owed.add(outcome)
+                self._jobs.setdefault(job.offset, job)  # so that a new leader keeps it from other workers
+                self._claimer.start()
+            raise
 
     async def _write(self, method: str, *args: object, timeout: float | None = None) -> None:
         await self.client.write(
@@ -326,7 +348,7 @@ class Durable(Subscriber[V]):
 
     def _is_due(self, job: Job) -> bool:
         """Report whether a job that is to stay needs an extension."""
-        return time.monotonic() - job.extended >= self._ack_wait / 3
+        return time.monotonic() - job.extended >= _EXTEND_INTERVAL
 
     def _forget(self, job: Job) -> None:
         if self._jobs.get(job.offset) is job:  # and not a later attempt
@@ -374,8 +396,7 @@ class Durable(Subscriber[V]):
         except Exception as error:  # noqa: BLE001 (extend() or the next poll raises it to the program)
             log.debug("%s may not claim its events: %s", self.name, error)
             self._refusal = error
-            for job in self._owed.copy():
-                self._give_up_owed(job, error)
+            self._owed.give_up(error, self._forget)
         finally:
             self._claiming = False
         return not self.client.runtime.closed
@@ -403,6 +424,7 @@ class Durable(Subscriber[V]):
         described = [job.hold(self._ack_wait if self._is_kept(job) else None) for job in running if job.attempt]
         options = {
             **self._options,
+            "ack_wait": self._ack_wait + _ACK_WAIT_MARGIN,
             "again": self.opened,
             "left": self._key,
             "receipts": True,
@@ -429,9 +451,7 @@ class Durable(Subscriber[V]):
                 job.group = job.group or self._token
             else:
                 self._lose(job)
-        for job in self._owed.copy():
-            if job.group != self._token:
-                self._give_up_owed(job, End.OTHER_GROUP.value)
+        self._owed.give_up(End.OTHER_GROUP.value, self._forget, except_of_group=self._token)
         self._received |= {job.offset for job in self._running()}
         self._leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
         return None
@@ -453,25 +473,9 @@ class Durable(Subscriber[V]):
             self._not_begun -= offsets
         self._disconnect_if_over()
 
-    async def _send_owed(self) -> None:
-        """Acknowledge the jobs that have ended while no leader answered."""
-        for job in self._owed.copy():
-            try:
-                arguments = (self._topic, self._group, ranges([job.offset]), job.group)
-                await self._call("ack_events", *arguments, wait=_CLAIM_TIMEOUT, give_up=self._is_deposed)
-            except (ValueError, PermissionError) as error:
-                self._give_up_owed(job, error)
-            else:
-                job.end = End.ACKNOWLEDGED
-                self._owed.discard(job)
-                self._forget(job)
-
-    def _give_up_owed(self, job: Job, reason: object) -> None:
-        log.warning(
-            "%s cannot acknowledge the event at offset %d, which may run again: %s", self.name, job.offset, reason
-        )
-        self._owed.discard(job)
-        self._forget(job)
+    async def _send_owed(self, outcome: Outcome) -> None:
+        arguments = (self._topic, self._group, *outcome.arguments)
+        await self._call(outcome.method, *arguments, wait=_CLAIM_TIMEOUT, give_up=self._is_deposed)
 
     async def _leave(self) -> None:
         await self._confirm(self._received.copy())
@@ -501,7 +505,7 @@ class Durable(Subscriber[V]):
     async def _next(self, most: int, wait: float, timeout: float) -> Reader | None:
         """Send extensions and receipts, and ask for events. Return None if another node leads."""
         await self._withdraw_receipts()
-        await self._send_owed()  # first, so that this worker does not get those jobs again
+        await self._owed.send(self._send_owed, self._forget)  # first, so that this worker does not get those jobs again
         if not await self._send_extensions():
             self._disconnect()
             return None
@@ -513,6 +517,7 @@ class Durable(Subscriber[V]):
         if answer.fixed(1):
             self._disconnect()
             return None
+        self._in_outage = False
         return answer
 
     async def _poll(self, wait: float, timeout: float) -> None:
