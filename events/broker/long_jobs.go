@@ -8,7 +8,7 @@ import (
 
 // A new leader keeps unacknowledged events for reclaimGrace, which is too short for a worker that cannot
 // talk while it works.  So the leader commits a mark for each job that runs for long, and its successors
-// keep that job for the whole ackWait of its worker.
+// keep that job until they have led for the whole ackWait of its worker.
 
 // longJob is the time after which a job is marked.  With leadershipPoll and a commit, it is about a second.
 const longJob = 800 * time.Millisecond
@@ -30,9 +30,19 @@ func (x *pendingDelivery) wantedMark(now time.Time) fsm.Failure {
 	if x.isLongJob(now) {
 		return fsm.Failure{Number: x.number, Attempts: x.attempt(), Running: true, Delay: x.holder.ackWait}
 	}
-	// A failure replaces the mark.  But an event may also be released without costing an attempt.
-	if isReleased := !x.until.After(now) && mark.Attempts > x.attempts; isReleased {
+	if mark.Attempts <= x.attempts { // there is none, or its attempt counts, and a failure replaces it
+		return mark
+	}
+	left := x.until.Sub(now)
+	isReleased := left <= 0
+	isOnlyPrefetched := x.isHeld(now) && now.Sub(x.notBegun) < longJob
+	// Otherwise each new leader would begin the time anew, and frequent elections would keep the job for ever.
+	isPartlyUsedUp := x.reserved && mark.Delay-left >= max(reclaimGrace, mark.Delay/32)
+	switch {
+	case isReleased, isOnlyPrefetched:
 		mark.Delay = 0
+	case isPartlyUsedUp:
+		mark.Delay = left
 	}
 	return mark
 }

@@ -156,6 +156,19 @@ func TestNewLeaderKeepsALongJob(t *testing.T) {
 		"its worker is gone": func(_ jobs, _, idle *wireWorker, job wireJob) {
 			idle.get(job.Number, 1, 5*time.Minute)
 		},
+		"its worker is gone, and leaders go on changing": func(j jobs, _, idle *wireWorker, job wireJob) {
+			for range 14 {
+				idle.wantNone(20 * time.Second)
+				j.elect()
+			}
+			for range 10 {
+				if len(idle.poll(1, 20*time.Second)) > 0 {
+					return
+				}
+				j.elect()
+			}
+			j.Error("each leader has kept the job anew")
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withJobs(t, 1, func(j jobs) {
@@ -177,6 +190,21 @@ func TestNewLeaderDoesNotKeepAReleasedJob(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		j.must(w.proxy.Call(j.Context(), "confirm_receipt", nil, w.session.Key, []byte{}, job.ranges()))
 		time.Sleep(time.Second)
+		j.elect()
+		w.get(1, 1, 3*time.Second)
+	})
+}
+
+func TestNewLeaderDoesNotKeepAJobThatWasOnlyPrefetched(t *testing.T) {
+	t.Parallel()
+	withJobs(t, 1, func(j jobs) {
+		w := j.join("x", map[string]any{"ack_wait": 300})
+		job := w.poll(1, time.Second)[0]
+		time.Sleep(2 * time.Second) // the worker is starved, so the leader takes the job for a running one
+		for range 4 {
+			j.must(w.proxy.Call(j.Context(), "next_events", nil, w.session.Key, 0, job.ranges(), 0, []byte{}))
+			time.Sleep(500 * time.Millisecond)
+		}
 		j.elect()
 		w.get(1, 1, 3*time.Second)
 	})
