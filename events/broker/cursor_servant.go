@@ -269,7 +269,7 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 		plain[i] = events[i].Event
 	}
 	if !m.wantsLetters {
-		hideLetters(plain)
+		plain = withoutLetters(plain)
 	}
 	result.Bytes(appendStored(answer, plain))
 	return nil

@@ -198,9 +198,15 @@ func (cs *cursors) permitDead(ctx context.Context, id cursorID, dead string, exi
 // deadTopic returns the default dead-letter topic of a subscription.
 func deadTopic(id cursorID) string { return "dead." + id.topic + "." + id.name }
 
-// hideLetters removes the details of dead letters, which clients cannot decode unless they ask for them.
-func hideLetters(events []fsm.Event) {
-	for i := range events {
-		events[i].Letter = nil
+// withoutLetters returns events without the details of dead letters, which clients cannot decode unless they
+// ask for them. It does not change its argument, which other readers may share.
+func withoutLetters(events []fsm.Event) []fsm.Event {
+	if !slices.ContainsFunc(events, func(e fsm.Event) bool { return e.Letter != nil }) {
+		return events
 	}
+	plain := slices.Clone(events)
+	for i := range plain {
+		plain[i].Letter = nil
+	}
+	return plain
 }

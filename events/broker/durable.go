@@ -198,7 +198,7 @@ func (d *durable) readShared(ctx context.Context, q readRequest) ([]byte, error)
 		own = true
 		events, err := d.cluster.ReadEvents(ctx, q.topic, q.from, q.maxBytes)
 		if !q.letters {
-			hideLetters(events)
+			events = withoutLetters(events)
 		}
 		return appendStored(nil, events), err
 	}
