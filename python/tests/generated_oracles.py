@@ -220,7 +220,17 @@ class OpenAccount(Account):
     number: str
 
 
+@dataclasses.dataclass
+class PlainCard:
+    number: str
+
+    @pydantic.field_serializer("number", when_used="json")
+    def mask(self, number):
+        return stars(number)
+
+
 MASKED_ONLY_BY_THE_HINT = [
+    (PlainCard, [PlainCard(NUMBER), {"number": NUMBER}, types.SimpleNamespace(number=NUMBER)]),
     (pydantic.Secret[Decimal], [Decimal(NUMBER), NUMBER]),
     (pydantic.Secret[dt.date], [dt.date(1111, 1, 1)]),
     (pydantic.SecretBytes, [NUMBER.encode()]),

@@ -6,7 +6,7 @@ the first to check when a new version breaks a test:
     of a class      __pydantic_complete__, __pydantic_computed_fields__, __pydantic_config__, __pydantic_core_schema__,
                     __pydantic_custom_init__, __pydantic_decorators__, __pydantic_fields__, __pydantic_generic_metadata__,
                     __pydantic_post_init__, __pydantic_root_model__, __pydantic_serializer__, __pydantic_validator__
-    of a function   raw_function, under validate_call
+    of a function   raw_function, under validate_call; decorator_info, under a decorator such as field_serializer
     of an instance  __pydantic_extra__, __pydantic_fields_set__, and in the state of a secret _secret_value
     of SQLModel     __sqlmodel_relationships__, _sa_instance_state
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import dataclasses
 import enum
 import importlib
 import sys
@@ -40,6 +41,8 @@ def shape_of_type(resolver: Resolver, hint: Any, within_pydantic: bool) -> Shape
         return AnyModel()
     elif is_model_class(cls) or "__pydantic_validator__" in vars(cls):
         return _model(resolver, hint, cls, within_pydantic)
+    elif resolver.for_http and _is_dataclass_with_masks(hint, cls):
+        return _masked_dataclass(resolver, hint, cls) if within_pydantic else resolver.resolve(hint, True)
     elif cls is collections.defaultdict and within_pydantic:  # only pydantic can choose its factory
         key, item = (resolver.resolve(each, within_pydantic) for each in get_args(hint) or (Any, Any))
         return Validated(hint, Entries(cls, dict, key, item))
@@ -86,6 +89,16 @@ def _model(resolver: Resolver, hint: Any, cls: Any, within_pydantic: bool) -> Sh
             resolver.checks.append(lambda: _fields.check_aliases(model))
 
     return resolver.begin(hint, within_pydantic, shape, complete)
+
+
+def _masked_dataclass(resolver: Resolver, hint: Any, cls: type) -> Shape:
+    """Let pydantic write a dataclass for the gateway."""
+    shape = Validated(hint, Shape(), is_opaque=True)
+
+    def complete() -> None:
+        shape.inner = resolver.of_class(hint, cls, within_pydantic=True)
+
+    return resolver.begin(hint, True, shape, complete)
 
 
 def shape_of_marked(resolver: Resolver, hint: Any, limits: Sequence[object], within_pydantic: bool) -> Shape | None:
@@ -170,6 +183,14 @@ def _runs_code(mark: Any) -> bool:
 def _masks_for_json(marks: list[Any]) -> bool:
     serializers = [mark for mark in marks if type(mark).__name__.endswith("Serializer")]
     return bool(serializers) and has_json_serializer(checked_adapter(annotated(Any, serializers)).core_schema)
+
+
+def _is_dataclass_with_masks(hint: Any, cls: type) -> bool:
+    """Report whether a dataclass of the standard library has a serializer for JSON among its methods."""
+    members = [member for base in cls.__mro__ for member in vars(base).values()]
+    # pydantic replaces the decorators by the plain methods when it first builds a schema of the class.
+    has_decorators = hasattr(cls, "__pydantic_decorators__") or any(hasattr(each, "decorator_info") for each in members)
+    return dataclasses.is_dataclass(cls) and has_decorators and has_json_serializer(checked_adapter(hint).core_schema)
 
 
 def _within(mark: object) -> list[Any]:

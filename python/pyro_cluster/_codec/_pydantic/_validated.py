@@ -62,7 +62,7 @@ class Validated(Wrapper):
         may_mask = FOR_HTTP.get() and self.masks_for_json
         if is_raw and may_mask and value is not None and not writing.is_serialized:
             # A text for a SecretStr is masked only as that, and so is a column of a row for any other secret.
-            value = self.load(Shape.dump(self, value, Writing()), Reading(is_argument=False, is_result=True))
+            value = self.load(self.inner.dump(value, Writing(cuts=True)), Reading(is_argument=False, is_result=True))
         elif writing.is_serialized or (is_raw and type(value) in (*SCALARS, dict, list)):
             return Shape.dump(self, value, writing)
         return self._in_wire_forms(serialize(self.adapter.dump_python, value, may_mask), writing)

@@ -116,7 +116,7 @@ class Resolver:
             return Leaf(type(None))
         if not isinstance(origin, type):
             raise TypeError(f"{hint!r} is not supported")
-        return self._container(hint, within_pydantic) or self._class(hint, origin, within_pydantic)
+        return self._container(hint, within_pydantic) or self.of_class(hint, origin, within_pydantic)
 
     def begin(self, hint: Any, within_pydantic: bool, shape: Shape, complete: Callable[[], None]) -> Shape:
         """Make a shape known before its parts are resolved, since they may lead back to it."""
@@ -160,7 +160,7 @@ class Resolver:
             return Items(tuple, tuple, part(0))
         return Row([self.resolve(each, within_pydantic) for each in arguments if each != ()])
 
-    def _class(self, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
+    def of_class(self, hint: Any, cls: Any, within_pydantic: bool) -> Shape:
         if record := _fields.empty_record(cls):
             return self._record(hint, record, within_pydantic)
         if is_subclass(cls, "numpy", "ndarray"):
