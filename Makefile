@@ -150,9 +150,10 @@ faults-go: build cc venv
 	$(RACE) go test $(RACEFLAGS) $(if $(SKIP_TEST),-skip '^$(SKIP_TEST)$$') $(FAULTS)
 # The first only computes, in simulated time, and the second mostly waits.
 # The outages simulate a quarter of an hour, which is too long for the race detector.
+# The simulation gets only the time that other programs leave, and has a watchdog of its own for a hang.
 faults-simulation: cc
-	$(RACE) nice -n 10 scripts/in-memory.sh go test $(RACEFLAGS) -skip '^TestOutages$$' ./internal/e2e/simulation
-	nice -n 10 scripts/in-memory.sh go test -run '^TestOutages$$' ./internal/e2e/simulation
+	$(RACE) nice -n 10 scripts/in-memory.sh go test $(RACEFLAGS) -timeout 45m -skip '^TestOutages$$' ./internal/e2e/simulation
+	nice -n 10 scripts/in-memory.sh go test -timeout 45m -run '^TestOutages$$' ./internal/e2e/simulation
 faults-python: build venv
 	$(PYTEST) -m faults
 
