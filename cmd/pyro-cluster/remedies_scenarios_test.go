@@ -291,7 +291,21 @@ func renewal(name, kind string, left time.Duration) remedy {
 	}
 }
 
+// On a starved machine the leader may step down first, and no other is elected while the disks hang.  That is
+// another problem with another remedy, so the scenario then begins again.
 func mendDisks(s *site) {
+	for range 5 {
+		if hangDisksOfFollowers(s); s.advice != "" {
+			s.checkAdvice()
+			return
+		}
+		s.awaitStatus("a leader", func(status *diagnosis.Status) bool { return status.OK })
+	}
+	s.t.Fatal("the leader has stepped down each time before the status showed the stalled writes")
+}
+
+// hangDisksOfFollowers lets them hang until the status has the advice, or no leader.
+func hangDisksOfFollowers(s *site) {
 	leader := s.cluster.Leader().Name()
 	var hung []*machine
 	for name, m := range s.machines {
@@ -306,7 +320,10 @@ func mendDisks(s *site) {
 			m.hang.Unlock()
 		}
 	}()
-	s.awaitAdvice()
+	s.awaitStatus("the problem", func(status *diagnosis.Status) bool {
+		s.advice = s.remedy.adviceIn(status)
+		return s.advice != "" || status.Leader == ""
+	})
 }
 
 func closeConnections(s *site) {

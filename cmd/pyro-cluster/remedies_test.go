@@ -119,6 +119,12 @@ func (s *site) awaitAdvice() {
 		s.advice = s.remedy.adviceIn(status)
 		return s.advice != ""
 	})
+	s.checkAdvice()
+}
+
+// checkAdvice runs the advised commands that change nothing, and makes sure that the others have a scenario.
+func (s *site) checkAdvice() {
+	s.t.Helper()
 	s.t.Log(s.advice)
 	for _, match := range quotedCommand.FindAllStringSubmatch(s.advice, -1) {
 		command := match[1]
