@@ -262,7 +262,12 @@ func TestSetBackend(t *testing.T) {
 // Close ends everything, whatever is under way.
 func TestClose(t *testing.T) {
 	t.Parallel()
-	address, got := collect(t)
+	reached, got := make(chan struct{}, 100), make(chan outcome, 100)
+	address := backend(t, func(c *net.TCPConn) {
+		reached <- struct{}{}
+		b, err := io.ReadAll(c)
+		got <- outcome{b, err}
+	})
 	p := listen(t, Options{Backend: address, Frames: true, From: func([]byte) string { return "" }})
 	var writers sync.WaitGroup
 	write := func(n int) {
@@ -280,7 +285,9 @@ func TestClose(t *testing.T) {
 	write(4)
 	p.Slow(2 * time.Millisecond)
 	write(4)
-	awaitConnections(t, p, 8)
+	for range 8 { // the proxy counts a connection before it has dialled the backend
+		receive(t, reached)
+	}
 	healHalfOpen, err := p.HalfOpen()
 	if err != nil {
 		t.Fatal(err)
