@@ -202,9 +202,11 @@ class Union(Shape):
             data = alternative.dump(value, writing)
             self._check_tag(alternative, value, data)
             return data
-        for each in self.alternatives if _pydantic.FOR_HTTP.get() and isinstance(value, FLAT) else ():
-            if each.is_opaque and each.masks_for_json:
-                with contextlib.suppress(Mismatch):  # a text for `SecretStr | int` is a secret
+        may_be_a_bare_secret = _pydantic.FOR_HTTP.get() and isinstance(value, FLAT)  # as a text for `SecretStr | int`
+        if may_be_a_bare_secret:
+            masking = [each for each in self.alternatives if each.is_opaque and each.masks_for_json]
+            for each in masking:
+                with contextlib.suppress(Mismatch):
                     return each.dump(value, writing)
         items = collected(value, writing) if list in self.wire else value
         if items is not value:  # otherwise one alternative would use it up for the next
