@@ -2,7 +2,7 @@
 # Agents collect things at three hosts, while two of these are killed.  Nothing is lost or taken twice.
 set -eu
 cd "$(dirname "$0")/../.."
-port=${PORT:-17090} agents=${AGENTS:-20}
+port=${PORT:-16090} agents=${AGENTS:-20}
 python=${PCLUSTER_PYTHON:-$PWD/.venv/bin/python}
 [ -x "$python" ] || make -s venv
 dir=$(mktemp -d)

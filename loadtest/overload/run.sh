@@ -9,7 +9,7 @@ esac
 top=$(cd "$(dirname "$0")/../.." && pwd)
 program=${PCLUSTER_PROGRAM:-$top/bin/pyro-cluster}
 [ -x "$program" ] && [ -x "$top/.venv/bin/python" ] || { echo "$0: run 'make build venv' first" >&2 && exit 1; }
-port=${PORT:-19090} dir=$(mktemp -d) pids=
+port=${PORT:-16790} dir=$(mktemp -d) pids=
 trap 'kill -KILL $pids 2>/dev/null || :; wait; rm -rf "$dir"' EXIT
 trap 'exit 130' INT TERM
 export PCLUSTER_NS="127.0.0.1:$port" PYTHONPATH="$top/python"

@@ -491,7 +491,7 @@ func (w *world) checkTakenBack(t *testing.T) {
 func TestExample(t *testing.T) {
 	t.Parallel()
 	cmd := exec.CommandContext(t.Context(), "../../../examples/agents/run.sh")
-	cmd.Env = append(os.Environ(), "PORT=17490", "AGENTS=10")
+	cmd.Env = append(os.Environ(), "PORT=16490", "AGENTS=10")
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // it ends what it has started
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "wanted 120, brought back 120, missing in the stocks 120, brought back twice 0") {
