@@ -60,7 +60,7 @@ from ._services._lock import Holder, Lock
 from ._services._names import Change
 from ._services._stream import Stream
 from ._services._subscribe import Event
-from ._state._table import Table
+from ._state._storing._table import Table
 
 __version__ = "0.6.0.dev0"  # as in internal/versions/product.go
 

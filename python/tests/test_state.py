@@ -27,8 +27,8 @@ import zoneinfo
 import numpy as np
 import pydantic
 import pytest
-from pyro_cluster._state._allowlist import AllowList
-from pyro_cluster._state._codec import StateCodec
+from pyro_cluster._state._replica_state import new_codec
+from pyro_cluster._state._storing._allowlist import AllowList
 
 
 class Color(enum.Enum):
@@ -62,7 +62,7 @@ def zero():
 
 def round_trip(value, allow=()):
     """Save on one member, and load on another."""
-    return StateCodec(Box(), allow).load(StateCodec(Box(), allow).dump(Box(value))).value
+    return new_codec(Box(), allow).load(new_codec(Box(), allow).dump(Box(value))).value
 
 
 VALUES = [
@@ -129,7 +129,7 @@ def test_numpy():
 def test_shared_and_cyclic_references_stay():
     box, record = Box(), {}
     box.value = [record, record, box]
-    codec = StateCodec(Box())
+    codec = new_codec(Box())
     loaded = codec.load(codec.dump(box))
     assert loaded.value[0] is loaded.value[1]
     assert loaded.value[2] is loaded
@@ -155,9 +155,9 @@ class NeedsTwoArguments(Exception):
 )
 def test_state_that_would_not_load_is_not_saved(value, reason):
     with pytest.raises(TypeError, match=rf"cannot save Box\.value: .*{re.escape(reason)}"):
-        StateCodec(Box()).dump(Box(value))
+        new_codec(Box()).dump(Box(value))
     with pytest.raises(TypeError, match=r"cannot save Box\.value"):
-        StateCodec(Box(value))
+        new_codec(Box(value))
 
 
 def test_allow_extends_the_list():
@@ -165,20 +165,20 @@ def test_allow_extends_the_list():
     assert round_trip(string.Template("$a"), allow=["string"]).template == "$a"
     for allow in "string", string.Template, [1]:
         with pytest.raises(TypeError, match="allow"):
-            StateCodec(Box(), allow)
+            new_codec(Box(), allow)
 
 
 def test_loading_checks_the_allow_list():
-    state = StateCodec(Box(), [string.Template]).dump(Box(string.Template("$a")))
+    state = new_codec(Box(), [string.Template]).dump(Box(string.Template("$a")))
     with pytest.raises(ValueError, match="string.Template is not on the allow-list"):
-        StateCodec(Box()).load(state)
+        new_codec(Box()).load(state)
     # The application's module has imported the class, which does not make it its own.
     with pytest.raises(pickle.UnpicklingError, match="not on the allow-list"):
         AllowList(Box).resolve(__name__, "string.Template")
 
 
 def test_damaged_state_is_refused():
-    codec = StateCodec(Box())
+    codec = new_codec(Box())
     state = codec.dump(Box([1, "two"]))
     for end in range(len(state)):
         with pytest.raises(ValueError, match="state"):
@@ -199,12 +199,12 @@ class WithLock:
 def test_what_getstate_omits_stays_local():
     first, second = WithLock(), WithLock()
     first.count = 3
-    loaded = StateCodec(second).load(StateCodec(WithLock()).dump(first))
+    loaded = new_codec(second).load(new_codec(WithLock()).dump(first))
     assert (loaded.count, loaded.lock) == (3, second.lock)
 
 
 def test_deleted_attribute_stays_deleted():
-    codec, box = StateCodec(Box()), Box()
+    codec, box = new_codec(Box()), Box()
     del box.value
     assert vars(codec.load(codec.dump(box))) == {}
 
@@ -212,9 +212,9 @@ def test_deleted_attribute_stays_deleted():
 def test_module_that_only_the_primary_has_imported(tmp_path, monkeypatch):
     (tmp_path / "lazy_models.py").write_text("class Order: pass")
     monkeypatch.syspath_prepend(tmp_path)
-    state = StateCodec(Box()).dump(Box(importlib.import_module("lazy_models").Order()))
+    state = new_codec(Box()).dump(Box(importlib.import_module("lazy_models").Order()))
     del sys.modules["lazy_models"]
-    assert type(StateCodec(Box()).load(state).value).__name__ == "Order"
+    assert type(new_codec(Box()).load(state).value).__name__ == "Order"
     del sys.modules["lazy_models"]
 
 
@@ -248,7 +248,7 @@ def test_endless_chain_names_the_limit(monkeypatch):
         def __reduce__(self):
             return Box, (Endless(),)
 
-    monkeypatch.setattr("pyro_cluster._state._pickling._MAX_DEPTH", 1000)
+    monkeypatch.setattr("pyro_cluster._state._storing._pickling._MAX_DEPTH", 1000)
     with pytest.raises(TypeError, match=r"Box\.value: a chain of references is longer than 1,000"):
         round_trip(Endless())
 
@@ -266,7 +266,7 @@ class WithLocal:
 
 
 def served(initial):
-    codec = StateCodec(initial)
+    codec = new_codec(initial)
     return codec, codec.load(codec.dump(initial))
 
 
@@ -289,7 +289,7 @@ def test_local_attribute_follows_the_loaded_object(make):
 @pytest.mark.parametrize("make", [Box, lambda self: lambda: self.items, lambda self: functools.cache(self.add)])
 def test_local_attribute_that_cannot_follow_is_refused(make):
     with pytest.raises(TypeError, match=r"WithLocal\.local .* __setstate__"):
-        StateCodec(WithLocal(make))
+        new_codec(WithLocal(make))
 
 
 @pytest.mark.parametrize("settings", [lambda obj: obj.settings, lambda obj: obj.local[0].value])

@@ -6,8 +6,8 @@ import types
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._state._allowlist import AllowList
-from pyro_cluster._state._codec import StateCodec
+from pyro_cluster._state._replica_state import new_codec
+from pyro_cluster._state._storing._allowlist import AllowList
 
 
 @pytest.fixture
@@ -42,7 +42,7 @@ def saved_by_old_version(define, slots=False):
     old = define(OLD + "    __slots__ = ['accounts']" * slots)
     bank = old.Bank()
     bank.accounts["joe"] = 10
-    return StateCodec(old.Bank()).dump(bank)
+    return new_codec(old.Bank()).dump(bank)
 
 
 @pytest.mark.parametrize("slots", [False, True])
@@ -50,7 +50,7 @@ def saved_by_old_version(define, slots=False):
 def test_new_version_gets_its_new_attributes(define, slots, module):
     state = saved_by_old_version(define, slots)
     new = define(NEW + "    __slots__ = ['accounts', 'history', 'views']" * slots, module)
-    codec = StateCodec(new.Bank())
+    codec = new_codec(new.Bank())
     bank = codec.load(state)
     assert (type(bank), bank.accounts, bank.history) == (new.Bank, {"joe": 10}, [])
     assert bank.views[0] is bank
@@ -63,12 +63,12 @@ def test_other_class_refuses_the_state_until_it_has_an_alias(define):
     state = saved_by_old_version(define)
     renamed = define(OLD.replace("Bank", "Ledger"))
     with pytest.raises(ValueError, match="cannot load the state as Ledger: .*'Bank'"):
-        StateCodec(renamed.Ledger()).load(state)
+        new_codec(renamed.Ledger()).load(state)
     renamed.Bank = renamed.Ledger
-    assert StateCodec(renamed.Ledger()).load(state).accounts == {"joe": 10}
+    assert new_codec(renamed.Ledger()).load(state).accounts == {"joe": 10}
     both = define(OLD + OLD.replace("Bank", "Ledger"))
     with pytest.raises(ValueError, match="an instance of __main__.Bank"):
-        StateCodec(both.Ledger()).load(state)
+        new_codec(both.Ledger()).load(state)
 
 
 MIGRATION = """
@@ -84,11 +84,11 @@ def test_renamed_attribute_is_refused_until_it_is_migrated(define):
     old = define(private)
     bank = old.Bank()
     bank._Bank__accounts["joe"] = 10
-    state = StateCodec(old.Bank()).dump(bank)
+    state = new_codec(old.Bank()).dump(bank)
     renamed = private.replace("Bank", "Ledger")
     with pytest.raises(ValueError, match="has _Bank__accounts, .* _Ledger__accounts instead: .*__setstate__"):
-        StateCodec(define(renamed + "Bank = Ledger").Ledger()).load(state)
-    migrated = StateCodec(define(renamed + MIGRATION + "Bank = Ledger").Ledger()).load(state)
+        new_codec(define(renamed + "Bank = Ledger").Ledger()).load(state)
+    migrated = new_codec(define(renamed + MIGRATION + "Bank = Ledger").Ledger()).load(state)
     assert vars(migrated) == {"_Ledger__accounts": {"joe": 10}}
 
 
@@ -114,7 +114,7 @@ def version(define, kind):
     def version(*fields):
         head, new_list = RECORDS[kind]
         record = "\n    ".join([head, *fields]).replace("LIST", new_list)
-        return StateCodec(define(f"import attrs, pydantic\nfrom dataclasses import *\n{record}\n{OLD}").Bank())
+        return new_codec(define(f"import attrs, pydantic\nfrom dataclasses import *\n{record}\n{OLD}").Bank())
 
     return version
 
@@ -166,10 +166,10 @@ def test_rollback_keeps_new_attributes(define):
     new = define(NEW)
     bank = new.Bank()
     bank.history.append("kept")
-    state = StateCodec(new.Bank()).dump(bank)
-    old = StateCodec(define(OLD).Bank())
+    state = new_codec(new.Bank()).dump(bank)
+    old = new_codec(define(OLD).Bank())
     state = old.dump(old.load(state))
-    assert StateCodec(define(NEW).Bank()).load(state).history == ["kept"]
+    assert new_codec(define(NEW).Bank()).load(state).history == ["kept"]
 
 
 def upgraded(define, source, old, new):
@@ -178,8 +178,8 @@ def upgraded(define, source, old, new):
     module = define(source.replace("@@", old))
     bank = module.Bank()
     bank.accounts = module.value
-    state = StateCodec(module.Bank()).dump(bank)
-    return StateCodec(define(source.replace("@@", new)).Bank()).load(state).accounts
+    state = new_codec(module.Bank()).dump(bank)
+    return new_codec(define(source.replace("@@", new)).Bank()).load(state).accounts
 
 
 @pytest.mark.parametrize(
@@ -214,7 +214,7 @@ def test_pickles_of_release_03_find_the_records_of_the_package(module, name):
 
 
 def codec_of(define, source):
-    return StateCodec(define(f"from dataclasses import *\n{source}\n{OLD}").Bank())
+    return new_codec(define(f"from dataclasses import *\n{source}\n{OLD}").Bank())
 
 
 FORGETFUL = """

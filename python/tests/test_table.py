@@ -19,7 +19,7 @@ import pydantic
 import pyro_cluster as pc
 import pytest
 from pyro_cluster._state._replica_state import ReplicaState
-from pyro_cluster._state._table_store import HEADER
+from pyro_cluster._state._storing._table_store import HEADER
 from table_leader import Leader, read, start, take_over
 from table_model import Account, Shelves, random_step
 

@@ -5,7 +5,7 @@ import traceback
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._state._allowlist import AllowList
+from pyro_cluster._state._storing._allowlist import AllowList
 
 
 class Catalog:

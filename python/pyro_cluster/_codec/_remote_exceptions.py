@@ -21,7 +21,7 @@ import serpent
 from Pyro5 import errors, serializers
 
 from .._errors import RemoteError
-from .._state._graph import slots
+from .._state._storing._graph import slots
 from . import _packed, _serpent, _values
 from ._foreign import has_foreign_objects, has_models, hides_parameters
 from ._hints import Hint

@@ -13,8 +13,8 @@ from .._client import _aio_cluster, _cluster
 from .._client._shared_cluster import shared_cluster
 from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._interceptor import Interceptor
-from .._state._allowlist import Allowed
 from .._state._replica_state import MAX_TABLE_BYTES
+from .._state._storing._allowlist import Allowed
 from . import _serve
 from ._capacity import MAX_ABANDONED
 from ._daemon import MAX_CONNECTIONS

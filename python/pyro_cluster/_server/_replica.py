@@ -16,10 +16,10 @@ import Pyro5.serializers
 import serpent
 from Pyro5.callcontext import current_context
 
-from .._state._allowlist import Allowed
 from .._state._replica_state import MAX_TABLE_BYTES, ReplicaState
-from .._state._table import Table
-from .._state._table_store import HEADER, PIECE_BYTES
+from .._state._storing._allowlist import Allowed
+from .._state._storing._table import Table
+from .._state._storing._table_store import HEADER, PIECE_BYTES
 from ._connection import Connection
 from ._context import CURRENT
 from ._expose import Operation, Surround

@@ -26,8 +26,8 @@ from .._io._hosts import check_main_guard
 from .._io._process import notice_fork
 from .._io._runtime import check_seconds
 from .._settings import _config
-from .._state._allowlist import Allowed
 from .._state._replica_state import MAX_TABLE_BYTES
+from .._state._storing._allowlist import Allowed
 from . import _health
 from ._address import choose_address
 from ._capacity import MAX_ABANDONED, Capacity

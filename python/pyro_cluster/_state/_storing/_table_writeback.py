@@ -11,7 +11,7 @@ from ._mutable import MutableRecords, Parts
 from ._pickling import describe
 from ._table import AnyTable, TableNumbers
 from ._table_entries import EntryCodec, key_size, stored_size
-from ._table_shapes import SHAPES
+from ._table_schemas import SCHEMAS
 from ._table_store import Store
 
 
@@ -25,7 +25,7 @@ class Owner(NamedTuple):
 
 class _Write(NamedTuple):
     key: object
-    shape: bytes
+    schema: bytes
     pickled: bytes
 
 
@@ -140,7 +140,7 @@ class Writeback:
 
     def store(self) -> None:
         """Add the changes to the open delta. The tables forget the entries that they have loaded."""
-        store, shapes = self._store, self._entries.shapes
+        store, schemas = self._store, self._entries.schemas
         for number, table in self.tables.items():
             changes, is_new = table._entries, number not in store.sizes
             if self._writes[number] or changes.deleted or changes.cleared or is_new:
@@ -149,11 +149,11 @@ class Writeback:
                     stored.clear()
                 for key in changes.deleted:
                     del stored[key]
-                for key, shape, pickled in self._writes[number]:
-                    stored[key] = shapes.prefix_for(shape) + pickled
+                for key, schema, pickled in self._writes[number]:
+                    stored[key] = schemas.prefix_for(schema) + pickled
             if changes.has_changes() or is_new:
                 table._attach(store.read(number), self._entries)
-        own_tables = {number: 0 for number in store.sizes if number <= SHAPES}
+        own_tables = {number: 0 for number in store.sizes if number <= SCHEMAS}
         store.update(self.rest, self.sizes | own_tables)
 
 

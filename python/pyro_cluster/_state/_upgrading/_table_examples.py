@@ -12,31 +12,34 @@ import reprlib
 from collections.abc import Callable, Iterable
 from pickle import UnpicklingError
 
-from ._codec import StateCodec
+from .._storing._pickling import dumps
+from .._storing._table_entries import EntryCodec
+from .._storing._table_schemas import PREFIX_BYTES
+from .._storing._table_store import Store
+from ._application import Application
 from ._comparison import declared_difference
-from ._pickling import dumps
-from ._table_entries import DEFAULTS, EntryCodec
-from ._table_shapes import PREFIX_BYTES, Shape
-from ._table_store import Store
+from ._table_reader import DEFAULTS, EntryReader
+from ._table_schemas import Schema
 
 _KEY = "examples"  # in the table of the defaults, where release 0.4 ignores it
-_NO_SHAPE = b"\xff" * PREFIX_BYTES
-_PER_SHAPE = 4
+_NO_SCHEMA = b"\xff" * PREFIX_BYTES
+_PER_SCHEMA = 4
 
 
 class Examples:
     """The examples of one store."""
 
-    def __init__(self, codec: StateCodec, entries: EntryCodec, store: Store) -> None:
-        self._codec, self._entries, self._store = codec, entries, store
+    def __init__(self, application: Application, entries: EntryCodec, reader: EntryReader, store: Store) -> None:
+        self._codec, self._round_trip = application.codec, application.round_trip
+        self._entries, self._reader, self._store = entries, reader, store
         self._accepted: set[bytes] = set()
         self._chosen: dict[bytes, dict[int, bytes]] = {}  # by prefix, and by how much the upgrade changes their size
-        self._results: dict[bytes, tuple[bytes, bytes]] = {}  # the shape and the pickle, by the stored entry
+        self._results: dict[bytes, tuple[bytes, bytes]] = {}  # the schema and the pickle, by the stored entry
 
     def offer(self, stored: bytes, upgraded: bytes) -> None:
         """Consider an entry that this version changes. Those that it changes in different ways are preferred."""
         chosen = self._chosen.setdefault(stored[:PREFIX_BYTES], {})
-        if len(chosen) < _PER_SHAPE:
+        if len(chosen) < _PER_SCHEMA:
             chosen.setdefault(len(upgraded) - len(stored), stored)
 
     def check(self, all_entries: Callable[[], Iterable[bytes]]) -> None:
@@ -48,26 +51,26 @@ class Examples:
                 self._accepted.add(encoded)
 
     def _check(self, before: bytes, after: bytes, all_entries: Callable[[], Iterable[bytes]]) -> None:
-        shapes = self._entries.shapes
-        old, migrated = shapes.of(before), shapes.of(after)
-        if not self._codec.round_trip.tolerated.isdisjoint(old.suspects):
+        schemas = self._reader.schemas
+        old, migrated = schemas.of(before), schemas.of(after)
+        if not self._round_trip.tolerated.isdisjoint(old.suspects):
             return
         try:
-            value = self._entries.decode(before)
+            value = self._reader.decode(before)
         except Exception:  # noqa: BLE001 - if the entry still exists, its own check reports this
             return
         try:
-            difference = declared_difference(self._entries.decode(after), value)
+            difference = declared_difference(self._reader.decode(after), value)
         except Exception as error:  # noqa: BLE001 - it is reported below
             difference = f"what that has made of one does not load: {reprlib.repr(error)}"
         if difference is None:
             return
 
-        live = {shapes.of(prefix) for prefix in {entry[:PREFIX_BYTES] for entry in all_entries()}}
+        live = {schemas.of(prefix) for prefix in {entry[:PREFIX_BYTES] for entry in all_entries()}}
         # A definition does not cover all that a migration depends on, such as a global constant. So a version that
         # seems to be the previous one, and reads an entry otherwise, is a new one.
         seems_unchanged = not migrated.upgrade.changes
-        has_served = all(map(shapes.has_served, old.classes.values()))
+        has_served = all(map(schemas.has_served, old.classes.values()))
         is_rollback = has_served and not seems_unchanged and not _has_written(migrated, live)
         if old in live and not is_rollback:
             classes = ", ".join(now.name for now in old.classes.values())
@@ -95,19 +98,19 @@ class Examples:
         pairs = []
         for before in chosen:
             if before not in self._results:
-                saved = self._entries.pickle(self._entries.decode(before))
+                saved = self._entries.pickle(self._reader.decode(before))
                 found = self._codec.unpickle(saved.data).found
-                self._results[before] = self._entries.shapes.text_for(found), saved.data
+                self._results[before] = self._reader.schemas.text_for(found), saved.data
             text, pickled = self._results[before]
-            pairs.append((before, self._entries.shapes.prefix_for(text) + pickled))
-        return _NO_SHAPE + dumps(pairs)
+            pairs.append((before, self._entries.schemas.prefix_for(text) + pickled))
+        return _NO_SCHEMA + dumps(pairs)
 
     def _stored(self) -> dict[tuple[str, bytes], bytes]:
         table = self._store.read(DEFAULTS)
         return {key: table[key] for key in table if key[0] == _KEY}
 
 
-def _has_written(version: Shape, live: Iterable[Shape]) -> bool:
-    """Report whether any entry is from the version of a shape, as far as that differs from today's."""
+def _has_written(version: Schema, live: Iterable[Schema]) -> bool:
+    """Report whether any entry is from the version of a schema, as far as that differs from today's."""
     others = {name: change.written for name, change in version.upgrade.changes.items()}
-    return any(shape.written.get(name) == written for shape in live for name, written in others.items())
+    return any(schema.written.get(name) == written for schema in live for name, written in others.items())

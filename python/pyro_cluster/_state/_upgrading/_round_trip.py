@@ -3,24 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from pickle import PickleError
 from typing import Any, Protocol
 
-from ._allowlist import AllowList, is_record_class
+from .._storing._allowlist import AllowList, is_record_class
+from .._storing._hooks import UnstableRecord
+from .._storing._pickling import Loaded, Pickle
 from ._classes import examine, held_values
 from ._comparison import Comparison
-from ._pickling import Loaded, Pickle
 
 Unstable = dict[type, str]
 """Classes whose records change, each with an example."""
-
-
-class UnstableRecord(PickleError):
-    """A record is another one after it has been saved and loaded."""
-
-    def __init__(self, cls: type, example: str) -> None:
-        super().__init__(explain(cls, f" ({example})"))
-        self.cls = cls
 
 
 class Copier(Protocol):
@@ -52,7 +44,7 @@ class RoundTrip:
         suspects = [cls for cls in suspects if cls not in self.tolerated]
         if suspects:
             for cls, example in _unstable(saved, copy, suspects, copier).items():
-                raise UnstableRecord(cls, example)
+                raise UnstableRecord(cls, explain(cls, f" ({example})"))
 
     def adopt(self, value: object, suspects: Collection[type], excused: Collection[type], copier: Copier) -> None:
         """Check a value that others have stored."""
@@ -63,7 +55,7 @@ class RoundTrip:
     def judge(self, cls: type, example: str, excused: Collection[type]) -> None:
         """Raise UnstableRecord for a class that changes its stored records, unless it may always have done so."""
         if cls not in excused:
-            raise UnstableRecord(cls, example)
+            raise UnstableRecord(cls, explain(cls, f" ({example})"))
         self.tolerated.add(cls)
 
 

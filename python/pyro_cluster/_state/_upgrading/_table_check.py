@@ -9,17 +9,19 @@ from collections.abc import Collection, Iterable, Iterator
 from pickle import UnpicklingError
 from typing import Any, cast
 
-from ._codec import StateCodec
+from .._storing._pickling import Name
+from .._storing._table_entries import EntryCodec
+from .._storing._table_schemas import PREFIX_BYTES, SCHEMAS
+from .._storing._table_store import Store
+from ._application import Application
 from ._comparison import declared_difference
-from ._pickling import Name
 from ._stored import stored_records
-from ._table_entries import DEFAULTS, EntryCodec, EntryCopier, is_constant, varying_default
 from ._table_examples import Examples
-from ._table_shapes import PREFIX_BYTES, SHAPES, Shape
-from ._table_store import Store
+from ._table_reader import DEFAULTS, EntryCopier, EntryReader, is_constant, varying_default
+from ._table_schemas import Schema
 from ._upgrade import Change
 
-_SAMPLE = 100  # entries to try of a shape, if it is known that all of them load alike
+_SAMPLE = 100  # entries to try of a schema, if it is known that all of them load alike
 _MAX_RECENT = 10_000
 _prefix_of = operator.itemgetter(slice(PREFIX_BYTES))
 
@@ -27,14 +29,15 @@ _prefix_of = operator.itemgetter(slice(PREFIX_BYTES))
 class EntryCheck:
     """Checks each entry of one store at most once, when it has arrived from the nodes."""
 
-    def __init__(self, codec: StateCodec, entries: EntryCodec, store: Store) -> None:
-        self._codec, self._entries, self._store = codec, entries, store
-        self._shapes = entries.shapes
+    def __init__(self, application: Application, entries: EntryCodec, reader: EntryReader, store: Store) -> None:
+        self._codec, self._round_trip = application.codec, application.round_trip
+        self._entries, self._reader, self._store = entries, reader, store
+        self._schemas = reader.schemas
         self._arrived: set[bytes] = set()  # the prefixes that entries have had since the last check
         self._recent: list[bytes] | None = []  # those entries, unless they are many
-        self._examples = Examples(codec, entries, store)
-        self._sampled: set[Shape] = set()
-        self._excused: dict[Shape, list[type]] = {}
+        self._examples = Examples(application, entries, reader, store)
+        self._sampled: set[Schema] = set()
+        self._excused: dict[Schema, list[type]] = {}
         self._named_structs: set[type] = set()
 
     def note_arrival(self, entries: Collection[bytes]) -> None:
@@ -46,11 +49,10 @@ class EntryCheck:
 
     def check(self) -> None:
         """Raise unless this version takes the entries over. Then add what later versions must know to the open delta."""
-        self._shapes.reload()
         self._name_struct_fields()
         self._check_arrivals()
         self._examples.check(self._all_entries)
-        self._entries.pin_defaults()
+        self._reader.pin_defaults()
         self._examples.record()
 
     def _check_arrivals(self) -> None:
@@ -64,13 +66,13 @@ class EntryCheck:
 
     def _all_entries(self) -> Iterator[bytes]:
         for table in self._store.sizes:
-            if table > SHAPES:
+            if table > SCHEMAS:
                 yield from cast("dict[Any, bytes]", self._store.read(table)).values()  # committed, so no overlay
 
     def _check(self, entries: Iterable[bytes]) -> None:
-        shapes = self._shapes.all()
-        due = {prefix for prefix in self._arrived if prefix in shapes and shapes[prefix] not in self._sampled}
-        left: dict[bytes, float] = {}  # entries to try, for the shapes that have any
+        schemas = self._schemas.all()
+        due = {prefix for prefix in self._arrived if prefix in schemas and schemas[prefix] not in self._sampled}
+        left: dict[bytes, float] = {}  # entries to try, for the schemas that have any
         for stored in entries:
             if not due:
                 break
@@ -78,41 +80,40 @@ class EntryCheck:
             if prefix not in due:
                 continue
             if prefix not in left:
-                self._refuse_lost_defaults(prefix, shapes[prefix])
-                left[prefix] = _SAMPLE if self._sample_suffices(prefix, shapes[prefix]) else math.inf
-            self._check_entry(stored, shapes[prefix])
+                self._refuse_lost_defaults(prefix, schemas[prefix])
+                left[prefix] = _SAMPLE if self._sample_suffices(prefix, schemas[prefix]) else math.inf
+            self._check_entry(stored, schemas[prefix])
             left[prefix] -= 1
             if not left[prefix]:
                 due.remove(prefix)
-        self._sampled.update(shapes[prefix] for prefix, count in left.items() if count < math.inf)
+        self._sampled.update(schemas[prefix] for prefix, count in left.items() if count < math.inf)
         self._arrived, self._recent = set(), []
 
-    def _check_entry(self, stored: bytes, shape: Shape) -> None:
-        value = self._entries.decode(stored, checking=True)
+    def _check_entry(self, stored: bytes, schema: Schema) -> None:
+        value = self._reader.decode(stored, checking=True)
         upgraded = self._entries.pickle(value).data
         if upgraded == stored[PREFIX_BYTES:]:
             return
-        if shape.suspects:
-            self._check_stable(stored, shape, value, upgraded)
+        if schema.suspects:
+            self._check_stable(stored, schema, value, upgraded)
         self._examples.offer(stored, upgraded)
 
-    def _check_stable(self, stored: bytes, shape: Shape, value: object, upgraded: bytes) -> None:
+    def _check_stable(self, stored: bytes, schema: Schema, value: object, upgraded: bytes) -> None:
         """The entry is migrated at each load, so the result must be the same each time, and then stay as it is."""
-        round_trip = self._codec.round_trip
-        if shape not in self._excused:
-            self._excused[shape] = self._shapes.excused(shape)
-        round_trip.adopt(value, shape.suspects, self._excused[shape], EntryCopier(self._entries, self._codec))
+        if schema not in self._excused:
+            self._excused[schema] = self._schemas.excused(schema)
+        self._round_trip.adopt(value, schema.suspects, self._excused[schema], EntryCopier(self._entries, self._codec))
 
-        again = self._entries.decode(stored)
+        again = self._reader.decode(stored)
         if self._entries.pickle(again).data != upgraded and (difference := declared_difference(value, again)):
-            for cls in shape.suspects:
-                round_trip.judge(cls, difference, self._excused[shape])
+            for cls in schema.suspects:
+                self._round_trip.judge(cls, difference, self._excused[schema])
 
-    def _sample_suffices(self, prefix: bytes, shape: Shape) -> bool:
-        """Report whether all entries of a shape load if some do. The application's code may fail for any one."""
-        if any(now.runs_code and now.cls in shape.suspects for now in shape.classes.values()):
+    def _sample_suffices(self, prefix: bytes, schema: Schema) -> bool:
+        """Report whether all entries of a schema load if some do. The application's code may fail for any one."""
+        if any(now.runs_code and now.cls in schema.suspects for now in schema.classes.values()):
             return False
-        return all(self._only_gains_defaults(prefix, change) for change in shape.upgrade.changes.values())
+        return all(self._only_gains_defaults(prefix, change) for change in schema.upgrade.changes.values())
 
     def _only_gains_defaults(self, prefix: bytes, change: Change) -> bool:
         now, written = change.now, change.written
@@ -135,10 +136,10 @@ class EntryCheck:
         defaults = self._store.read(DEFAULTS)
         return {key[2]: defaults[key] for key in defaults if key[:2] == (prefix, name)}
 
-    def _refuse_lost_defaults(self, prefix: bytes, shape: Shape) -> None:
+    def _refuse_lost_defaults(self, prefix: bytes, schema: Schema) -> None:
         """Neither ``__setstate__`` nor a constructor gets to see the stored default of a field."""
-        for name, now in shape.classes.items():
-            old = shape.written[name].layout or now.layout
+        for name, now in schema.classes.items():
+            old = schema.written[name].layout or now.layout
             pinned, defaults = self._pinned(prefix, name), now.new_defaults(old)
 
             if now.is_positional:
@@ -148,12 +149,12 @@ class EntryCheck:
 
             # A version that has served before is a rollback. Any other may have moved the field.
             has_other_fields = bool(set(now.layout) - set(old) - pinned.keys())
-            may_have_moved = (has_other_fields or now.migrates) and not self._shapes.has_served(now)
+            may_have_moved = (has_other_fields or now.migrates) and not self._schemas.has_served(now)
             for field, stored in pinned.items():
                 if field not in now.layout and field not in now.private_defaults:
                     is_lost = may_have_moved
                 elif now.is_positional:
-                    is_lost = field not in defaults or self._entries.decode(stored) != defaults[field]()
+                    is_lost = field not in defaults or self._reader.decode(stored) != defaults[field]()
                 else:
                     is_lost = False
                 if is_lost:
@@ -163,26 +164,26 @@ class EntryCheck:
                     )
 
     def _name_struct_fields(self) -> None:
-        """Add the names of a Struct's fields to the shapes of release 0.4, which has stored only their values.
+        """Add the names of a Struct's fields to the schemas of release 0.4, which has stored only their values.
 
         An entry with as many values as the class has fields shows that the class has served in that release. Shorter
-        ones are then from before a field was added. Without such an entry the shape stays as it is, and is refused.
+        ones are then from before a field was added. Without such an entry the schema stays as it is, and is refused.
         """
-        for prefix, shape in self._shapes.all().items():
+        for prefix, schema in self._schemas.all().items():
             unnamed = {
                 name: now
-                for name, now in shape.classes.items()
-                if now.kind == "Struct" and shape.written[name].layout is None
+                for name, now in schema.classes.items()
+                if now.kind == "Struct" and schema.written[name].layout is None
             }
             if unnamed and prefix in self._arrived:
                 for name, now in unnamed.items():
                     if now.cls not in self._named_structs and self._has_full_record(name, len(now.layout)):
                         self._named_structs.add(now.cls)
             if layouts := {name: now.layout for name, now in unnamed.items() if now.cls in self._named_structs}:
-                self._shapes.put(prefix, shape.with_layouts(layouts))
+                self._entries.schemas.put(prefix, schema.with_layouts(layouts))
 
     def _has_full_record(self, name: Name, fields: int) -> bool:
-        prefixes = {prefix for prefix, shape in self._shapes.all().items() if name in shape.written}
+        prefixes = {prefix for prefix, schema in self._schemas.all().items() if name in schema.written}
         for stored in self._all_entries():
             if stored[:PREFIX_BYTES] in prefixes:
                 records = stored_records(stored[PREFIX_BYTES:]).values()

@@ -15,9 +15,9 @@ import threading
 from collections.abc import Callable, Collection, Container, Iterable
 from typing import Any
 
-from ._classes import examine
-from ._graph import GLOBAL, attributes, is_scalar, walk
-from ._pickling import dumps
+from .._storing._graph import GLOBAL, attributes, is_scalar, walk
+from .._storing._pickling import dumps
+from .._upgrading._classes import examine
 
 _WATCHED = 64  # records
 _WATCHED_BYTES = 4096  # of each

@@ -6,7 +6,6 @@ import logging
 
 from ._codec import StateCodec
 from ._graph import attributes
-from ._round_trip import explain
 from ._table import Table
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -45,12 +44,7 @@ class Notes:
             for name in sorted(self._table_names)
             if isinstance(getattr(obj, name, None), dict)
         ]
-        notes += sorted(map(explain, self._codec.round_trip.tolerated))
-        if undeclared := ", ".join(sorted(self._codec.undeclared)):
-            notes.append(
-                f"stored records have {undeclared}, which this version does not declare. They keep that, but a record "
-                "that a method builds in their place does not, as with dataclasses.replace"
-            )
+        notes += self._codec.upgrader.notes()
         self._of_state = notes
         for text in notes:
             self.log(text)

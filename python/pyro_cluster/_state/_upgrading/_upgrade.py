@@ -15,9 +15,9 @@ from collections.abc import Callable, Collection, Mapping
 from pickle import UnpicklingError
 from typing import Any, NamedTuple
 
+from .._storing._graph import is_mutable, reachable
+from .._storing._pickling import Loaded, Name, describe
 from ._classes import Definition, RecordClass, examine, held_values
-from ._graph import is_mutable, reachable
-from ._pickling import Loaded, Name, describe
 from ._stored import StoredRecord, stored_records
 from ._stored_forms import check_enum, check_form, check_rename, check_state
 

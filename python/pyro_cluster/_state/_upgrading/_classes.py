@@ -19,8 +19,8 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ._graph import attributes, slot_values, slots
-from ._pickling import dumps
+from .._storing._graph import attributes, slot_values, slots
+from .._storing._pickling import dumps
 
 Default = Callable[[Any], object]
 """Makes the value of a field for a record."""

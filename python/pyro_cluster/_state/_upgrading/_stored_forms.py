@@ -7,8 +7,8 @@ from collections.abc import Collection
 from pickle import UnpicklingError
 from typing import Any
 
+from .._storing._graph import slots
 from ._classes import Definition, RecordClass, held_values
-from ._graph import slots
 from ._stored import StoredRecord, named_values
 
 _OTHER_KIND = "keep the class as it was, give the new one a new name, and convert the records in a method"

@@ -9,10 +9,10 @@ import reprlib
 from collections.abc import Callable, Iterator, MutableMapping
 from typing import Any
 
-from ._allowlist import is_record_class
+from .._storing._allowlist import is_record_class
+from .._storing._graph import slots
+from .._storing._table import Table
 from ._classes import examine, held_values
-from ._graph import slots
-from ._table import Table
 
 _SCALARS = frozenset({str, bytes, bytearray, int, bool, type(None)})
 _BUILT_INS = _SCALARS | {float, list, tuple, dict}

@@ -11,13 +11,14 @@ import time
 from collections.abc import Container, Iterator, Mapping, Sequence, Sized
 from typing import Any, NamedTuple
 
-from ._codec import StateCodec, pickle_with
-from ._graph import attributes, reachable
-from ._mutable import MutableRecords
-from ._notes import Notes
+from .._storing._codec import StateCodec, pickle_with
+from .._storing._graph import attributes, reachable
+from .._storing._mutable import MutableRecords
+from .._storing._notes import Notes
+from .._storing._stored_object import StoredObject
+from .._storing._table import AnyTable, Table, TableNumbers
+from .._storing._table_writeback import Writeback
 from ._stale import KeptRecords, OmittedAttributes, referred_to_from_outside
-from ._table import AnyTable, Table, TableNumbers
-from ._table_writeback import Writeback
 
 _READ_CHECK_INTERVAL = 60.0  # seconds between two checks that a read-only method changes nothing
 
@@ -43,11 +44,11 @@ class Misuse:
     """The checks of one replica. Raises TypeError for a class that cannot work."""
 
     def __init__(
-        self, initial: object, codec: StateCodec, mutable: MutableRecords, notes: Notes, has_atomic: bool, own: type
+        self, initial: object, codec: StateCodec, mutable: MutableRecords, notes: Notes, has_atomic: bool
     ) -> None:
         self._codec, self._mutable, self._notes, self._has_atomic = codec, mutable, notes, has_atomic
         self._class_name = type(initial).__qualname__
-        self._omitted = OmittedAttributes(type(initial), (own, Misuse))
+        self._omitted = OmittedAttributes(type(initial), (StoredObject, Misuse))
         self._kept = KeptRecords()
         self._places: list[_Place] = []
         self._next_read_check: dict[str, float] = {}

@@ -8,7 +8,7 @@ import pickle
 from collections.abc import Mapping
 from typing import Any, ClassVar, NamedTuple
 
-from ._pickling import Name
+from .._storing._pickling import Name
 
 
 class Form(NamedTuple):

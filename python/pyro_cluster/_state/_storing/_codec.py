@@ -14,15 +14,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from ._allowlist import Allowed, AllowList, is_record_class
-from ._classes import Definition, examine
-from ._comparison import declared_difference
 from ._graph import attributes, reachable
+from ._hooks import UnstableRecord, Upgrader
 from ._initial import InitialObject
 from ._pickling import Loaded, Name, Pickle, describe, reducers
-from ._round_trip import RoundTrip, UnstableRecord
-from ._stored import stored_names
 from ._table import AnyTable, Table, TableNumbers
-from ._upgrade import Change, Upgrade
 
 _FORMAT = 1
 
@@ -36,25 +32,25 @@ Resolver = Callable[[str, str], Any]
 class StateCodec:
     """Saves and loads objects of the class of ``initial``. Raises TypeError if ``initial`` does not survive that."""
 
-    def __init__(self, initial: object, allow: Iterable[Allowed] = ()) -> None:
-        self._class = type(initial)
-        self.module = self._class.__module__
-        self.allowed = AllowList(self._class, allow)
-        self.round_trip = RoundTrip(self.allowed)
-        self.undeclared: set[str] = set()
-        """The fields that loaded records had, and that their class does not declare."""
+    def __init__(
+        self, initial: object, allow: Iterable[Allowed], new_upgrader: Callable[[StateCodec], Upgrader]
+    ) -> None:
+        self.served = type(initial)
+        self.module = self.served.__module__
+        self.allowed = AllowList(self.served, allow)
         self.classes: list[type] = []
         """The classes of the records that were loaded so far."""
         self._resolvers: dict[str, Resolver] = {}
         self._verified = b"", b""  # the latest pickle that is known to load, and the state with it
         self._headers: dict[tuple[object, ...], bytes] = {}
+        self.upgrader = new_upgrader(self)
 
         with self._blaming(initial, None, local=()):
             pristine = self._unpickle_object(Pickle(initial).data, self.module, None)
         self.initial = InitialObject(initial, pristine.value, self._copy)
         self.initial.discard(pristine.value)
         with self._blaming(initial, None, self.initial.local):
-            self._adopt(initial, pristine.found, None, excused=list(pristine.found.values()))
+            self.upgrader.check_initial(initial, pristine.found)
 
     def dump(self, obj: object) -> bytes:
         """Return the state of ``obj``. Raises TypeError unless it loads again, and is then the same."""
@@ -73,26 +69,16 @@ class StateCodec:
 
     def _verify(self, saved: Pickle, tables: TableNumbers | None) -> bytes:
         """Load a pickle as a trial, and return the header for it."""
-        with contextlib.closing(_Trials(self, tables)) as trials:
+        with contextlib.closing(Trials(self, tables)) as trials:
             copy = trials.load_bare(saved.data)
-            # The __setstate__ of the served object is checked when a server loads a state.
-            suspects = [cls for cls in self.round_trip.suspects(copy.found.values()) if cls is not self._class]
-            if suspects:
-                self.initial.complete(copy.value, self.initial.saved)
-                self.round_trip.check(saved, copy, suspects, trials)
+            self.upgrader.check_saved(saved, copy, trials)
         return self._header(copy.found)
 
     def _header(self, found: Mapping[Name, Any]) -> bytes:
-        names = len(self.round_trip.tolerated), *found
+        names = self.upgrader.revision, *found
         if names not in self._headers:
-            layouts = {".".join(name): layout_of(each) for name, each in found.items() if layout_of(each)}
-            header = {
-                "format": _FORMAT,
-                "module": self.module,
-                "attributes": self.initial.saved,
-                "fields": layouts,
-                "classes": self.definitions_of(found),
-            }
+            header = {"format": _FORMAT, "module": self.module, "attributes": self.initial.saved}
+            header |= self.upgrader.describe(found)
             self._headers[names] = json.dumps(header).encode() + b"\n"
         return self._headers[names]
 
@@ -104,7 +90,7 @@ class StateCodec:
         line, _, pickled = state.partition(b"\n")
         try:
             header = json.loads(line)
-            version, module, known = header["format"], header["module"], header["attributes"]
+            version, module, _ = header["format"], header["module"], header["attributes"]
         except (ValueError, TypeError, KeyError):
             raise ValueError("the state was not written by pyro_cluster.serve") from None
         if version != _FORMAT:
@@ -117,53 +103,19 @@ class StateCodec:
             return tables[number]
 
         try:
-            written = _written_classes(header, pickled, self.resolver(module))
-            upgrade = Upgrade(written)
-            obj = upgrade.load(pickled, lambda data: self._unpickle_object(data, module, open_and_note), self._class)
-            self.initial.check_shared(obj)
-            self.initial.complete(obj, known)
+            obj = self.upgrader.load(header, pickled, lambda data: self._unpickle_object(data, module, open_and_note))
             if check:
-                classes = {name: cls for name, (cls, _) in written.items()}
-                self._adopt(obj, classes, TableNumbers(tables) if open_table else None, self._excused(written))
+                self.upgrader.check_loaded(obj, header, pickled, TableNumbers(tables) if open_table else None)
         except Exception as error:
             raise self.cannot_load(error) from error
-        self.undeclared |= upgrade.undeclared
         return obj
-
-    def _excused(self, written: Mapping[Name, tuple[type, Definition]]) -> list[type]:
-        """Return the classes whose records may always have changed at a load. To refuse them would lock a state out."""
-        excused = []
-        for name, (cls, definition) in written.items():
-            now = examine(cls)
-            if cls is self._class:  # no save has checked it
-                is_excused = not Change(name, now, definition).has_other_code
-            else:
-                is_excused = now.may_always_have_changed(definition)
-            if is_excused:
-                excused.append(cls)
-        return excused
-
-    def _adopt(self, obj: object, found: Mapping[Name, Any], tables: TableNumbers | None, excused: list[type]) -> None:
-        if suspects := self.round_trip.suspects(found.values()):
-            with contextlib.closing(_Trials(self, tables)) as trials:
-                self.round_trip.adopt(obj, suspects, excused, trials)
-                if example := trials.change_of_tables():
-                    self.round_trip.judge(self._class, example, excused)
-
-    def definitions_of(self, found: Mapping[Name, Any]) -> list[Any]:
-        """Return the value of the key "classes", for the classes and functions in a pickle."""
-        classes = {name: cls for name, cls in found.items() if is_record_class(cls)}
-        return [[*name, self.definition_of(cls).rest_as_json()] for name, cls in classes.items()]
-
-    def definition_of(self, cls: type) -> Definition:
-        return examine(cls).definition._replace(unstable=cls in self.round_trip.tolerated)
 
     def cannot_load(self, error: Exception) -> ValueError:
         problem = describe(error)
         if isinstance(error, AttributeError | ImportError):
             problem += ": keep what stored objects have, give a renamed class an alias, or migrate in __setstate__"
         # The status of the nodes recognizes a failed deployment by the first words, which every release has used.
-        return ValueError(f"cannot load the state as {self._class.__qualname__}: {problem}")
+        return ValueError(f"cannot load the state as {self.served.__qualname__}: {problem}")
 
     def resolver(self, writer: str) -> Resolver:
         """``writer`` is the module that the served class had where the pickle was written."""
@@ -195,7 +147,7 @@ class StateCodec:
     def _unpickle_object(self, pickled: bytes, writer: str, open_table: Opener | None) -> Loaded:
         loaded = self._unpickle_with(pickled, writer, open_table)
         cls = type(loaded.value)
-        if cls is not self._class:
+        if cls is not self.served:
             raise pickle.UnpicklingError(f"it is an instance of {cls.__module__}.{cls.__qualname__}")
         return loaded
 
@@ -213,7 +165,7 @@ class StateCodec:
     def _cannot_save(
         self, obj: object, tables: TableNumbers | None, local: Iterable[str], error: Exception
     ) -> TypeError:
-        name = self._class.__qualname__
+        name = self.served.__qualname__
         saved = {f"{name}.{key}": value for key, value in attributes(obj).items() if key not in local}
         if isinstance(error, UnstableRecord):
             culprits = [key for key, value in saved.items() if error.cls in map(type, reachable(value, obj).values())]
@@ -231,7 +183,7 @@ class StateCodec:
         return True
 
 
-class _Trials:
+class Trials:
     """Makes throwaway copies of the served object."""
 
     def __init__(self, codec: StateCodec, tables: TableNumbers | None) -> None:
@@ -254,15 +206,10 @@ class _Trials:
         self._codec.initial.complete(loaded.value, self._codec.initial.saved)
         return loaded
 
-    def change_of_tables(self) -> str | None:
-        """Describe what the ``__setstate__`` of a copy has changed in the entries of the object's tables."""
-        for table, copy in self._tables.copies if self._tables else ():
-            if len(copy) != len(table):
-                return f"a table of {len(table):,} entries gets {len(copy):,}"
-            for key, value in (copy._entries.updated | copy._entries.added).items():
-                if difference := declared_difference(table.get(key), value):
-                    return difference
-        return None
+    @property
+    def tables(self) -> list[tuple[AnyTable, AnyTable]]:
+        """The tables of the object, each with a copy of it."""
+        return self._tables.copies if self._tables else []
 
     def close(self) -> None:
         for copy in self._copies:
@@ -273,21 +220,3 @@ def pickle_with(value: object, tables: TableNumbers | None) -> Pickle:
     if tables is None:
         return Pickle(value)
     return Pickle(value, reducers({Table: tables.reduce}))
-
-
-def layout_of(found: object) -> list[str]:
-    return examine(found).layout if isinstance(found, type) else []
-
-
-def _written_classes(header: Any, pickled: bytes, resolve: Resolver) -> dict[Name, tuple[type, Definition]]:
-    """Return today's classes for those in a state, each with the definition that it had."""
-    if "classes" in header:
-        recorded = {(module, name): rest for module, name, rest in header["classes"]}
-    else:
-        recorded = dict.fromkeys(stored_names(pickled))
-    layouts = header.get("fields", {})
-    return {
-        name: (resolve(*name), Definition.from_json(layouts.get(".".join(name)), rest))
-        for name, rest in recorded.items()
-        if is_record_class(resolve(*name))
-    }

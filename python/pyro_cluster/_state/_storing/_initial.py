@@ -9,7 +9,6 @@ from typing import Any
 
 from ._graph import attributes, is_mutable, reachable, rebind
 from ._pickling import dumps
-from ._stored_forms import check_rename
 
 
 class InitialObject:
@@ -36,16 +35,19 @@ class InitialObject:
         ``known`` are those that the writer's initial state had. If one of them is missing, a method deleted it.
         """
         initial, present = attributes(self._initial), attributes(obj)
-        new = [name for name in initial if name in self._pristine and name not in present and name not in known]
-        declared = initial.keys() | self._pristine.keys()
-        check_rename(self._class, [name for name in known if name in present and name not in declared], new)
         memo = self._counterparts(obj)
-        for name in new:
+        for name in self.new_attributes(obj, known):
             object.__setattr__(obj, name, copy.deepcopy(initial[name], memo))
         counterparts = self._counterparts(obj)
         for name, value in initial.items():
             if name not in self._pristine and name not in present:
                 object.__setattr__(obj, name, rebind(value, counterparts) if name in self._linked else value)
+
+    def new_attributes(self, obj: object, known: list[str]) -> list[str]:
+        """Return the saved attributes that ``complete`` adds."""
+        present = attributes(obj)
+        saved = [name for name in attributes(self._initial) if name in self._pristine]
+        return [name for name in saved if name not in present and name not in known]
 
     def outlasts_loads(self, name: str, value: object) -> bool:
         """Report whether the value of an attribute is the one that every loaded object gets."""

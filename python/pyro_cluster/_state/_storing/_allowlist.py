@@ -61,6 +61,8 @@ _STANDARD_NAMES = frozenset((module, name) for module, names in _STANDARD.items(
 
 # Where release 0.3 had Change, Holder and Event.
 _MOVED = {f"pyro_cluster.{name}": f"pyro_cluster._services.{name}" for name in ("_names", "_lock", "_subscribe")}
+# Where releases 0.4 and 0.5 had the views of a table, such as the result of keys().
+_MOVED["pyro_cluster._state._table"] = "pyro_cluster._state._storing._table"
 sys.modules.update({old: importlib.import_module(new) for old, new in _MOVED.items()})  # for users' own pickles
 
 # Until release 0.4, pickles named these by their private module.

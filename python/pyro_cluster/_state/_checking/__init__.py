@@ -1,0 +1,1 @@
+"""Finds misuse: changes that a method makes, and that would never be saved."""

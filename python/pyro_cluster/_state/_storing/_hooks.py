@@ -1,0 +1,106 @@
+"""What storing asks of upgrading and of checking, without importing them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import AbstractContextManager
+from pickle import PickleError
+from typing import TYPE_CHECKING, Any, Protocol
+
+if TYPE_CHECKING:
+    from ._codec import Trials
+    from ._pickling import Loaded, Name, Pickle
+    from ._table import AnyTable, TableNumbers
+    from ._table_entries import EntryCodec
+    from ._table_store import Store
+    from ._table_writeback import Writeback
+
+
+class UnstableRecord(PickleError):
+    """A record is another one after it has been saved and loaded."""
+
+    def __init__(self, cls: type, message: str) -> None:
+        super().__init__(message)
+        self.cls = cls
+
+
+class Upgrader(Protocol):
+    """Knows the classes of the application. Its methods raise for a record that would not keep its values."""
+
+    @property
+    def revision(self) -> int:
+        """Changes whenever ``describe`` would say something else about the same classes."""
+
+    def describe(self, found: Mapping[Name, Any]) -> dict[str, Any]:
+        """Return the keys of a state's header that say how the classes in its pickle are defined."""
+
+    def check_initial(self, initial: object, found: Mapping[Name, Any]) -> None:
+        """Check the object that was passed to ``serve``, whose pickle names ``found``."""
+
+    def check_saved(self, saved: Pickle, copy: Loaded, trials: Trials) -> None:
+        """Check the copy that ``trials`` has loaded from a new pickle."""
+
+    def load(self, header: Mapping[str, Any], pickled: bytes, unpickle: Callable[[bytes], Loaded]) -> Any:
+        """Return the object of a state, with all that its version of the classes lacked."""
+
+    def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
+        """Check the result of ``load``, if another server may have written the state."""
+
+    def for_entries(self, entries: EntryCodec, store: Store) -> EntryUpgrader:
+        """Return the upgrader for the tables in a new store."""
+
+    def notes(self) -> list[str]:
+        """Return what the status should say about the records that were loaded so far."""
+
+
+class EntryUpgrader(Protocol):
+    """Does for the entries of one store what ``Upgrader`` does for the rest of the object."""
+
+    def check_saved(self, saved: Pickle, copy: Loaded) -> None:
+        """Check the copy that was loaded from the new pickle of an entry."""
+
+    def schema_for(self, found: Mapping[Name, Any]) -> bytes:
+        """Return this version's schema for the classes and functions in a pickle."""
+
+    def is_current(self, stored: bytes) -> bool:
+        """Report whether an entry was written by today's version of its classes."""
+
+    def decode(self, stored: bytes) -> Any:
+        """Return the value of an entry."""
+
+    def note_arrival(self, entries: Collection[bytes]) -> None:
+        """Learn of entries that have come from the nodes."""
+
+    def check_arrivals(self) -> None:
+        """Raise unless this version takes those entries over. This may add to the package's own tables."""
+
+
+class Checks(Protocol):
+    """Watches the calls for misuse. It changes no state, but it may fail an atomic call with a TypeError."""
+
+    def begin_write(self) -> None:
+        """Precedes a call that is saved by itself."""
+
+    def check_write(self, obj: object, saved: Writeback, atomic: bool) -> None:
+        """Check what that call has left, before it is stored."""
+
+    def before_rollback(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
+        """Precedes the rollback of that call."""
+
+    def around_read(self, obj: object, tables: Mapping[int, AnyTable], method: str) -> AbstractContextManager[None]:
+        """Surrounds a read-only call."""
+
+    def check_read(self, obj: object, entries: Sequence[Any]) -> None:
+        """Follows a read-only call, with some of the entries that it has loaded."""
+
+    def check_class_attributes(self) -> None:
+        """Follows every call."""
+
+    def check_omitted(self, obj: object, saved: Writeback, atomic: bool) -> None:
+        """Check what is saved between calls."""
+
+    def check_loaded(self, obj: object, saved: Writeback) -> None:
+        """Check what ``__setstate__`` has done with the tables."""
+
+    def follow_tables(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
+        """Learn of the tables that the object has after a save."""

@@ -1,0 +1,42 @@
+"""What the tables of a store ask about the classes of their entries."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from .._storing._pickling import Loaded, Name, Pickle
+from .._storing._table_entries import EntryCodec
+from .._storing._table_store import Store
+from ._application import Application
+from ._table_check import EntryCheck
+from ._table_reader import EntryCopier, EntryReader
+
+
+class TableUpgrader:
+    """The ``EntryUpgrader`` of one store."""
+
+    def __init__(self, application: Application, entries: EntryCodec, store: Store) -> None:
+        self._round_trip = application.round_trip
+        self._copier = EntryCopier(entries, application.codec)
+        self._reader = EntryReader(application, entries, store)
+        self._check = EntryCheck(application, entries, self._reader, store)
+
+    def check_saved(self, saved: Pickle, copy: Loaded) -> None:
+        if suspects := self._round_trip.suspects(copy.found.values()):
+            self._round_trip.check(saved, copy, suspects, self._copier)
+
+    def schema_for(self, found: Mapping[Name, Any]) -> bytes:
+        return self._reader.schemas.text_for(found)
+
+    def is_current(self, stored: bytes) -> bool:
+        return self._reader.schemas.of(stored).is_current
+
+    def decode(self, stored: bytes) -> Any:
+        return self._reader.decode(stored)
+
+    def note_arrival(self, entries: Collection[bytes]) -> None:
+        self._check.note_arrival(entries)
+
+    def check_arrivals(self) -> None:
+        self._check.check()

@@ -1,0 +1,130 @@
+"""Records how the classes in a state are defined, and loads the states that other definitions have written."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from .._storing._allowlist import is_record_class
+from .._storing._codec import StateCodec, Trials
+from .._storing._graph import attributes
+from .._storing._pickling import Loaded, Name, Pickle
+from .._storing._table import TableNumbers
+from .._storing._table_entries import EntryCodec
+from .._storing._table_store import Store
+from ._application import Application, layout_of
+from ._classes import Definition, examine
+from ._comparison import declared_difference
+from ._round_trip import explain
+from ._stored import stored_names
+from ._stored_forms import check_rename
+from ._table_upgrader import TableUpgrader
+from ._upgrade import Change, Upgrade
+
+_Written = dict[Name, tuple[type, Definition]]
+"""Today's classes for those in a state, each with the definition that it had."""
+
+
+class ClassUpgrader:
+    """The ``Upgrader`` of one codec."""
+
+    def __init__(self, codec: StateCodec) -> None:
+        self._codec = codec
+        self._application = Application(codec)
+        self._round_trip = self._application.round_trip
+
+    @property
+    def revision(self) -> int:
+        return len(self._round_trip.tolerated)
+
+    def describe(self, found: Mapping[Name, Any]) -> dict[str, Any]:
+        layouts = {".".join(name): layout_of(each) for name, each in found.items() if layout_of(each)}
+        return {"fields": layouts, "classes": self._application.definitions_of(found)}
+
+    def check_initial(self, initial: object, found: Mapping[Name, Any]) -> None:
+        self._adopt(initial, found, None, excused=list(found.values()))
+
+    def check_saved(self, saved: Pickle, copy: Loaded, trials: Trials) -> None:
+        # The __setstate__ of the served object is checked when a server loads a state.
+        suspects = [cls for cls in self._round_trip.suspects(copy.found.values()) if cls is not self._codec.served]
+        if suspects:
+            self._codec.initial.complete(copy.value, self._codec.initial.saved)
+            self._round_trip.check(saved, copy, suspects, trials)
+
+    def load(self, header: Mapping[str, Any], pickled: bytes, unpickle: Callable[[bytes], Loaded]) -> Any:
+        upgrade = Upgrade(self._written_classes(header, pickled))
+        obj = upgrade.load(pickled, unpickle, self._codec.served)
+        self._codec.initial.check_shared(obj)
+        self._check_renamed_attributes(obj, header["attributes"])
+        self._codec.initial.complete(obj, header["attributes"])
+        self._application.undeclared |= upgrade.undeclared
+        return obj
+
+    def _check_renamed_attributes(self, obj: object, known: list[str]) -> None:
+        """``known`` are the attributes that the writer's initial state had."""
+        initial, present = self._codec.initial, attributes(obj)
+        declared = {*initial.saved, *initial.local}
+        vanished = [name for name in known if name in present and name not in declared]
+        check_rename(self._codec.served, vanished, initial.new_attributes(obj, known))
+
+    def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
+        written = self._written_classes(header, pickled)
+        classes = {name: cls for name, (cls, _) in written.items()}
+        self._adopt(obj, classes, tables, self._excused(written))
+
+    def for_entries(self, entries: EntryCodec, store: Store) -> TableUpgrader:
+        return TableUpgrader(self._application, entries, store)
+
+    def notes(self) -> list[str]:
+        notes = sorted(map(explain, self._round_trip.tolerated))
+        if undeclared := ", ".join(sorted(self._application.undeclared)):
+            notes.append(
+                f"stored records have {undeclared}, which this version does not declare. They keep that, but a record "
+                "that a method builds in their place does not, as with dataclasses.replace"
+            )
+        return notes
+
+    def _written_classes(self, header: Mapping[str, Any], pickled: bytes) -> _Written:
+        if "classes" in header:
+            recorded = {(module, name): rest for module, name, rest in header["classes"]}
+        else:
+            recorded = dict.fromkeys(stored_names(pickled))
+        layouts = header.get("fields", {})
+        resolve = self._codec.resolver(header["module"])
+        return {
+            name: (resolve(*name), Definition.from_json(layouts.get(".".join(name)), rest))
+            for name, rest in recorded.items()
+            if is_record_class(resolve(*name))
+        }
+
+    def _excused(self, written: _Written) -> list[type]:
+        """Return the classes whose records may always have changed at a load. To refuse them would lock a state out."""
+        excused = []
+        for name, (cls, definition) in written.items():
+            now = examine(cls)
+            if cls is self._codec.served:  # no save has checked it
+                is_excused = not Change(name, now, definition).has_other_code
+            else:
+                is_excused = now.may_always_have_changed(definition)
+            if is_excused:
+                excused.append(cls)
+        return excused
+
+    def _adopt(self, obj: object, found: Mapping[Name, Any], tables: TableNumbers | None, excused: list[type]) -> None:
+        if suspects := self._round_trip.suspects(found.values()):
+            with contextlib.closing(Trials(self._codec, tables)) as trials:
+                self._round_trip.adopt(obj, suspects, excused, trials)
+                if example := _change_of_tables(trials):
+                    self._round_trip.judge(self._codec.served, example, excused)
+
+
+def _change_of_tables(trials: Trials) -> str | None:
+    """Describe what the ``__setstate__`` of a copy has changed in the entries of the object's tables."""
+    for table, copy in trials.tables:
+        if len(copy) != len(table):
+            return f"a table of {len(table):,} entries gets {len(copy):,}"
+        for key, value in (copy._entries.updated | copy._entries.added).items():
+            if difference := declared_difference(table.get(key), value):
+                return difference
+    return None
