@@ -68,6 +68,8 @@ class Server:
             needs `replicated`.
         cancel_abandoned: Whether an `async` method is cancelled when its caller hangs up or its deadline passes. By
             default every method runs to its end.
+        state_version: A number that you raise when older programs would misread what this one stores. A server stays
+            unready once one with a higher number has committed a write. The default is 0. This needs `replicated`.
 
     Attributes:
         name: The name under which the object is served.
@@ -117,6 +119,7 @@ class Server:
         health: Callable[[], object] | None = None,
         max_table_bytes: int = MAX_TABLE_BYTES,
         cancel_abandoned: bool = False,
+        state_version: int = 0,
     ) -> None:
         self.name = name
         self._cluster = cluster
@@ -144,6 +147,7 @@ class Server:
             health=health,
             max_table_bytes=max_table_bytes,
             cancel_abandoned=cancel_abandoned,
+            state_version=state_version,
         )
         self.ready = self._server.ready
         self._stack = contextlib.ExitStack()

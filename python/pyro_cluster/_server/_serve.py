@@ -76,6 +76,7 @@ def serve(
     health: Callable[[], object] | None = None,
     max_table_bytes: int = MAX_TABLE_BYTES,
     cancel_abandoned: bool = False,
+    state_version: int = 0,
 ) -> None:
     """Serve an object until SIGTERM or SIGINT, then shut down gracefully and return.
 
@@ -128,6 +129,9 @@ def serve(
         cancel_abandoned: Whether an `async` method is cancelled when its caller hangs up or its deadline passes. The
             calls that a method makes through proxies then also end by that deadline. One-way calls and the writes of a
             replicated object are never cancelled. By default every method runs to its end.
+        state_version: A number that you raise when older programs would misread what this one stores. The state
+            remembers the highest number that has committed a write, and a server with a lower one stays unready. It
+            converts nothing. The default is 0. This needs `replicated`.
 
     Raises:
         TypeError: An argument has the wrong type, or `obj` is a class, has no public methods, has an unsupported type
@@ -176,6 +180,7 @@ def serve(
         health=health,
         max_table_bytes=max_table_bytes,
         cancel_abandoned=cancel_abandoned,
+        state_version=state_version,
     )
 
     def run() -> None:
@@ -235,6 +240,9 @@ class Server:
         cancel_abandoned: Whether an `async` method is cancelled when its caller hangs up or its deadline passes. The
             calls that a method makes through proxies then also end by that deadline. One-way calls and the writes of a
             replicated object are never cancelled. By default every method runs to its end.
+        state_version: A number that you raise when older programs would misread what this one stores. The state
+            remembers the highest number that has committed a write, and a server with a lower one stays unready. It
+            converts nothing. The default is 0. This needs `replicated`.
 
     Attributes:
         name: The name under which the object is served.
@@ -285,6 +293,7 @@ class Server:
         health: Callable[[], object] | None = None,
         max_table_bytes: int = MAX_TABLE_BYTES,
         cancel_abandoned: bool = False,
+        state_version: int = 0,
     ) -> None:
         if not isinstance(name, str):
             raise TypeError(f"the name comes first, and is a string: got {name!r}")
@@ -300,6 +309,8 @@ class Server:
             raise ValueError("allow is for the state of a replicated object: add replicated=True")
         if max_table_bytes != MAX_TABLE_BYTES and not replicated:
             raise ValueError("max_table_bytes is for the state of a replicated object: add replicated=True")
+        if state_version != 0 and not replicated:
+            raise ValueError("state_version is for the state of a replicated object: add replicated=True")
         if new_contract and replicated:
             raise ValueError("new_contract is for groups that are not replicated")
         if health is not None and replicated:
@@ -317,6 +328,7 @@ class Server:
         _check_limit("max_connections", max_connections)
         _check_limit("max_handshake_bytes", max_handshake_bytes, least=1024)  # room for that of a node
         _check_limit("max_table_bytes", max_table_bytes)
+        _check_state_version(state_version)
         _check_limit("max_oneway", max_oneway)
         _check_limit("max_abandoned", max_abandoned)
         for option, limit in ("max_concurrency", max_concurrency), ("max_request_bytes", max_request_bytes):
@@ -343,7 +355,9 @@ class Server:
             )
         self._runner = Runner()
         self._health = None if health is None else _health.Health(health, self._runner)
-        self._replica = Replica(name, obj, self._runner, allow, max_table_bytes, has_atomic) if replicated else None
+        self._replica: Replica | None = None
+        if replicated:
+            self._replica = Replica(name, obj, self._runner, allow, max_table_bytes, has_atomic, state_version)
         self._cluster, self._host, self._port, self._advertise, self._http_port = (
             cluster,
             host,
@@ -507,6 +521,11 @@ def _warn_of_multiplex(name: str) -> None:
             "pass max_concurrency=1 to run one at a time",
             name,
         )
+
+
+def _check_state_version(version: object) -> None:
+    if isinstance(version, bool) or not isinstance(version, int) or version < 0:
+        raise ValueError(f"state_version is {version!r}: want an integer of at least 0")
 
 
 def _check_limit(option: str, limit: object, least: int = 1) -> None:

@@ -13,9 +13,9 @@ from ._upgrading._upgrader import ClassUpgrader
 MAX_TABLE_BYTES = 256 << 20
 
 
-def new_codec(initial: object, allow: Iterable[Allowed] = ()) -> StateCodec:
+def new_codec(initial: object, allow: Iterable[Allowed] = (), state_version: int = 0) -> StateCodec:
     """Return a codec that also loads the states of other versions of the classes."""
-    return StateCodec(initial, allow, ClassUpgrader)
+    return StateCodec(initial, allow, state_version, ClassUpgrader)
 
 
 class ReplicaState(StoredObject):
@@ -28,5 +28,7 @@ class ReplicaState(StoredObject):
         allow: Iterable[Allowed] = (),
         max_table_bytes: int = MAX_TABLE_BYTES,
         has_atomic: bool = False,
+        state_version: int = 0,
     ) -> None:
-        super().__init__(name, initial, new_codec(initial, allow), Misuse, max_table_bytes, has_atomic)
+        codec = new_codec(initial, allow, state_version)
+        super().__init__(name, initial, codec, Misuse, max_table_bytes, has_atomic)

@@ -1,6 +1,7 @@
 """The state of a replicated object as bytes: a line of JSON, then a pickle.
 
-The JSON says how the classes in the pickle were defined. Releases ignore the keys that they do not know.
+The JSON says how the classes in the pickle were defined. Releases ignore the keys that they do not know. So a state
+with a ``state_version`` has a format of its own, which the releases without that argument refuse.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from ._pickling import Loaded, Name, Pickle, describe, reducers
 from ._table import AnyTable, Table, TableNumbers
 
 _FORMAT = 1
+_VERSIONED_FORMAT = 3  # 2 is the header of a state with tables
 
 Opener = Callable[[int], AnyTable]
 """Returns the table that a pickle refers to by number."""
@@ -33,10 +35,12 @@ class StateCodec:
     """Saves and loads objects of the class of ``initial``. Raises TypeError if ``initial`` does not survive that."""
 
     def __init__(
-        self, initial: object, allow: Iterable[Allowed], new_upgrader: Callable[[StateCodec], Upgrader]
+        self, initial: object, allow: Iterable[Allowed], version: int, new_upgrader: Callable[[StateCodec], Upgrader]
     ) -> None:
         self.served = type(initial)
         self.module = self.served.__module__
+        self.version = version
+        """The ``state_version`` of this server, with which it saves every state."""
         self.allowed = AllowList(self.served, allow)
         self.classes: list[type] = []
         """The classes of the records that were loaded so far."""
@@ -78,6 +82,8 @@ class StateCodec:
         names = self.upgrader.revision, *found
         if names not in self._headers:
             header = {"format": _FORMAT, "module": self.module, "attributes": self.initial.saved}
+            if self.version:
+                header |= {"format": _VERSIONED_FORMAT, "state_version": self.version}
             header |= self.upgrader.describe(found)
             self._headers[names] = json.dumps(header).encode() + b"\n"
         return self._headers[names]
@@ -87,15 +93,8 @@ class StateCodec:
 
         ``check`` may be false for a state that this codec has loaded or saved before.
         """
-        line, _, pickled = state.partition(b"\n")
-        try:
-            header = json.loads(line)
-            version, module, _ = header["format"], header["module"], header["attributes"]
-        except (ValueError, TypeError, KeyError):
-            raise ValueError("the state was not written by pyro_cluster.serve") from None
-        if version != _FORMAT:
-            raise ValueError(f"the state has format {version}: upgrade pyro_cluster on this server")
-
+        header, pickled = self._split(state)
+        module = header["module"]
         tables: dict[int, AnyTable] = {}
 
         def open_and_note(number: int) -> AnyTable:
@@ -110,10 +109,31 @@ class StateCodec:
             raise self.cannot_load(error) from error
         return obj
 
+    def version_of(self, state: bytes) -> int:
+        """Return the ``state_version`` of a state. Raises ValueError if that keeps this server out."""
+        header, _ = self._split(state)
+        version: int = header["state_version"]
+        return version
+
+    def _split(self, state: bytes) -> tuple[dict[str, Any], bytes]:
+        """Return the header and the pickle. Raises ValueError if the header keeps this server out."""
+        line, _, pickled = state.partition(b"\n")
+        header = _parse_header(line)
+        stored = header["state_version"]
+        if stored > self.version:
+            raise self._refusal(
+                f"a program with state_version={stored} has written it, and this one has state_version={self.version}: "
+                f"deploy a program that reads those records rightly, and that declares state_version={stored}"
+            )
+        return header, pickled
+
     def cannot_load(self, error: Exception) -> ValueError:
         problem = describe(error)
         if isinstance(error, AttributeError | ImportError):
             problem += ": keep what stored objects have, give a renamed class an alias, or migrate in __setstate__"
+        return self._refusal(problem)
+
+    def _refusal(self, problem: str) -> ValueError:
         # The status of the nodes recognizes a failed deployment by the first words, which every release has used.
         return ValueError(f"cannot load the state as {self.served.__qualname__}: {problem}")
 
@@ -214,6 +234,24 @@ class Trials:
     def close(self) -> None:
         for copy in self._copies:
             self._codec.initial.discard(copy)
+
+
+def _parse_header(line: bytes) -> dict[str, Any]:
+    """Return the header of a state, with the ``state_version`` 0 if it has none."""
+    foreign = ValueError("the state was not written by pyro_cluster.serve")
+    try:
+        header = json.loads(line)
+    except ValueError:
+        raise foreign from None
+    if not isinstance(header, dict) or not {"format", "module", "attributes"} <= header.keys():
+        raise foreign
+    if header["format"] == _FORMAT:
+        return header | {"state_version": 0}
+    if header["format"] != _VERSIONED_FORMAT:
+        raise ValueError(f"the state has format {header['format']}: upgrade pyro_cluster on this server")
+    if type(header.get("state_version")) is not int:
+        raise foreign
+    return header
 
 
 def pickle_with(value: object, tables: TableNumbers | None) -> Pickle:

@@ -31,6 +31,10 @@ class StoredObject:
     An object with tables is saved after each call, and so is any object after an atomic call. That state is the
     *savepoint*, and a call is rolled back by loading it. Other calls are saved only when the leader asks for the state
     of their batch. If that fails, the leader rolls the batch back.
+
+    All that this server saves has its ``state_version``, since loading may have converted the records. So a state with
+    a lower version is handed back as it has arrived, until a call has written: starting, reading and a call that is
+    rolled back must not lock the older servers out.
     """
 
     def __init__(
@@ -55,6 +59,8 @@ class StoredObject:
         self._savepoint: bytes | None = None  # None if a call may have changed the object since it was saved
         self._after_reads = False
         self._unsavable: TypeError | None = None  # the leader must learn of this, whatever later calls repair
+        self._awaits_first_write = False  # the state has arrived with a lower version, and no call has written since
+        self._as_arrived: bytes | None = None  # that state, unless it has come as a snapshot and deltas
         self._reset()
         # Even the first member works on a copy, so that it behaves like one that has taken over.
         self._object = self._codec.load(self._codec.dump(initial), check=False)
@@ -90,7 +96,13 @@ class StoredObject:
                 return self._write(run, atomic)
             return self._write_unsaved(run)
         finally:
+            has_written = not reads and not self.rolled_back
+            if has_written:
+                self._end_wait_for_write()
             self._checks.check_class_attributes()
+
+    def _end_wait_for_write(self) -> None:
+        self._awaits_first_write, self._as_arrived = False, None
 
     def _run(self, run: Callable[[Any], Any], reading: bool = False) -> Any:
         self._entries.begin(reading)
@@ -231,12 +243,16 @@ class StoredObject:
 
     def dump(self) -> bytes:
         """Return all of the state."""
+        if self._awaits_first_write:
+            return self._as_arrived or b"".join(self._store.snapshot())
         rest = self._save()
         return self._store.dump() if self._tables else rest
 
     def delta(self, delta_id: bytes, committed: bytes) -> bytes | tuple[bytes, bool, Sizes]:
         """Return the changes since the last delta, and whether they are a snapshot; without tables, the state."""
         self._store.confirm(committed)
+        if self._awaits_first_write:
+            return self._as_arrived or (self._store.send_nothing(delta_id), False, self.sizes())
         if self._tables:
             self._save_after_reads()
         elif self._savepoint is None or self._after_reads:
@@ -264,6 +280,8 @@ class StoredObject:
                 self._store.mark, self._leader_has_snapshot = b"", False
             else:
                 self._open(state, check=True)
+                self._awaits_first_write = self._codec.version_of(state) < self._codec.version
+            self._as_arrived = state if self._awaits_first_write else None
         except BaseException:
             vars(self).update(before)
             raise
@@ -273,25 +291,35 @@ class StoredObject:
         """Roll back to the latest state that is known to be committed, and return its mark. ``apply`` must follow."""
         self._store.confirm(committed)
         self._unload()
+        self._end_wait_for_write()
         self._store.rewind()
         return self._store.mark
 
     def apply(self, data: bytes, is_snapshot: bool, mark: bytes) -> None:
         """Take the next bytes of the committed state. With a mark they are the last, and the object is loaded."""
         self._unload()
+        self._end_wait_for_write()
         if is_snapshot:
             self._reset()
         try:
             for entries in self._store.apply(data, mark, lambda frame: self._codec.unpickle(frame).value):
                 self._entries.upgrader.note_arrival(entries)
-            if mark:
-                self._entries.schemas.reload()
-                self._entries.upgrader.check_arrivals()
         except Exception as error:
             raise self._codec.cannot_load(error) from error
         if mark:
-            self._open(self._store.rest, check=True)
-            self._leader_has_snapshot = True
+            self._open_store()
+
+    def _open_store(self) -> None:
+        # The version comes first, because it says more than any refusal of an entry.
+        version = self._codec.version_of(self._store.rest)
+        self._entries.schemas.reload()
+        try:
+            self._entries.upgrader.check_arrivals()
+        except Exception as error:
+            raise self._codec.cannot_load(error) from error
+        self._open(self._store.rest, check=True)
+        self._leader_has_snapshot = True
+        self._awaits_first_write = version < self._codec.version
 
     def _unload(self) -> None:
         self._retire(self._object, self._tables)

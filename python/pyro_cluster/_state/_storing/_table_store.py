@@ -83,6 +83,11 @@ class Store:
         self._open = _Delta(self.rest, self.sizes)
         return data
 
+    def send_nothing(self, delta_id: bytes) -> bytes:
+        """Return an empty delta, and leave the open one open. All deltas before it must have been empty too."""
+        self._sent.append(_Delta(self._committed.rest, self._committed.sizes, id=delta_id))
+        return b""
+
     def confirm(self, mark: bytes) -> None:
         """Apply the deltas through that of a mark to the committed state. An unknown mark changes nothing."""
         while any(mark.startswith(delta.id) for delta in self._sent):
