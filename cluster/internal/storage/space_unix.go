@@ -19,7 +19,7 @@ func DiskSpace(path string) (size, free int64, err error) {
 // A file system may hold back any number of empty blocks for another user.  If they were part of the
 // size, a disk with much room would look nearly full.
 func usableSpace(s *syscall.Statfs_t) (size, free int64) {
-	block := int64(s.Bsize)
+	block := blockSize(s)
 	used := (int64(s.Blocks) - int64(s.Bfree)) * block
 	free = int64(s.Bavail) * block
 	return used + free, free
