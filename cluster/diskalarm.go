@@ -65,12 +65,14 @@ func (r *diskAlarm) tell(ctx context.Context, size, free int64) {
 
 // isFull reports whether a disk is too full for events.  It keeps room for growth, but a small disk
 // still gives half of itself to events.  One that was full needs more, so that the answer does not flap.
-func isFull(was bool, size, free, growth int64) bool {
+func isFull(was bool, size, free, growth int64) bool { return free < reserveOf(was, size, growth) }
+
+func reserveOf(wasFull bool, size, growth int64) int64 {
 	reserve := max(storage.Reserve(size), min(growth, size/2))
-	if was {
+	if wasFull {
 		reserve += storage.Reserve(size) / 2
 	}
-	return free < reserve
+	return reserve
 }
 
 // diskGrowth implements [diskAlarm].Growth.

@@ -37,6 +37,8 @@ type Stats struct {
 	// DiskBytes and DiskFreeBytes are the size of the data directory's file system and its free
 	// part, without the empty blocks that it holds back for root. They are 0 if that cannot be told.
 	DiskBytes, DiskFreeBytes int64
+	// DiskWantedBytes is the free space from which a node that was full takes events again.
+	DiskWantedBytes int64
 
 	// SegmentsMissing are files with events of durable topics that this node still has to get from
 	// others, and SegmentsLost those that it lacks and no other node has.
@@ -86,6 +88,7 @@ func (n *Node) Stats() Stats {
 	s.DataBytes = n.data.Size()
 	if size, free, err := storage.DiskSpace(n.opts.DataDir); err == nil {
 		s.DiskBytes, s.DiskFreeBytes = size, free
+		s.DiskWantedBytes = reserveOf(true, size, n.diskGrowth())
 	}
 	s.SegmentsMissing, s.SegmentsLost = n.repairer.Missing()
 	return s

@@ -51,7 +51,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 		c.checkMembers(v)
 		c.checkReplicas(v)
 		c.checkReplicated()
-		c.checkTopics(v)
+		c.checkTopics(ctx, v)
 		c.checkSubscriptions(ctx, v)
 		c.checkMemberCertificates(v)
 		c.checkCrashes(v)

@@ -21,11 +21,14 @@ type messageFunc = func(ctx context.Context, from string, body []byte) ([]byte, 
 // Message answers the monitors of other nodes, and passes all other messages to others.
 func (m *Monitor) Message(others messageFunc) messageFunc {
 	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
+		latest := m.latest.Load()
 		switch {
-		case string(body) != question:
+		case string(body) != question && string(body) != roomQuestion:
 			return others(ctx, from, body)
-		case m.latest.Load() == nil:
+		case latest == nil:
 			return nil, errors.New("monitor: this node is starting")
+		case string(body) == roomQuestion:
+			return json.Marshal(roomIn(latest.node.Stats()))
 		}
 		return json.Marshal(m.Local())
 	}

@@ -27,11 +27,14 @@ const (
 const makeRoom = `Free disk space there, or enlarge the disk.  "pyro-cluster events purge TOPIC --before PLACE" drops old events of your own topics for good`
 
 // checkTopics checks that durable topics take events, and that all nodes store them.
-func (c *checker) checkTopics(v *fsm.View) {
+func (c *checker) checkTopics(ctx context.Context, v *fsm.View) {
 	var names []string
+	var shortfalls string
 	for _, node := range v.Nodes() {
 		if v.IsFull(node.ID) {
-			names = append(names, diagnosis.TitleIn(v, node.ID))
+			name := diagnosis.TitleIn(v, node.ID)
+			names = append(names, name)
+			shortfalls += c.roomOf(ctx, node.ID).shortfall(name)
 		}
 	}
 	if len(names) == 0 {
@@ -59,6 +62,7 @@ func (c *checker) checkTopics(v *fsm.View) {
 	case full.Kind == diagnosis.TopicsFull && isMinority:
 		full.Do += ".  Writes also go on once the other nodes are running and have caught up"
 	}
+	full.Do = shortfalls + full.Do
 	c.report(full)
 }
 
