@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -176,6 +177,8 @@ func classifyUnreachable(err error, secretFlag, down string) (code int, hint str
 		return exitRefused, "check " + secretFlag + ", --tls-cert and --tls-key"
 	case errors.Is(err, core.ErrTLSRequired):
 		return exitUnreachable, "say with --tls-ca whom to trust"
+	case isExpiredServer(err):
+		return exitUnreachable, "renew the certificate of that server, or check the clock of this machine"
 	case isTLSError(err):
 		return exitUnreachable, "check --tls-ca, --tls-cert and --tls-key"
 	}
@@ -194,6 +197,13 @@ func unreachable(servers string, err error) error {
 // credentials.
 func isHandshakeFailure(err error) bool {
 	return errors.Is(err, core.ErrAccessDenied) || errors.Is(err, core.ErrTLSRequired) || isTLSError(err)
+}
+
+// isExpiredServer reports whether the other end has presented a certificate that is not valid now.  The
+// files of this program cannot mend that.  An expired CA is left out, since that may be one of them.
+func isExpiredServer(err error) bool {
+	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
+	return ok && invalid.Reason == x509.Expired && !invalid.Cert.IsCA
 }
 
 // isTLSError reports whether a TLS handshake failed at either end.

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -255,6 +257,16 @@ func TestCallWithHandshake(t *testing.T) {
 		}
 		if code == exitRefused && !strings.HasSuffix(r.lastLine(), "rejected: access denied: check --handshake-file, --tls-cert and --tls-key") {
 			t.Errorf("%q: got %q", content, r.lastLine())
+		}
+	}
+}
+
+func TestExpiredNodeIsNotBlamedOnOurFiles(t *testing.T) {
+	t.Parallel()
+	for isCA, want := range map[bool]string{false: "renew the certificate of that server", true: "check --tls-ca"} {
+		err := &tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Cert: &x509.Certificate{IsCA: isCA}, Reason: x509.Expired}}
+		if _, hint := classifyUnreachable(rootCause(err), "--secret-file", hintReach); !strings.HasPrefix(hint, want) {
+			t.Errorf("got %q, want %q", hint, want)
 		}
 	}
 }
