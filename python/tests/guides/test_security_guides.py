@@ -57,16 +57,20 @@ def serving(program, name, env):
             server.terminate()
 
 
-def test_three_nodes_and_a_service_behind_tls_and_an_acl(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
+def secured_nodes(count, rules):
+    """Return nodes with the certificates and flags of security.md, whose files go into the current directory."""
     for line in blocks("security.md", "sh")[0].splitlines():
         assert cli(*line.split()[1:]).returncode == 0
-    Path("rules.yaml").write_text(blocks("security.md", "yaml")[0])
+    Path("rules.yaml").write_text(rules)
     # LocalCluster chooses the ports, and gives all nodes the same flags.
     loop = blocks("security.md", "sh")[1].replace("$n", "1")
     flags = [f"{flag}={file}" for flag, file in re.findall(r"(--(?:node|tls|acl)-[a-z-]+) (\S+)", loop)]
+    return LocalCluster(count, flags)
 
-    with LocalCluster(3, flags) as nodes:
+
+def test_three_nodes_and_a_service_behind_tls_and_an_acl(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with secured_nodes(3, blocks("security.md", "yaml")[0]) as nodes:
         anonymous = os.environ | {"PCLUSTER_NS": nodes.address}
         ann, bank, joe = (anonymous | credentials(user) for user in ("ann", "bank", "joe"))
         refused = cli("ns", "register", "bank", "PYRO:bank@localhost:7000", env=joe)
@@ -79,6 +83,50 @@ def test_three_nodes_and_a_service_behind_tls_and_an_acl(tmp_path, monkeypatch):
             status = cli("status", env=ann).stdout
             assert "All is well" in status
             assert "may bypass" not in status
+
+
+SHOP = """
+import pyro_cluster as pc
+
+class Shop:
+    def order(self, item: str) -> None:
+        pc.current_call().publish("parcels", item)
+
+pc.serve("shop", Shop(), replicated=True)
+"""
+
+PACKER = """
+import os, signal
+import pyro_cluster as pc
+
+def pack(job):
+    print(job.data, job.attempt)
+    if job.attempt == 1:
+        raise OSError("no boxes")
+    job.reject()
+    os.kill(os.getpid(), signal.SIGTERM)
+
+pc.work("parcels", pack, durable="packers", backoff=0.1)
+"""
+
+
+def test_the_rules_for_a_replicated_object_and_a_worker_suffice(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (rules,) = (block for block in blocks("python-security.md", "yaml") if "packer" in block)
+    Path("shop.py").write_text(SHOP)
+    with secured_nodes(1, rules) as nodes:
+        assert cli("tls", "issue", "pki", "--for", "server", "shop").returncode == 0
+        assert cli("tls", "issue", "pki", "--for", "client", "web", "packer").returncode == 0
+        anonymous = os.environ | {"PCLUSTER_NS": nodes.address}
+        ann, shop, web, packer = (anonymous | credentials(user) for user in ("ann", "shop", "web", "packer"))
+        assert cli("events", "create", "parcels", env=ann).returncode == 0
+
+        with serving(tmp_path / "shop.py", "shop", shop):
+            order = sys.executable, "-c", "import pyro_cluster as pc; pc.connect().proxy('shop').order('tea')"
+            assert "packer may not" in run(*order, env=packer).stderr
+            assert run(*order, env=web).stderr == ""
+            assert run(sys.executable, "-c", PACKER, env=packer).stdout == "tea 1\ntea 2\n"
+        assert "requeued 1 job" in cli("events", "requeue", "parcels", "--durable", "packers", env=ann).stdout
 
 
 def test_the_rules_decide_as_the_page_says(tmp_path, monkeypatch):
