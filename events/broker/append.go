@@ -96,6 +96,9 @@ func (d *durable) appendAll(ctx context.Context, commands []fsm.Command) ([]prot
 	run := func(i int) {
 		c := &commands[i]
 		r, err := d.cluster.Apply(ctx, *c)
+		if r.Code == fsm.DiskFull {
+			r.Text = d.fullNode(r)
+		}
 		results[i] = protocol.AppendResult{Topic: c.Name, Count: len(c.Events), Code: r.Code, Text: r.Text, Unsure: err != nil}
 	}
 	var running sync.WaitGroup

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodetitle"
 )
 
 const (
@@ -65,7 +66,17 @@ func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	if err != nil {
 		return fsm.Result{}, unavailable(err)
 	}
+	if r.Code == fsm.DiskFull {
+		r.Text = d.fullNode(r)
+	}
 	return r, protocol.Refusal(c.Name, r)
+}
+
+// fullNode returns what operators call the node that has made a command fail with fsm.DiskFull.
+func (d *durable) fullNode(r fsm.Result) string {
+	return nodetitle.ByID(r.Text, d.cluster.LocalView().Nodes(), func(n fsm.Node) nodetitle.Node {
+		return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
+	})
 }
 
 // jobsView is a linearizable read for a call that needs log format 8.

@@ -150,8 +150,10 @@ func TestDurableRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := startStandalone(t)
 		mustCreate(t, c, "full", events.TopicOptions{})
-		if _, err := s.Apply(t.Context(), fsm.Command{Kind: fsm.KindDiskFull, Node: fsm.Node{ID: "n2"}}); err != nil {
-			t.Fatal(err)
+		for _, kind := range []fsm.Kind{fsm.KindPutNode, fsm.KindDiskFull} {
+			if _, err := s.Apply(t.Context(), fsm.Command{Kind: kind, Node: fsm.Node{ID: "n-b02aaedf", Name: "n2"}}); err != nil {
+				t.Fatal(err)
+			}
 		}
 		ctx := t.Context()
 		appendTo := func(topic string, e ...events.NewEvent) func() error {

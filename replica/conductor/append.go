@@ -7,6 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodetitle"
 )
 
 // appender appends the calls of one node to the log of one object.  Calls that arrive while a
@@ -96,7 +97,14 @@ func (s *Service) appendAll(ctx context.Context, object string, records []fsm.Ne
 	case fsm.UnknownTopic:
 		return 0, unknownObject(object)
 	case fsm.DiskFull:
-		return 0, python.PyroError.New("the disk of node %s is full: %s takes no changes", r.Text, object)
+		return 0, python.PyroError.New("the disk of node %s is full: %s takes no changes", s.fullNode(r), object)
 	}
 	return 0, fmt.Errorf("conductor: append to %s: code %d", object, r.Code)
+}
+
+// fullNode returns what operators call the node that has made a command fail with fsm.DiskFull.
+func (s *Service) fullNode(r fsm.Result) string {
+	return nodetitle.ByID(r.Text, s.cluster.LocalView().Nodes(), func(n fsm.Node) nodetitle.Node {
+		return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
+	})
 }

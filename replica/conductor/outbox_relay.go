@@ -226,7 +226,7 @@ func (r *relay) apply(ctx context.Context, c fsm.Command) (progressed bool, bloc
 	case err != nil:
 		return false, obstacleOf(err)
 	case result.Code == fsm.DiskFull:
-		return false, &obstacle{reason: fmt.Sprintf("the disk of node %s is full", result.Text), remedy: "Free disk space there"}
+		return false, &obstacle{reason: fmt.Sprintf("the disk of node %s is full", r.fullNode(result)), remedy: "Free disk space there"}
 	case result.Code != fsm.OK: // the view was outdated
 		return false, obstacleOf(fmt.Errorf("the cluster has refused them with code %d", result.Code))
 	}

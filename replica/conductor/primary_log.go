@@ -127,7 +127,7 @@ func (p *primary) appendLogLocked(record []byte, entries ...fsm.NewEvent) (bool,
 			}
 			return false, p.catchUpLogLocked()
 		case r.Code == fsm.DiskFull:
-			if err = python.PyroError.New("the disk of node %s is full: %s takes no changes", r.Text, p.object); !unsure {
+			if err = python.PyroError.New("the disk of node %s is full: %s takes no changes", p.fullNode(r), p.object); !unsure {
 				return false, err
 			}
 		default:

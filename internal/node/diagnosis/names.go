@@ -1,45 +1,31 @@
 package diagnosis
 
 import (
-	"cmp"
-	"net"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodetitle"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Title returns what operators call a node: its name if it has one, else its host.  Nodes that share
-// a host go by their address, and one that has published none by its id.
+// Title returns what operators call a node.
 func Title(node naming.NodeInfo, all []naming.NodeInfo) string {
-	host := hostOf(node)
-	isAmbiguous := slices.ContainsFunc(all, func(other naming.NodeInfo) bool {
-		return other.ID != node.ID && (hostOf(other) == host || other.Name == host)
-	})
-	if isAmbiguous {
-		host = node.PyroAddress
+	others := make([]nodetitle.Node, len(all))
+	for i := range all {
+		others[i] = identify(all[i])
 	}
-	isReplaced := slices.ContainsFunc(all, func(other naming.NodeInfo) bool {
-		return other.ID != node.ID && other.PyroAddress == node.PyroAddress
-	})
-	if isReplaced { // a node with an empty disk has taken the address of another
-		host = ""
-	}
-	return cmp.Or(node.Name, host, node.ID)
+	return nodetitle.Of(identify(node), others)
 }
 
 // TitleIn is [Title] for the node with that id.
 func TitleIn(v *fsm.View, id string) string {
-	node := naming.NodeInfo{ID: id}
-	var all []naming.NodeInfo
-	for _, n := range v.Nodes() {
-		info := naming.NodeInfo{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
-		all = append(all, info)
-		if n.ID == id {
-			node = info
-		}
-	}
-	return Title(node, all)
+	return nodetitle.ByID(id, v.Nodes(), func(n fsm.Node) nodetitle.Node {
+		return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
+	})
+}
+
+func identify(n naming.NodeInfo) nodetitle.Node {
+	return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
 }
 
 // Find returns the index of the node that an operator means by an id, a name, an address or a host.
@@ -54,7 +40,7 @@ func Find(all []naming.NodeInfo, text string) int {
 	if i := slices.IndexFunc(all, func(n naming.NodeInfo) bool { return n.Name == text }); i >= 0 {
 		return i
 	}
-	isAt := func(n naming.NodeInfo) bool { return n.PyroAddress == text || hostOf(n) == text }
+	isAt := func(n naming.NodeInfo) bool { return n.PyroAddress == text || identify(n).Host() == text }
 	i := slices.IndexFunc(all, isAt)
 	if i >= 0 && slices.ContainsFunc(all[i+1:], isAt) {
 		return -1
@@ -69,9 +55,4 @@ func Infos(rows []Node) []naming.NodeInfo {
 		infos[i] = r.NodeInfo
 	}
 	return infos
-}
-
-func hostOf(node naming.NodeInfo) string {
-	host, _, _ := net.SplitHostPort(node.PyroAddress) // empty if it has published no address
-	return host
 }
