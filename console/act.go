@@ -69,6 +69,8 @@ func (p *Page) planFor(q url.Values) (*plan, error) {
 		return planLeave(n, q.Get("name"), q.Get("member"))
 	case "drain-member", "resume-member":
 		return planDrainMember(n, q.Get("name"), q.Get("member"), do == "drain-member")
+	case "requeue":
+		return p.planRequeue(n, q.Get("topic"), q.Get("group"), q.Get("letter"))
 	default:
 		return nil, fmt.Errorf("there is no change %q", do)
 	}
@@ -278,14 +280,16 @@ func (p *Page) confirm(w http.ResponseWriter, r *http.Request) {
 	p.askFor(w, r, r.URL.Query(), func(*planPage) {})
 }
 
-// mayKnow refuses a request about a name that the user may not look up, since the response would
+// mayKnow refuses a request about a name or a topic that the user may not see, since the response would
 // reveal whether it exists.
 func (p *Page) mayKnow(w http.ResponseWriter, r *http.Request, q url.Values) bool {
-	name := q.Get("name")
-	if name == "" {
-		return true
+	var err error
+	if name := q.Get("name"); name != "" {
+		err = p.may(r.Context(), "lookup", name)
 	}
-	err := p.may(r.Context(), "lookup", name)
+	if topic := q.Get("topic"); topic != "" && err == nil {
+		err = p.may(r.Context(), "subscribe", topic)
+	}
 	if err != nil {
 		p.refuse(w, r, http.StatusForbidden, "%v", err)
 	}
@@ -325,7 +329,7 @@ func (p *Page) tokenOf(r *http.Request, fields url.Values, x *plan) string {
 // subject returns the fields that say which change is meant.
 func subject(q url.Values) url.Values {
 	fields := url.Values{}
-	for _, key := range []string{"do", "node", "name", "member"} {
+	for _, key := range []string{"do", "node", "name", "member", "topic", "group", "letter"} {
 		if q.Has(key) {
 			fields.Set(key, q.Get(key))
 		}
@@ -367,6 +371,9 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	did, err := x.run(ctx, who, reason)
 	attrs := []any{"change", q.Get("do"), "node", q.Get("node"), "of", q.Get("name"), "member", q.Get("member"), "by", who, "reason", reason}
+	if q.Has("topic") {
+		attrs = append(attrs, "topic", q.Get("topic"), "group", q.Get("group"), "letter", q.Get("letter"))
+	}
 	if err != nil {
 		p.opts.Logger.Warn("web UI: change failed", append(attrs, "error", err)...)
 		p.askFor(w, r, q, func(page *planPage) { page.Failed, page.Reason = err.Error(), reason })

@@ -22,10 +22,13 @@ type clusterPage struct {
 	Backups      []backupRow
 	NoBackup     bool // no node saves any
 	Marks        []Mark
+	Episodes     []episode
+	MoreEpisodes int
+	Since        time.Time // when this node started, if that was within the half hour
 	MayManage    bool
 }
 
-type counts struct{ Entries, Groups, Members, Silent int }
+type counts struct{ All, Groups, Members, Silent int }
 
 type nodeRow struct {
 	member
@@ -56,10 +59,16 @@ func (p *Page) showCluster(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c := &clusterPage{
-		Names:     counts{now.names.entries, now.names.groups, now.names.members, now.names.members - now.names.alive},
+		Names:     counts{now.names.all, now.names.groups, now.names.members, now.names.members - now.names.alive},
 		Marks:     p.visible(r.Context(), p.watch.marks.since(time.Now().Add(-markAge)), 8),
 		MayManage: f.Who != "" && p.allows(r.Context(), "admin", ""),
 		NoBackup:  true,
+	}
+	episodes := p.visibleEpisodes(r.Context())
+	c.Episodes = episodes[:min(len(episodes), shownEpisodes)]
+	c.MoreEpisodes = len(episodes) - len(c.Episodes)
+	if time.Since(p.started) < markAge {
+		c.Since = p.started
 	}
 	for i := range now.nodes {
 		n := &now.nodes[i]

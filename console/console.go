@@ -47,6 +47,7 @@ func (p *Page) routes() map[string]http.HandlerFunc {
 		"GET /events":     p.showTopics,
 		"GET /topic":      p.showTopic,
 		"GET /topic/live": p.followTopic,
+		"GET /group":      p.showGroup,
 		"GET /calls":      p.showCalls,
 		"GET /change":     p.confirm,
 		"POST /change":    p.change,

@@ -44,16 +44,29 @@ func (p *Page) diagnose(ctx context.Context, now *clusterState) *diagnosis.Statu
 // visibleConditions returns the conditions of a node that answers.  Those of objects and topics
 // that the person may not know about are redacted.
 func (p *Page) visibleConditions(ctx context.Context, n *member) []naming.Condition {
-	if n.Facts.Conditions == nil {
-		return n.vitals().Conditions(title(n))
-	}
-	all := slices.Clone(n.Facts.Conditions)
+	all := slices.Clone(n.conditions())
 	for i, c := range all {
-		if c.Object != "" && !p.allows(ctx, "lookup", c.Object) || c.Topic != "" && !p.allows(ctx, "subscribe", c.Topic) {
+		if !p.maySee(ctx, c) {
 			all[i] = c.Redacted()
 		}
 	}
 	return all
+}
+
+// maySee reports whether the person may know about the object and the topic of a condition.
+func (p *Page) maySee(ctx context.Context, c naming.Condition) bool {
+	if c.Object != "" && !p.allows(ctx, "lookup", c.Object) {
+		return false
+	}
+	return c.Topic == "" || p.allows(ctx, "subscribe", c.Topic)
+}
+
+// conditions returns the conditions of a node that answers.
+func (m *member) conditions() []naming.Condition {
+	if m.Facts.Conditions == nil {
+		return m.vitals().Conditions(title(m))
+	}
+	return m.Facts.Conditions
 }
 
 func (f *Facts) vitals() diagnosis.Vitals {

@@ -104,7 +104,7 @@ func TestCluster(t *testing.T) {
 				joined, _ := n.LocalView().Group("bank")
 				n.Do(fsm.Command{Kind: fsm.KindHealth, Verdicts: []fsm.Verdict{{Group: "bank", Member: "a", Joined: joined.Members[0].Joined, Health: fsm.Suspect}}})
 			},
-			want: []string{"No healthy member in bank.", "Group members 1, 1 unreachable"},
+			want: []string{"No healthy member in bank.", "Names 1 Object groups 1 Group members 1, 1 unreachable"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -176,7 +176,7 @@ func TestMarks(t *testing.T) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 		time.Sleep(31 * time.Minute)
-		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "No changes of nodes or group members") {
+		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "no changes of nodes or group members") {
 			t.Errorf("after half an hour: got\n%s", got)
 		}
 	})
@@ -344,8 +344,8 @@ func TestTopics(t *testing.T) {
 		p := n.Serve(console.Options{})
 		synctest.Wait()
 		for path, want := range map[string]string{
-			"/events":            "Lag (events) orders 2 ",
-			"/topic?name=orders": "billing 2 60 s ago pull consumers",
+			"/events":            "Dead letters orders 2 ",
+			"/topic?name=orders": "billing 2 60 s ago 0 0 workers",
 			"/name?name=bank":    "A replicated object: the nodes keep its state, and forward its calls to the members.",
 		} {
 			if got := textOf(get(p, path).Body.String()); !strings.Contains(got, want) {

@@ -27,7 +27,7 @@ var pages embed.FS
 var functions = template.FuncMap{
 	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": plural, "rate": rate,
 	"clock": clock, "took": duration, "stamp": func(t time.Time) string { return t.Format(time.RFC3339) }, "day": day, "commands": commands,
-	"shell": shellCommand, "plain": errtext.Plain, "where": where,
+	"lasted": lasted, "shell": shellCommand, "plain": errtext.Plain, "where": where,
 	"seconds": func(s float64) time.Duration { return time.Duration(s) * time.Second },
 }
 

@@ -36,6 +36,7 @@ type topicRow struct {
 	Subscriptions int
 	Slowest       string // the subscription with the most events that were not acknowledged
 	Pending       uint64 // those of the slowest
+	Dead          uint64 // dead letters of all subscriptions
 }
 
 // isInternal reports whether a topic belongs to the cluster itself.
@@ -61,7 +62,7 @@ func (p *Page) showTopics(w http.ResponseWriter, r *http.Request) {
 			t.More = "/events?" + url.Values{"after": {t.Durable[maxTopics-1].Name}}.Encode()
 			break
 		}
-		t.Durable = append(t.Durable, rowOfTopic(topic))
+		t.Durable = append(t.Durable, rowOfTopic(v, topic))
 	}
 	if p.opts.Events != nil {
 		ctx, cancel := context.WithTimeout(r.Context(), topicsWait)
@@ -80,10 +81,12 @@ func (p *Page) showTopics(w http.ResponseWriter, r *http.Request) {
 // URL returns the address of the topic's page.
 func (t *Topic) URL() string { return topicURL(t.Name) }
 
-func rowOfTopic(t fsm.Topic) topicRow {
+func rowOfTopic(v *fsm.View, t fsm.Topic) topicRow {
 	row := topicRow{Topic: t, URL: topicURL(t.Name), Events: t.Last + 1 - t.First}
 	for c := range t.Cursors() {
 		row.Subscriptions++
+		_, dead := v.DeadLetters(&c)
+		row.Dead += dead
 		if pending := t.Backlog(&c, time.Now().UnixNano(), nil).Ready; pending > row.Pending || row.Slowest == "" {
 			row.Slowest, row.Pending = c.Name, pending
 		}
@@ -114,7 +117,10 @@ type topicPage struct {
 
 type subscriptionRow struct {
 	fsm.Cursor
+	URL     string // empty if consumer groups have no pages
 	Pending uint64
+	Delayed uint64
+	Dead    uint64
 	Oldest  time.Time // when the first of them was published; zero if that is not known
 }
 
@@ -134,11 +140,16 @@ func (p *Page) showTopic(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	topic, durable := n.LocalView().Topic(name)
 	if t.Durable = durable; durable {
-		t.Row = rowOfTopic(topic)
+		t.Row = rowOfTopic(n.LocalView(), topic)
 		for c := range topic.Cursors() {
-			if len(t.Subscriptions) < maxItems {
-				t.Subscriptions = append(t.Subscriptions, subscriptionOf(ctx, n, &topic, c))
+			if len(t.Subscriptions) == maxItems {
+				break
 			}
+			row := subscriptionOf(ctx, n, &topic, c)
+			if p.jobs() != nil {
+				row.URL = groupURL(name, c.Name)
+			}
+			t.Subscriptions = append(t.Subscriptions, row)
 		}
 	}
 	if p.opts.Events != nil {
@@ -157,7 +168,8 @@ func (p *Page) showTopic(w http.ResponseWriter, r *http.Request) {
 func subscriptionOf(ctx context.Context, n Node, t *fsm.Topic, c fsm.Cursor) subscriptionRow {
 	row := subscriptionRow{Cursor: c}
 	b := t.Backlog(&c, time.Now().UnixNano(), nil)
-	row.Pending = b.Ready
+	row.Pending, row.Delayed = b.Ready, b.Waiting
+	_, row.Dead = n.LocalView().DeadLetters(&c)
 	if b.DueSince != 0 {
 		row.Oldest = time.Unix(0, b.DueSince)
 	}

@@ -35,6 +35,7 @@ type watch struct {
 	asked        moment                       // when somebody last read one at another node
 	sooner       chan struct{}                // size 1; ends an idle wait
 	marks        marks
+	episodes     episodes
 }
 
 // clusterState is the cluster at one moment, as this node sees it.
@@ -49,9 +50,9 @@ type clusterState struct {
 
 // registry has the counts of the registry.
 type registry struct {
-	revision                        uint64
-	entries, groups, members, alive int
-	dead                            []string // groups without a member that answers
+	revision                    uint64
+	all, groups, members, alive int
+	dead                        []string // groups without a member that answers
 }
 
 func countNames(v *fsm.View) registry {
@@ -68,7 +69,10 @@ func countNames(v *fsm.View) registry {
 			r.dead = append(r.dead, g.Name)
 		}
 	}
-	r.entries = v.Count() - r.groups
+	r.all = v.Count()
+	for range replicatedOnly(v, "") {
+		r.all++
+	}
 	return r
 }
 
@@ -123,6 +127,7 @@ func (p *Page) pollLoop(ctx context.Context) {
 		}
 		p.watch.clusterState.Store(now)
 		p.watch.marks.compare(before, now)
+		p.watch.episodes.follow(before, now)
 		revision = p.watch.marks.follow(p.current().LocalView(), revision)
 		if p.watch.read.isRecently() || p.watch.asked.isRecently() {
 			timer.Reset(pollInterval)

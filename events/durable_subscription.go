@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -267,6 +268,7 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	}
 	held, running, group := s.holds()
 	options["group"] = group
+	options["worker"] = workerName()
 	options["running"] = protocol.AppendHolds(nil, running)
 	err = conn.proxy.Call(ctx, "open_subscription", &answer, s.topic, s.name, options, protocol.AppendRanges(nil, protocol.RangesOf(held)))
 	if err == nil && answer.Key != "" {
@@ -465,4 +467,10 @@ func (s *DurableSubscription) shutDown() {
 	s.cancel(core.ErrClosed)
 	s.running.Wait()
 	s.returnUnfinished()
+}
+
+// workerName is what the web UI calls this process.
+func workerName() string {
+	host, _ := os.Hostname() // the pid alone still helps
+	return fmt.Sprintf("%s, pid %d", host, os.Getpid())
 }

@@ -34,6 +34,7 @@ var routeAccess = map[string]string{
 	"GET /name?name=x":            "lookup",
 	"GET /topic?name=x":           "subscribe",
 	"GET /topic/live?name=x":      "subscribe",
+	"GET /group?topic=x&name=y":   "subscribe",
 	"GET /change?do=drain":        "admin",
 	"POST /change?do=drain":       "admin", // without the form's token it only asks again
 	"GET /change?do=leave&name=x": "lookup",

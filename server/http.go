@@ -128,7 +128,7 @@ func (n *Node) authorizeProfile(next http.Handler) http.Handler {
 // of the other nodes.
 func (n *Node) initWebUI() (err error) {
 	opts := webui.Options{
-		Events: n.events.Servant(), Objects: n.conductor.Servant(), Traffic: n.metrics.traffic, Certificates: n.certificates,
+		Events: n.events.Servant(), Broker: n.events, Objects: n.conductor.Servant(), Traffic: n.metrics.traffic, Certificates: n.certificates,
 		Ask: func(ctx context.Context, uri python.URI) (core.Metadata, *expose.Details, error) {
 			return introspect.Object(ctx, uri, n.dial)
 		},

@@ -121,8 +121,12 @@ func (h *pendingSet) retain(m *member, hold protocol.Hold, now time.Time) bool {
 	if superseded || keptForAnother || withAnother || leavesForDeadLetter {
 		return false
 	}
+	isSameAttempt := x.received && x.attempts == hold.Attempt
 	x.holder, x.attempts, x.received, x.reserved = m, hold.Attempt, true, false
 	x.started = now.Add(-hold.Age)
+	if !isSameAttempt {
+		x.begun = x.started
+	}
 	// The margin lets an acknowledgement arrive that an election has delayed.
 	x.until = now.Add(min(hold.Left+protocol.MinAckWait, m.ackWait))
 	return true

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -25,6 +26,14 @@ type Guard interface {
 	// returns a context with that identity, on any node.
 	Who(ctx context.Context) string
 	As(ctx context.Context, who string) context.Context
+}
+
+// identityOf returns the name in what [Guard].Who has returned, which may end with "@" and a host.
+func identityOf(who string) string {
+	if at := strings.LastIndexByte(who, '@'); at >= 0 {
+		return who[:at]
+	}
+	return who
 }
 
 // The actions that a [Guard] is asked about.

@@ -96,6 +96,9 @@ func (b *Broker) Message(ctx context.Context, from string, body []byte) ([]byte,
 	if len(body) == 1 && body[0] == problemsRequest {
 		return b.cursors.answerProblems()
 	}
+	if len(body) > 0 && body[0] == workRequest {
+		return b.cursors.answerWork(body)
+	}
 	return b.peers.receive(from, body)
 }
 

@@ -95,7 +95,9 @@ type memberOptions struct {
 	ackWait  time.Duration // how long it may hold an event
 	receipts bool          // it reports which events its program has received; clients of earlier releases do not
 	numbered bool          // it wants the number of each attempt
-	address  string        // where it connects from; empty for a callback
+	address  string        // where it connects from, or the URI of a callback
+	name     string        // what it calls itself, for people; may be empty
+	identity string        // its authenticated name; may be empty
 
 	wantsToken   bool // see tokenOf
 	wantsLetters bool // it can decode the details of dead letters

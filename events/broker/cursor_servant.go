@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -14,7 +15,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-const maxNext = 1000 // events per reply
+const (
+	maxNext       = 1000 // events per reply
+	maxWorkerName = 200  // bytes
+)
 
 // methods returns the remote methods for durable subscriptions.
 func (cs *cursors) methods() []expose.Method {
@@ -158,7 +162,7 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 		return elsewhere, nil
 	}
 	left, _ := options["left"].(string)
-	m, err := c.join(memberOptionsOf(ctx, options, ackWait))
+	m, err := c.join(cs.memberOptionsOf(ctx, options, ackWait))
 	if err != nil {
 		if errors.Is(err, errNotLeader) {
 			return elsewhere, nil
@@ -181,8 +185,10 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 }
 
 // memberOptionsOf describes the caller of open_subscription.
-func memberOptionsOf(ctx context.Context, options map[string]any, ackWait time.Duration) memberOptions {
-	o := memberOptions{ackWait: ackWait}
+func (cs *cursors) memberOptionsOf(ctx context.Context, options map[string]any, ackWait time.Duration) memberOptions {
+	o := memberOptions{ackWait: ackWait, identity: identityOf(cs.auth.Who(ctx))}
+	name, _ := options["worker"].(string)
+	o.name = strings.Clone(strings.ToValidUTF8(name[:min(len(name), maxWorkerName)], ""))
 	o.receipts, _ = options["receipts"].(bool)
 	o.numbered, _ = options["attempts"].(bool)
 	o.wantsLetters, _ = options["letters"].(bool)

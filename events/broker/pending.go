@@ -42,6 +42,7 @@ type pendingDelivery struct {
 	saved    int       // attempts that the replicated state knows to have failed
 	retried  int       // the latest attempt whose subscriber gave the event back
 	received bool      // the latest delivery is already accounted for
+	begun    time.Time // when the program received it, as far as this leader knows
 	started  time.Time // when the program received it, or last extended it
 	// orphaned says that a subscriber vanished without a receipt for the event. The event may have
 	// crashed it, so later subscribers send the receipt before their program gets the event.
@@ -61,6 +62,7 @@ type pendingDelivery struct {
 func (x *pendingDelivery) receive() {
 	if !x.received {
 		x.received, x.started = true, time.Now()
+		x.begun = x.started
 		x.attempts++
 	}
 }
@@ -289,6 +291,7 @@ func (h *pendingSet) reconcile(m *member, buffered []fsm.Range, now time.Time) (
 		case len(buffered) > 0 || now.Sub(x.since) < m.ackWait/2:
 			x.receive() // without receipts, what has left the buffer went to the program
 		default:
+			x.begun = x.since
 			x.received = true // or the client dropped its buffer as the program hung: no attempt
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -237,7 +236,7 @@ func (cs *cursors) answerProblems() ([]byte, error) {
 	return json.Marshal(cs.localProblems())
 }
 
-// leaderProblems asks all other nodes, of which only the leader answers.
+// leaderProblems returns the problems that the leader knows of.
 func (cs *cursors) leaderProblems(ctx context.Context) (list []Problem, err error) {
 	if cs.cluster.IsLeader() {
 		return cs.localProblems(), nil
@@ -246,28 +245,11 @@ func (cs *cursors) leaderProblems(ctx context.Context) (list []Problem, err erro
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
-	defer cancel()
-	answer := make(chan []byte, 1)
-	var asking sync.WaitGroup
-	for _, node := range view.Nodes() {
-		if node.ID == cs.self {
-			continue
-		}
-		asking.Go(func() {
-			if body, err := cs.cluster.Send(ctx, node.ID, []byte{problemsRequest}); err == nil {
-				select {
-				case answer <- body:
-					cancel()
-				default:
-				}
-			}
-		})
-	}
-	if asking.Wait(); len(answer) == 0 {
+	answer, ok := cs.askLeader(ctx, view, []byte{problemsRequest})
+	if !ok {
 		return nil, python.PyroError.New("the leader does not report on subscriptions: it has just changed, or runs an earlier release")
 	}
-	err = json.Unmarshal(<-answer, &list)
+	err = json.Unmarshal(answer, &list)
 	return list, err
 }
 

@@ -198,7 +198,7 @@ func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout 
 	if err != nil {
 		return nil
 	}
-	m, err := of.join(memberOptions{ackWait: pushAckWait, receipts: true})
+	m, err := of.join(memberOptions{ackWait: pushAckWait, receipts: true, address: l.uri, identity: identityOf(l.by)})
 	if err != nil {
 		return nil
 	}

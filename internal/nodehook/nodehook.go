@@ -3,9 +3,11 @@
 package nodehook
 
 import (
+	"context"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 )
 
@@ -24,6 +26,9 @@ var ReportCertificates func(prober any, saw func(server python.URI, expires time
 // FirstAttempts returns, in order, the offsets of the events of a subscription that the workers of a
 // *broker.Broker are handling for the first time.  It returns nil on a follower, and does no I/O.
 var FirstAttempts func(broker any, topic, subscription string) []uint64
+
+// ConsumerGroup describes a consumer group of a *broker.Broker, with the permissions of the caller of ctx.
+var ConsumerGroup func(ctx context.Context, broker any, q jobview.Query) (*jobview.Group, error)
 
 // ReplicatedCalls counts the calls of each object since a *conductor.Service began to drive it.
 var ReplicatedCalls func(service any) map[string]memberstats.Report

@@ -18,6 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -28,6 +29,8 @@ import (
 type Options struct {
 	// Events is the node's event broker, and Objects its service for replicated objects.
 	Events, Objects *expose.Servant
+	// Broker is the broker behind Events.  With nil, the pages of consumer groups are missing.
+	Broker *broker.Broker
 	// Replicated returns the statistics of that service; it may be nil.
 	Replicated func() conductor.Stats
 	// Members is that of console.Options.
@@ -83,6 +86,9 @@ func New(opts Options) (*Page, error) {
 	c := opts.Console
 	c.Facts, c.Traffic, c.Events, c.Replicas, c.Logger = p.tell, opts.Traffic.total, p.events, p.events.replicas, opts.Logger
 	c.Load, c.Members = p.load, opts.Members
+	if opts.Broker != nil {
+		c.Events = &jobs{p.events, opts.Broker}
+	}
 	if opts.Replicated != nil {
 		c.Replicated = func() map[string]console.ReplicatedStatus { return summarize(opts.Replicated().Objects) }
 	}

@@ -11,6 +11,8 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import os
+import socket
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -432,6 +434,7 @@ class Durable(Subscriber[V]):
             "running": holds(described),
             "group": self._token,
             "letters": True,
+            "worker": f"{socket.gethostname()}, pid {os.getpid()}",
         }
         try:
             answer = await self._call("open_subscription", self._topic, self._group, options, ranges(jobs))

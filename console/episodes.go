@@ -1,0 +1,170 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+const (
+	// relapse is the time within which a problem that comes back continues its episode.  It covers the
+	// time that a new leader needs to find the same problem again.
+	relapse       = time.Minute
+	maxEpisodes   = 200
+	shownEpisodes = 20
+)
+
+// episode is the time for which the nodes reported one problem or note.
+type episode struct {
+	// Condition is the first report, since a later one may only describe how the trouble fades.
+	naming.Condition
+	Level       string // of its worst report: bad, warn or note
+	Began, Last time.Time
+	Lasts       bool
+	// Unconfirmed says that the reports ended with their node or its leadership, and so prove no end.
+	Unconfirmed bool
+
+	reporter string // id of the node that reported it last
+}
+
+// Took returns the time between the first and the last report.
+func (e *episode) Took() time.Duration { return e.Last.Sub(e.Began) }
+
+// isAbout reports whether a condition is a report of the same problem.  The texts cannot tell, since they
+// have counts and ages.
+func (e *episode) isAbout(c naming.Condition) bool {
+	if e.Kind != c.Kind || e.Object != c.Object || e.Topic != c.Topic || e.Subscription != c.Subscription {
+		return false
+	}
+	isAboutNode := c.Object == "" && c.Topic == ""
+	return !isAboutNode || e.Node == c.Node || e.What == c.What
+}
+
+// episodes is the history of the problems.  Each node keeps its own, so it outlasts the leader.
+type episodes struct {
+	mu   sync.Mutex // guards list
+	list []*episode // in the order in which they began
+}
+
+// follow records the conditions of a poll.
+func (h *episodes) follow(before, now *clusterState) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	at := time.Now()
+	for _, f := range now.findings() {
+		i := slices.IndexFunc(h.list, func(e *episode) bool {
+			return e.isAbout(f.Condition) && (e.Lasts || at.Sub(e.Last) < relapse)
+		})
+		if i < 0 {
+			i = len(h.list)
+			h.list = append(h.list, &episode{Condition: f.Condition, Level: f.level, Began: at})
+		}
+		e := h.list[i]
+		e.Last, e.Lasts, e.Unconfirmed, e.reporter = at, true, false, f.Node
+		if f.level == "bad" {
+			e.Level = f.level
+		}
+	}
+	for _, e := range h.list {
+		if e.Lasts && e.Last != at {
+			e.Lasts = false
+			e.Unconfirmed = !now.stillChecks(e.reporter, before)
+		}
+	}
+	excess := len(h.list) - maxEpisodes
+	h.list = slices.DeleteFunc(h.list, func(e *episode) bool {
+		isForgotten := !e.Lasts && (excess > 0 || at.Sub(e.Last) > markAge)
+		if isForgotten {
+			excess--
+		}
+		return isForgotten
+	})
+}
+
+// all returns copies of the episodes, the latest change first.
+func (h *episodes) all() (list []episode) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, e := range h.list {
+		list = append(list, *e)
+	}
+	changed := func(e *episode) time.Time {
+		if e.Lasts {
+			return e.Began
+		}
+		return e.Last
+	}
+	slices.SortStableFunc(list, func(a, b episode) int { return changed(&b).Compare(changed(&a)) })
+	return list
+}
+
+// visibleEpisodes returns the episodes that the user may know of.
+func (p *Page) visibleEpisodes(ctx context.Context) []episode {
+	return slices.DeleteFunc(p.watch.episodes.all(), func(e episode) bool { return !p.maySee(ctx, e.Condition) })
+}
+
+// finding is a condition with the level that the status gives it.
+type finding struct {
+	naming.Condition
+	level string
+}
+
+// findings returns the conditions of all nodes, without those that are only symptoms of others.
+func (p *clusterState) findings() (found []finding) {
+	rows := make([]diagnosis.Node, len(p.nodes))
+	for i, n := range p.nodes {
+		rows[i] = n.Node
+		if n.Facts != nil {
+			rows[i].Conditions = n.conditions()
+		}
+	}
+	dead := map[string]naming.GroupHealth{}
+	for _, name := range p.names.dead {
+		dead[name] = naming.GroupHealth{}
+	}
+	status := diagnosis.Judge(rows)
+	status.AddGroups(dead)
+	status.Conclude(rows)
+
+	for _, row := range rows {
+		for _, c := range row.Conditions {
+			c.Node = cmp.Or(c.Node, row.ID)
+			if level, isCause := levelIn(status, c); isCause {
+				found = append(found, finding{c, level})
+			}
+		}
+	}
+	return found
+}
+
+// levelIn returns how grave a status takes a condition to be, and false if that is only a symptom.
+func levelIn(s *diagnosis.Status, c naming.Condition) (level string, isCause bool) {
+	if c.Warning {
+		return "note", c.Cause == ""
+	}
+	i := slices.IndexFunc(s.Problems, func(p diagnosis.Problem) bool {
+		return p.Condition == c.Kind && p.Object == c.Object && p.Topic == c.Topic && p.Subscription == c.Subscription
+	})
+	switch {
+	case i < 0: // the status sums up the groups that are down, and words a cluster that forms by itself
+		return "bad", c.Kind == diagnosis.GroupDown
+	case s.Problems[i].Outage:
+		return "bad", s.Problems[i].Cause == ""
+	}
+	return "warn", s.Problems[i].Cause == ""
+}
+
+// stillChecks reports whether a node checks what it checked at the poll before.  Most checks are the
+// leader's.
+func (p *clusterState) stillChecks(id string, before *clusterState) bool {
+	n, was := p.nodeCalled(id), before.nodeCalled(id)
+	if n == nil || n.Facts == nil || was == nil {
+		return false
+	}
+	return was.Role != naming.RoleLeader || n.Role == naming.RoleLeader
+}

@@ -1,0 +1,80 @@
+package console_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/console"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/consoletest"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// history is a web UI whose node reports what a test says.
+type history struct {
+	page       *console.Page
+	conditions atomic.Pointer[[]naming.Condition]
+}
+
+func newHistory(n *consoletest.Node) *history {
+	h := new(history)
+	h.conditions.Store(new([]naming.Condition))
+	h.page = n.Serve(console.Options{
+		Conditions: func() []naming.Condition { return *h.conditions.Load() },
+		Allowed: func(context.Context, string) (func(string) bool, error) {
+			return func(name string) bool { return name != "salaries" }, nil
+		},
+	})
+	time.Sleep(time.Second) // so that no change coincides with a poll
+	return h
+}
+
+func (h *history) report(d time.Duration, conditions ...naming.Condition) {
+	h.conditions.Store(&conditions)
+	time.Sleep(d)
+}
+
+func (h *history) want(t *testing.T, want string) {
+	t.Helper()
+	_, got, _ := strings.Cut(textOf(get(h.page, "/").Body.String()), "In the last half hour ")
+	got, _, _ = strings.Cut(got, " This node started")
+	got, _, _ = strings.Cut(got, " Seen from")
+	if got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestProblemsAreRemembered(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		h := newHistory(n)
+		hung := naming.Condition{Kind: "service_hung", Object: "bank", What: "bank answers nobody"}
+		symptom := naming.Condition{Kind: "member_hung", Object: "bank", What: "A member of bank is hung"}
+		hidden := naming.Condition{Kind: "subscription_lagging", Topic: "salaries", What: "salaries lags"}
+		note := naming.Condition{Kind: "service_raising", Object: "shop", What: "shop raises", Warning: true}
+
+		h.report(20*time.Second, hung, symptom, hidden)
+		h.report(30 * time.Second) // too short to count as an end
+		hung.What = "bank answers nobody, with other figures"
+		h.report(30*time.Second, hung)
+		h.report(2 * time.Minute)
+		h.report(20*time.Second, note)
+		h.want(t, "00:03:22 shop raises. Note, for 18 s so far. 00:00:02 bank answers nobody. Outage, ended at 00:01:20 after 78 s.")
+
+		h.report(31 * time.Minute)
+		h.want(t, "No problems, and no changes of nodes or group members.")
+	})
+}
+
+func TestProblemDoesNotEndWithItsLeader(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		h := newHistory(n)
+		h.report(20*time.Second, naming.Condition{Kind: "service_hung", Object: "bank", What: "bank answers nobody"})
+		if err := n.TransferLeadership(t.Context(), "n2"); err != nil {
+			t.Fatal(err)
+		}
+		h.report(10 * time.Second)
+		h.want(t, "00:00:02 bank answers nobody. Outage, last reported at 00:00:20. 00:00:22 node2 became the leader")
+	})
+}

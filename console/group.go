@@ -1,0 +1,127 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/events/topic"
+	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// groupWait is how long the page of a consumer group may take to ask the leader, and to read its jobs.
+const groupWait = 3 * time.Second
+
+// groupPage is about one consumer group.
+type groupPage struct {
+	*jobview.Group
+	Topic, Name  string
+	Conditions   []naming.Condition
+	MayRequeue   bool
+	First, Older string // addresses of other pages of dead letters; empty if there are none
+}
+
+func groupURL(topic, group string) string {
+	return "/group?" + url.Values{"topic": {topic}, "name": {group}}.Encode()
+}
+
+// jobs returns the node's consumer groups, or nil if its [Events] have none to show.
+func (p *Page) jobs() jobview.Source {
+	source, _ := p.opts.Events.(jobview.Source)
+	return source
+}
+
+func (p *Page) showGroup(w http.ResponseWriter, r *http.Request) {
+	if p.jobs() == nil {
+		p.notFound(w, r)
+		return
+	}
+	query := r.URL.Query()
+	q := jobview.Query{Topic: topic.Fold(query.Get("topic")), Group: query.Get("name")}
+	if err := p.may(r.Context(), "subscribe", q.Topic); err != nil {
+		p.refuse(w, r, http.StatusForbidden, "%v", err)
+		return
+	}
+	if query.Has("before") {
+		var err error
+		q.LettersBefore, err = strconv.ParseUint(query.Get("before"), 10, 64)
+		if err != nil {
+			p.refuse(w, r, http.StatusBadRequest, "The parameter before is %q, and must be an offset.", query.Get("before"))
+			return
+		}
+	}
+	now := p.watch.clusterState.Load()
+	if now == nil {
+		p.refuse(w, r, http.StatusServiceUnavailable, "This node is starting.")
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(r.Context(), groupWait)
+	defer cancel()
+	g, err := p.jobs().ConsumerGroup(ctx, q)
+	if errors.Is(err, jobview.ErrUnknownGroup) {
+		p.refuse(w, r, http.StatusNotFound, "The topic %s has no consumer group %s.", q.Topic, q.Group)
+		return
+	}
+	if err != nil {
+		p.refuse(w, r, http.StatusServiceUnavailable, "The consumer group cannot be shown: %v.", err)
+		return
+	}
+
+	f := p.frame(r, q.Group, "events")
+	x := &groupPage{Group: g, Topic: q.Topic, Name: q.Group, Conditions: now.conditionsOfGroup(q.Topic, q.Group)}
+	x.MayRequeue = f.Who != "" && p.allows(r.Context(), "publish", q.Topic)
+	if q.LettersBefore != 0 {
+		x.First = groupURL(q.Topic, q.Group)
+	}
+	if g.OlderLetters != 0 {
+		x.Older = fmt.Sprintf("%s&before=%d", groupURL(q.Topic, q.Group), g.OlderLetters)
+	}
+	f.Page, f.Refresh = x, namesRefresh
+	p.show(w, http.StatusOK, "group.html", f)
+}
+
+// conditionsOfGroup returns what the nodes report about a consumer group.
+func (p *clusterState) conditionsOfGroup(topic, group string) (found []naming.Condition) {
+	for _, n := range p.nodes {
+		if n.Facts == nil {
+			continue
+		}
+		for _, c := range n.Facts.Conditions {
+			if c.Topic == topic && c.Subscription == group {
+				found = append(found, c)
+			}
+		}
+	}
+	return found
+}
+
+// TopicURL returns the address of a topic's page.
+func (*groupPage) TopicURL(topic string) string { return topicURL(topic) }
+
+// ListsAllWaiting reports whether the table has every job that waits.
+func (x *groupPage) ListsAllWaiting() bool { return uint64(len(x.Waiting)) >= x.Ready+x.Delayed }
+
+// Headline returns the line of an error that says what went wrong.  A traceback of Python has it at its
+// end, in the last lines that are not indented.
+func (*groupPage) Headline(text string) string {
+	lines := strings.Split(strings.TrimSpace(text), "\n")
+	first := 0
+	if strings.HasPrefix(text, "Traceback") {
+		for i, line := range lines[:len(lines)-1] {
+			if strings.HasPrefix(line, `  File "`) {
+				first = i + 1
+			}
+		}
+		for first < len(lines)-1 && strings.HasPrefix(lines[first], " ") {
+			first++
+		}
+	}
+	return lines[first]
+}

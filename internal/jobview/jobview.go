@@ -1,0 +1,96 @@
+// Package jobview describes what a consumer group does at one moment.  The event broker collects it, and
+// the web UI shows it.
+package jobview
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// MaxListed bounds each list of jobs.  The counts beside the lists cover all jobs.
+const MaxListed = 20
+
+// ErrUnknownGroup means that the topic, or its consumer group of that name, does not exist.
+var ErrUnknownGroup = errors.New("unknown consumer group")
+
+// Query selects a consumer group.
+type Query struct {
+	Topic, Group string
+	// LettersBefore selects the dead letters with lower offsets.  0 selects the latest.
+	LettersBefore uint64
+}
+
+// Source has the consumer groups of a cluster.  Its methods have the permissions of the caller of ctx.
+type Source interface {
+	ConsumerGroup(ctx context.Context, q Query) (*Group, error)
+	// Requeue gives back the dead letter with that id, or all if the id is empty, and counts the jobs.
+	Requeue(ctx context.Context, topic, group, id string) (int, error)
+}
+
+// Group is a consumer group.
+type Group struct {
+	MaxAttempts int // 0 means no limit
+
+	// Work is nil if the leader does not answer, or runs a release before 0.6.  Running jobs then count
+	// as ready.
+	Work *Work
+
+	Ready, Delayed uint64 // jobs that wait for a worker, and for their time
+	Waiting        []Job  // the first of each kind
+
+	DeadTopic    string
+	DeadLetters  uint64
+	Letters      []Letter // the latest first
+	HidesLetters bool     // the caller may not subscribe to DeadTopic
+	OlderLetters uint64   // the Query.LettersBefore that has the next ones, or 0
+}
+
+// Work is what only the leader knows.  It is sent to other nodes as JSON, so fields may be added but must
+// keep their meaning.
+type Work struct {
+	WorkerCount int      `json:"worker_count"`
+	Workers     []Worker `json:"workers"`
+	Running     []Job    `json:"running"` // the longest first
+	// Offsets are those of all running jobs, in order.
+	Offsets []uint64 `json:"offsets"`
+}
+
+// Worker is a subscriber of a consumer group.
+type Worker struct {
+	Name      string        `json:"name"`    // as it calls itself; empty for releases before 0.6
+	Address   string        `json:"address"` // where it connects from, or the URI of a callback
+	Identity  string        `json:"identity"`
+	Connected time.Duration `json:"connected"` // for how long, to the present leader
+	Away      bool          `json:"away"`      // it has lost its connection, and its jobs are kept for a moment
+	Running   int           `json:"running"`
+}
+
+// Job is an event that its consumer group has not finished.
+type Job struct {
+	Offset  uint64 `json:"offset"`
+	Attempt int    `json:"attempt"` // that runs, or comes next; from 1
+
+	Worker string        `json:"worker"` // of a running job; empty if it runs since before this leader's time
+	Age    time.Duration `json:"age"`    // for how long it has run, or has waited for a worker
+	DueIn  time.Duration `json:"-"`      // of a delayed job
+
+	Content `json:"-"`
+}
+
+// Letter is a dead letter.
+type Letter struct {
+	LetterID string
+	Died     time.Time
+	Attempts int
+	Error    string
+	Content
+}
+
+// Content is what a job was published with.
+type Content struct {
+	ID string
+	// Message is the decoded message.  The broker leaves it out if Omitted says why.
+	Message any
+	Omitted string
+}
