@@ -150,7 +150,7 @@ func TestDurableRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := startStandalone(t)
 		mustCreate(t, c, "full", events.TopicOptions{})
-		for _, kind := range []fsm.Kind{fsm.KindPutNode, fsm.KindDiskFull} {
+		for _, kind := range []fsm.Kind{fsm.KindPutNamedNode, fsm.KindDiskFull} {
 			if _, err := s.Apply(t.Context(), fsm.Command{Kind: kind, Node: fsm.Node{ID: "n-b02aaedf", Name: "n2"}}); err != nil {
 				t.Fatal(err)
 			}
@@ -191,7 +191,7 @@ func TestDurableRefused(t *testing.T) {
 				t.Errorf("%s: got outcome %v, want not executed", tt.name, got)
 			}
 		}
-		if _, err := s.Apply(ctx, fsm.Command{Kind: fsm.KindDiskFree, Node: fsm.Node{ID: "n2"}}); err != nil {
+		if _, err := s.Apply(ctx, fsm.Command{Kind: fsm.KindDiskFree, Node: fsm.Node{ID: "n-b02aaedf"}}); err != nil {
 			t.Fatal(err)
 		}
 		mustAppend(t, c, "full", events.NewEvent{Message: large[:events.MaxDurableBytes-5]})
