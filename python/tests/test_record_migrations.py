@@ -69,6 +69,70 @@ def test_rename_and_its_rollback(mapping, head, rename):
     assert field(upgraded(touch_all(server), mapping, first), "qty") == 3
 
 
+COPY = """
+    def __setstate__(self, state):
+        fields = {2}
+        if "{0}" not in fields and "{1}" in fields:
+            fields["{0}"] = fields["{1}"]
+        {3}
+"""
+IN_DICT = "state", "vars(self).update(state)"
+PLAIN = "class Account:\n    def __init__(self):\n        self.{0} = 0\n"
+SHOP = "class Shop:\n    def __init__(self, mapping):\n        self.accounts = mapping()\n        self.{0} = 0\n"
+HOLDERS = {
+    "dataclass": (DATACLASS, *IN_DICT),
+    "plain class": (PLAIN, *IN_DICT),
+    "attrs": ("@attrs.define(slots=False)\nclass Account:\n    {0}: int = 0\n", *IN_DICT),
+    "pydantic": (MODEL, 'state["__dict__"]', "super().__setstate__(state)"),
+    "private attribute": (MODEL, 'state["__pydantic_private__"]', "super().__setstate__(state)"),
+    "served object": ("class Account: ...\n" + SHOP, *IN_DICT),
+}
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+def test_migration_that_copies_a_field_does_not_let_a_rollback_undo_a_write(mapping, holder):
+    head, *hook = HOLDERS[holder]
+    old, new = ("_euros", "_cents") if holder == "private attribute" else ("euros", "cents")
+    first, second = head.format(old), (head + COPY).format(new, old, *hook)
+
+    def record(shop):
+        return shop if holder == "served object" else shop.accounts[0]
+
+    server = Server(first, mapping).load(stored(first, mapping, [{}]))
+    server.call(lambda shop: setattr(record(shop), old, 100))
+    server = upgraded(server.dump(), mapping, second)
+    assert server.call(lambda shop: getattr(record(shop), new)) == 100
+    server.call(lambda shop: setattr(record(shop), new, 30))
+    state = server.dump()
+
+    # A rollback version that trusts the old field if it is there would undo the write too.
+    for rollback in first, (head + COPY).format(old, new, *hook):
+        with pytest.raises(ValueError, match=f"has {new}, and this version has {old}"):
+            upgraded(state, mapping, rollback)
+
+    moves_back = COPY.replace('"{0}" not in fields and ', "").replace('fields["{1}"]', 'fields.pop("{1}")')
+    server = upgraded(state, mapping, (head + moves_back).format(old, new, *hook))
+    assert server.call(lambda shop: getattr(record(shop), old)) == 30
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+def test_added_field_returns_after_its_rollback(mapping, holder):
+    name = "_limit" if holder == "private attribute" else "limit"
+    first = HOLDERS[holder][0].format("euros")
+    if holder in ("plain class", "served object"):
+        second = first + "        self.limit = 0\n    limit = 0\n"
+    else:
+        second = first + f"    {name}: int = 0\n"
+
+    def record(shop):
+        return shop if holder == "served object" else shop.accounts[0]
+
+    server = upgraded(stored(first, mapping, [{}]), mapping, second)
+    server.call(lambda shop: setattr(record(shop), name, 5))
+    rolled_back = touch_all(upgraded(server.dump(), mapping, first))
+    assert upgraded(rolled_back, mapping, second).call(lambda shop: getattr(record(shop), name)) == 5
+
+
 @RECIPES
 def test_new_field_after_a_rename_can_be_rolled_back(mapping, head, rename):
     second = (head + rename).format("quantity", "qty")

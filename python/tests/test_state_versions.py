@@ -1,12 +1,13 @@
 """Loading a state that another version of the classes has saved."""
 
+import importlib.machinery
 import pickle
 import sys
 import types
 
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._state._replica_state import new_codec
+from pyro_cluster._state._replica_state import ReplicaState, new_codec
 from pyro_cluster._state._storing._allowlist import AllowList
 
 
@@ -257,3 +258,33 @@ def test_a_setstate_does_not_let_positional_fields_swap(define):
     state = state_with(codec_of(define, BY_POSITION.format("balance", "limit")), balance=10, limit=500)
     with pytest.raises(ValueError, match="has moved"):
         codec_of(define, BY_POSITION.format("limit", "balance")).load(state)
+
+
+SHOP = """
+import pyro_cluster as pc
+class Shop:
+    def __init__(self):
+        self.accounts, self.counts, self.orders = pc.Table(), pc.Table(), pc.Table()
+"""
+
+
+def test_refusal_names_every_table_that_needs_a_missing_module(define, monkeypatch):
+    records = define("class Account: ...\nclass Order: ...", "moved_records")
+    records.__spec__ = importlib.machinery.ModuleSpec("moved_records", None, origin="/shop/moved_records.py")
+    records.__spec__.has_location = True
+    shop = define(SHOP).Shop
+    old = ReplicaState("shop", shop())
+
+    def fill(shop):
+        shop.accounts[1], shop.counts[1], shop.orders[1] = records.Account(), 1, records.Order()
+
+    old.call(fill, False)
+    state = old.dump()
+    monkeypatch.delitem(sys.modules, "moved_records")
+    with pytest.raises(ValueError, match=r"'moved_records'.* \(in entries of Shop.accounts and Shop.orders\)"):
+        ReplicaState("shop", shop()).load(state)
+
+
+def test_view_of_a_table_keeps_the_name_that_releases_have_stored():
+    view = AllowList(pc.Table, ["pyro_cluster"]).resolve("pyro_cluster._state._table", "_Keys")
+    assert view is type(pc.Table().keys())

@@ -128,10 +128,7 @@ class StateCodec:
         return header, pickled
 
     def cannot_load(self, error: Exception) -> ValueError:
-        problem = describe(error)
-        if isinstance(error, AttributeError | ImportError):
-            problem += ": keep what stored objects have, give a renamed class an alias, or migrate in __setstate__"
-        return self._refusal(problem)
+        return self._refusal(describe_failed_load(error))
 
     def _refusal(self, problem: str) -> ValueError:
         # The status of the nodes recognizes a failed deployment by the first words, which every release has used.
@@ -234,6 +231,13 @@ class Trials:
     def close(self) -> None:
         for copy in self._copies:
             self._codec.initial.discard(copy)
+
+
+def describe_failed_load(error: Exception) -> str:
+    problem = describe(error)
+    if isinstance(error, AttributeError | ImportError):
+        problem += ": keep what stored objects have, give a renamed class an alias, or migrate in __setstate__"
+    return problem
 
 
 def _parse_header(line: bytes) -> dict[str, Any]:

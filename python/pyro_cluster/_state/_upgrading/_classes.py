@@ -57,6 +57,11 @@ class Definition(NamedTuple):
             return cls(layout or None)
         return cls(layout or [], *(rest.get(name) for name in cls._fields[1:]))
 
+    @property
+    def private_attributes(self) -> list[str]:
+        """Those of a pydantic model, which its form lists after the options."""
+        return [word for word in (self.form or "").split() if word.startswith("_")]
+
     def rest_as_json(self) -> dict[str, Any]:
         """Return all but the layout, which stays where release 0.4 looks for it."""
         return {name: getattr(self, name) for name in self._fields[1:]}
@@ -111,7 +116,7 @@ class RecordClass:
 
     def new_private_defaults(self, written: Definition) -> dict[str, Callable[[], object]]:
         """Like ``new_defaults``, for the private attributes that stored records may lack."""
-        old = (written.form or "").split()
+        old = written.private_attributes
         gained = {name: default for name, default in self.private_defaults.items() if name not in old}
         return {name: functools.partial(default, _NoRecord()) for name, default in gained.items()}
 

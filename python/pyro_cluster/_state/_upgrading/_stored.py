@@ -29,6 +29,7 @@ class Form(NamedTuple):
 _PYDANTIC_DICTS = "__dict__", "__pydantic_extra__", "__pydantic_private__"
 _PYDANTIC_FIELDS_SET = "__pydantic_fields_set__"
 _STRUCT_BY_KEYWORDS = "msgspec._utils", "rebuild"
+_NUMBERED_TABLE = "pyro_cluster", "Table._numbered"
 
 
 class StoredRecord:
@@ -127,6 +128,19 @@ def stored_records(pickled: bytes) -> dict[int, StoredRecord]:
     for record in records.values():
         record.state_position = positions.get(id(record.state))
     return records
+
+
+def stored_attributes(pickled: bytes) -> dict[str, Any]:
+    """Return the values that the outermost object has by name, with stand-ins for the objects among them."""
+    outermost = _InertUnpickler(io.BytesIO(pickled)).load()
+    _, values = named_values(outermost.state)
+    return values
+
+
+def stored_tables(pickled: bytes) -> dict[int, str]:
+    """Return the attributes of the outermost object that hold a table, by the number of that table."""
+    records = {name: each for name, each in stored_attributes(pickled).items() if isinstance(each, StoredRecord)}
+    return {record.arguments[0]: name for name, record in records.items() if record.name == _NUMBERED_TABLE}
 
 
 def stored_names(pickled: bytes) -> list[Name]:

@@ -9,13 +9,14 @@ from collections.abc import Collection, Iterable, Iterator
 from pickle import UnpicklingError
 from typing import Any, cast
 
+from .._storing._codec import describe_failed_load
 from .._storing._pickling import Name
 from .._storing._table_entries import EntryCodec
 from .._storing._table_schemas import PREFIX_BYTES, SCHEMAS
 from .._storing._table_store import Store
 from ._application import Application
 from ._comparison import declared_difference
-from ._stored import stored_records
+from ._stored import stored_records, stored_tables
 from ._table_examples import Examples
 from ._table_reader import DEFAULTS, EntryCopier, EntryReader, is_constant, varying_default
 from ._table_schemas import Schema
@@ -62,12 +63,40 @@ class EntryCheck:
                 self._check(self._recent)
                 return
         self._recent = None
-        self._check(self._all_entries())
+        try:
+            self._check(self._all_entries())
+        except Exception as error:
+            tables = self._tables_that_do_not_load()
+            if not tables:
+                raise
+            raise UnpicklingError(f"{describe_failed_load(error)} (in entries of {' and '.join(tables)})") from error
+
+    def _tables_that_do_not_load(self) -> list[str]:
+        """Name the tables that need a migration, as far as one entry of each schema shows that."""
+        _, _, pickled = self._store.rest.partition(b"\n")
+        names = stored_tables(pickled)
+        failing = []
+        for number, entries in self._tables().items():
+            one_of_each_schema = {_prefix_of(stored): stored for stored in entries.values()}
+            if not all(map(self._loads, one_of_each_schema.values())):
+                failing.append(f"{self._codec.served.__qualname__}.{names.get(number, '<table>')}")
+        return failing
+
+    def _loads(self, stored: bytes) -> bool:
+        try:
+            self._reader.decode(stored)
+        except Exception:  # noqa: BLE001 - the application's code may raise anything
+            return False
+        return True
+
+    def _tables(self) -> dict[int, dict[Any, bytes]]:
+        """Return the application's tables by number. They are committed, so none is an overlay."""
+        numbers = [number for number in self._store.sizes if number > SCHEMAS]
+        return {number: cast("dict[Any, bytes]", self._store.read(number)) for number in numbers}
 
     def _all_entries(self) -> Iterator[bytes]:
-        for table in self._store.sizes:
-            if table > SCHEMAS:
-                yield from cast("dict[Any, bytes]", self._store.read(table)).values()  # committed, so no overlay
+        for entries in self._tables().values():
+            yield from entries.values()
 
     def _check(self, entries: Iterable[bytes]) -> None:
         schemas = self._schemas.all()

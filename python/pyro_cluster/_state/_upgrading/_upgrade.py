@@ -80,6 +80,7 @@ class Upgrade:
             names = list(stored_record.form().names)
             _check_loaded(record, change, names)
             if change.now.kind == "pydantic":
+                _check_private_leftovers(record, change, names)
                 _complete_model(record, names, functools.partial(choose, change.name))
             if record is loaded.value and type(record) is served:
                 continue
@@ -123,11 +124,14 @@ class Upgrade:
         old = stored_names if written.layout is None else written.layout
         new = [name for name in now.layout if name not in present and name not in old]
 
+        # A field that the writing class lacked is new even if the record holds it: that value may be outdated.
+        unmaintained = [name for name in now.layout if name in new or (name in stored_names and name not in old)]
+
         dropped = [name for name in old if name not in now.layout]
         kept = [name for name in dropped if name in present]
         # A __setstate__ that this version has not touched cannot have moved or deleted a field on purpose.
         has_old_migration = now.migrates and written.code == now.definition.code
-        check_rename(now.cls, dropped if has_old_migration else kept, new)
+        check_rename(now.cls, dropped if has_old_migration else kept, unmaintained)
         if now.fields and written.layout is not None:
             self.undeclared.update(f"{now.name}.{name}" for name in kept)
 
@@ -194,6 +198,17 @@ def _shows_stored_value(record: object, name: str) -> bool:
         return bool(getattr(record, name) == vars(record)[name])
     except Exception:  # noqa: BLE001 - the property reads something that the record lacks
         return False
+
+
+def _check_private_leftovers(model: Any, change: Change, stored_names: list[str]) -> None:
+    """Refuse a private attribute that the writer no longer maintained, if another one may have taken its place."""
+    if change.written.kind != "pydantic":
+        return
+    declared, known = type(model).__private_attributes__, change.written.private_attributes
+    present = getattr(model, "__pydantic_private__", None) or {}
+    vanished = [name for name in known if name in present and name not in declared]
+    leftovers = [name for name in declared if name in stored_names and name not in known]
+    check_rename(type(model), vanished, leftovers)
 
 
 def _complete_model(model: Any, stored_names: list[str], choose: Callable[[str, Callable[[], object]], object]) -> None:

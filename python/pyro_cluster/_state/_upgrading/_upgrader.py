@@ -17,7 +17,7 @@ from ._application import Application, layout_of
 from ._classes import Definition, examine
 from ._comparison import declared_difference
 from ._round_trip import explain
-from ._stored import stored_names
+from ._stored import stored_attributes, stored_names
 from ._stored_forms import check_rename
 from ._table_upgrader import TableUpgrader
 from ._upgrade import Change, Upgrade
@@ -56,17 +56,23 @@ class ClassUpgrader:
         upgrade = Upgrade(self._written_classes(header, pickled))
         obj = upgrade.load(pickled, unpickle, self._codec.served)
         self._codec.initial.check_shared(obj)
-        self._check_renamed_attributes(obj, header["attributes"])
+        self._check_renamed_attributes(obj, header["attributes"], pickled)
         self._codec.initial.complete(obj, header["attributes"])
         self._application.undeclared |= upgrade.undeclared
         return obj
 
-    def _check_renamed_attributes(self, obj: object, known: list[str]) -> None:
+    def _check_renamed_attributes(self, obj: object, known: list[str], pickled: bytes) -> None:
         """``known`` are the attributes that the writer's initial state had."""
         initial, present = self._codec.initial, attributes(obj)
         declared = {*initial.saved, *initial.local}
         vanished = [name for name in known if name in present and name not in declared]
-        check_rename(self._codec.served, vanished, initial.new_attributes(obj, known))
+        if not vanished:
+            return
+        # An attribute that the writer lacked is new even if the state holds it: that value may be outdated.
+        stored = stored_attributes(pickled)
+        leftovers = [name for name in initial.saved if name in stored and name not in known]
+        new = {*initial.new_attributes(obj, known), *leftovers}
+        check_rename(self._codec.served, vanished, sorted(new))
 
     def check_loaded(self, obj: object, header: Mapping[str, Any], pickled: bytes, tables: TableNumbers | None) -> None:
         written = self._written_classes(header, pickled)
