@@ -278,3 +278,59 @@ def test_container_in_the_class_of_a_record_gets_a_note():
     primary.call(lambda bank: bank.accounts.update(ann=Holder()), False)
     primary.call(lambda bank: bank.accounts["ann"].holds.append(30), False)
     assert "Holder.holds belongs to the class" in primary.notes()[0]
+
+
+OUTSIDE_READS = {
+    "item": lambda table: table[1],
+    "get": lambda table: table.get(1),
+    "setdefault": lambda table: table.setdefault(1),
+    "values": lambda table: list(table.values())[1],
+    "items": lambda table: dict(reversed(table.items()))[1],
+    "copy": lambda table: table.copy()[1],
+}
+
+
+@pytest.mark.parametrize("way", OUTSIDE_READS)
+@pytest.mark.parametrize("atomic", [False, True])
+def test_record_that_is_read_while_no_call_runs_is_a_copy(way, atomic):
+    leader, primary = start(Bank(), has_atomic=atomic)
+    table = primary.call(lambda bank: bank.accounts, False, atomic)
+    deposit(OUTSIDE_READS[way](table))
+    assert table[1].balance == 0
+
+    primary.call(lambda bank: deposit(bank.accounts[2]), False, atomic)
+    leader.commit(*leader.collect(primary))
+    assert balance(primary) == 0
+    assert balance(take_over(leader, Bank())) == 0
+
+
+class Interrupted(Bank):
+    """Plays a timer that fires after a method has returned, and before its changes are saved."""
+
+    timer = None
+
+    def __getstate__(self):
+        timer, Interrupted.timer = Interrupted.timer, None
+        if timer:
+            timer()
+        return super().__getstate__()
+
+
+@pytest.mark.parametrize("key", [1, "added"])
+def test_record_of_a_call_that_is_being_saved_is_a_copy_too(key):
+    _, primary = start(Interrupted())
+
+    def method(bank):
+        bank.accounts[key] = Account(5)
+        Interrupted.timer = lambda: deposit(bank.accounts[key])
+
+    primary.call(method, False)
+    assert Interrupted.timer is None
+    assert read(primary, lambda bank: bank.accounts[key].balance) == 5
+
+
+def test_thread_changes_a_record_while_its_call_runs():
+    _, primary = start(Bank())
+    with ThreadPoolExecutor() as pool:
+        primary.call(lambda bank: pool.submit(lambda: deposit(bank.accounts[1])).result(), False)
+    assert balance(primary) == 1

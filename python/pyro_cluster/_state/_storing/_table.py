@@ -19,6 +19,7 @@ _END = object()
 class Source(Protocol):
     """Turns a table's stored entries into values."""
 
+    in_call: bool  # a call is running, or the __setstate__ of the served object
     reading: bool  # a read-only call is running
     refusal: str | None  # why no table may be changed now
 
@@ -38,7 +39,8 @@ class Table(MutableMapping[K, V]):
 
     Keys are `str`, `bytes`, `int`, `None`, `UUID`, `date`, `datetime`, and plain tuples of these. A value cannot
     contain another table. In a server, adding, replacing or deleting an entry raises `TypeError` in a `read_only`
-    method and while no call runs. `docs/tables.md` is the guide.
+    method and while no call runs. A value that is read while no call runs is a copy, which is never saved.
+    `docs/tables.md` is the guide.
 
     Args:
         entries: The first entries, as a mapping or as pairs of a key and a value. By default the table is empty.
@@ -95,13 +97,19 @@ class Table(MutableMapping[K, V]):
         return self._get(key, keep=True)
 
     def _get(self, key: K, keep: bool) -> V:
-        entries = self._entries
+        entries, source = self._entries, self._source
         value: V = entries[key]
+        if source is None:
+            return value
+
+        # Outside a call the value is a copy. Otherwise a timer's change would be committed with the next call.
+        in_call = source.in_call
         is_loaded = key in entries.updated or key in entries.added
-        if self._source is not None and not is_loaded:
-            value = self._source.load(key, value)
-            if keep:
-                entries.updated[key] = value
+        if is_loaded:
+            return value if in_call else copy.deepcopy(value)
+        value = source.load(key, value)
+        if keep and in_call:
+            entries.updated[key] = value
         return value
 
     def __setitem__(self, key: K, value: V) -> None:
@@ -276,6 +284,7 @@ class TableNumbers:
 class _Copies:
     """The source of a throwaway table on top of another one."""
 
+    in_call = True
     reading = False
     refusal: str | None = None
 

@@ -31,6 +31,7 @@ class EntryCodec:
         self._resolve = codec.resolver(codec.module)
         self.schemas = StoredSchemas(store)
         self.upgrader = codec.upgrader.for_entries(self, store)
+        self.in_call = False
         self.reading = False
         self.refusal: str | None = NO_CALL
         self.failure: ValueError | None = None
@@ -40,11 +41,11 @@ class EntryCodec:
 
     def begin(self, reading: bool = False) -> None:
         """Let a call, or the ``__setstate__`` of the served object, use the tables."""
-        self.reading, self.failure = reading, None
+        self.in_call, self.reading, self.failure = True, reading, None
         self.refusal = READ_ONLY if reading else None
 
     def end(self) -> None:
-        self.reading, self.refusal = False, NO_CALL
+        self.in_call, self.reading, self.refusal = False, False, NO_CALL
 
     def pickle(self, value: object) -> Pickle:
         return Pickle(value, self._reducers)

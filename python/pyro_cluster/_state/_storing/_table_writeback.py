@@ -160,5 +160,6 @@ class Writeback:
 def _load_all(table: AnyTable) -> None:
     """Make all entries new ones, for a table that returns to the state after it was dropped or rolled back."""
     changes = table._entries
-    changes.added = dict(table.items())
+    loaded = changes.updated | changes.added  # the table would return copies of these, since the call has ended
+    changes.added = {key: loaded[key] if key in loaded else table[key] for key in table}
     changes.below, changes.updated, changes.deleted = {}, {}, set()
