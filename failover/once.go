@@ -47,7 +47,7 @@ func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (
 		timeout := timeouts.Next()
 		if ended := c.ended(ctx); ended != nil && !known {
 			c.mayHaveRun = true
-			return true, c.fail(join(ended, lost))
+			return true, c.fail(ctx, join(ended, lost))
 		}
 		if !known {
 			err, known = c.askAround(ctx, r, id, timeout)
@@ -62,7 +62,7 @@ func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (
 			return true, err
 		case known:
 			c.mayHaveRun = true
-			return true, c.fail(join(err, lost))
+			return true, c.fail(ctx, join(err, lost))
 		}
 		if errors.Is(err, core.ErrStillRuns) {
 			c.wait(ctx, backoffBase)

@@ -24,7 +24,8 @@ type CallError struct {
 	Tries    []Try            // what happened to each, see [Receipt]
 	Err      error
 
-	timeout time.Duration // the call's timeout if that has ended it, or else 0
+	timeout    time.Duration // the call's timeout if that has ended it, or else 0
+	mayBeCycle bool          // see [call.mayBeCycle]
 }
 
 // Error returns the method, the group, the outcome, the last error, and the timeout if that has
@@ -37,6 +38,9 @@ func (e *CallError) Error() string {
 	text := fmt.Sprintf("failover: call %s of %s: %v after %d %s: %v", e.Method, e.Group, e.Outcome, e.Attempts, attempts, e.Err)
 	if e.timeout > 0 {
 		text += fmt.Sprintf(" (the timeout is %v)", e.timeout)
+	}
+	if e.mayBeCycle {
+		text += "; a served method has made this call: look for objects that call each other in a cycle"
 	}
 	return text
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -137,14 +138,14 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 	for {
 		v := p.view.Load()
 		if v == nil {
-			return c.fail(join(core.ErrClosed, c.last))
+			return c.fail(ctx, join(core.ErrClosed, c.last))
 		}
 		r := c.pick(v, now)
 		switch {
 		case r == nil && c.unauthorized > 0 && c.unauthorized == len(c.tried):
-			return c.fail(c.last)
+			return c.fail(ctx, c.last)
 		case r == nil && c.shed != nil && !c.mayHaveRun: // another round would only add to the load
-			return c.fail(c.shed)
+			return c.fail(ctx, c.shed)
 		case r == nil && c.missing != nil && !c.mayHaveRun && !c.slowMayOffer:
 			return c.missing
 		case r == nil:
@@ -155,7 +156,7 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 		case c.isRetry() && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
 			if c.shed != nil && !c.mayHaveRun {
-				return c.fail(c.shed)
+				return c.fail(ctx, c.shed)
 			}
 			c.sleep(ctx)
 		default:
@@ -165,10 +166,10 @@ func (p *Proxy) try(ctx context.Context, req request) error {
 		}
 		now = p.now()
 		if ended := c.ended(ctx); ended != nil {
-			return c.fail(join(ended, c.last))
+			return c.fail(ctx, join(ended, c.last))
 		}
 		if limit := p.opts.ReachTimeout; limit > 0 && !c.mayHaveRun && now-max(c.begun, c.reached) >= int64(limit) {
-			return c.fail(join(ErrUnreachable, c.last))
+			return c.fail(ctx, join(ErrUnreachable, c.last))
 		}
 	}
 }
@@ -221,7 +222,7 @@ func (c *call) begin(ctx context.Context, now int64) error {
 	case p.life.Err() != nil:
 		return core.ErrClosed
 	}
-	return c.fail(err)
+	return c.fail(ctx, err)
 }
 
 // defaultTimeout is that of a call whose context has no deadline.
@@ -276,9 +277,9 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		c.skipped++
 		return false, nil
 	case !result.retryable && result.outcome == core.CallNotExecuted && c.mayHaveRun:
-		return true, c.fail(err) // this replica did not run it, but one before may have
+		return true, c.fail(ctx, err) // this replica did not run it, but one before may have
 	case result.answered && result.outcome == core.CallUnknown:
-		return true, c.fail(err)
+		return true, c.fail(ctx, err)
 	case !result.retryable:
 		return true, err
 	}
@@ -307,7 +308,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		c.eject(ctx, r, start, result.outcome == core.CallUnknown)
 	}
 	if result.outcome == core.CallUnknown && !isRepeatable(contract) {
-		return true, c.fail(join(c.ended(ctx), err))
+		return true, c.fail(ctx, join(c.ended(ctx), err))
 	}
 	p.refetch(p.now())
 	if isDisconnect(err) {
@@ -565,12 +566,24 @@ func (c *call) ended(ctx context.Context) error {
 }
 
 // fail returns the error of a call that got no reply.
-func (c *call) fail(err error) error {
+func (c *call) fail(ctx context.Context, err error) error {
 	outcome := core.CallNotExecuted
 	if c.mayHaveRun {
 		outcome = core.CallUnknown
 	}
-	return &CallError{Group: c.p.group, Method: c.req.name, Outcome: outcome, Attempts: c.attempts, Tries: c.tries, Err: err, timeout: c.expiredTimeout(err)}
+	return &CallError{
+		Group: c.p.group, Method: c.req.name, Outcome: outcome, Attempts: c.attempts, Tries: c.tries, Err: err,
+		timeout: c.expiredTimeout(err), mayBeCycle: c.mayBeCycle(ctx, err),
+	}
+}
+
+// mayBeCycle reports whether a served method has called another object, and has run out of time.  If that
+// object calls back, and one of the two runs one call at a time, they wait for each other.
+func (c *call) mayBeCycle(ctx context.Context, err error) bool {
+	ranOutOfTime := errors.Is(err, context.DeadlineExceeded) || classify(err).overloaded
+	isNested := ctx.Value(callid.ContextKey{}) != nil && c.req.kind != forward
+	callsNodes := strings.HasPrefix(c.p.group, "Pyro.") // their services call nobody back
+	return ranOutOfTime && isNested && !callsNodes
 }
 
 // expiredTimeout returns the call's timeout if err says that it is over, and otherwise 0.

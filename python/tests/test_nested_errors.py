@@ -92,3 +92,34 @@ def test_an_error_of_the_package_does_not_say_that_the_method_did_not_run(paymen
 def test_an_exception_that_the_method_makes_arrives_as_itself(payments):
     with pytest.raises(pc.NamingError, match="the method's own"):
         payments[0].refuse()
+
+
+class Ring:
+    """Calls the next object of a route. A replicated object is pickled by the name of its class."""
+
+    cluster = None
+
+    def visit(self, route):
+        if route:
+            # Only the call that closes the cycle is short of time.
+            self.cluster.proxy(route[0], timeout=1 if len(route) == 1 else 60).visit(route[1:])
+
+
+@pytest.mark.parametrize("options", [{"replicated": True}, {"max_concurrency": 1}], ids=["replicated", "serial"])
+def test_a_nested_call_that_times_out_mentions_cycles(shared_cluster, monkeypatch, options):
+    bank, stock = (f"{name}-{uuid.uuid4().hex}" for name in ("bank", "stock"))
+    with pc.connect(shared_cluster.address, timeout=60) as cluster:
+        monkeypatch.setattr(Ring, "cluster", cluster)
+        with (
+            pc.Server(bank, Ring(), cluster=cluster, **options),
+            pc.Server(stock, Ring(), cluster=cluster, **options),
+            pytest.raises(pc.PyroError, match=f"{bank}.visit .* objects that call each other in a cycle"),
+        ):
+            cluster.proxy(bank).visit([stock, bank])
+
+
+def test_a_call_of_a_client_that_times_out_does_not_mention_cycles(shared_cluster):
+    with pc.connect(shared_cluster.address) as cluster, pytest.raises(pc.NotExecuted) as raised:
+        TROUBLES["dead server"](cluster)
+    assert raised.value.code == "timeout"
+    assert "cycle" not in str(raised.value)

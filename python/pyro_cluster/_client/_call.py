@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from Pyro5.callcontext import current_context
 
-from .._codec._codes import code_of
+from .._codec._codes import Code, code_of
 from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
 
@@ -30,6 +30,11 @@ TIMEOUT = "timeout"  # the code of a call whose time has run out
 
 OUTER_DEADLINE = contextvars.ContextVar[Callable[[], float] | None]("pyro_cluster.outer_deadline", default=None)
 """Set in a served call that passes its deadline on to the calls that it makes through proxies."""
+
+IN_SERVED_CALL = contextvars.ContextVar("pyro_cluster.in_served_call", default=False)
+"""Set in every served call."""
+
+_CYCLE_HINT = "A served method has made this call: look for objects that call each other in a cycle"
 
 _EMPTY: Mapping[Any, Any] = types.MappingProxyType({})
 
@@ -77,6 +82,8 @@ class Call:
     deadline = math.inf
     outer_deadline = math.inf
     """That of the served call which makes this one, if it is earlier than this one's own."""
+    is_nested = False
+    """Whether a served method calls another object, which may in turn be waiting for that method."""
     key: Key | None = None
     id = b""
     """Set if the call may run twice. The servers derive that of a call with a key."""
@@ -145,6 +152,8 @@ class Call:
     def failure(self, target: str, reason: str, code: str | None = None) -> Exception:
         """Return the exception for a call that ends without a result."""
         details = "".join(f"; {location}: {str(error) or repr(error)}" for location, error in self.errors.items())
+        if self.is_nested and code in (TIMEOUT, Code.OVERLOADED):
+            details += f". {_CYCLE_HINT}"
         failure: NotExecuted | OutcomeUnknown
         if self.maybe_ran:
             failure = OutcomeUnknown(f"{target}.{self.name} may have run: {reason}{details}")

@@ -24,7 +24,7 @@ from .._io._process import PerProcess, notice_fork
 from .._io._runtime import log
 from . import _budget
 from ._attempt import Attempt, first_ended
-from ._call import DESCRIBE, OUTER_DEADLINE, TIMEOUT, Call, end_to_end
+from ._call import DESCRIBE, IN_SERVED_CALL, OUTER_DEADLINE, TIMEOUT, Call, end_to_end
 from ._connect import from_pool, from_session, join_session
 from ._connection import Connection, Metadata
 from ._iterator import AsyncRemoteIterator
@@ -101,6 +101,7 @@ class Group:
         # Calls of the nodes are exempt, so that a cancelled method can still release its locks.
         if (outer_deadline := OUTER_DEADLINE.get()) and not self.policy.calls_nodes:
             call.nest(self.name, outer_deadline())
+        call.is_nested = IN_SERVED_CALL.get() and not self.policy.calls_nodes
         try:
             if call.session:
                 await join_session(self, call, call.session)

@@ -16,6 +16,7 @@ from typing import Any
 from Pyro5 import client, config, core, errors, protocol
 from Pyro5.callcontext import current_context
 
+from .._client._call import IN_SERVED_CALL
 from .._codec import _packed, _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
@@ -203,6 +204,7 @@ class Dispatcher:
         if self.guard:
             self.guard.check(call._identity, member)
         call._permitted = True
+        IN_SERVED_CALL.set(True)
         if self.cancels_abandoned:
             self._watch_caller(call, caller)
         self.capacity.acquire(call, caller, mid_batch)
