@@ -5,12 +5,14 @@ import shutil
 import subprocess
 import sys
 import time
+import types
 from decimal import Decimal
 from pathlib import Path
 
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
+from pyro_cluster._state._replica_state import ReplicaState
 
 pytestmark = pytest.mark.faults
 
@@ -90,7 +92,9 @@ def write_version(directory, account, field):
 
 
 def test_field_is_renamed_and_rolled_back(start, client, local_cluster, tmp_path):
-    renamed = write_version(tmp_path / "renamed", fragment("class-changes.md", "@dataclass", "# was balance"), "funds")
+    renamed = write_version(
+        tmp_path / "renamed", fragment("class-changes.md", "@dataclass", "funds: Decimal", "# was balance"), "funds"
+    )
     rollback = write_version(tmp_path / "rollback", fragment("class-changes.md", "# was funds"), "balance")
     forgetful = write_version(tmp_path / "forgetful", "@dataclass\nclass Account:\n    funds: Decimal\n", "funds")
 
@@ -122,6 +126,86 @@ def test_field_is_renamed_and_rolled_back(start, client, local_cluster, tmp_path
     bank.touch(0, 10_000)
     replace(server, GUIDES)
     assert [Decimal(bank.balance(name)) for name in ("ann", "joe", "sue")] == [70, 130, 100]
+
+
+def with_version(directory, *parts):
+    """Let the program in a directory serve as the manual's line with these parts does."""
+    program, line = directory / "table_bank.py", fragment("class-changes.md", "pc.serve", *parts)
+    program.write_text(program.read_text().replace('pc.serve("accounts", Bank(), replicated=True)\n', line))
+    return program
+
+
+def test_meaning_of_a_field_is_changed_and_rolled_back(start, client, tmp_path):
+    in_cents = write_version(tmp_path / "cents", fragment("class-changes.md", "# was balance, in euros"), "cents")
+    in_cents = with_version(in_cents, "one more than before")
+    source = (
+        in_cents.read_text().replace("-= amount", "-= int(amount * 100)").replace("+= amount", "+= int(amount * 100)")
+    )
+    in_cents.write_text(
+        source.replace("return self.accounts[name].cents", "return Decimal(self.accounts[name].cents) / 100")
+    )
+    way_back = write_version(tmp_path / "back", fragment("class-changes.md", "# was cents"), "balance")
+    way_back = with_version(way_back, "the same as")
+
+    def replace(old, program):
+        new, _ = start(program, until="accounts: ready")
+        old.terminate()
+        old.wait(BOUND)
+        return new
+
+    server, _ = start(GUIDES / "table_bank.py", until="accounts: ready")
+    bank = client.proxy("accounts")
+    bank.open_accounts({name: "100" for name in ("ann", "joe", "sue")})
+    server = replace(server, in_cents)
+    bank.transfer("ann", "joe", "30.25")
+
+    page = (ROOT / "docs" / "class-changes.md").read_text()
+    refusal = re.search(r"```text\n(cannot load[^`]*state_version=1)\n```", page)[1].replace("\n", " ")
+    start(GUIDES / "table_bank.py", until=re.escape(refusal))
+
+    replace(server, way_back)
+    bank.transfer("sue", "joe", "1")
+    assert [Decimal(bank.balance(name)) for name in ("ann", "joe", "sue")] == [Decimal("69.75"), Decimal("131.25"), 99]
+
+
+def test_setting_is_kept_out_of_the_state(monkeypatch):
+    def server(fee, *parts):
+        module = types.ModuleType("__main__")
+        monkeypatch.setitem(sys.modules, "__main__", module)
+        exec(fragment("state.md", "fee: int", *parts), vars(module))  # noqa: S102
+        return ReplicaState("bank", module.Bank(fee=fee))
+
+    state = server(5, "self.fee").dump()
+    pitfall = server(2, "self.fee")
+    pitfall.load(state)
+    assert pitfall.call(lambda bank: bank.fee, True) == 5
+
+    for fee in 2, 3:
+        recipe = server(fee, "__getstate__")
+        recipe.load(state)
+        assert recipe.call(lambda bank: bank.configured_fee, False) == fee
+        state = recipe.dump()
+
+
+def test_reservation_expires_after_a_restart_unless_it_was_bought(start, client):
+    server, _ = start(GUIDES / "reserving_stock.py", until="stock: ready")
+    stock = client.proxy("stock")
+    stock.buy(stock.reserve("tea", 5, 0.5))
+    expiring = stock.reserve("tea", 30, 1)
+    stock.reserve("tea", 7, 3600)
+    assert stock.count("tea") == 58
+    server.kill()
+
+    start(GUIDES / "reserving_stock.py", until="stock: ready")
+    start(GUIDES / "expiry_worker.py", until="")
+    deadline = time.monotonic() + BOUND
+    while stock.count("tea") == 58:
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+    stock.expire(expiring)  # as if the job ran twice
+    assert stock.count("tea") == 88
+    with pytest.raises(KeyError):
+        stock.buy(expiring)
 
 
 def test_order_is_announced(start, client):
