@@ -13,6 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/server"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
@@ -104,6 +105,11 @@ func TestAuthenticate(t *testing.T) {
 	check(err)
 	go open.Serve(ctx)
 	_, err = as(owner).Join(ctx, "open", openURI, naming.JoinOptions{})
+	check(err)
+	// Nothing is known about the guard of a server that cannot be reached.
+	unreachable := openURI
+	unreachable.Port = testport.Reserve(t)
+	_, err = as(owner).Join(ctx, "open", unreachable, naming.JoinOptions{})
 	check(err)
 	unenforced, err := as(owner).Unenforced(ctx, "open")
 	check(err)

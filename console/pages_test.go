@@ -558,7 +558,7 @@ func TestDrained(t *testing.T) {
 		if got := n.Done(); !slices.Equal(got, []string{"transfer n2"}) {
 			t.Errorf("got %v, want one transfer", got)
 		}
-		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "node1 was drained by joe. Undo that with pyro-cluster cluster undrain node1") || !strings.Contains(got, "All is well") {
+		if got := textOf(get(p, "/").Body.String()); !strings.Contains(got, "node1 was drained by joe. Undo that with pyro-cluster cluster undrain node1") || !strings.Contains(got, "Running, with 1 note") {
 			t.Errorf("got\n%s", got)
 		}
 	})

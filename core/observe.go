@@ -205,14 +205,14 @@ func (o *observation) meter(call context.Context) {
 }
 
 // fails records the exception of a call of an object.  The ACL's denial of that call says nothing
-// about the member.
+// about the member, and counts only for its service.
 func (o *observation) fails(object string, e *python.Exception) {
 	if o == nil {
 		return
 	}
 	o.outcome, o.err = CallException, e
 	if e.Is(python.PermissionError) && strings.Contains(e.Text(), " may not call:"+object+".") {
-		o.metered.Discard()
+		o.metered.Deny()
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
 // serverConn is the daemon's end of one connection.
@@ -85,6 +86,9 @@ func (c *serverConn) serve(ctx context.Context) {
 	if c.tls == nil {
 		c.observePlain(ctx)
 		defer c.daemon.observeConn(ConnPlainClosed)
+	} else if o, ok := c.daemon.opts.Observer.(corehook.HandshakeObserver); ok && len(c.tls.PeerCertificates) > 0 {
+		closed := o.ObserveCertificate(c.tls.PeerCertificates[0])
+		defer closed()
 	}
 	if c.wantsMux {
 		s := newMuxServer(c)

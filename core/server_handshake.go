@@ -2,7 +2,9 @@ package core
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync"
@@ -13,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
@@ -66,10 +69,16 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 	return c.endHandshake()
 }
 
-// logRefused logs why a client was refused, since the client may never tell anybody.
+// logRefused tells the log and the observer why a client was refused, since the client may never tell anybody.
 func (c *serverConn) logRefused(ctx context.Context, object string, err error) {
-	c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client refused",
-		slog.Any("peer", c.peer), slog.String("object", object), slog.Any("error", err))
+	attrs := []slog.Attr{slog.Any("peer", c.peer), slog.String("object", object), slog.Any("error", err)}
+	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(e.UnverifiedCertificates) > 0 {
+		attrs = append(attrs, slog.String("certificate", fmt.Sprintf("%.64s", e.UnverifiedCertificates[0].Subject.CommonName)))
+	}
+	c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client refused", attrs...)
+	if o, ok := c.daemon.opts.Observer.(corehook.HandshakeObserver); ok {
+		o.ObserveRefusal(err)
+	}
 }
 
 var errNoXML = errors.New("serializer 'xml' is not accepted by this server")

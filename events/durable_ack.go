@@ -154,6 +154,9 @@ func (s *DurableSubscription) send(ctx context.Context, o outcome, numbers []uin
 	if o.group != "" {
 		args = append(args, o.group)
 	}
+	if o.failure != nil && o.failure.class != "" {
+		args = append(args, o.failure.class)
+	}
 	return s.c.call(ctx, s.c.writers, s.topic, method, nil, args...)
 }
 

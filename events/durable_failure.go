@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 )
 
@@ -20,7 +21,8 @@ const (
 type failure struct {
 	method  string
 	attempt int
-	args    []any // those between the event and the token of its group
+	args    []any  // those between the event and the token of its group
+	class   string // of the error, for the cluster's status; empty if there is none
 }
 
 // Fail ends an attempt that has failed. It is [DurableSubscription.Retry] with a delay that begins at
@@ -67,9 +69,9 @@ func (s *DurableSubscription) retry(ctx context.Context, e *Event, delay time.Du
 		return err
 	}
 	if e.groupToken() == "" { // nodes before release 0.6 take no further arguments
-		return s.giveBack(ctx, "retry_events", e, delay.Seconds())
+		return s.giveBack(ctx, "retry_events", e, nil, delay.Seconds())
 	}
-	return s.giveBack(ctx, "retry_events", e, delay.Seconds(), errorText(cause))
+	return s.giveBack(ctx, "retry_events", e, cause, delay.Seconds(), errorText(cause))
 }
 
 // Reject makes an event a dead letter at once, because no further attempt can succeed. The letter has
@@ -87,15 +89,18 @@ func (s *DurableSubscription) Reject(ctx context.Context, event Event, cause err
 	if event.groupToken() == "" {
 		return errNeedsUpgrade
 	}
-	return s.giveBack(ctx, "reject_events", &event, errorText(cause))
+	return s.giveBack(ctx, "reject_events", &event, cause, errorText(cause))
 }
 
 // giveBack calls a method that ends the attempt at an event.
-func (s *DurableSubscription) giveBack(ctx context.Context, method string, e *Event, args ...any) error {
+func (s *DurableSubscription) giveBack(ctx context.Context, method string, e *Event, cause error, args ...any) error {
 	ctx, cancel := s.settlingContext(ctx)
 	defer cancel()
 	s.drop(e) // first, because the next attempt may arrive before the reply
 	o := outcome{group: e.groupToken(), failure: &failure{method: method, attempt: e.Attempt, args: args}}
+	if cause != nil {
+		o.failure.class = string(python.ExceptionOf(cause).Class)
+	}
 	numbers := []uint64{e.Number}
 	err := s.send(ctx, o, numbers)
 	if o.isOwedAfter(err) {

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 // Options set up a [Proxy]; the zero value is useful.
@@ -149,6 +150,9 @@ type Proxy struct {
 	races           sync.Pool               // of *race
 	last            atomic.Pointer[Receipt] // see LastCall
 	watched         atomic.Int64            // when watch last checked for silent members
+
+	failures    outcomes.Failures // that the resolver has yet to report
+	isReporting atomic.Bool       // keepReporting runs
 
 	mu      sync.Mutex // guards what follows
 	closed  bool

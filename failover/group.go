@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 const (
@@ -201,6 +202,7 @@ func (p *Proxy) startFetch() *fetch {
 
 // members asks the resolver.  When there is a current list, it may wait for a change.
 func (p *Proxy) members(ctx context.Context, outdated bool) (Group, error) {
+	ctx = outcomes.WithFailures(ctx, &p.failures)
 	if v := p.view.Load(); v != nil && p.follower != nil && !outdated {
 		return p.follower.GroupAfter(ctx, p.group, v.version)
 	}

@@ -120,11 +120,14 @@ func (p *Proxy) observeCall(start int64, err error) {
 // exceeds the retry budget backs off too.  The loop ends with a reply, an error that every member
 // would return, a round in which all members denied access, an unknown outcome of a call that must
 // not be retried, the deadline, or Close.
-func (p *Proxy) try(ctx context.Context, req request) error {
+func (p *Proxy) try(ctx context.Context, req request) (err error) {
 	c := call{p: p, req: req, patient: p.opts.AttemptTimeout == 0}
 	defer func() {
 		if c.endNumber != nil {
 			c.endNumber()
+		}
+		if err != nil {
+			p.countFailure(err)
 		}
 	}()
 	now := p.now()

@@ -72,8 +72,10 @@ func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.U
 		for pause := memberstats.Interval; deadline.Sleep(ctx, pause); {
 			pause = memberstats.Interval
 			for group, uri := range uris {
+				stats := m.objects[group].TakeMessage()
+				stats.Report = memberstats.AddSerial(ctx, stats.Report)
 				// The next report makes up for a lost one.
-				if err := ns.call(ctx, ns.admin, "report_stats", nil, group, uri.String(), memberstats.AddSerial(ctx, m.objects[group].Report())); errors.Is(err, python.AttributeError) {
+				if err := ns.call(ctx, ns.admin, "report_stats", nil, group, uri.String(), stats); errors.Is(err, python.AttributeError) {
 					pause = 15 * time.Second // nodes of an earlier release
 				}
 			}

@@ -9,10 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -41,7 +43,7 @@ func (c *Client) withLookupDelay(ctx context.Context, f func() error) error {
 // A stock name server has no groups: there every name is a group of one.
 func (c *Client) Group(ctx context.Context, name string) (failover.Group, error) {
 	var answer groupReply
-	err := c.withLookupDelay(ctx, func() error { return c.read(ctx, "members", &answer, name) })
+	err := c.withLookupDelay(ctx, func() error { return c.read(withReport(ctx), "members", &answer, name) })
 	if errors.Is(err, python.AttributeError) {
 		return c.single(ctx, name)
 	}
@@ -55,7 +57,7 @@ func (c *Client) Group(ctx context.Context, name string) (failover.Group, error)
 // group's version exceeds the given one, or after two seconds.
 func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
 	var answer groupReply
-	err := withSentinel(c.watches.Call(ctx, "members_after", &answer, name, version, protocol.WatchWait.Seconds()))
+	err := withSentinel(c.watches.Call(withReport(ctx), "members_after", &answer, name, version, protocol.WatchWait.Seconds()))
 	if errors.Is(err, python.AttributeError) { // a stock name server
 		deadline.Sleep(ctx, protocol.WatchWait)
 		return c.single(ctx, name)
@@ -64,6 +66,14 @@ func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (f
 		return failover.Group{}, err
 	}
 	return c.groupOf(ctx, name, &answer), nil
+}
+
+// withReport adds the failures of the proxy that asks for its members, for the cluster's status.
+func withReport(ctx context.Context) context.Context {
+	if report := outcomes.TakeReport(ctx); report != nil {
+		return core.WithAnnotation(ctx, outcomes.Annotation, report)
+	}
+	return ctx
 }
 
 // groupOf returns the group that the nodes have described.

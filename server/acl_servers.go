@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -141,7 +142,7 @@ func (n *Node) unenforced(ctx context.Context, args []any) (any, error) {
 	return found, nil
 }
 
-// enforces reports whether a server announces that it enforces the ACL, or refuses all direct calls.
+// enforces reports whether a server announces that it enforces the ACL, or takes no direct calls.
 func (n *Node) enforces(ctx context.Context, member string) bool {
 	uri, err := python.ParseURI(member)
 	if err != nil {
@@ -158,7 +159,9 @@ func (n *Node) enforces(ctx context.Context, member string) bool {
 	defer p.Close()
 	offered, err := p.Metadata(ctx)
 	if err != nil {
-		return false
+		// A server that cannot be reached, as after its certificate has expired, has another problem than
+		// its guard.  One that refuses the node by a check of its own may admit others.
+		return !errors.Is(err, core.ErrAccessDenied)
 	}
 	// A replicated object of the Python package takes calls only from the leader, which checks the ACL.
 	return hasGuard.Load() || slices.Contains(offered.Methods, "pc_set_state")

@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -49,7 +50,8 @@ func (n *Node) statsMethods() []expose.Method {
 // reportStats takes a member's report, and returns whether it is a member.
 func (n *Node) reportStats(ctx context.Context, args []any) (any, error) {
 	var r memberReport
-	if err := errors.Join(python.Convert(&r.Group, args[0]), python.Convert(&r.URI, args[1]), python.Convert(&r.Report, args[2])); err != nil {
+	var message memberstats.Message
+	if err := errors.Join(python.Convert(&r.Group, args[0]), python.Convert(&r.URI, args[1]), python.Convert(&message, args[2])); err != nil {
 		return nil, python.TypeError.New("want a group, a URI and a dict of statistics: %v", err)
 	}
 	if err := n.guard.Check(ctx, acl.Register, r.Group); err != nil {
@@ -59,10 +61,18 @@ func (n *Node) reportStats(ctx context.Context, args []any) (any, error) {
 	if !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.URI == r.URI }) {
 		return false, nil
 	}
-	s := &n.members
-	if err := s.table.Put(r.Group, r.URI, &r.Report); err != nil {
+	r.Report = message.Report
+	update, err := message.Update()
+	if err == nil {
+		err = n.putReport(&r)
+	}
+	if err != nil {
 		return nil, python.ValueError.New("%v", err)
 	}
+	if len(update.Classes) > 0 && !n.isDriven(r.Group) {
+		n.outcomes.Share(outcomes.Subject{Object: r.Group}, update)
+	}
+	s := &n.members
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unsent == nil {
@@ -70,6 +80,31 @@ func (n *Node) reportStats(ctx context.Context, args []any) (any, error) {
 	}
 	s.unsent[[2]string{r.Group, r.URI}] = r
 	return true, nil
+}
+
+// putReport records a member's report, for the member and for its service.
+func (n *Node) putReport(r *memberReport) error {
+	growth, err := n.members.table.Put(r.Group, r.URI, &r.Report)
+	if err != nil || n.isDriven(r.Group) {
+		return err
+	}
+	if service := (outcomes.Subject{Object: r.Group}); growth.IsPast {
+		n.outcomes.AddPast(service, growth.Counts)
+	} else {
+		n.outcomes.Add(service, growth.Update)
+	}
+	return nil
+}
+
+// isDriven reports whether a group is a replicated Python object.  The leader counts the calls of those,
+// and their members would count each call again.
+func (n *Node) isDriven(group string) bool {
+	view := n.localView()
+	if view == nil {
+		return false
+	}
+	_, isReplicated := view.Topic(naming.ReplicatedPrefix + group)
+	return isReplicated
 }
 
 // listStats answers naming.Operator.MemberStats.
@@ -145,31 +180,53 @@ func (n *Node) statsAtLeader() []naming.MemberStats {
 	return n.statsOf("")
 }
 
-// shareStats passes new reports on until ctx ends.
+// shareStats passes new reports and outcomes on until ctx ends.
 func (n *Node) shareStats(ctx context.Context) {
-	s, raft := &n.members, n.raft.Load()
+	s := &n.members
 	for deadline.WaitTick(ctx, statsPeriod) {
 		s.table.Expire()
+		n.outcomes.Expire(n.exists)
 		s.mu.Lock()
 		reports := slices.Collect(maps.Values(s.unsent))
 		s.unsent = nil
 		s.mu.Unlock()
-		if len(reports) == 0 {
+		n.tellPeers(ctx, slices.Concat(
+			batches(statsMessage, reports),
+			batches(outcomesMessage, n.outcomes.TakeUnsent()),
+			batches(certificatesMessage, n.metrics.served.TakeUnsent()),
+		))
+	}
+}
+
+// batches returns the messages of one kind that have the items as JSON.
+func batches[T any](prefix string, items []T) (messages [][]byte) {
+	for batch := range slices.Chunk(items, statsBatch) {
+		body, _ := json.Marshal(batch) // their numbers were checked
+		messages = append(messages, append([]byte(prefix), body...))
+	}
+	return messages
+}
+
+// tellPeers sends messages to all other nodes.  It ignores errors, because later messages make up for a loss.
+func (n *Node) tellPeers(ctx context.Context, messages [][]byte) {
+	if len(messages) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, statsPeriod)
+	defer cancel()
+	raft := n.raft.Load()
+	var peers sync.WaitGroup
+	for _, peer := range raft.LocalView().Nodes() {
+		if peer.ID == raft.ID() {
 			continue
 		}
-		sending, cancel := context.WithTimeout(ctx, statsPeriod)
-		var peers sync.WaitGroup
-		for _, peer := range slices.DeleteFunc(raft.LocalView().Nodes(), func(x fsm.Node) bool { return x.ID == raft.ID() }) {
-			peers.Go(func() {
-				for batch := range slices.Chunk(reports, statsBatch) {
-					body, _ := json.Marshal(batch)                                            // Put has checked the numbers
-					_, _ = raft.Send(sending, peer.ID, append([]byte(statsMessage), body...)) // the next reports make up for a loss
-				}
-			})
-		}
-		peers.Wait()
-		cancel()
+		peers.Go(func() {
+			for _, message := range messages {
+				_, _ = raft.Send(ctx, peer.ID, message)
+			}
+		})
 	}
+	peers.Wait()
 }
 
 // receiveStats answers a statsMessage.
@@ -177,7 +234,7 @@ func (n *Node) receiveStats(_ context.Context, _ string, body []byte) ([]byte, e
 	var reports []memberReport
 	err := json.Unmarshal(body[len(statsMessage):], &reports)
 	for _, r := range reports {
-		err = cmp.Or(err, n.members.table.Put(r.Group, r.URI, &r.Report))
+		err = cmp.Or(err, n.putReport(&r))
 	}
 	return nil, err
 }

@@ -24,6 +24,8 @@ func (n *Node) messageKinds() messageTable {
 		{"pyro-conductor/1", n.conductor.Message(unknownMessage)},
 		{drainMessage, n.handleDrain},
 		{statsMessage, n.receiveStats},
+		{outcomesMessage, n.receiveOutcomes},
+		{certificatesMessage, n.receiveCertificates},
 		{voucherMessage, n.verifyVoucher},
 		{"", n.events.Message}, // its messages begin with a byte that is no letter
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
@@ -19,14 +20,16 @@ import (
 // process are not mixed up.  Process-wide metrics are in each of them.
 type nodeMetrics struct {
 	registry *prometheus.Registry
-	served   *monitor.Refusals // calls to the node's own objects
+	served   *monitor.Clients  // calls to the node's own objects
 	routed   *metrics.Failover // calls that the node forwards
 	node     *metricsnode.Metrics
+	jobs     *monitor.JobMetrics
 	traffic  *webui.Traffic // served and routed again, for the web UI
 }
 
 func (n *Node) initMetrics() (err error) {
-	m := &nodeMetrics{registry: prometheus.NewRegistry(), served: new(monitor.Refusals), traffic: webui.NewTraffic()}
+	m := &nodeMetrics{registry: prometheus.NewRegistry(), served: new(monitor.Clients), traffic: webui.NewTraffic()}
+	m.jobs = monitor.NewJobMetrics(n.localView)
 	n.metrics = m
 	if m.served.Observer, err = metrics.NewServer(m.traffic.And(m.registry), metrics.Options{}); err != nil {
 		return err
@@ -49,7 +52,16 @@ func (n *Node) initMetrics() (err error) {
 		metricsnode.NewCertificates(m.registry, n.certificates),
 		metricsnode.NewReplicated(m.registry, n.conductor.Stats),
 		m.registry.Register(monitor.MemberMetrics(n.statsAtLeader)),
+		m.registry.Register(m.jobs),
 		metrics.RegisterProcess(m.registry, n.cfg.Version))
+}
+
+// localView returns this node's state, or nil while it starts.
+func (n *Node) localView() *fsm.View {
+	if raft := n.raft.Load(); raft != nil {
+		return raft.LocalView()
+	}
+	return nil
 }
 
 // initMonitor creates the monitor, and registers its metric.
@@ -57,7 +69,7 @@ func (n *Node) initMonitor() error {
 	opts := monitor.Options{
 		Name:            n.cfg.Name,
 		Replicated:      n.conductor.Stats,
-		ReplicatedCalls: func() map[string]memberstats.Report { return nodehook.ReplicatedCalls(n.conductor) },
+		ReplicatedCalls: func() map[string]memberstats.Message { return nodehook.ReplicatedCalls(n.conductor) },
 		Subscriptions:   n.events.Problems,
 		InProgress: func(topic, subscription string) []uint64 {
 			return nodehook.FirstAttempts(n.events, topic, subscription)
@@ -65,7 +77,9 @@ func (n *Node) initMonitor() error {
 		Certificates: n.certificates,
 		Members:      n.statsAtLeader,
 		Services:     n.verdicts,
-		Refusals:     n.metrics.served,
+		Outcomes:     &n.outcomes,
+		HasWorker:    func() func(string, string) bool { return nodehook.HasWorker(n.events) },
+		Clients:      n.metrics.served,
 		HoldsFormat:  n.cfg.HoldFormat,
 	}
 	if n.saver != nil {

@@ -38,7 +38,7 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 		URI: n.uri, Guard: n.guard, Leader: raft.LeaderAddress, Consistency: n.cfg.Consistency,
 		Events: n.daemon.URI(events.ObjectID), Route: n.cfg.Route, Logger: n.log,
 	})
-	nodehook.ReportMissing(n.names, n.monitor.Missed)
+	nodehook.ReportCallers(n.names, n.callerReports())
 	routed := newRegisteredGroups(n.metrics.routed, n.isRegistered)
 	n.router = failover.NewRouter(n.names.Groups(), failover.Options{SilenceTimeout: keepaliveTimeout(n.cfg.Profile), Proxy: n.dial, Observer: routed, Logger: n.log})
 	if err := metricsnode.NewRouter(n.metrics.registry, n.router.Clients); err != nil {

@@ -39,6 +39,11 @@ var withoutRemedy = map[string]string{
 	diagnosis.FormatHeld:          "it needs the data of an earlier release; TestUpgradeWithHold follows its advice",
 	diagnosis.ReplicatedNote:      "the remedy changes a Python program",
 
+	diagnosis.SubscriptionFailing:       "TestStatusTellsTheTruthAboutJobs mends the workers",
+	diagnosis.SubscriptionUnattended:    "TestStatusTellsTheTruthAboutJobs starts a worker",
+	diagnosis.ClientCertificateExpiring: "TestStatusTellsTheTruth renews the certificate",
+	diagnosis.HandshakesRefused:         "TestStatusTellsTheTruth renews the certificate",
+
 	diagnosis.MemberCertificateExpired:  "it needs TLS between the nodes and the members; package certs tests the renewal",
 	diagnosis.MemberCertificateExpiring: "it needs TLS between the nodes and the members; package certs tests the renewal",
 }
@@ -165,7 +170,7 @@ func remedies() []remedy {
 			s.awaitAdvice()
 			stop()
 		}},
-		{name: "end the exceptions", kind: diagnosis.ServiceRaising, mentions: "raise", play: func(s *site) {
+		{name: "end the exceptions", kind: diagnosis.ServiceRaising, mentions: "begun to fail", play: func(s *site) {
 			w := s.startWorker()
 			s.loadWorker(w, 4, 5*time.Second)
 			time.Sleep(5 * time.Second) // the status compares a service with its past

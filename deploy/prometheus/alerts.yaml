@@ -174,6 +174,31 @@ groups:
           summary: "{{ $labels.subscription }} has not handled an event of {{ $labels.topic }} for {{ $value | humanizeDuration }}"
           description: Its subscribers are gone, too slow, or fail with an event. "pyro-cluster events info TOPIC" shows what is pending. Events that exceed the limits of the topic go, also those that nobody has handled.
 
+      - alert: PyroJobsFail
+        expr: max by (job, cluster, namespace, pyro_cluster, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_failing"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "most attempts of {{ $labels.subscription }} at the jobs of {{ $labels.topic }} fail"
+          description: '"pyro-cluster status" has the class of the most frequent error. Read the logs of the workers.'
+
+      - alert: PyroDeadLetters
+        # If some dead letters are usual for a consumer group, raise the number for it.
+        expr: sum by (job, cluster, namespace, pyro_cluster, topic, subscription) (increase(pyro_subscription_dead_letters_total{job="pyro-cluster"}[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} has given up jobs of {{ $labels.topic }}"
+          description: 'The dead letters have their errors. Fix the cause, and requeue them.'
+
+      - alert: PyroNoWorker
+        # Leave out the consumer groups whose workers run only from time to time.
+        expr: max by (job, cluster, namespace, pyro_cluster, topic, subscription) (pyro_problems{job="pyro-cluster", condition="subscription_unattended"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subscription }} has no worker for the jobs of {{ $labels.topic }}"
+          description: 'Start a worker, or read the log of the last one. Remove the consumer group if it is no longer used.'
+
       - alert: PyroEventsLost
         # After a restart a node may ask for its files before the others are back.
         expr: max by (job, cluster, namespace, pyro_cluster, instance) (pyro_topic_segments_lost{job="pyro-cluster"}) > 0
@@ -268,8 +293,24 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.object }} has begun to raise in nearly every call"
-          description: 'Read the logs of its servers. "pyro-cluster ns members OBJECT" shows the latest errors of a group.'
+          summary: "{{ $labels.object }} used to succeed, and now most of its calls fail"
+          description: '"pyro-cluster status" has the class of the most frequent error. Read the logs of its servers and its callers.'
+
+      - alert: PyroClientCertificateExpires
+        expr: max by (job, cluster, namespace, pyro_cluster) (pyro_problems{job="pyro-cluster", condition="client_certificate_expiring"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the certificate of a client expires within 14 days"
+          description: '"pyro-cluster status" names the client. Renew the certificate, because an expired one opens no new connection.'
+
+      - alert: PyroHandshakesRefused
+        expr: max by (job, cluster, namespace, pyro_cluster, instance) (pyro_problems{job="pyro-cluster", condition="handshakes_refused"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing the credentials of a client"
+          description: '"pyro-cluster status" says why, and the log of the node has the address under "client refused".'
 
       - alert: PyroMemberCertificateExpires
         expr: max by (job, cluster, namespace, pyro_cluster, object) (pyro_problems{job="pyro-cluster", condition="member_certificate_expiring"}) > 0

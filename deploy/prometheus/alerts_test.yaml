@@ -386,7 +386,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="PyroServiceOverloaded", severity="critical", pyro_cluster="bad"}', value: 1}
 
-  - name: a service has begun to raise
+  - name: a service has begun to fail
     interval: 1m
     input_series:
       - *scraped
@@ -397,6 +397,78 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="PyroServiceRaising", severity="warning", pyro_cluster="bad"}', value: 1}
+
+  - name: jobs have begun to fail
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="subscription_failing", topic="reports", subscription="builders"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="subscription_failing", topic="reports", subscription="builders"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroJobsFail", severity="warning", pyro_cluster="bad"}', value: 1}
+      - expr: group by (topic, subscription) (ALERTS{alertname="PyroJobsFail"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{topic="reports", subscription="builders"}', value: 1}
+
+  - name: one new dead letter, but not old ones
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_subscription_dead_letters_total{job="pyro-cluster", pyro_cluster="bad", instance="bad1", topic="reports", subscription="builders"}', values: 0+0x15 1+0x4}
+      - {series: 'pyro_subscription_dead_letters_total{job="pyro-cluster", pyro_cluster="good", instance="good1", topic="reports", subscription="builders"}', values: 7+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroDeadLetters", severity="warning", pyro_cluster="bad"}', value: 1}
+      - expr: group by (topic, subscription) (ALERTS{alertname="PyroDeadLetters"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{topic="reports", subscription="builders"}', value: 1}
+
+  - name: a backlog without any worker, but not a restart
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="subscription_unattended", topic="reports", subscription="builders"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="subscription_unattended", topic="reports", subscription="builders"}', values: 0+0x17 1+0x2}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroNoWorker", severity="warning", pyro_cluster="bad"}', value: 1}
+      - expr: group by (topic, subscription) (ALERTS{alertname="PyroNoWorker"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{topic="reports", subscription="builders"}', value: 1}
+
+  - name: the certificate of a client expires
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="client_certificate_expiring", object="*"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="client_certificate_expiring", object="*"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroClientCertificateExpires", severity="warning", pyro_cluster="bad"}', value: 1}
+
+  - name: handshakes are refused
+    interval: 1m
+    input_series:
+      - *scraped
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="bad", instance="bad1", condition="handshakes_refused", object="*"}', values: 1+0x20}
+      - {series: 'pyro_problems{job="pyro-cluster", pyro_cluster="good", instance="good1", condition="handshakes_refused", object="*"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PyroHandshakesRefused", severity="warning", pyro_cluster="bad"}', value: 1}
 
   - name: the certificate of a member expires
     interval: 1m

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
@@ -194,7 +195,9 @@ func (cs *cursors) commitFailures(ctx context.Context, id cursorID, created uint
 	case !view.SchedulesJobs():
 		command.Kind = fsm.KindFailEvents
 	}
-	return cs.change(ctx, id, command)
+	r, err := cs.change(ctx, id, command)
+	cs.countVanished(id, failures, r.Count)
+	return err
 }
 
 // unsavedLocked returns the failures, and the marks of long jobs, that the next leader would not know of.
@@ -241,6 +244,7 @@ func (m *member) retry(number uint64, cause error) {
 	defer m.cursor.mu.Unlock()
 	for x := range m.pending.heldBy(m, fsm.Range{First: number, Last: number}) {
 		x.receive()
+		m.countFailed(m.id, 1, string(python.ExceptionOf(cause).Class))
 		x.cause = protocol.ShortenError(cause.Error())
 		delay := min(firstRedeliveryDelay<<min(x.attempts-1, 20), maxRedeliveryDelay)
 		m.pending.applyFailure(x, fsm.Failure{Number: number, Attempts: x.attempts, Retry: true, Delay: delay}, time.Now())

@@ -41,10 +41,11 @@ type outcome struct {
 	created uint64 // [fsm.Cursor].Created, or 0 if the worker has passed no token
 	holds   []protocol.Hold
 	cause   string
+	class   string // of the error, or empty
 }
 
 // outcomeOf checks the arguments that retry_events and reject_events share.
-func (cs *cursors) outcomeOf(ctx context.Context, topic, name, holds, cause, token any) (o outcome, err error) {
+func (cs *cursors) outcomeOf(ctx context.Context, topic, name, holds, cause, token, class any) (o outcome, err error) {
 	if o.id, err = cs.idFor(ctx, topic, name); err != nil {
 		return o, err
 	}
@@ -54,6 +55,9 @@ func (cs *cursors) outcomeOf(ctx context.Context, topic, name, holds, cause, tok
 	var ok bool
 	if o.cause, ok = cause.(string); !ok {
 		return o, python.TypeError.New("error: want a string")
+	}
+	if o.class, ok = class.(string); !ok {
+		return o, python.TypeError.New("error_class: want a string")
 	}
 	if o.created, err = cs.checkToken(ctx, o.id, token); err != nil {
 		return o, err
@@ -77,7 +81,7 @@ func (o *outcome) subscriptionIn(v *fsm.View) (fsm.Topic, fsm.Cursor, error) {
 // callRetry ends attempts, and has their events redelivered after a delay. It needs no subscriber,
 // so that it works at any node and across elections. An attempt that is over already stays so.
 func (cs *cursors) callRetry(ctx context.Context, args []any) (any, error) {
-	o, err := cs.outcomeOf(ctx, args[0], args[1], args[2], args[4], args[5])
+	o, err := cs.outcomeOf(ctx, args[0], args[1], args[2], args[4], args[5], args[6])
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +99,11 @@ func (cs *cursors) callRetry(ctx context.Context, args []any) (any, error) {
 	for _, hold := range cs.buryExhausted(ctx, &o) {
 		failures = append(failures, fsm.Failure{Number: hold.Offset, Attempts: hold.Attempt, Retry: true, Delay: delay})
 	}
-	return nil, cs.commitFailures(ctx, o.id, o.created, failures)
+	if err := cs.commitFailures(ctx, o.id, o.created, failures); err != nil {
+		return nil, err
+	}
+	cs.countFailed(o.id, len(o.holds), o.class)
+	return nil, nil
 }
 
 // checkKeepsFailures refuses a call while the cluster has nodes of earlier releases.

@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 const (
@@ -39,6 +40,8 @@ type cursors struct {
 	*durable
 	problems atomic.Pointer[[]Problem] // result of the latest health check; nil on a follower
 	draining atomic.Bool               // the node is closing its connections
+
+	countJobs func(outcomes.Subject, outcomes.Update) // see [nodehook.CountJobs]; may be nil
 
 	mu         sync.Mutex
 	all        map[cursorID]*cursor
@@ -483,16 +486,17 @@ func (cs *cursors) acknowledge(ctx context.Context, id cursorID, created uint64,
 	if created != 0 {
 		command.Kind = fsm.KindAckJobs
 	}
-	return cs.change(ctx, id, command)
+	_, err := cs.change(ctx, id, command)
+	return err
 }
 
 // change commits a command about a subscription, and refreshes its cursor.
-func (cs *cursors) change(ctx context.Context, id cursorID, command fsm.Command) error {
-	_, err := cs.run(ctx, command)
+func (cs *cursors) change(ctx context.Context, id cursorID, command fsm.Command) (fsm.Result, error) {
+	r, err := cs.run(ctx, command)
 	if err == nil {
 		cs.refresh(id)
 	}
-	return err
+	return r, err
 }
 
 // refresh updates the cursor of a subscription from the latest state, if this node has it.

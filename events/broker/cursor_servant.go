@@ -42,9 +42,9 @@ func (cs *cursors) methods() []expose.Method {
 		{Name: "leave_subscription", Params: params("subscriber"), Contract: expose.Idempotent, Func: cs.callLeave},
 		{Name: "ack_events", Params: append(params("topic", "name", "events"), optional("group", "")), Contract: expose.Idempotent, Func: cs.callAck},
 		{Name: "extend_events", Params: params("subscriber", "events"), Contract: expose.Idempotent, Func: cs.callExtend},
-		{Name: "retry_events", Params: append(params("topic", "name", "events", "delay"), optional("error", ""), optional("group", "")),
+		{Name: "retry_events", Params: append(params("topic", "name", "events", "delay"), optional("error", ""), optional("group", ""), optional("error_class", "")),
 			Contract: expose.Idempotent, Func: cs.callRetry},
-		{Name: "reject_events", Params: append(params("topic", "name", "events"), optional("error", ""), optional("group", "")),
+		{Name: "reject_events", Params: append(params("topic", "name", "events"), optional("error", ""), optional("group", ""), optional("error_class", "")),
 			Contract: expose.Idempotent, Func: cs.callReject},
 		{Name: "requeue_events", Params: append(params("topic", "name"), optional("id", ""), optional("first", int64(0)), optional("last", int64(0))),
 			Contract: expose.Idempotent, Func: cs.callRequeue},
@@ -366,7 +366,11 @@ func (cs *cursors) callAck(ctx context.Context, args []any) (any, error) {
 	if err := cs.checkBounds(ctx, id.topic, last, false); err != nil {
 		return nil, err
 	}
-	return nil, cs.acknowledge(ctx, id, created, ranges)
+	if err := cs.acknowledge(ctx, id, created, ranges); err != nil {
+		return nil, err
+	}
+	cs.countAcknowledged(id, ranges)
+	return nil, nil
 }
 
 func (cs *cursors) callRemove(ctx context.Context, args []any) (any, error) {

@@ -9,6 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 // The errors of dead letters for which no worker has named one.
@@ -56,6 +57,7 @@ func (cs *cursors) bury(ctx context.Context, id cursorID, x *fsm.Cursor, d *deat
 	}
 	if err == nil {
 		cs.counters.dead.Add(uint64(buried))
+		cs.count(id, outcomes.Update{Counts: outcomes.Counts{Dead: float64(buried)}})
 	}
 	if err != nil || buried > 0 {
 		cs.log.Warn("events: an event has exhausted its delivery attempts", "topic", id.topic, "subscription", id.name, "event", d.Number, "moved to", x.Dead, "error", err)
@@ -96,7 +98,7 @@ func (cs *cursors) buryPlainly(ctx context.Context, id cursorID, x *fsm.Cursor, 
 
 // callReject makes dead letters of events at once. Like a retry, it works at any node.
 func (cs *cursors) callReject(ctx context.Context, args []any) (any, error) {
-	o, err := cs.outcomeOf(ctx, args[0], args[1], args[2], args[3], args[4])
+	o, err := cs.outcomeOf(ctx, args[0], args[1], args[2], args[3], args[4], args[5])
 	if err != nil {
 		return nil, err
 	}
@@ -120,6 +122,7 @@ func (cs *cursors) callReject(ctx context.Context, args []any) (any, error) {
 			return nil, err
 		}
 	}
+	cs.countFailed(o.id, len(o.holds), o.class)
 	return nil, nil
 }
 

@@ -200,6 +200,7 @@ func (c *pushConsumer) recordResult(number uint64, err error) (handled bool) {
 	case err == nil:
 		c.counters.callbacks.Add(1)
 		c.receive(fsm.Range{First: number, Last: number})
+		c.countAcknowledged(c.id, []fsm.Range{{First: number, Last: number}})
 	case isUnreachable(err):
 		c.requeue(number)
 	default: // it raised an exception, or the outcome is unknown

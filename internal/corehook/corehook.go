@@ -4,6 +4,7 @@ package corehook
 
 import (
 	"context"
+	"crypto/x509"
 	"net"
 	"time"
 
@@ -52,3 +53,12 @@ func (e *HandedBack) Unwrap() error { return e.Err }
 
 // WithStableID returns a context for the attempts of one call, which carry that id.
 var WithStableID func(ctx context.Context, id callid.ID) context.Context
+
+// HandshakeObserver is a daemon's core.Observer that also wants to know about the credentials of clients.
+type HandshakeObserver interface {
+	// ObserveRefusal gets the error of a handshake that TLS or the daemon has refused.
+	ObserveRefusal(err error)
+	// ObserveCertificate gets the certificate of a client that was admitted.  The daemon calls closed when
+	// the connection ends.
+	ObserveCertificate(certificate *x509.Certificate) (closed func())
+}

@@ -68,6 +68,11 @@ func (c Code) New(format string, args ...any) *python.Exception {
 	return e
 }
 
+// IsDenial reports whether an exception is the ACL's refusal of a call.
+func IsDenial(e *python.Exception) bool {
+	return e.Is(python.PermissionError) && strings.Contains(e.Text(), " may not call:")
+}
+
 // Of returns the code of the exception that err wraps.
 func Of(err error) Code {
 	e, ok := errors.AsType[*python.Exception](err)

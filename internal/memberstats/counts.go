@@ -1,5 +1,7 @@
 package memberstats
 
+import "github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+
 // counts are those of a report, or their growth between two.
 type counts struct {
 	uptime, calls, errors, refused, late, slow, seconds float64
@@ -36,6 +38,15 @@ func (c counts) unanswered() float64 { return c.refused + c.late + c.stuck }
 
 // answered are the attempts that got a result or an exception in time.
 func (c counts) answered() float64 { return c.attempts() - c.unanswered() }
+
+// update returns growth as outcomes.  It leaves out refusals, because their callers try again.
+func (c counts) update() (u outcomes.Update) {
+	u.Succeeded = max(c.calls-c.refused-c.late-c.raised(), 0)
+	u.Raised, u.Rejected = c.raised(), max(c.late, 0)
+	u.Timed, u.Seconds = c.calls, max(c.seconds, 0)
+	u.Classes.Add(outcomes.Late, c.late)
+	return u
+}
 
 // raised is a lower bound of the exceptions that came in time.  A method that gives up at its
 // deadline counts both as late and as an error.

@@ -38,7 +38,7 @@ func judge(members []Member, evidence []counts, allRaise bool) {
 		for i, c := range evidence {
 			if (share{bad(c), c.attempts()}).exceeds(peers, all) {
 				members[i].Problem = problem
-				members[i].Evidence = fmt.Sprintf("%.0f of its last %.0f calls %s, and %.0f of %.0f at its peers", bad(c), c.attempts(), verb, peers.bad, peers.calls)
+				members[i].Evidence = fmt.Sprintf("%.0f of the last %.0f attempts to call it %s, and %.0f of %.0f at its peers", bad(c), c.attempts(), verb, peers.bad, peers.calls)
 			}
 		}
 	}
@@ -67,7 +67,7 @@ func judge(members []Member, evidence []counts, allRaise bool) {
 		case m.Total.Overdue >= maxOverdue:
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("a call still runs %.0f s after its caller's deadline", m.Total.Overdue)
 		case m.Calls > 0 && c.late+c.refused >= max(minBad, c.calls): // Go methods and queues give up at the deadline
-			m.Problem, m.Evidence = Hung, fmt.Sprintf("none of its last %.0f calls was answered in time", c.calls)
+			m.Problem, m.Evidence = Hung, fmt.Sprintf("none of the last %.0f attempts to call it was answered in time", c.calls)
 		case m.Total.Oldest >= maxSilent && countsOf(&m.Total).open >= minPiledUp && m.Calls == 0 && peerIsQuick:
 			m.Problem, m.Evidence = Hung, fmt.Sprintf("%d calls have run for up to %.0f s, and it answers none while its peers do", m.Total.Running, m.Total.Oldest)
 		}

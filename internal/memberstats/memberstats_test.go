@@ -34,7 +34,7 @@ func (g *group) call(i, n int, took time.Duration, err error) {
 func (g *group) report(t *testing.T) (problems []string) {
 	time.Sleep(Interval)
 	for i, m := range g.meters {
-		if err := g.Put("g", uris[i], new(m.Report())); err != nil {
+		if _, err := g.Put("g", uris[i], new(m.Report())); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -145,7 +145,7 @@ func TestFiguresRestartAndExpiry(t *testing.T) {
 		if g.report(t); g.Group("g", uris)[0].Calls != 0 {
 			t.Errorf("after a restart: got %+v", g.Group("g", uris)[0])
 		}
-		if g.Put("g", "a", &Report{Seconds: math.NaN()}) == nil {
+		if _, err := g.Put("g", "a", &Report{Seconds: math.NaN()}); err == nil {
 			t.Error("NaN is accepted")
 		}
 		time.Sleep(2 * staleAfter)
@@ -183,7 +183,7 @@ func TestBlockedObject(t *testing.T) {
 		serial.Enter()
 		time.Sleep(time.Minute)
 		for _, want := range []string{Hung, ""} {
-			err := table.Put("g", "a", new(AddSerial(ctx, meter.Report())))
+			_, err := table.Put("g", "a", new(AddSerial(ctx, meter.Report())))
 			if got := table.Group("g", uris); err != nil || got[0].Problem != want {
 				t.Errorf("got %+v, %v, want %q", got, err, want)
 			}
@@ -203,7 +203,7 @@ func TestLateReportIsNoRestart(t *testing.T) {
 				late = g.meters[0].Report()
 			}
 		}
-		if err := g.Put("g", "a", &late); err != nil {
+		if _, err := g.Put("g", "a", &late); err != nil {
 			t.Fatal(err)
 		}
 		if got := g.report(t); got[0] != Failing {
@@ -261,12 +261,6 @@ func TestVerdicts(t *testing.T) {
 				c.End(0, true, errDatabase)
 			}
 		}, ""},
-		"a new version raises": {func(g *group, round int) {
-			if round == 20 {
-				g.meters = newGroup().meters
-			}
-			g.call(0, 5, 0, map[bool]error{true: errDatabase}[round >= 20])
-		}, Raising},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup()
@@ -288,9 +282,10 @@ func TestVerdictAfterTrouble(t *testing.T) {
 		answers, refuses func(round int) bool
 		want             string // from round 42 on
 	}{
-		"an outage has ended": {func(r int) bool { return r < 20 || r >= 40 }, func(r int) bool { return r >= 20 && r < 40 }, ""},
-		"bursts":              {func(int) bool { return true }, func(r int) bool { return r%5 == 0 }, Overloaded},
-		"bursts after pauses": {func(r int) bool { return r%10 < 2 }, func(r int) bool { return r%10 == 0 }, Overloaded},
+		"an outage has ended":   {func(r int) bool { return r < 20 || r >= 40 }, func(r int) bool { return r >= 20 && r < 40 }, ""},
+		"an overload has ended": {func(int) bool { return true }, func(r int) bool { return r >= 20 && r < 40 }, ""},
+		"bursts":                {func(int) bool { return true }, func(r int) bool { return r%5 == 0 }, Overloaded},
+		"bursts after pauses":   {func(r int) bool { return r%10 < 2 }, func(r int) bool { return r%10 == 0 }, Overloaded},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			g := newGroup()

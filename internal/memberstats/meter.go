@@ -2,8 +2,11 @@ package memberstats
 
 import (
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 // Meter measures the calls of one object.  It is safe for concurrent use.
@@ -18,6 +21,8 @@ type shard struct {
 	failed  time.Time // of counts.Error
 	running []running // zero where free
 	free    []int
+
+	raised, rejected outcomes.Tally // since the last message
 }
 
 type running struct{ start, deadline time.Time }
@@ -44,16 +49,18 @@ func (m *Meter) Begin(start, deadline time.Time) Call {
 	return Call{s, slot}
 }
 
-// End records the end of the call, unless that was done.
+// End records the end of the call, unless that was done.  The text of err begins with its class.
 func (c *Call) End(took time.Duration, refused bool, err error) {
 	s := c.shard
 	if s == nil {
 		return
 	}
 	c.shard = nil
-	var text string
+	var text, class string
 	if err != nil {
 		text = clip(err.Error())
+		class, _, _ = strings.Cut(text, ":")
+		class = outcomes.Class(class)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,6 +73,7 @@ func (c *Call) End(took time.Duration, refused bool, err error) {
 		s.counts.Refused++
 	} else if err != nil {
 		s.counts.Errors++
+		s.raised.Add(class, 1)
 	}
 	if err != nil {
 		s.counts.Error, s.failed = text, time.Now()
@@ -101,6 +109,16 @@ func (s *shard) countLocked(took time.Duration) {
 	}
 }
 
+// Deny ends a call that the ACL has refused.
+func (c *Call) Deny() {
+	if s := c.shard; s != nil {
+		s.mu.Lock()
+		s.rejected.Add(outcomes.Denied, 1)
+		s.mu.Unlock()
+		c.Discard()
+	}
+}
+
 // Discard ends the call without counting it.
 func (c *Call) Discard() {
 	if s := c.shard; s != nil {
@@ -108,6 +126,20 @@ func (c *Call) Discard() {
 		defer s.mu.Unlock()
 		c.shard, s.free, s.running[c.slot] = nil, append(s.free, c.slot), running{}
 	}
+}
+
+// TakeMessage returns the statistics so far, with the classes of the errors since it was last called.
+func (m *Meter) TakeMessage() Message {
+	message := Message{Report: m.Report()}
+	for i := range m.shards {
+		s := &m.shards[i]
+		s.mu.Lock()
+		message.Raised.Merge(s.raised)
+		message.Rejected.Merge(s.rejected)
+		s.raised, s.rejected = nil, nil
+		s.mu.Unlock()
+	}
+	return message
 }
 
 // Report returns the statistics so far.

@@ -2,7 +2,12 @@
 // server measures them, and how a node keeps and compares them.  They never enter the Raft log.
 package memberstats
 
-import "time"
+import (
+	"cmp"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+)
 
 const (
 	// Interval is the time between two reports of a member.
@@ -35,6 +40,26 @@ type Report struct {
 
 	Error    string  `pyro:"error" json:"latest_error"`
 	ErrorAge float64 `pyro:"error_age" json:"latest_error_age_seconds"`
+}
+
+// Message is a report as it travels to a node, with the classes of the errors since the last one.
+type Message struct {
+	Report
+	Raised outcomes.Tally `pyro:"raised"`
+	// Rejected has the calls that never reached a method, such as those that the ACL has denied.  They say
+	// nothing about the member, so the report leaves them out.
+	Rejected outcomes.Tally `pyro:"rejected"`
+}
+
+// Update returns what the message adds to the record of its service, beyond the [Growth] of its report.
+func (m *Message) Update() (u outcomes.Update, err error) {
+	if err := cmp.Or(m.Raised.Check(), m.Rejected.Check()); err != nil {
+		return u, err
+	}
+	u.Classes.Merge(m.Raised)
+	u.Classes.Merge(m.Rejected)
+	u.Rejected = m.Rejected.Sum()
+	return u, nil
 }
 
 // The problems of a member.

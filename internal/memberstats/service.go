@@ -6,19 +6,18 @@ import (
 	"time"
 )
 
-// The problems of a whole service, beside [Hung].
-const (
-	Overloaded = "overloaded"
-	Raising    = "raising"
-)
+// Overloaded is a problem of a whole service, beside [Hung].
+const Overloaded = "overloaded"
 
 // Verdict is the judgement of a whole service.
 type Verdict struct {
 	Object   string
-	Problem  string // Hung, Overloaded, Raising, or empty
+	Problem  string // Hung, Overloaded, or empty
 	Evidence string
 	// OnlyMember is the URI of the member that gets all calls, or empty if several do.
 	OnlyMember string
+	// IsPartlyCounted says that many of its members send no reports.  Those may be answering well.
+	IsPartlyCounted bool
 }
 
 const (
@@ -29,10 +28,6 @@ const (
 	// refusals during a handover, are over before anybody could act.
 	minTrouble = 10
 
-	// A service raises in nearly every call if it does so in raisingShare of minRaising calls.
-	raisingShare = 0.9
-	minRaising   = 20
-
 	// A call without a deadline hangs only if it takes hungFactor times the service's mean.
 	hungFactor = 10
 )
@@ -42,24 +37,6 @@ const (
 type past struct {
 	total    counts
 	reported time.Time
-
-	latest        counts // of up to about a thousand calls
-	mostlySucceed bool   // at some time, clearly less than half of the calls raised
-}
-
-func (p *past) add(growth counts) {
-	p.total, p.latest, p.reported = p.total.plus(growth), p.latest.plus(growth), time.Now()
-	calls := p.latest.answered()
-	if calls < minCalls {
-		return
-	}
-	// The margin is three standard errors, so that a lucky run does not hide the usual exceptions.
-	if margin := 1.5 / math.Sqrt(calls); p.latest.raised()/calls+margin <= 0.5 {
-		p.mostlySucceed = true
-	}
-	if calls >= 1000 {
-		p.latest = counts{}
-	}
 }
 
 // Service judges a service by the reports of those members that get its calls.
@@ -76,8 +53,8 @@ func (t *Table) Service(name string, uris []string) Verdict {
 	if len(uris) == 1 {
 		verdict.OnlyMember = uris[0]
 	}
-	// The members without reports, such as stock servers, may be answering well.
-	if mostReport := 2*len(s.members) > len(uris); mostReport && s.past != nil {
+	verdict.IsPartlyCounted = 2*len(s.members) <= len(uris)
+	if !verdict.IsPartlyCounted && s.past != nil {
 		verdict.Problem, verdict.Evidence = s.judge()
 	}
 	return verdict
@@ -89,9 +66,6 @@ func (s service) judge() (problem, evidence string) {
 	}
 	if evidence := s.overloaded(); evidence != "" {
 		return Overloaded, evidence
-	}
-	if evidence := s.raising(); evidence != "" {
-		return Raising, evidence
 	}
 	return "", ""
 }
@@ -128,9 +102,9 @@ func (s service) isTroubleLasting() bool {
 
 // hasSoundMember reports whether one member is busy and has few bad calls.  The fault is then not
 // the service's, and the comparison of the members finds it.
-func (s service) hasSoundMember(bad func(counts) float64, limit float64) bool {
+func (s service) hasSoundMember() bool {
 	for _, h := range s.members {
-		if c := h.recent(0); c.attempts() >= minCalls && bad(c) < limit*c.attempts() {
+		if c := h.recent(0); c.attempts() >= minCalls && c.unanswered() < maxUnanswered/peerFactor*c.attempts() {
 			return true
 		}
 	}
@@ -151,7 +125,7 @@ func (s service) hung() string {
 
 	switch {
 	case silent >= minTrouble && unanswered >= minBad && s.isTroubleLasting():
-		return fmt.Sprintf("none of its last %.0f calls was answered in time", unanswered)
+		return fmt.Sprintf("none of the last %.0f attempts to call it was answered in time", unanswered)
 	case blocked >= maxSilent:
 		return fmt.Sprintf("one call has blocked it for %.0f s", blocked)
 	case silent >= maxSilent && open >= minPiledUp && s.isUnusuallyLong(oldest):
@@ -186,8 +160,21 @@ func (s service) hasResumed() bool {
 	return lost >= minBad && sinceAnswer < sinceTrouble
 }
 
+// hasCalmedDown reports whether each member has lost no attempt for twice as long as its trouble has
+// recently paused.  So a steady overload ends promptly, and one in bursts lasts between them.
+func (s service) hasCalmedDown() bool {
+	for _, h := range s.members {
+		calm := h.latest.Uptime - h.unansweredAt
+		isStuck := h.latest.RunningLate > 0
+		if h.unansweredAt > 0 && (isStuck || calm < 2*h.longestPause) {
+			return false
+		}
+	}
+	return true
+}
+
 func (s service) overloaded() string {
-	if !s.isTroubleLasting() || s.hasResumed() || s.hasSoundMember(counts.unanswered, maxUnanswered/peerFactor) {
+	if !s.isTroubleLasting() || s.hasResumed() || s.hasCalmedDown() || s.hasSoundMember() {
 		return ""
 	}
 	window := s.recent(0)
@@ -196,16 +183,5 @@ func (s service) overloaded() string {
 	if hasRecovered || c.unanswered() < max(minBad, maxUnanswered*c.attempts()) {
 		return ""
 	}
-	return fmt.Sprintf("%.0f of its last %.0f calls were refused or answered too late", c.unanswered(), c.attempts())
-}
-
-func (s service) raising() string {
-	if !s.past.mostlySucceed || s.hasSoundMember(counts.raised, 0.5) {
-		return ""
-	}
-	c := s.recent(minRaising)
-	if c.answered() < minRaising || c.raised() < raisingShare*c.answered() {
-		return ""
-	}
-	return fmt.Sprintf("%.0f of its last %.0f calls raised", c.raised(), c.answered())
+	return fmt.Sprintf("%.0f of the last %.0f attempts to call it were refused or answered too late", c.unanswered(), c.attempts())
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 const (
@@ -40,16 +42,25 @@ type history struct {
 	answered counts // when a call was last answered in time
 	// The uptimes between which attempts went unanswered, with no pause of maxIdle.
 	unansweredFrom, unansweredAt float64
+	// longestPause is the longest recent time between two reports with such attempts.  It ended at pausedUntil.
+	longestPause, pausedUntil float64
 	// lostInOutage counts the attempts that went unanswered while it answered none, before the uptime
 	// resumedAt.  It is 0 if the trouble has gone on since.
 	lostInOutage, resumedAt float64
 }
 
+// Growth is what a report adds to the record of its service.
+type Growth struct {
+	outcomes.Update
+	// IsPast says that this is the first report of a member that has run for a while.
+	IsPast bool
+}
+
 // Put records a report, and bounds its text in place.
-func (t *Table) Put(group, uri string, r *Report) error {
+func (t *Table) Put(group, uri string, r *Report) (Growth, error) {
 	for _, seconds := range []float64{r.Uptime, r.Seconds, r.Oldest, r.Overdue, r.Blocked, r.ErrorAge} {
 		if !(seconds >= 0 && seconds < 1e15) {
-			return errors.New("a time is negative or not finite")
+			return Growth{}, errors.New("a time is negative or not finite")
 		}
 	}
 	r.Error = clip(r.Error)
@@ -57,12 +68,13 @@ func (t *Table) Put(group, uri string, r *Report) error {
 	defer t.mu.Unlock()
 	h, now := t.members[key{group, uri}], countsOf(r)
 	if h == nil && len(t.members) >= maxMembers {
-		return errors.New("the node has the statistics of too many members")
+		return Growth{}, errors.New("the node has the statistics of too many members")
 	}
 	if h != nil && r.Uptime < h.latest.Uptime && r.Uptime > (time.Since(h.received)+Interval).Seconds() {
-		return nil // a paused node has delayed it: a server that has restarted since would be younger
+		return Growth{}, nil // a paused node has delayed it: a server that has restarted since would be younger
 	}
-	if h == nil || r.Uptime < h.latest.Uptime || r.Calls < h.latest.Calls { // it has restarted
+	isNew := h == nil || r.Uptime < h.latest.Uptime || r.Calls < h.latest.Calls // it may have restarted
+	if isNew {
 		if h = (&history{samples: []counts{now}}); r.Uptime <= window {
 			h.samples[0] = counts{}
 		}
@@ -80,8 +92,9 @@ func (t *Table) Put(group, uri string, r *Report) error {
 	if t.pasts[group] == nil {
 		t.pasts[group] = new(past)
 	}
-	t.pasts[group].add(growth)
-	return nil
+	t.pasts[group].total = t.pasts[group].total.plus(growth)
+	t.pasts[group].reported = time.Now()
+	return Growth{growth.update(), isNew && r.Uptime > window}, nil
 }
 
 // record notes what has happened since the latest report.
@@ -107,7 +120,9 @@ func (h *history) record(now, growth counts) {
 			h.lostInOutage = 0
 		}
 		if h.unansweredAt == 0 || now.uptime-h.unansweredAt > maxIdle {
-			h.unansweredFrom = now.uptime
+			h.unansweredFrom, h.longestPause = now.uptime, 0
+		} else if pause := now.uptime - h.unansweredAt; pause >= h.longestPause || now.uptime-h.pausedUntil > window {
+			h.longestPause, h.pausedUntil = pause, now.uptime
 		}
 		h.unansweredAt = now.uptime
 	}

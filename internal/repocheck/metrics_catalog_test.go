@@ -58,6 +58,7 @@ var catalog = sync.OnceValues(func() (map[string]*metric, error) {
 		return nil, err
 	}
 	reg.MustRegister(monitor.MemberMetrics(func() []naming.MemberStats { return []naming.MemberStats{{Group: "shop", URI: "u"}} }))
+	reg.MustRegister(monitor.NewJobMetrics(source{}.LocalView))
 	if err := node.NewReplicated(reg, func() conductor.Stats {
 		return conductor.Stats{Objects: []conductor.Status{{Object: "bank"}}}
 	}); err != nil {

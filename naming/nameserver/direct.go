@@ -25,7 +25,7 @@ func (s *Server) entry(ctx context.Context, args *expose.Decoder, result *expose
 	if args.Err() != nil {
 		return args.Err()
 	}
-	if err := s.guard.checkLookup(ctx, name); err != nil {
+	if err := s.checkResolve(ctx, name); err != nil {
 		return err
 	}
 	v, err := s.read(ctx)
@@ -34,7 +34,7 @@ func (s *Server) entry(ctx context.Context, args *expose.Decoder, result *expose
 	}
 	f, revision, ok := s.find(v, name)
 	if !ok {
-		s.missed(name, false)
+		s.callers.Missed(name, false)
 		return notFound(v, name)
 	}
 	result.Tuple(2 + len(f.tags))

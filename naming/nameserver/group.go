@@ -149,16 +149,17 @@ func (s *Server) members(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := s.guard.checkLookup(ctx, name); err != nil {
+	if err := s.checkResolve(ctx, name); err != nil {
 		return nil, err
 	}
+	s.hearClient(ctx, name)
 	v, err := s.read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	g, err := s.group(v, name)
 	if err != nil {
-		s.missed(name, false)
+		s.callers.Missed(name, false)
 		return nil, err
 	}
 	return groupDict(v, &g), nil

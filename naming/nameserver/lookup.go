@@ -34,7 +34,7 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 	if info := core.CallInfoFrom(ctx); withTags && info != nil && info.Serializer == "marshal" {
 		return nil, python.ValueError.New("unmarshallable object: marshal cannot send a URI inside of a tuple; use another serializer")
 	}
-	if err := s.guard.checkLookup(ctx, name); err != nil {
+	if err := s.checkResolve(ctx, name); err != nil {
 		return nil, err
 	}
 	v, err := s.read(ctx)
@@ -49,7 +49,7 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 		f, revision, ok = s.find(v, name)
 	}
 	if !ok {
-		s.missed(name, false)
+		s.callers.Missed(name, false)
 		return nil, notFound(v, name)
 	}
 	uri, err := python.ParseURI(f.uri)

@@ -21,18 +21,20 @@ func (s *Server) Groups() Registry { return localRegistry{s} }
 type localRegistry struct{ server *Server }
 
 func (o localRegistry) Group(ctx context.Context, name string) (failover.Group, error) {
+	o.server.hearOwnProxy(ctx, name)
 	v, err := o.server.read(ctx)
 	if err != nil {
 		return failover.Group{}, err
 	}
 	g, err := o.server.group(v, name)
 	if err != nil {
-		o.server.missed(name, false)
+		o.server.callers.Missed(name, false)
 	}
 	return callableGroup(&g), err
 }
 
 func (o localRegistry) GroupAfter(ctx context.Context, name string, version uint64) (failover.Group, error) {
+	o.server.hearOwnProxy(ctx, name)
 	g, _, err := o.server.groupAfter(ctx, name, version, protocol.WatchWait)
 	return callableGroup(&g), err
 }

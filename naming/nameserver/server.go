@@ -72,17 +72,13 @@ type Server struct {
 
 	changeLog   *changeLogger
 	consistency Consistency
-	leader      func() string                  // may be nil
-	missed      func(name string, isPoll bool) // see [nodehook.ReportMissing]
+	leader      func() string // may be nil
+	callers     nodehook.Callers
 	pager       pager
 	warned      atomic.Int64 // Unix time of the last warning about a local address
 
 	draining context.Context // canceled by Drain; not used for calls
 	drain    context.CancelCauseFunc
-}
-
-func init() {
-	nodehook.ReportMissing = func(server any, missed func(string, bool)) { server.(*Server).missed = missed }
 }
 
 // NewServer returns a name server whose state is in s.  Register its [Server.Servant] with a daemon
@@ -95,7 +91,7 @@ func NewServer(s Store, opts ServerOptions) *Server {
 	}
 	server := &Server{
 		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: authorizer{opts.Guard}, log: log, changeLog: newChangeLogger(log), consistency: opts.Consistency, leader: opts.Leader,
-		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain, missed: func(string, bool) {},
+		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain, callers: nobodyListens,
 	}
 	server.router.Store(&opts.URI)
 	return server

@@ -85,6 +85,7 @@ func (s *Server) membersAfter(ctx context.Context, args []any) (any, error) {
 	if err := s.guard.checkLookup(ctx, name); err != nil {
 		return nil, err
 	}
+	s.hearClient(ctx, name)
 	var version uint64
 	var wait time.Duration
 	if err := errors.Join(python.Convert(&version, args[1]), python.Convert(&wait, args[2])); err != nil {
@@ -119,7 +120,7 @@ func (s *Server) groupAfter(ctx context.Context, name string, version uint64, wa
 		}
 		v = next
 	}
-	s.missed(name, true)
+	s.callers.Missed(name, true)
 	return fsm.Group{}, nil, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 )
 
@@ -21,17 +22,12 @@ func (v *supervisor) beginMetered(q *leaderRequest) meteredCall {
 	return meteredCall{v.meter.Begin(now, q.deadline), now, !q.deadline.IsZero()}
 }
 
-// errRaised stands for any exception of a method.  Its text is not needed, and may be private.
-var errRaised = errors.New("the method has raised an exception")
-
 func (m *meteredCall) end(ctx context.Context, answer []byte, err error) {
 	took := time.Since(m.began)
 	isResent := errors.Is(err, errNotLeading) || errors.Is(err, errOtherMode) || err == errNotReadOnly
 	switch {
-	case err == nil && isException(answer):
-		m.call.End(took, false, errRaised)
 	case err == nil:
-		m.call.End(took, false, nil)
+		m.call.End(took, false, raisedIn(answer))
 	case isResent:
 		m.call.Discard()
 	case ctx.Err() == nil:
@@ -45,7 +41,14 @@ func (m *meteredCall) end(ctx context.Context, answer []byte, err error) {
 	}
 }
 
-func isException(answer []byte) bool {
+// raisedIn returns the exception in an answer, or nil.  It leaves out the text, which may be private.
+func raisedIn(answer []byte) error {
 	reply, err := pipeline.ParseReply(answer)
-	return err == nil && reply.Err() != nil
+	if err != nil {
+		return nil
+	}
+	if err := reply.Err(); err != nil {
+		return &python.Exception{Class: python.ExceptionOf(err).Class}
+	}
+	return nil
 }

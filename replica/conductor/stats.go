@@ -39,14 +39,14 @@ func (s *Service) Stats() Stats {
 }
 
 func init() {
-	nodehook.ReplicatedCalls = func(service any) map[string]memberstats.Report { return service.(*Service).countCalls() }
+	nodehook.ReplicatedCalls = func(service any) map[string]memberstats.Message { return service.(*Service).countCalls() }
 }
 
 // countCalls implements [nodehook.ReplicatedCalls].
-func (s *Service) countCalls() map[string]memberstats.Report {
-	calls := map[string]memberstats.Report{}
+func (s *Service) countCalls() map[string]memberstats.Message {
+	calls := map[string]memberstats.Message{}
 	for _, v := range s.allSupervisors() {
-		calls[v.object] = v.meter.Report()
+		calls[v.object] = v.meter.TakeMessage()
 	}
 	return calls
 }

@@ -13,7 +13,8 @@ var outages = []string{
 	GroupDown, GroupExpired, GroupMissing, ReplicasDown, ReplicatedDown, ReplicatedStalled, ServiceHung, ServiceOverloaded,
 }
 
-func isOutage(c naming.Condition) bool { return c.Outage || slices.Contains(outages, c.Kind) }
+// IsOutage reports whether calls or writes fail under a condition.
+func IsOutage(c naming.Condition) bool { return c.Outage || slices.Contains(outages, c.Kind) }
 
 // explains lists the conditions of one object.  Each explains those after it.
 var explains = []string{

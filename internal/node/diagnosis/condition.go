@@ -47,12 +47,17 @@ const (
 	ServiceCrashing   = "service_crashing"
 	ServiceHung       = "service_hung"
 	ServiceOverloaded = "service_overloaded"
-	ServiceRaising    = "service_raising"
+	ServiceRaising    = "service_raising" // it used to succeed, and now mostly fails in any way
+
+	SubscriptionFailing    = "subscription_failing"
+	SubscriptionUnattended = "subscription_unattended"
 
 	CertificateExpiring       = "certificate_expiring"
 	AuthorityExpiring         = "ca_expiring"
 	MemberCertificateExpiring = "member_certificate_expiring"
 	MemberCertificateExpired  = "member_certificate_expired"
+	ClientCertificateExpiring = "client_certificate_expiring"
+	HandshakesRefused         = "handshakes_refused"
 )
 
 // LargeStateBytes is the size from which a state that each change saves whole is [StateLarge].
@@ -99,6 +104,10 @@ var Kinds = []Kind{
 	{SubscriptionLoss, "PyroSubscriptionLosesEvents"},
 	{SubscriptionLagging, "PyroSubscriptionLags"},
 	{ServiceRaising, "PyroServiceRaising"},
+	{SubscriptionFailing, "PyroJobsFail"},
+	{SubscriptionUnattended, "PyroNoWorker"},
+	{HandshakesRefused, "PyroHandshakesRefused"},
+	{ClientCertificateExpiring, "PyroClientCertificateExpires"},
 	{CertificateExpiring, "PyroCertificateExpires"},
 	{AuthorityExpiring, "PyroAuthorityExpires"},
 	{MemberCertificateExpiring, "PyroMemberCertificateExpires"},
@@ -179,6 +188,6 @@ func (s *Status) addConditions(rows []Node) {
 func problemOf(c naming.Condition) Problem {
 	return Problem{
 		What: c.What, Do: c.Do, Condition: c.Kind, Object: c.Object, Topic: c.Topic, Subscription: c.Subscription,
-		Cause: c.Cause, Outage: isOutage(c),
+		Cause: c.Cause, Outage: IsOutage(c),
 	}
 }

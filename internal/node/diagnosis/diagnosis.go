@@ -195,7 +195,9 @@ func (s *Status) NoteUnchecked(rows []Node) {
 }
 
 func (s *Status) note(format string, args ...any) {
-	s.Notes = append(s.Notes, fmt.Sprintf(format, args...))
+	if text := fmt.Sprintf(format, args...); !slices.Contains(s.Notes, text) {
+		s.Notes = append(s.Notes, text)
+	}
 }
 
 func (s *Status) add(what, do string) { s.Problems = append(s.Problems, Problem{What: what, Do: do}) }
@@ -302,7 +304,18 @@ func (s *Status) Conclude(rows []Node) {
 			leader = r.title()
 		}
 	}
-	s.Summary = fmt.Sprintf("All is well: %s is the leader of %s, of which %d may fail.", leader, count(s.Voters, "node"), s.MayFail)
+	s.Summary = fmt.Sprintf("%s: %s is the leader of %s, of which %d may fail.", s.Headline(), leader, count(s.Voters, "node"), s.MayFail)
+}
+
+// Headline returns how the summary begins.
+func (s *Status) Headline() string {
+	switch {
+	case !s.OK:
+		return s.Summary
+	case len(s.Notes) > 0:
+		return "Running, with " + count(len(s.Notes), "note")
+	}
+	return "All is well"
 }
 
 func count(n int, noun string) string {

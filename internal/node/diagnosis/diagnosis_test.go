@@ -38,7 +38,7 @@ func TestStatus(t *testing.T) {
 		"no majority":      {[]Node{dead("a"), well("b"), dead("c")}, nil, -1, "No quorum: 1 of 3 nodes are reachable, and 2 are needed|a is unreachable|c is unreachable"},
 		"one is late":      {[]Node{well("a"), change(well("b"), func(r *Node) { r.Lag = 5000 }), well("c")}, nil, 1, "b lags by 5000 log entries"},
 		"one is not ready": {[]Node{well("a"), change(well("b"), func(r *Node) { r.Ready, r.Reason = false, "disk" }), well("c")}, nil, 1, "b is not ready: disk"},
-		"one is drained":   {[]Node{well("a"), drained("b"), well("c")}, nil, 1, "All is well: a is the leader of 3 nodes, of which 1 may fail."},
+		"one is drained":   {[]Node{well("a"), drained("b"), well("c")}, nil, 1, "Running, with 1 note: a is the leader of 3 nodes, of which 1 may fail."},
 		"all are drained":  {[]Node{drained("a"), drained("b"), drained("c")}, nil, 1, "No node is ready"},
 		"the rest is dead": {[]Node{drained("a"), drained("b"), dead("c")}, nil, 0, "No node is ready|c is unreachable"},
 		"a broken network": {[]Node{well("a"), change(well("b"), func(r *Node) { r.UnreachedBy = []string{"c"} }), well("c")}, nil, 1, "b is unreachable from c"},

@@ -77,21 +77,18 @@ func TestVerdictOfAReplicatedObjectAppearsOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode(t, "n1")
-		var report memberstats.Report
-		n.opts.ReplicatedCalls = func() map[string]memberstats.Report {
-			report.Uptime += period.Seconds()
-			report.Calls += 50
-			if report.Uptime > 20 {
-				report.Errors += 50
-			}
-			return map[string]memberstats.Report{"bank": report}
+		var message memberstats.Message
+		n.opts.ReplicatedCalls = func() map[string]memberstats.Message {
+			message.Uptime += period.Seconds()
+			message.Calls += 50
+			message.Refused += 25
+			return map[string]memberstats.Message{"bank": message}
 		}
 		n.opts.Services = func() []memberstats.Verdict {
-			return []memberstats.Verdict{{Object: "bank", Problem: memberstats.Raising}}
+			return []memberstats.Verdict{{Object: "bank", Problem: memberstats.Overloaded}}
 		}
-		notes := strings.Join(n.statusAfter(2*time.Minute, nil).Notes, "\n")
-		if strings.Count(notes, "begun to raise") != 1 {
-			t.Errorf("got %s, want one note", notes)
+		if got := n.statusAfter(2*time.Minute, nil).Problems; len(got) != 1 || !strings.Contains(got[0].Do, "replicate status") {
+			t.Errorf("got %+v, want only the leader's verdict", got)
 		}
 	})
 }

@@ -23,6 +23,7 @@ type checker struct {
 	crashes         crashes
 	expiring        *expiringServers
 	replicatedCalls memberstats.Table
+	partlyCounted   map[string]bool // in this round: the groups in which many members send no reports
 
 	ages    backlog.Ages
 	lagsAt  time.Time // of the latest look at the lags
@@ -31,8 +32,8 @@ type checker struct {
 
 // suspicion is a condition that is normal for a short while.
 type suspicion struct {
-	kind, object string
-	progress     uint64
+	kind, object, topic, subscription string
+	progress                          uint64
 }
 
 // check runs one round.  The leader alone checks objects, topics and subscriptions.
@@ -47,7 +48,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 	if stats.State == "leader" {
 		c.checkClocks(v)
 		c.checkGroups(v)
-		c.checkServices()
+		c.checkServices(v)
 		c.checkMembers(v)
 		c.checkReplicas(v)
 		c.checkReplicated()
@@ -55,6 +56,8 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 		c.checkSubscriptions(ctx, v)
 		c.checkMemberCertificates(v)
 		c.checkCrashes(v)
+		c.checkWorkers(v)
+		c.checkOutcomes(v)
 		c.blameFullDisk(v)
 	} else {
 		c.crashes.followListed(nil) // each term resyncs the members
@@ -76,7 +79,7 @@ func (c *checker) blame(object string, symptoms []string, cause string) {
 // reportAfter reports a condition once every round of the grace period has found it with the same
 // progress, which is any number that changes while the thing still moves.
 func (c *checker) reportAfter(grace time.Duration, progress uint64, condition naming.Condition) {
-	key := suspicion{condition.Kind, condition.Object, progress}
+	key := suspicion{condition.Kind, condition.Object, condition.Topic, condition.Subscription, progress}
 	since, ok := c.before[key]
 	if !ok {
 		since = time.Now()

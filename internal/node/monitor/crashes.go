@@ -172,7 +172,7 @@ func (c *crashes) hasSurvivor(v *fsm.View, service string) bool {
 var crashSymptoms = []string{
 	diagnosis.GroupDown, diagnosis.GroupExpired, diagnosis.ReplicasDown, diagnosis.ReplicatedDown,
 	diagnosis.ReplicatedStalled, diagnosis.ReplicatedError, diagnosis.ServiceHung, diagnosis.ServiceOverloaded,
-	diagnosis.ServiceRaising, diagnosis.MemberUnready, diagnosis.MemberFailing, diagnosis.MemberHung, diagnosis.MemberSlow,
+	diagnosis.MemberUnready, diagnosis.MemberFailing, diagnosis.MemberHung, diagnosis.MemberSlow,
 }
 
 // checkCrashes reports the crash loops.  It runs after the checks that find their symptoms.

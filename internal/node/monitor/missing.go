@@ -8,6 +8,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -20,6 +21,8 @@ const (
 	minAsks   = 3
 	askingFor = 10 * time.Second
 	askMemory = time.Minute
+	// They also do if they report minFailedCalls, one of them when the group has been gone for askingFor.
+	minFailedCalls = 2
 
 	// idlePolling is how long the polls for a group's members prove nothing.  The Python client
 	// goes on with them for 30 s after its last call.
@@ -57,7 +60,7 @@ func (m *Monitor) Missed(name string, isPoll bool) {
 }
 
 // update follows the registry, and returns the groups that are gone although clients ask for them.
-func (e *endedGroups) update(v *fsm.View) (missing []string) {
+func (e *endedGroups) update(v *fsm.View, records *outcomes.Table) (missing []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.follow(v)
@@ -67,12 +70,21 @@ func (e *endedGroups) update(v *fsm.View) (missing []string) {
 	maps.DeleteFunc(e.groups, func(_ string, g *endedGroup) bool { return time.Since(g.ended) > endedMemory })
 
 	for name, g := range e.groups {
-		if g.asks >= minAsks && g.lastAsk.Sub(g.firstAsk) >= askingFor && time.Since(g.lastAsk) < askMemory {
+		isAskedFor := g.asks >= minAsks && g.lastAsk.Sub(g.firstAsk) >= askingFor && time.Since(g.lastAsk) < askMemory
+		if isAskedFor || g.isCalled(name, records) {
 			missing = append(missing, name)
 		}
 	}
 	slices.Sort(missing)
 	return missing
+}
+
+// isCalled reports whether clients that were connected before the group ended go on calling it.
+func (g *endedGroup) isCalled(name string, records *outcomes.Table) bool {
+	gone := time.Since(g.ended)
+	recent := records.Since(outcomes.Subject{Object: name}, time.Now().Add(-min(gone, askMemory)))
+	late := records.Since(outcomes.Subject{Object: name}, g.ended.Add(askingFor))
+	return recent.Reported >= minFailedCalls && late.Reported > 0
 }
 
 func (e *endedGroups) follow(v *fsm.View) {
@@ -115,7 +127,7 @@ func exists(v *fsm.View, name string) bool {
 // checkMissing finds the groups that have shut down while their clients go on, as after a failed
 // deployment.  Each node checks that, because only it knows what its clients ask for.
 func (c *checker) checkMissing(v *fsm.View) {
-	for _, name := range c.ended.update(v) {
+	for _, name := range c.ended.update(v, c.Outcomes) {
 		c.report(naming.Condition{
 			Kind: diagnosis.GroupMissing, Object: name,
 			What: "All servers of " + name + " have shut down, but clients still ask for it",

@@ -19,6 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/backlog"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
@@ -53,13 +54,16 @@ type Options struct {
 	Replicated    func() conductor.Stats  // of replicated Python objects
 	Subscriptions func() []events.Problem // of durable subscriptions
 	// ReplicatedCalls counts the calls of each replicated Python object.  It may be nil.
-	ReplicatedCalls func() map[string]memberstats.Report
+	ReplicatedCalls func() map[string]memberstats.Message
+	Outcomes        *outcomes.Table // of all services and consumer groups
+	// HasWorker returns a test of which consumer groups have a worker now.  It may be nil.
+	HasWorker func() func(topic, subscription string) bool
 	// InProgress returns the events that workers handle.  A long job is no lag.  It may be nil.
 	InProgress   func(topic, subscription string) []uint64
 	Certificates func() []metricsnode.Certificate // nil if there are none
 	Members      func() []naming.MemberStats      // of all groups; may be nil
 	Services     func() []memberstats.Verdict     // of all groups; may be nil
-	Refusals     *Refusals                        // of the daemon for clients
+	Clients      *Clients                         // the observer of the node's daemon
 	// Backup returns the Unix time of the latest backup.  It is nil if the node saves none.
 	Backup      func() int64
 	BackupEvery time.Duration

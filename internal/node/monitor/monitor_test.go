@@ -3,8 +3,12 @@ package monitor
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +18,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
@@ -21,6 +26,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
@@ -49,7 +55,7 @@ func (fakeObserver) ObserveConn(core.ConnEvent) {}
 func newFakeNode(t *testing.T, id string) *fakeNode {
 	return &fakeNode{
 		Standalone: broker.NewStandalone(nil), t: t, id: id, stats: cluster.Stats{State: "leader"},
-		opts: Options{Refusals: &Refusals{Observer: fakeObserver{}}, Replicated: func() conductor.Stats { return conductor.Stats{} }, Subscriptions: func() []events.Problem { return nil }},
+		opts: Options{Clients: &Clients{Observer: fakeObserver{}}, Outcomes: new(outcomes.Table), Replicated: func() conductor.Stats { return conductor.Stats{} }, Subscriptions: func() []events.Problem { return nil }},
 	}
 }
 
@@ -202,7 +208,29 @@ func TestConditions(t *testing.T) {
 		}
 	}
 	refusedAt := func(after time.Duration) func(*fakeNode) {
-		return func(n *fakeNode) { time.AfterFunc(after, func() { n.opts.Refusals.ObserveConn(core.ConnRefused) }) }
+		return func(n *fakeNode) { time.AfterFunc(after, func() { n.opts.Clients.ObserveConn(core.ConnRefused) }) }
+	}
+	// beginsToFail has 100 successes, and then failures in each second.
+	beginsToFail := func(s outcomes.Subject, failures outcomes.Update) func(*fakeNode) {
+		return func(n *fakeNode) {
+			n.join("shop")
+			n.pendingEvent()
+			n.opts.Outcomes.AddPast(s, outcomes.Counts{Succeeded: 100})
+			n.eachSecond = func(*Monitor) { n.opts.Outcomes.Add(s, failures) }
+		}
+	}
+	shop, billing := outcomes.Subject{Object: "shop"}, outcomes.Subject{Topic: "orders", Subscription: "billing"}
+	withWorker := func(has bool) func(*fakeNode) {
+		return func(n *fakeNode) {
+			n.pendingEvent()
+			n.opts.HasWorker = func() func(string, string) bool { return func(string, string) bool { return has } }
+		}
+	}
+	certificate := func(days time.Duration) *x509.Certificate {
+		return &x509.Certificate{Subject: pkix.Name{CommonName: "webshop"}, NotAfter: time.Now().Add(days * 24 * time.Hour)}
+	}
+	refusesAlways := func(err error) func(*fakeNode) {
+		return func(n *fakeNode) { n.eachSecond = func(*Monitor) { n.opts.Clients.ObserveRefusal(err) } }
 	}
 	sized := func(plain, tables int) func(*fakeNode) {
 		s := conductor.Status{Object: "bank", Members: []conductor.MemberStatus{inSync}, PlainBytes: plain, TableBytes: tables, MaxTableBytes: 100 << 20}
@@ -232,7 +260,27 @@ func TestConditions(t *testing.T) {
 		"a member's new certificate":     {memberExpiring(20), "", 0, ""},
 		"a hung service":                 {service(memberstats.Hung), diagnosis.ServiceHung, 0, `"pyro-cluster ns members 'a shop'"`},
 		"an overloaded service":          {service(memberstats.Overloaded), diagnosis.ServiceOverloaded, 0, "a shop is overloaded"},
-		"a raising service":              {service(memberstats.Raising), diagnosis.ServiceRaising, 0, "a shop has begun to raise"},
+		"a failing service":              {beginsToFail(shop, outcomes.Denial("webshop")), diagnosis.ServiceRaising, 5 * time.Second, `most often with PermissionError, for "webshop"`},
+		"failures beside stock servers": {func(n *fakeNode) {
+			beginsToFail(shop, outcomes.Denial("webshop"))(n)
+			n.opts.Services = func() []memberstats.Verdict { return []memberstats.Verdict{{Object: "shop", IsPartlyCounted: true}} }
+		}, "", 0, ""},
+		"failing jobs":  {beginsToFail(billing, outcomes.Update{Counts: outcomes.Counts{Raised: 1}}), diagnosis.SubscriptionFailing, 10 * time.Second, "billing of topic orders has begun to fail"},
+		"no worker":     {withWorker(false), diagnosis.SubscriptionUnattended, workerGrace, "billing of topic orders has no worker"},
+		"a busy worker": {withWorker(true), "", 0, ""},
+		"a connection outlasts its certificate's better days": {
+			func(n *fakeNode) { n.opts.Clients.ObserveCertificate(certificate(16)) }, diagnosis.ClientCertificateExpiring, 48 * time.Hour, `client "webshop" expires at`,
+		},
+		"a certificate was renewed at another node": {func(n *fakeNode) {
+			n.opts.Clients.ObserveCertificate(certificate(3))
+			n.opts.Clients.Add(Sighting{"webshop", certificate(90).NotAfter})
+		}, "", 0, ""},
+		"an expired client": {
+			refusesAlways(&tls.CertificateVerificationError{UnverifiedCertificates: []*x509.Certificate{{Subject: pkix.Name{CommonName: "webshop"}}}}),
+			diagnosis.HandshakesRefused, refusingFor, `has expired.  It claims the name "webshop"`,
+		},
+		"a wrong secret":                 {refusesAlways(&auth.Denied{}), diagnosis.HandshakesRefused, refusingFor, "access was denied"},
+		"a load balancer opens the port": {refusesAlways(io.EOF), "", 0, ""},
 		"a crash loop":                   {restarting(5 * time.Second), diagnosis.ServiceCrashing, 20 * time.Second, "shop keep dying"},
 		"a sound service":                {service(""), "", 0, ""},
 		"lookups of a group that left":   {askedAfter(leave, false), diagnosis.GroupMissing, askingFor, "shop have shut down"},

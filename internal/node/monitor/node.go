@@ -13,10 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-const (
-	repairGrace   = 5 * time.Minute // in which no missing segment arrives
-	refusalMemory = time.Minute     // for which a refused client is reported
-)
+const repairGrace = 5 * time.Minute // in which no missing segment arrives
 
 // checkNode checks what concerns this node alone.
 func (c *checker) checkNode(s cluster.Stats) {
@@ -31,12 +28,7 @@ func (c *checker) checkNode(s cluster.Stats) {
 		}
 	}
 	c.report(v.Conditions(c.Name)...)
-	if c.Refusals.within(refusalMemory) {
-		c.report(naming.Condition{
-			Kind: diagnosis.ConnectionsRefused, What: c.Name + " has refused clients within the last minute, at a limit on connections",
-			Do: `Find who holds them with "pyro-cluster top --clients", or raise --max-connections, --max-connections-per-client and the limit of open files`,
-		})
-	}
+	c.report(c.Clients.conditions(c.Name)...)
 	for _, l := range c.node.LostEvents() {
 		c.report(naming.Condition{
 			Kind: diagnosis.EventsLost, Topic: l.Topic, What: fmt.Sprintf("Events %d to %d of topic %s are damaged or missing on all nodes", l.First, l.Last, l.Topic),

@@ -8,19 +8,31 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // checkServices judges each group as a whole.  A comparison of its members cannot find what hits
 // them all alike.
-func (c *checker) checkServices() {
+func (c *checker) checkServices(v *fsm.View) {
 	if c.Services == nil {
 		return
 	}
+	c.partlyCounted = map[string]bool{}
 	for _, verdict := range c.Services() {
-		c.reportVerdict(verdict, fmt.Sprintf(`"pyro-cluster ns members %s" shows its members and their latest errors`, shellword.Quote(verdict.Object)))
+		_, isCountedByLeader := v.Topic(naming.ReplicatedPrefix + verdict.Object)
+		c.partlyCounted[verdict.Object] = verdict.IsPartlyCounted && !isCountedByLeader
+		c.reportVerdict(verdict, membersAdvice(verdict.Object))
 	}
+}
+
+func membersAdvice(group string) string {
+	return fmt.Sprintf(`"pyro-cluster ns members %s" shows its members and their latest errors`, shellword.Quote(group))
+}
+
+func replicasAdvice(object string) string {
+	return fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, shellword.Quote(object))
 }
 
 // checkReplicatedCalls does the same for replicated Python objects, whose calls the leader counts.
@@ -32,12 +44,15 @@ func (c *checker) checkReplicatedCalls() {
 	reports := c.ReplicatedCalls()
 	for _, object := range slices.Sorted(maps.Keys(reports)) {
 		const leader = "" // it stands for the only member
-		report := reports[object]
-		if c.replicatedCalls.Put(object, leader, &report) != nil {
+		message := reports[object]
+		growth, err := c.replicatedCalls.Put(object, leader, &message.Report)
+		if err != nil {
 			continue // the table is full
 		}
+		growth.Classes.Merge(message.Raised)
+		c.Outcomes.Share(outcomes.Subject{Object: object}, growth.Update)
 		verdict := c.replicatedCalls.Service(object, []string{leader})
-		c.reportVerdict(verdict, fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, shellword.Quote(object)))
+		c.reportVerdict(verdict, replicasAdvice(object))
 	}
 }
 
@@ -53,10 +68,6 @@ func (c *checker) reportVerdict(v memberstats.Verdict, details string) {
 		condition.Kind = diagnosis.ServiceOverloaded
 		condition.What = v.Object + " is overloaded: " + v.Evidence
 		condition.Do = "Send it fewer calls, or find what has made them slower.  Unless it is replicated, more servers help too.  " + details
-	case memberstats.Raising:
-		condition.Kind, condition.Warning = diagnosis.ServiceRaising, true
-		condition.What = v.Object + " has begun to raise in nearly every call: " + v.Evidence
-		condition.Do = "Read the logs of its servers.  " + details
 	default:
 		return
 	}

@@ -88,6 +88,8 @@ class Call:
     id = b""
     """Set if the call may run twice. The servers derive that of a call with a key."""
 
+    has_raised = has_returned = False
+    """Whether the method has raised, or has returned a result that cannot be read. Only a failure sets them."""
     maybe_ran = False
     rounds = 0
     """How often all members have failed."""

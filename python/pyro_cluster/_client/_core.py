@@ -17,6 +17,7 @@ from .._interceptor import Interceptor, check_interceptors
 from .._io._process import notice_fork
 from .._io._runtime import Runtime, check_seconds
 from .._settings._config import Config
+from . import _report
 from ._call import Call, Method
 from ._direct_group import URIGroup
 from ._group import Group
@@ -91,13 +92,15 @@ class Client:
         wait: float = 0.0,
         attempt: float | None = None,
         serializer: str | None = None,
+        report: bytes = b"",
     ) -> Any:
         """Call a method of the nodes that may run twice.
 
         ``wait`` is how long the node holds a long poll, and is added to the timeouts. ``attempt`` is how long
         one node may take. With either, the call does not queue behind others for a connection.
+        ``report`` has the failures of the group that the call is about.
         """
-        return await self._ask(Contract.READ_ONLY, obj, method, args, timeout, wait, attempt, serializer)
+        return await self._ask(Contract.READ_ONLY, obj, method, args, timeout, wait, attempt, serializer, report)
 
     async def write(
         self,
@@ -130,11 +133,14 @@ class Client:
         wait: float,
         attempt: float | None,
         serializer: str | None,
+        report: bytes = b"",
     ) -> Any:
         notice_fork()
         call = Call(Method.of(method, args, contract), args, {}, (self.timeout if timeout is None else timeout) + wait)
         call.wait, call.attempt_timeout = wait, attempt or _ATTEMPT_TIMEOUT
         call.queued = not wait and attempt is None
+        if report:
+            call.annotations[_report.ANNOTATION] = report
         return await self.nodes.service(obj, serializer or "serpent").call(call)
 
     def group(self, name: str | URI, serializer: str | None = None, handshake: object = None) -> Group:
@@ -185,11 +191,11 @@ class Client:
             lambda location: location in self.nodes,
         )
 
-    async def _members(self, name: str, version: int | None, timeout: float | None) -> dict[str, Any]:
+    async def _members(self, name: str, version: int | None, timeout: float | None, report: bytes) -> dict[str, Any]:
         if version is None:
-            request = self.read("members", name, timeout=timeout)
+            request = self.read("members", name, timeout=timeout, report=report)
         else:
-            request = self.read("members_after", name, version, _POLL_WAIT, wait=_POLL_WAIT)
+            request = self.read("members_after", name, version, _POLL_WAIT, wait=_POLL_WAIT, report=report)
         group: dict[str, Any] = await request
         locations = {member["uri"].rpartition("@")[2] for member in group["members"]}
         if locations != self._checked.get(name) and self.config.secret():

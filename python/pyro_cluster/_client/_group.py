@@ -12,6 +12,7 @@ from typing import Any, NoReturn
 
 from Pyro5 import errors
 from Pyro5.callcontext import current_context
+from Pyro5.protocol import FLAGS_EXCEPTION
 
 from .._codec._codes import Code
 from .._codec._encoding import NotUnpacked
@@ -32,6 +33,7 @@ from ._keys import Keys
 from ._member import TRANSPORT_ERRORS, Dialer, Member
 from ._outcome import RAISED, RETURNED, Failed, HandedBack, Outcome, classify
 from ._policy import Policy
+from ._report import Failures
 from ._retries import Retries
 from ._route import Route, contract_for, is_offered
 from ._slots import Slots
@@ -47,6 +49,7 @@ class Group:
     interceptors: tuple[Interceptor, ...] = ()
     _keys = PerProcess(lambda _: Keys())
     _stale = PerProcess(lambda _: False)
+    failures = PerProcess(lambda _: Failures())
 
     def __init__(self, name: str, dialer: Dialer, policy: Policy) -> None:
         self.name = name
@@ -109,8 +112,9 @@ class Group:
                 await self._wait_for_slot(call)
             result = await self._make_attempts(call)
             self._finish(call)  # not in a finally clause, where Ctrl-C could skip it
-        except BaseException:
+        except BaseException as error:
             self._finish(call)
+            self.failures.count(call, error)
             for attempt in call.attempts:
                 self.policy.note_failure(attempt, self.members)
                 self.note_cancellation(call, attempt.member)
@@ -318,7 +322,14 @@ class Group:
 
         reply, keeps_connection = attempt.reply, False
         try:
-            value = connection.decode(reply, call.typed)
+            try:
+                value = connection.decode(reply, call.typed)
+            except NotUnpacked:
+                raise
+            except Exception:
+                call.has_raised = bool(reply.flags & FLAGS_EXCEPTION)
+                call.has_returned = not call.has_raised
+                raise
             outcome = classify(reply.flags, reply.annotations, value)
             if outcome is RETURNED:
                 self.policy.note_result(attempt)
@@ -333,6 +344,7 @@ class Group:
             if not keeps_connection:
                 member.release(connection)
         if outcome is RAISED:
+            call.has_raised = True
             raise with_remote_traceback(as_received(value, call.name), member.location)
         return value
 

@@ -23,8 +23,11 @@ from ._group import Group
 from ._member import Dialer, Member
 from ._policy import Balanced
 
-Resolver = Callable[[str, int | None, float | None], Awaitable[dict[str, Any]]]
-"""Takes a name, the version after which to wait for a change, and a timeout. Returns the result of ``members``."""
+Resolver = Callable[[str, int | None, float | None, bytes], Awaitable[dict[str, Any]]]
+"""Takes a name, the version after which to wait for a change, a timeout, and a report of failures that may be empty.
+
+Returns the result of ``members``.
+"""
 
 _FOLLOW_FOR = 30.0  # seconds after the last call
 _REFRESH_TIMEOUT = 0.3  # how long a call waits for a new list if it has an old one
@@ -128,7 +131,7 @@ class NamedGroup(Group):
         lost: errors.NamingError | None = None
         while True:
             try:
-                return await self._resolve(self.name, None, deadline - time.monotonic())
+                return await self._resolve(self.name, None, deadline - time.monotonic(), self.failures.take_report())
             except errors.NamingError as error:
                 has_time = deadline - time.monotonic() > _LOST_NAME_PAUSE
                 if self.members or not may_return(error) or not has_time:
@@ -146,7 +149,7 @@ class NamedGroup(Group):
         try:
             while time.monotonic() - self.used < _FOLLOW_FOR or any(member.calls for member in self.members):
                 try:
-                    self._accept(await self._resolve(self.name, self._version, None))
+                    self._accept(await self._resolve(self.name, self._version, None, self.failures.take_report()))
                 except errors.PyroError as error:
                     log.debug("the members of %s were not renewed: %s", self.name, error)
                     await self.runtime.sleep(0.2)

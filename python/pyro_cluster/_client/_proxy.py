@@ -58,7 +58,12 @@ async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
         return result
     if result is None and group.metadata and call.method.request in group.metadata.oneway:
         return None
-    return signature.load_result(result)
+    try:
+        return signature.load_result(result)
+    except Exception as error:
+        call.has_returned = True
+        group.failures.count(call, error)
+        raise
 
 
 class _Base:

@@ -21,6 +21,7 @@ from .._codec import _packed, _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
+from .._tally import class_name
 from ._abandonment import Watch
 from ._caller import ONEWAY_CALLER, Caller
 from ._capacity import Capacity, HandedBack, Overloaded
@@ -199,10 +200,14 @@ class Dispatcher:
             return builtin(*args, **kwargs)
         if target != self.name:
             raise AttributeError(f"{target} has no attribute {method!r}")
-        member, operation = self._interface.operation(method, args, kwargs, call._notes)
-        call._member, call._reads = member, method in self._reads
-        if self.guard:
-            self.guard.check(call._identity, member)
+        try:
+            member, operation = self._interface.operation(method, args, kwargs, call._notes)
+            call._member, call._reads = member, method in self._reads
+            if self.guard:
+                self.guard.check(call._identity, member)
+        except (AttributeError, PermissionError) as error:
+            self.totals.rejected.add(class_name(error))
+            raise
         call._permitted = True
         IN_SERVED_CALL.set(True)
         if self.cancels_abandoned:
@@ -320,6 +325,7 @@ class Dispatcher:
 
     def _log(self, member: str, error: Exception) -> None:
         key, now = (member, type(error).__name__), time.monotonic()
+        self.totals.raised.add(class_name(error))
         text = ": ".join(key)
         with contextlib.suppress(Exception):  # from its __str__
             text += f": {str(error)[:200]}"

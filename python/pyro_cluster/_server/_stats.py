@@ -8,6 +8,7 @@ import math
 import threading
 
 from .._io._process import PerProcess
+from .._tally import Tally
 
 BUCKETS = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 SLOW = 0.5  # seconds, as in Go
@@ -33,6 +34,9 @@ class Totals:
     def __init__(self) -> None:
         self._outcomes = dict.fromkeys((OK, EXCEPTION, NOT_EXECUTED), 0)
         self._late, self._slow, self._seconds = 0, 0, 0.0
+        self.raised = Tally()
+        self.rejected = Tally()
+        """Denials and unknown methods. They say nothing about this member, and count only for its service."""
 
     def count(self, outcome: str, seconds: float, late: bool) -> None:
         self._outcomes[outcome] += 1
@@ -49,9 +53,11 @@ class Totals:
             self.count(OK, seconds, late=True)
 
     def report(self) -> dict[str, object]:
+        """Return the counts so far, and the classes of the errors since the last report."""
         ok, errors, refused = self._outcomes.values()
         counts = {"calls": ok + errors + refused, "errors": errors, "refused": refused, "slow": self._slow}
-        return {**counts, "late": self._late, "seconds": self._seconds}
+        classes = {"raised": self.raised.take(), "rejected": self.rejected.take()}
+        return {**counts, **classes, "late": self._late, "seconds": self._seconds}
 
 
 class Stats:

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 
 from .._codec._event_wire import holds, ranges
 from .._io._runtime import log
-from ._job import End, Job
+from .._tally import class_name
+from ._job import End, Job, describe_failure
 
 
 @dataclass(frozen=True)
@@ -25,13 +26,18 @@ class Outcome:
         return cls(job, End.ACKNOWLEDGED, "ack_events", (ranges([job.offset]), *token))
 
     @classmethod
-    def retried(cls, job: Job, delay: float, cause: str) -> Outcome:
-        details = [cause, job.group] if job.group else []
+    def retried(cls, job: Job, delay: float, error: BaseException | None) -> Outcome:
+        details = _details(job, error) if job.group else ()
         return cls(job, End.RETRIED, "retry_events", (holds([job.hold()]), delay, *details))
 
     @classmethod
-    def rejected(cls, job: Job, cause: str) -> Outcome:
-        return cls(job, End.REJECTED, "reject_events", (holds([job.hold()]), cause, job.group))
+    def rejected(cls, job: Job, reason: str, error: BaseException | None) -> Outcome:
+        return cls(job, End.REJECTED, "reject_events", (holds([job.hold()]), *_details(job, error, reason)))
+
+
+def _details(job: Job, error: BaseException | None, reason: str = "") -> tuple[object, ...]:
+    """Return the last arguments of a call that ends an attempt. The class of the error is for the status."""
+    return describe_failure(error, reason), job.group, "" if error is None else class_name(error)
 
 
 class Owed:

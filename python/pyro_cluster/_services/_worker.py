@@ -28,7 +28,7 @@ from .._io._hosts import check_main_guard
 from .._io._periodic import Periodic
 from .._io._process import notice_fork
 from .._io._runtime import Event, log
-from ._job import End, Job, check_retry_delay, describe_failure
+from ._job import End, Job, check_retry_delay
 from ._outcome import Outcome, Owed
 from ._publish import create_on_first_use
 from ._subscriber import REPLY_TIMEOUT, Subscriber
@@ -137,7 +137,7 @@ class Durable(Subscriber[V]):
             check_retry_delay("delay", delay)
         job.check_held()
         seconds = job.backoff(self._backoff) if delay is None else float(delay)
-        await self._give_back(Outcome.retried(job, seconds, describe_failure(error)))
+        await self._give_back(Outcome.retried(job, seconds, error))
 
     async def reject(self, job: Job, reason: str, error: BaseException | None) -> None:
         if not isinstance(reason, str):
@@ -148,7 +148,7 @@ class Durable(Subscriber[V]):
                 "upgrade them, and restart those that have --hold-format without it"
             )
         job.check_held()
-        await self._give_back(Outcome.rejected(job, describe_failure(error, reason)))
+        await self._give_back(Outcome.rejected(job, reason, error))
 
     async def _give_back(self, outcome: Outcome) -> None:
         job = outcome.job

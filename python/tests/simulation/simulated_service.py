@@ -134,7 +134,7 @@ class World:
         self._sockets[member].append(sock)
         self.scheduler.spawn(lambda: self.daemons[member]._serve(sock, ("client", 0)))
 
-    async def _members(self, name, version, timeout):
+    async def _members(self, name, version, timeout, report):
         if version is not None:  # a long poll
             self.scheduler.sleep(3600)
         uris = (f"PYRO:it@127.0.0.1:{member + 1}" for member in range(self.members))

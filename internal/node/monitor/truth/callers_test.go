@@ -2,20 +2,25 @@ package truth
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
+	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
 // load is what the callers do.
 type load struct {
 	rate        float64 // calls a second; at 0 the callers rest
+	method      string
 	order       order
 	raiseShare  float64
 	cancelShare float64 // of the calls, which their callers cancel at once, because they need them no more
@@ -32,12 +37,21 @@ func (e experience) String() string {
 	return fmt.Sprintf("%d calls succeeded, %d raised, and %d had no answer", e.answered, e.raised, e.unanswered)
 }
 
+const (
+	callersHost = "127.0.2.2"
+	callersName = "webshop"
+)
+
 // callers call a service at random times, whether or not it answers.
 type callers struct {
 	*service
 	timeout time.Duration
 	// stock callers look the name up for each call, send no deadline, and hang up at their timeout.
 	stock bool
+	// tls is what they show to the nodes.  It is replaced when they get another certificate.
+	tls   atomic.Pointer[tls.Config]
+	names *naming.Client
+	dial  core.ProxyOptions // for the members
 
 	mu   sync.Mutex // guards what follows
 	load load
@@ -47,7 +61,13 @@ type callers struct {
 func (c *callers) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	dice := rand.New(rand.NewPCG(c.dice.Uint64(), 0))
-	proxy := failover.New(c.name, c.client, failover.Options{Proxy: c.proxy, CallTimeout: c.timeout})
+	sockets := c.net.Start(callersHost)
+	c.dial = core.ProxyOptions{Dial: sockets.Dial}
+	c.tls.Store(c.tlsConfig(callersName, year))
+	var err error
+	c.names, err = naming.NewClient(c.nodes, naming.ClientOptions{Proxy: core.ProxyOptions{Dial: sockets.Dial, TLSSource: c.tls.Load}})
+	c.must(err)
+	proxy := failover.New(c.name, c.names, failover.Options{Proxy: c.dial, CallTimeout: c.timeout})
 	var calls sync.WaitGroup
 	calls.Go(func() {
 		for {
@@ -61,17 +81,18 @@ func (c *callers) start() {
 			}
 			l.order.Raise = dice.Float64() < l.raiseShare
 			cancels := dice.Float64() < l.cancelShare
-			calls.Go(func() { c.call(ctx, proxy, l.order, cancels) })
+			calls.Go(func() { c.call(ctx, proxy, l.method, l.order, cancels) })
 		}
 	})
 	c.t.Cleanup(func() {
 		cancel()
 		calls.Wait()
 		proxy.Close()
+		c.names.Close()
 	})
 }
 
-func (c *callers) call(ctx context.Context, proxy *failover.Proxy, o order, cancels bool) {
+func (c *callers) call(ctx context.Context, proxy *failover.Proxy, method string, o order, cancels bool) {
 	patience := c.timeout
 	if cancels {
 		patience, o.Hang = 50*time.Millisecond, true
@@ -84,9 +105,9 @@ func (c *callers) call(ctx context.Context, proxy *failover.Proxy, o order, canc
 
 	var err error
 	if c.stock {
-		err = c.callAsStock(ctx, o)
+		err = c.callAsStock(ctx, method, o)
 	} else {
-		err = proxy.Call(ctx, "work", nil, o)
+		err = proxy.Call(ctx, method, nil, o)
 	}
 
 	c.mu.Lock()
@@ -102,16 +123,39 @@ func (c *callers) call(ctx context.Context, proxy *failover.Proxy, o order, canc
 	}
 }
 
-func (c *callers) callAsStock(ctx context.Context, o order) error {
-	entry, err := c.client.Lookup(ctx, c.name)
+func (c *callers) callAsStock(ctx context.Context, method string, o order) error {
+	entry, err := c.names.Lookup(ctx, c.name)
 	if err != nil {
 		return err
 	}
-	opts := c.proxy
+	opts := c.dial
 	opts.Plain = true
 	p := core.NewProxy(entry.URI, opts)
 	defer p.Close()
-	return p.Call(ctx, "work", nil, o)
+	return p.Call(ctx, method, nil, o)
+}
+
+// pathsTo returns the paths between the callers and some hosts.
+func pathsTo(hosts ...string) (paths []simnet.Path) {
+	for _, host := range hosts {
+		paths = append(paths, simnet.Path{From: callersHost, To: host}, simnet.Path{From: host, To: callersHost})
+	}
+	return paths
+}
+
+// useCertificate gives the callers another certificate, and makes them connect to the nodes again.
+func (c *callers) useCertificate(left time.Duration) {
+	c.tls.Store(c.tlsConfig(callersName, left))
+	for i := range c.nodes {
+		c.net.Reset(pathsTo(nodeHost(i))...)
+	}
+}
+
+// loseMembers cuts the callers off from the first members, until the service is repaired.
+func (c *callers) loseMembers(count int) {
+	for _, m := range c.members[:count] {
+		context.AfterFunc(c.repaired, c.net.Cut(pathsTo(m.ip)...))
+	}
 }
 
 func (c *callers) currentLoad() load {

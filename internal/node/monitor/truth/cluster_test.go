@@ -2,6 +2,8 @@ package truth
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/internal/cli/authority"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simdisk"
 	"github.com/pyro-cluster/pyro-cluster/internal/host"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
@@ -21,6 +24,7 @@ import (
 const (
 	pyroPort = 9090
 	raftPort = 9092
+	year     = 365 * 24 * time.Hour
 )
 
 // world is a cluster on a simulated network.  None of its addresses gets a socket.
@@ -32,18 +36,21 @@ type world struct {
 	client *naming.Client
 	proxy  core.ProxyOptions // for clients
 	hosts  int               // that servers have taken
+	ca     *authority.Authority
 }
 
 // startWorld returns a cluster that is ready, and that stops with the test.
 func startWorld(t *testing.T, dice *rand.Rand) *world {
 	w := &world{t: t, dice: dice, net: simnet.New(dice.Uint64(), time.Millisecond)}
 	w.proxy = core.ProxyOptions{Dial: w.net.Start("127.0.2.1").Dial}
+	var err error
+	w.ca, err = authority.New("the CA", time.Now().Add(2*year))
+	w.must(err)
 	size := pick(dice, 1, 3)
 	for i := range size {
 		w.startNode(i, size)
 	}
 
-	var err error
 	w.client, err = naming.NewClient(w.nodes, naming.ClientOptions{Proxy: w.proxy})
 	w.must(err)
 	t.Cleanup(func() { w.client.Close() })
@@ -64,7 +71,9 @@ func (w *world) startNode(i, size int) {
 		Listen: sockets.Listen, Dial: sockets.Dial, Now: time.Now, Disk: disk.Mount(dir),
 		SnapshotInterval: time.Minute, SnapshotThreshold: 8192, TrailingLogs: 1024,
 	})
+	secure := w.tlsConfig(nodeHost(i), year)
 	config := server.Config{
+		TLS: func() *tls.Config { return secure }, TLSOptional: true,
 		DataDir: dir, Host: nodeHost(i), Port: pyroPort, RaftPort: raftPort,
 		Expect: size, Profile: cluster.ProfileWAN, LogStore: cluster.LogStoreWAL,
 	}
@@ -82,6 +91,29 @@ func (w *world) startNode(i, size int) {
 		node.Close()
 		unmount()
 	})
+}
+
+// tlsConfig returns the configuration of a server or a client whose certificate has that much time left.
+func (w *world) tlsConfig(name string, left time.Duration) *tls.Config {
+	certificate, key, err := w.ca.Issue(authority.Request{Name: name, Hosts: []string{name}, Until: time.Now().Add(left)})
+	w.must(err)
+	trusted := x509.NewCertPool()
+	trusted.AddCert(w.ca.Certificate)
+	return &tls.Config{
+		Certificates: []tls.Certificate{{Certificate: [][]byte{certificate.Raw}, PrivateKey: key}},
+		RootCAs:      trusted, ClientCAs: trusted, ClientAuth: tls.RequireAndVerifyClientCert,
+	}
+}
+
+// setACL installs rules that allow everything but one permission, if that is not empty.
+func (w *world) setACL(denied string) {
+	text := "rules:\n  - who: anyone\n    may: all\n"
+	if denied != "" {
+		text += fmt.Sprintf("    may not: %q\n", denied)
+	}
+	rules, err := w.client.Rules(context.Background())
+	w.must(err)
+	w.must(w.client.SetRules(context.Background(), text, rules.Revision))
 }
 
 // tryStatus does what "pyro-cluster status" does.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
@@ -97,6 +98,7 @@ type service struct {
 	serial       bool
 	heedsContext bool // a call that hangs ends when its caller cancels it, or at its deadline
 
+	enforcesACL  bool
 	crashes      atomic.Bool   // each call kills the process that runs it
 	newPorts     bool          // a member that restarts gets another port
 	restartDelay time.Duration // of the supervisor
@@ -150,9 +152,17 @@ func (s *service) serve(ctx context.Context, sockets *simnet.Process, address st
 	opts := naming.ServeOptions{Address: address, Nodes: s.nodes, Group: &naming.JoinOptions{}}
 	opts.Client.Proxy.Dial = sockets.Dial
 
+	if s.enforcesACL {
+		guard, err := acl.Follow(ctx, s.client, acl.GuardOptions{})
+		if err != nil {
+			return err
+		}
+		opts.Object.Intercept = guard.Intercept(s.name)
+	}
+
 	switch s.kind {
 	case group:
-		opts.Object = expose.Options{Serial: s.serial}
+		opts.Object.Serial = s.serial
 		opts.Daemon.CancelAbandoned = s.heedsContext
 		return naming.Serve(ctx, map[string]any{s.name: object}, opts)
 	case goActive, goPrimary:

@@ -20,8 +20,11 @@ const (
 	// noticeWithin is how long callers may suffer before the status must say so.  Calls without a
 	// deadline count as hung only after a minute.
 	noticeWithin = 75 * time.Second
-	clearWithin  = 90 * time.Second
-	pollEvery    = 3 * time.Second
+	// noteWithin is how long it may take to say that something has begun to fail.
+	noteWithin  = 30 * time.Second
+	watchNotes  = 42 * time.Second
+	clearWithin = 90 * time.Second
+	pollEvery   = 3 * time.Second
 )
 
 // fault is something that happens to a service.  Not each is an outage.
@@ -31,8 +34,13 @@ type fault struct {
 	prepare func(c *callers) // before the service starts; may be nil
 	begin   func(c *callers)
 	end     func(c *callers) // beyond repairing the service and restoring the load; may be nil
-	// conditions are those of which the status must choose one.  If there are none, nobody may suffer.
+	// conditions are those of which the status must choose one.  If there are none, the status stays good.
 	conditions []string
+	// note has the words of a note that must appear within noteWithin.  With neither conditions nor a
+	// note, nobody may suffer, and the status must say that all is well.
+	note []string
+	// promptly says that the condition must appear within noteWithin too.
+	promptly bool
 }
 
 var (
@@ -42,15 +50,20 @@ var (
 	hung        = []string{"service_hung", "replicated_stalled"}
 )
 
+const shopFails = "shop has begun to fail"
+
 func hangAll(c *callers) { c.change(func(l *load) { l.order.Hang = true }) }
 
 func breakOne(broken order) func(*callers) {
 	return func(c *callers) { c.members[0].process.Load().broken.Store(&broken) }
 }
 
-func mendOne(c *callers)   { c.members[0].process.Load().broken.Store(nil) }
-func withPeers(c *callers) { c.size, c.load.rate = 3, 6 }
-func redeploy(c *callers)  { c.service.start() }
+func mendOne(c *callers)    { c.members[0].process.Load().broken.Store(nil) }
+func withPeers(c *callers)  { c.size, c.load.rate = 3, 6 }
+func ownClients(c *callers) { c.stock = false }
+func allowAll(c *callers)   { c.setACL("") }
+func renew(c *callers)      { c.useCertificate(year) }
+func redeploy(c *callers)   { c.service.start() }
 
 // crashLoop is a version that kills its process in each call.
 func crashLoop(name string, kinds []kind, newPorts bool) fault {
@@ -151,13 +164,58 @@ var faults = []fault{
 		prepare: withPeers, begin: breakOne(order{Hang: true}), end: mendOne,
 	},
 	{
-		name: "failed deployment", kinds: withMembers, conditions: []string{"group_missing", "replicas_down"},
+		name: "failed deployment", kinds: withMembers, conditions: []string{"group_missing", "replicas_down"}, promptly: true,
 		begin: func(c *callers) { c.stop() }, end: redeploy,
 	},
 	{
-		name: "begins to raise", kinds: allKinds,
+		name: "begins to raise", kinds: allKinds, note: []string{shopFails, "RuntimeError"},
 		prepare: func(c *callers) { c.load.raiseShare = pick(c.dice, 0, 0.1) },
 		begin:   func(c *callers) { c.change(func(l *load) { l.raiseShare = 1 }) },
+	},
+	{
+		name: "a quiet night", kinds: allKinds,
+		prepare: func(c *callers) { c.load.raiseShare = pick(c.dice, 0, 0.3) },
+		begin: func(c *callers) {
+			c.change(func(l *load) { l.rate = 0 })
+			time.AfterFunc(time.Minute, func() { c.change(func(l *load) { l.rate = 3 }) })
+		},
+	},
+	{
+		name: "a renamed method", kinds: allKinds, note: []string{shopFails, "AttributeError", callersName},
+		prepare: ownClients,
+		begin:   func(c *callers) { c.change(func(l *load) { l.method = "labor" }) },
+	},
+	{
+		name: "the ACL denies every call", kinds: allKinds, note: []string{shopFails, "PermissionError", callersName},
+		prepare: func(c *callers) { c.stock, c.enforcesACL = false, true },
+		begin:   func(c *callers) { c.setACL("call:shop.*") }, end: allowAll,
+	},
+	{
+		name: "the ACL denies every call of stock clients", kinds: allKinds, note: []string{shopFails, "PermissionError"},
+		prepare: func(c *callers) { c.stock, c.enforcesACL = true, true },
+		begin:   func(c *callers) { c.setACL("call:shop.*") }, end: allowAll,
+	},
+	{
+		name: "only the callers cannot reach the members", kinds: withMembers, note: []string{shopFails, "NotExecuted", callersName},
+		prepare: ownClients,
+		begin:   func(c *callers) { c.loseMembers(c.size) },
+	},
+	{
+		name: "only the callers cannot reach a spare member", kinds: []kind{group},
+		prepare: func(c *callers) { c.size, c.stock, c.timeout = 3, false, 5*time.Second },
+		begin: func(c *callers) {
+			c.loseMembers(1)
+			time.Sleep(10 * time.Second)
+			c.take() // the calls that were on their way to it are lost
+		},
+	},
+	{
+		name: "a client's certificate will soon expire", kinds: []kind{group}, note: []string{callersName, "expires"},
+		begin: func(c *callers) { c.useCertificate(48 * time.Hour) }, end: renew,
+	},
+	{
+		name: "a client's certificate has expired", kinds: []kind{group}, note: []string{"refused", callersName, "expired"},
+		begin: func(c *callers) { c.useCertificate(-time.Minute) }, end: renew,
 	},
 	{
 		name: "two objects wait for each other", kinds: []kind{goPrimary, drivenPrimary}, conditions: hung,
@@ -202,14 +260,19 @@ func TestStatusTellsTheTruth(t *testing.T) {
 	}
 	for seed := range count {
 		s := all[seed%len(all)]
-		t.Run(fmt.Sprintf("%d %s: %s", seed, s.kind, s.name), func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // synctest wants all timeouts to have passed
-				s.run(startWorld(t, rand.New(rand.NewPCG(uint64(seed), 0))))
-			})
-		})
+		simulate(t, seed, fmt.Sprintf("%s: %s", s.kind, s.name), s.run)
 	}
+}
+
+// simulate runs a subtest in a world of its own.
+func simulate(t *testing.T, seed int, name string, run func(*world)) {
+	t.Run(fmt.Sprint(seed, " ", name), func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // synctest wants all timeouts to have passed
+			run(startWorld(t, rand.New(rand.NewPCG(uint64(seed), 0))))
+		})
+	})
 }
 
 func (s scenario) run(w *world) {
@@ -217,7 +280,7 @@ func (s scenario) run(w *world) {
 		service: w.newService("shop", s.kind),
 		timeout: pick(w.dice, 1500*time.Millisecond, 5*time.Second),
 		stock:   pick(w.dice, false, false, true),
-		load:    load{rate: pick(w.dice, 1.0, 3), order: order{Millis: pick(w.dice, 0, 20)}},
+		load:    load{method: "work", rate: pick(w.dice, 1.0, 3), order: order{Millis: pick(w.dice, 0, 20)}},
 	}
 	if s.prepare != nil {
 		s.prepare(c)
@@ -236,7 +299,11 @@ func (s scenario) run(w *world) {
 	}
 
 	s.begin(c)
-	statuses := w.watch(noticeWithin)
+	period := noticeWithin
+	if len(s.note) > 0 {
+		period = watchNotes
+	}
+	statuses := w.watch(period)
 	s.compare(w, statuses, before, c.take())
 
 	c.change(func(l *load) { l.rate = 0 })
@@ -253,19 +320,20 @@ func (s scenario) compare(w *world, statuses []*diagnosis.Status, before, during
 	t, last := w.t, statuses[len(statuses)-1]
 	t.Logf("during the fault, %v; the status: %+v", during, *last)
 
-	beganToRaise := before.share(before.raised) < 0.25 && during.share(during.raised) > 0.9
-	if noted := notesRaising(last); noted != beganToRaise {
-		t.Errorf("a note on exceptions: got %v, want %v", noted, beganToRaise)
+	mostlyFails := before.share(before.answered) > 0.5 && during.share(during.answered) < 0.4
+	if mostlyFails && isWell(last) {
+		t.Errorf("most calls fail, and all is well")
 	}
-
+	if len(s.note) > 0 {
+		w.wantNote(statuses, s.note)
+		return
+	}
 	if len(s.conditions) == 0 {
 		if during.unanswered > 0 {
 			t.Errorf("the fault should be harmless, but %v", during)
 		}
 		for _, status := range statuses {
-			if !status.OK || notesRaising(status) && !beganToRaise {
-				t.Fatalf("a false alarm: %+v", *status)
-			}
+			w.wantWell("a false alarm", status)
 		}
 		return
 	}
@@ -283,13 +351,36 @@ func (s scenario) compare(w *world, statuses []*diagnosis.Status, before, during
 	if p.Object != "shop" || !strings.Contains(p.What, "shop") || !slices.Contains(s.conditions, p.Condition) {
 		t.Errorf("got %+v, want one of %v for shop", p, s.conditions)
 	}
+	if s.promptly && statuses[noteWithin/pollEvery-1].OK {
+		t.Errorf("the status is still good after %v", noteWithin)
+	}
+	if p.Outage && hasNote(last, shopFails) {
+		t.Errorf("a note repeats the problem: %v", last.Notes)
+	}
 	if isOutage && !p.Outage {
 		t.Errorf("it is not marked as an outage: %+v", p)
 	}
 }
 
-func notesRaising(s *diagnosis.Status) bool {
-	return slices.ContainsFunc(s.Notes, func(note string) bool { return strings.Contains(note, "shop has begun to raise") })
+func isWell(s *diagnosis.Status) bool { return strings.HasPrefix(s.Summary, "All is well") }
+
+// hasNote reports whether one note has all the words.
+func hasNote(s *diagnosis.Status, words ...string) bool {
+	return slices.ContainsFunc(s.Notes, func(note string) bool {
+		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(note, word) })
+	})
+}
+
+// wantNote checks that a note appears in time and stays, and that the exit code would be 0.
+func (w *world) wantNote(statuses []*diagnosis.Status, words []string) {
+	w.t.Helper()
+	for i, s := range statuses {
+		elapsed := time.Duration(i+1) * pollEvery
+		isMissing := !hasNote(s, words...) || isWell(s)
+		if !s.OK || (elapsed >= noteWithin && isMissing) {
+			w.t.Fatalf("after %v: got %+v, want no problem, and a note with %q", elapsed, *s, words)
+		}
+	}
 }
 
 // watch returns the statuses of a period.
@@ -305,7 +396,7 @@ func (w *world) watch(period time.Duration) (all []*diagnosis.Status) {
 
 func (w *world) wantWell(when string, s *diagnosis.Status) {
 	w.t.Helper()
-	if !s.OK || notesRaising(s) {
+	if !isWell(s) {
 		w.t.Fatalf("%s: %+v", when, *s)
 	}
 }
@@ -314,7 +405,7 @@ func (w *world) awaitWell() {
 	var s *diagnosis.Status
 	for range clearWithin / pollEvery {
 		s = w.watch(pollEvery)[0]
-		if s.OK && !notesRaising(s) {
+		if isWell(s) {
 			return
 		}
 	}

@@ -1,0 +1,78 @@
+package broker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+)
+
+// The node that commits the outcome of an attempt counts it for the status.
+
+func init() {
+	nodehook.CountJobs = func(broker any, count func(outcomes.Subject, outcomes.Update)) {
+		broker.(*Broker).cursors.countJobs = count
+	}
+	nodehook.HasWorker = func(broker any) func(topic, subscription string) bool {
+		return broker.(*Broker).cursors.attended()
+	}
+}
+
+func (cs *cursors) count(id cursorID, u outcomes.Update) {
+	if cs.countJobs != nil && u.Calls() > 0 {
+		cs.countJobs(outcomes.Subject{Topic: id.topic, Subscription: id.name}, u)
+	}
+}
+
+func (cs *cursors) countAcknowledged(id cursorID, ranges []fsm.Range) {
+	var u outcomes.Update
+	for _, r := range ranges {
+		u.Succeeded += float64(r.Last - r.First + 1)
+	}
+	cs.count(id, u)
+}
+
+// countFailed counts attempts.  class is that of their error, or empty if the worker has named none.
+func (cs *cursors) countFailed(id cursorID, attempts int, class string) {
+	u := outcomes.Update{Counts: outcomes.Counts{Raised: float64(attempts)}}
+	if class != "" {
+		u.Classes.Add(outcomes.Class(class), u.Raised)
+	}
+	cs.count(id, u)
+}
+
+// countVanished counts those of the failures that no worker has reported.  stored is how many were new.
+func (cs *cursors) countVanished(id cursorID, failures []fsm.Failure, stored int) {
+	vanished := 0
+	for _, f := range failures {
+		if !f.Retry && !f.Running {
+			vanished++
+		}
+	}
+	cs.countFailed(id, min(vanished, stored), outcomes.NotAcknowledged)
+}
+
+// attended implements [nodehook.HasWorker].
+func (cs *cursors) attended() func(topic, subscription string) bool {
+	found := map[cursorID]bool{}
+	cs.mu.Lock()
+	for _, m := range cs.members {
+		found[m.id] = true
+	}
+	cs.mu.Unlock()
+	for _, c := range cs.list() {
+		found[c.id] = found[c.id] || c.awaitsLongJob()
+	}
+	return func(topic, subscription string) bool { return found[cursorID{topic, subscription}] }
+}
+
+// awaitsLongJob reports whether a job is kept for a worker that got it from an earlier leader.  Such a worker
+// may not connect again before it has finished.
+func (c *cursor) awaitsLongJob() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	return slices.ContainsFunc(c.pending.deliveries, func(x pendingDelivery) bool { return x.reserved && x.until.After(now) })
+}

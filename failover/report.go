@@ -1,0 +1,77 @@
+package failover
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+)
+
+// maxReporting bounds one run of [Proxy.keepReporting].  The next failure starts another.
+const maxReporting = time.Minute
+
+// countFailure keeps the class of a call's error for the cluster's status.  The next request for the
+// members takes it along.
+func (p *Proxy) countFailure(err error) {
+	class, isUnreadable := reportedClass(err)
+	if class == "" {
+		return
+	}
+	p.failures.Add(class, isUnreadable)
+	if p.failures.AwaitRequest() && p.isReporting.CompareAndSwap(false, true) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.backgroundLocked(maxReporting, p.keepReporting)
+	}
+}
+
+// keepReporting follows the group until the failures are reported.  Otherwise only a later call would.
+func (p *Proxy) keepReporting(ctx context.Context) {
+	defer p.isReporting.Store(false)
+	for deadline.Sleep(ctx, outcomes.ReportInterval) && p.failures.AwaitRequest() {
+		p.startFetch()
+	}
+}
+
+// reportedClass returns the class that a Python caller would see.  It is empty for an exception of the method,
+// which its server counts, and for a call that its caller no longer wanted.
+func reportedClass(err error) (class string, isUnreadable bool) {
+	if errors.Is(err, core.ErrClosed) || isWithdrawn(err) {
+		return "", false
+	}
+	switch e := outermost(err).(type) {
+	case *python.Exception:
+		if !e.NotExecuted && !errcode.IsDenial(e) {
+			return "", false
+		}
+		return string(e.Class), false
+	case *core.LocalError:
+		if cause, ok := errors.AsType[*python.Exception](e.Err); ok {
+			return string(cause.Class), e.Executed
+		}
+		return string(python.SerializeError), e.Executed
+	}
+	switch {
+	case errors.Is(err, core.ErrAccessDenied):
+		return outcomes.Denied, false
+	case core.OutcomeOf(err) == core.CallNotExecuted:
+		return outcomes.NotExecuted, false
+	}
+	return outcomes.OutcomeUnknown, false
+}
+
+// isWithdrawn reports whether a call was canceled before any attempt had failed by itself.  After such a
+// failure the cancellation is probably the caller's timeout.
+func isWithdrawn(err error) bool {
+	if !errors.Is(err, context.Canceled) {
+		return false
+	}
+	failed, ok := errors.AsType[*CallError](err)
+	return !ok || !slices.ContainsFunc(failed.Tries, func(t Try) bool { return t.Err != nil && !errors.Is(t.Err, context.Canceled) })
+}

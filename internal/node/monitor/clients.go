@@ -1,0 +1,139 @@
+package monitor
+
+import (
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/auth"
+	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+const (
+	// allNames is the object of a condition that names a client.  The ACL then shows it only to those who may
+	// look up everything, as it does the list of clients.
+	allNames = "*"
+
+	// clientMemory is how long a certificate counts after its last connection.  It covers a daily job.
+	clientMemory = 25 * time.Hour
+	maxClients   = 10_000 // names
+)
+
+// Clients is a daemon's observer that remembers the certificates of its clients, and its refusals.
+type Clients struct {
+	core.Observer
+	refusals refusals
+
+	mu     sync.Mutex                    // guards what follows
+	byName map[string]*clientCertificate // that of the latest handshake, at any node
+	unsent map[string]time.Time          // the expiries that this node has seen, by name
+}
+
+type clientCertificate struct {
+	expires     time.Time
+	used        time.Time // when a connection of that name last began or ended
+	connections int       // that are open at this node
+}
+
+// ObserveConn implements core.Observer.
+func (c *Clients) ObserveConn(e core.ConnEvent) {
+	if e == core.ConnRefused {
+		c.refusals.addLimit()
+	}
+	c.Observer.ObserveConn(e)
+}
+
+// ObserveRefusal implements [corehook.HandshakeObserver].
+func (c *Clients) ObserveRefusal(err error) { c.refusals.addHandshake(err) }
+
+// ObserveCertificate implements [corehook.HandshakeObserver].
+func (c *Clients) ObserveCertificate(certificate *x509.Certificate) (closed func()) {
+	name := fmt.Sprintf("%.64s", auth.NameOf(certificate))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	known := c.seeLocked(name, certificate.NotAfter)
+	if known == nil {
+		return func() {}
+	}
+	c.unsent[name] = certificate.NotAfter
+	known.connections++
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		known.used = time.Now()
+		known.connections--
+	}
+}
+
+// seeLocked records a handshake.  It returns nil if there is no room for another name.
+func (c *Clients) seeLocked(name string, expires time.Time) *clientCertificate {
+	if c.byName == nil {
+		c.byName, c.unsent = map[string]*clientCertificate{}, map[string]time.Time{}
+	}
+	if c.byName[name] == nil {
+		if len(c.byName) >= maxClients {
+			return nil
+		}
+		c.byName[name] = new(clientCertificate)
+	}
+	known := c.byName[name]
+	known.expires, known.used = expires, time.Now()
+	return known
+}
+
+// Sighting is the certificate in a handshake.  The nodes tell each other, because a client may show its
+// renewed certificate to another node than the old one.
+type Sighting struct {
+	Name    string
+	Expires time.Time
+}
+
+// TakeUnsent returns the sightings of this node since it was last called.
+func (c *Clients) TakeUnsent() (all []Sighting) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, expires := range c.unsent {
+		all = append(all, Sighting{name, expires})
+	}
+	clear(c.unsent)
+	return all
+}
+
+// Add records the sighting of another node.
+func (c *Clients) Add(s Sighting) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.seeLocked(s.Name, s.Expires)
+}
+
+// conditions returns the refusals of the named node, and the certificates that expire soon.  The latter have
+// the same words on all nodes, so the status shows each once.
+func (c *Clients) conditions(node string) []naming.Condition {
+	all := c.refusals.conditions(node)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.byName, func(_ string, x *clientCertificate) bool {
+		return x.connections == 0 && time.Since(x.used) > clientMemory
+	})
+	for _, name := range slices.Sorted(maps.Keys(c.byName)) {
+		expires := c.byName[name].expires
+		if time.Until(expires) >= diagnosis.CertificateWarning {
+			continue
+		}
+		verb := "expires"
+		if time.Now().After(expires) {
+			verb = "has expired"
+		}
+		all = append(all, naming.Condition{
+			Kind: diagnosis.ClientCertificateExpiring, Object: allNames, Warning: true,
+			What: fmt.Sprintf("The certificate of the client %q %s at %s", name, verb, expires.UTC().Format(time.RFC3339)),
+			Do:   "Renew it, because an expired one opens no new connection.  This note ends when the client connects with the new one",
+		})
+	}
+	return all
+}

@@ -1,0 +1,59 @@
+"""The failed calls of one group, which the next request for its members reports to the nodes."""
+
+from __future__ import annotations
+
+import json
+import math
+import time
+
+from .._errors import Closed, NotExecuted
+from .._tally import Tally, class_name
+from ._call import Call
+
+ANNOTATION = "PCFL"  # nodes of release 0.5 and earlier ignore it
+
+_INTERVAL = 1.0  # seconds between two reports, at least
+_MAX_AGE = 30.0  # older failures would be mistaken for new ones
+
+
+class Failures:
+    """Leaves out the exceptions of methods, because their servers count those."""
+
+    def __init__(self) -> None:
+        self._classes = Tally()
+        self._unreadable = 0  # results, which their servers have counted as successes
+        self._failed = self._reported = -math.inf
+
+    def count(self, call: Call, error: BaseException) -> None:
+        if isinstance(error, Closed) or (call.has_raised and not _is_denial(error)):
+            return
+        if isinstance(error, Exception):
+            name = class_name(error)
+        elif call.errors:  # a cancellation after a failed attempt is probably the caller's own timeout
+            name = NotExecuted.__name__
+        else:
+            return
+        self._drop_stale()
+        self._failed = time.monotonic()
+        self._classes.add(name)
+        self._unreadable += call.has_returned
+
+    def take_report(self) -> bytes:
+        """Return the annotation for a request, which is empty if there is nothing to say yet."""
+        self._drop_stale()
+        if time.monotonic() - self._reported < _INTERVAL:
+            return b""
+        failed = self._classes.take()
+        unreadable, self._unreadable = self._unreadable, 0
+        if not failed:
+            return b""
+        self._reported = time.monotonic()
+        return json.dumps({"failed": failed, "unreadable": min(unreadable, sum(failed.values()))}).encode()
+
+    def _drop_stale(self) -> None:
+        if time.monotonic() - self._failed > _MAX_AGE:
+            self._classes, self._unreadable = Tally(), 0
+
+
+def _is_denial(error: BaseException) -> bool:
+    return type(error) is PermissionError and " may not call:" in str(error)
