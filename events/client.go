@@ -49,6 +49,10 @@ type ClientOptions struct {
 	// and [Client.Read] return [ErrOtherCluster] if the cluster id changes. A cluster that was
 	// restored from a backup has other events at the latest offsets.
 	SameCluster bool
+	// SameTopics is the same for single topics. Once [Client.TopicStatus] has succeeded for one, it,
+	// reads, and appends without a delay fail with [ErrUnknownTopic] after its removal, even if another
+	// topic has got its name. It needs nodes of release 0.6.
+	SameTopics bool
 	// SilenceTimeout is the keepalive timeout: the client fails over when a node has answered
 	// neither calls nor pings for this long. Zero means 2 s. Within one network, 300 ms is enough.
 	SilenceTimeout time.Duration
@@ -68,6 +72,7 @@ type Client struct {
 	readers   *failover.Proxy        // for calls that any node can answer
 	shared    sharedProxies          // for durable subscriptions
 	cluster   atomic.Pointer[string] // the cluster id that SameCluster expects; nil until it is known
+	created   sync.Map               // by topic, the uint64 that identifies the one that SameTopics expects
 
 	ctx    context.Context // ends with the client
 	cancel context.CancelCauseFunc

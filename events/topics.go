@@ -162,6 +162,12 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 		return c.appendDelayed(ctx, nodes, topic, next, encoded, events)
 	}
 	err = c.session.Change(ctx, func(ctx context.Context) error {
+		if created, ok := c.created.Load(topic); ok {
+			err := c.call(ctx, nodes, topic, "append_events", &last, next, encoded, created)
+			if !errors.Is(err, python.TypeError) { // a node before release 0.6 does not take created
+				return err
+			}
+		}
 		return c.call(ctx, nodes, topic, "append_events", &last, next, encoded)
 	})
 	return last, err
@@ -194,12 +200,19 @@ func (c *Client) TopicStatus(ctx context.Context, topic string) (TopicStatus, er
 		Bytes               int64
 		Subscriptions       []SubscriptionStatus
 		Cluster             string
+		Created             uint64
 	}
 	err := c.call(ctx, c.readers, topic, "topic_status", &s)
 	if err == nil && c.opts.SameCluster && s.Cluster != "" {
 		c.cluster.CompareAndSwap(nil, &s.Cluster)
 		if *c.cluster.Load() != s.Cluster {
 			err = ErrOtherCluster
+		}
+	}
+	if err == nil && c.opts.SameTopics && s.Created != 0 {
+		expected, _ := c.created.LoadOrStore(topic, s.Created)
+		if expected != s.Created {
+			err = &refusedError{ErrUnknownTopic, python.ValueError.New("topic %s was removed, and created anew since", quoted(topic))}
 		}
 	}
 	return TopicStatus{
@@ -245,8 +258,12 @@ func (c *Client) readOnce(ctx context.Context, topic string, from uint64, maxByt
 		cluster = *known
 	}
 	var encoded []byte
-	err := c.call(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes, true)
-	if errors.Is(err, python.TypeError) { // a node before release 0.6 takes no request for the details of letters
+	args := []any{from, wait.Seconds(), cluster, maxBytes, true}
+	if created, ok := c.created.Load(topic); ok {
+		args = append(args, created)
+	}
+	err := c.call(ctx, c.readers, topic, "read_events", &encoded, args...)
+	if errors.Is(err, python.TypeError) { // a node before release 0.6 takes neither the request for letters nor created
 		err = c.call(ctx, c.readers, topic, "read_events", &encoded, from, wait.Seconds(), cluster, maxBytes)
 	}
 	if err != nil {

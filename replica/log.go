@@ -3,7 +3,9 @@ package replica
 import (
 	"context"
 	"errors"
+	"log/slog"
 
+	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/objectlog"
@@ -69,11 +71,17 @@ type topicLog struct {
 	topic  string
 }
 
+// logOptions configure the client of a replica's logs.  Offsets mean nothing in another cluster, or in the
+// topics of a later object of the same name, where the replica's state would pass for that object's.
+func logOptions(proxy core.ProxyOptions, logger *slog.Logger) events.ClientOptions {
+	return events.ClientOptions{Proxy: proxy, FromLeader: true, SameCluster: true, SameTopics: true, SilenceTimeout: keepaliveTimeout, Logger: logger}
+}
+
 // openTopic returns the log in a topic, and creates the topic if necessary.
 func openTopic(ctx context.Context, client *events.Client, topic string) (topicLog, error) {
 	err := client.CreateTopic(ctx, topic, events.TopicOptions{Settings: events.ObjectLog}) // unlimited retention: the state exists nowhere else
 	if err == nil {
-		_, err = client.TopicStatus(ctx, topic) // pins the client to this cluster
+		_, err = client.TopicStatus(ctx, topic) // pins the client to this cluster and topic
 	}
 	return topicLog{client, topic}, err
 }
@@ -106,7 +114,7 @@ func (l topicLog) read(ctx context.Context, from uint64) ([]event, error) {
 
 func (l topicLog) bounds(ctx context.Context) (first, last uint64, err error) {
 	s, err := l.client.TopicStatus(ctx, l.topic)
-	if err == events.ErrOtherCluster {
+	if err == events.ErrOtherCluster || errors.Is(err, events.ErrUnknownTopic) {
 		err = errStopping // read reports the cause
 	}
 	return s.First, s.Last, err

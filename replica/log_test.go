@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"testing"
@@ -32,7 +33,9 @@ func openLogs(t *testing.T) (log, snapshots topicLog) {
 	running.Go(func() { b.Run(ctx, s) })
 	running.Go(func() { d.Serve(ctx) })
 	t.Cleanup(func() { cancel(); running.Wait() })
-	client, err := events.NewClient([]string{d.Addr().String()}, events.ClientOptions{FromLeader: true})
+	opts := logOptions(core.ProxyOptions{}, nil)
+	opts.SilenceTimeout = time.Minute // the only server may be starved
+	client, err := events.NewClient([]string{d.Addr().String()}, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,5 +111,26 @@ func TestReplicasOfATopic(t *testing.T) {
 		if got, calls := s.accounts(t); got["irmen"] != 50 || calls != 50 {
 			t.Errorf("got %v after %d calls, want 50 after 50", got, calls)
 		}
+	}
+}
+
+// A replica that was stalled while its object was deleted and created anew must not mix the two.
+func TestLogOfALaterObjectIsRefused(t *testing.T) {
+	t.Parallel()
+	log, _ := openLogs(t)
+	ctx := t.Context()
+	_, err := log.client.RemoveTopic(ctx, log.topic)
+	err = errors.Join(err, log.client.CreateTopic(ctx, log.topic, events.TopicOptions{Settings: events.ObjectLog}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := log.bounds(ctx); err != errStopping {
+		t.Errorf("bounds: got %v, want %v", err, errStopping)
+	}
+	if err := log.append(ctx, 1, []byte("the state of a stalled primary")); !errors.Is(err, events.ErrUnknownTopic) {
+		t.Errorf("append: got %v, want ErrUnknownTopic", err)
+	}
+	if _, err := log.read(ctx, 1); !errors.Is(err, events.ErrUnknownTopic) {
+		t.Errorf("read: got %v, want ErrUnknownTopic", err)
 	}
 }

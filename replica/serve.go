@@ -63,12 +63,16 @@ const (
 // name.  The error is [ErrDisagrees] if the replica has left because its state diverged from that
 // of the majority, and [events.ErrOtherCluster] if the nodes were restored from a backup, which may
 // lack calls that the replica has run.  In both cases restart the program, which resyncs it.
-// Serve also fails if Restore does not reproduce a snapshot, see [Object].
+// Serve also fails if the object's topics were removed, and if Restore does not reproduce a snapshot,
+// see [Object].
 func Serve(ctx context.Context, name string, object Object, opts Options) (err error) {
 	defer func() {
 		if errors.Is(err, errGap) {
 			err = fmt.Errorf("%w: restore a backup that has them, or stop all replicas and remove the topics %[2]s and %[2]s.snapshots to begin with an empty object",
 				err, topicOf(name))
+		}
+		if errors.Is(err, events.ErrUnknownTopic) {
+			err = fmt.Errorf("the object was deleted while this replica ran, so restart the program to begin with a new one: %w", err)
 		}
 		if err != nil {
 			err = fmt.Errorf("replica: serve %q: %w", name, err)
@@ -82,7 +86,7 @@ func Serve(ctx context.Context, name string, object Object, opts Options) (err e
 		return err
 	}
 	logger := cmp.Or(opts.Logger, slog.Default()).With(slog.String("object", name))
-	client, err := events.NewClient(opts.Nodes, events.ClientOptions{Proxy: opts.Client.Proxy, FromLeader: true, SameCluster: true, SilenceTimeout: keepaliveTimeout, Logger: logger})
+	client, err := events.NewClient(opts.Nodes, logOptions(opts.Client.Proxy, logger))
 	if err != nil {
 		return err
 	}

@@ -235,3 +235,17 @@ func (d *durable) checkCluster(id string) error {
 func storedEvent(topic string, e *fsm.Event) protocol.Event {
 	return protocol.Event{Topic: topic, Time: time.Unix(0, e.Time), Serializer: e.Data[0], Payload: e.Data[1:]}
 }
+
+// checkCreated rejects a client whose topic was removed, and has a successor of the same name.  created is
+// [fsm.Topic].Created of the one that it expects, or zero for any.
+func (d *durable) checkCreated(topic string, created uint64) error {
+	if created == 0 || !d.isRunning() {
+		return nil
+	}
+	if t, _ := d.cluster.LocalView().Topic(topic); t.Created <= created {
+		return nil
+	}
+	e := python.ValueError.New("topic %s was removed, and created anew since", quoted(topic))
+	e.Attributes = map[string]any{protocol.CodeAttribute: int64(fsm.UnknownTopic)}
+	return e
+}

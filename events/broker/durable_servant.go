@@ -28,9 +28,9 @@ func (d *durable) methods() []expose.Method {
 		{Name: "purge_topic", Params: []expose.Param{topic, {Name: "before"}}, Contract: expose.Idempotent, Func: d.callPurge},
 		{Name: "topic_status", Params: []expose.Param{topic}, Contract: expose.ReadOnly, Func: d.callStatus},
 		{Name: "event_at", Params: []expose.Param{topic, {Name: "nanoseconds"}}, Contract: expose.ReadOnly, Func: d.callNumberAt},
-		{Name: "append_events", Params: []expose.Param{topic, {Name: "next"}, {Name: "events"}}, Contract: expose.Idempotent, Direct: d.callAppend},
+		{Name: "append_events", Params: []expose.Param{topic, {Name: "next"}, {Name: "events"}, zero("created", int64(0))}, Contract: expose.Idempotent, Direct: d.callAppend},
 		{Name: "store_events", Params: []expose.Param{topic, {Name: "next"}, {Name: "events"}, {Name: "delays"}}, Contract: expose.Idempotent, Direct: d.callStore},
-		{Name: "read_events", Params: []expose.Param{topic, {Name: "first"}, {Name: "wait"}, zero("cluster", ""), zero("max_bytes", int64(protocol.MaxReplyBytes)), zero("letters", false)},
+		{Name: "read_events", Params: []expose.Param{topic, {Name: "first"}, {Name: "wait"}, zero("cluster", ""), zero("max_bytes", int64(protocol.MaxReplyBytes)), zero("letters", false), zero("created", int64(0))},
 			Contract: expose.ReadOnly, Direct: d.callRead},
 	}
 }
@@ -128,6 +128,7 @@ func (d *durable) callStatus(ctx context.Context, args []any) (any, error) {
 	return map[string]any{
 		"topic": t.Name, "keep": t.Limits.Age.Seconds(), "max_bytes": t.Limits.Bytes, "max_events": t.Limits.Events, "settings": t.Settings,
 		"first": t.First, "last": t.Last, "bytes": t.Bytes, "delayed": t.Delayed(now), "subscriptions": subscriptions, "cluster": view.ClusterID(),
+		"created": t.Created,
 	}, nil
 }
 
@@ -156,10 +157,14 @@ func (d *durable) callNumberAt(ctx context.Context, args []any) (any, error) {
 
 func (d *durable) callAppend(ctx context.Context, args *expose.Decoder, result *expose.Encoder) error {
 	name, next, encoded := args.String(), args.Uint64(), args.Bytes()
+	var created uint64
+	if args.More() {
+		created = args.Uint64()
+	}
 	if err := args.Err(); err != nil {
 		return err
 	}
-	r, err := d.store(ctx, name, next, encoded, nil)
+	r, err := d.store(ctx, name, created, next, encoded, nil)
 	if err != nil {
 		return err
 	}
@@ -173,7 +178,7 @@ func (d *durable) callStore(ctx context.Context, args *expose.Decoder, result *e
 	if err := args.Err(); err != nil {
 		return err
 	}
-	r, err := d.store(ctx, name, next, encoded, delays)
+	r, err := d.store(ctx, name, 0, next, encoded, delays)
 	if err != nil {
 		return err
 	}
@@ -182,9 +187,12 @@ func (d *durable) callStore(ctx context.Context, args *expose.Decoder, result *e
 }
 
 // store checks and appends the events of a call.
-func (d *durable) store(ctx context.Context, name string, next uint64, encoded, delays []byte) (fsm.Result, error) {
+func (d *durable) store(ctx context.Context, name string, created, next uint64, encoded, delays []byte) (fsm.Result, error) {
 	topic, err := d.auth.topicFor(ctx, publishAction, name)
 	if err != nil {
+		return fsm.Result{}, err
+	}
+	if err := d.checkCreated(topic, created); err != nil {
 		return fsm.Result{}, err
 	}
 	events, err := protocol.ParseNewEvents(encoded)
@@ -223,6 +231,10 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 		maxBytes = args.Uint64()
 	}
 	letters := args.More() && args.Bool()
+	var created uint64
+	if args.More() {
+		created = args.Uint64()
+	}
 	if err := args.Err(); err != nil {
 		return err
 	}
@@ -238,18 +250,19 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 	if err := d.auth.renew(ctx, reading); err != nil {
 		return err
 	}
-	if err := d.checkCluster(cluster); err != nil {
+	checkSource := func() error { return cmp.Or(d.checkCluster(cluster), d.checkCreated(topic, created)) }
+	if err := checkSource(); err != nil {
 		return err
 	}
 	if err := d.checkBounds(ctx, topic, from, true); err != nil {
-		return cmp.Or(d.checkCluster(cluster), err) // another cluster explains it
+		return cmp.Or(checkSource(), err) // another cluster or topic explains it
 	}
 	events, err := d.read(ctx, readRequest{topic, from, int(min(maxBytes, protocol.MaxReplyBytes)), letters}, min(wait, maxReadWait))
 	if err == nil {
 		err = d.auth.renew(ctx, reading) // it may have waited for long
 	}
 	if err == nil {
-		err = d.checkCluster(cluster) // the node may not have known before
+		err = checkSource() // the node may not have known before
 	}
 	if err != nil {
 		return err
