@@ -56,24 +56,3 @@ func (v *View) holdsItsOneLock(l *Lease) bool {
 	lock, _ := v.Lock(locks[0])
 	return lock.Holder().Lease == l.ID
 }
-
-// objectLog is events.ObjectLog, the Settings of the topics of a replicated Go object.
-const objectLog = "log of an object"
-
-// WithoutEvents returns the state with all topics empty, for a backup without their event files.
-// The cursors stay, and offsets continue where they were.  The log of a replicated Go object
-// restarts at 1, because its replicas would take a later start for lost calls, and refuse to run.
-func (v *View) WithoutEvents() *View {
-	next := *v
-	for _, topic := range v.topics.all() {
-		empty := *topic
-		empty.First, empty.Bytes, empty.segments = topic.Last+1, 0, tree[uint64, *Segment]{}
-		empty.delays = Schedule{}
-		empty.changeSchedules(func(s *Schedule) { *s = Schedule{} })
-		if topic.Settings == objectLog {
-			empty.First, empty.Last, empty.cursors = 1, 0, tree[string, *Cursor]{}
-		}
-		next.topics = next.topics.put(topic.Name, &empty)
-	}
-	return &next
-}

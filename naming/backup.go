@@ -9,11 +9,22 @@ import (
 )
 
 // Backup streams a backup of the cluster's state to w.  If events is set, it includes the events of
-// durable topics.  The client's timeout applies to each chunk.  After an error w may hold a partial
-// backup: discard it and call again.  The serializer json cannot carry a backup.
+// durable topics.  Otherwise it also lacks the states of replicated objects, which [Client.BackupStates]
+// keeps.  The client's timeout applies to each chunk.  After an error w may hold a partial backup: discard
+// it and call again.  The serializer json cannot carry a backup.
 func (c *Client) Backup(ctx context.Context, w io.Writer, events bool) error {
+	return c.backup(ctx, w, events)
+}
+
+// BackupStates is like [Client.Backup] without events, but includes the states of replicated objects.
+// A node before release 0.6 refuses it with a python.TypeError, before anything is written.
+func (c *Client) BackupStates(ctx context.Context, w io.Writer) error {
+	return c.backup(ctx, w, false, true)
+}
+
+func (c *Client) backup(ctx context.Context, w io.Writer, args ...any) error {
 	var stream *core.Stream
-	err := within(ctx, c.opts.Timeout, func(ctx context.Context) error { return c.call(ctx, c.admin, "backup", &stream, events) })
+	err := within(ctx, c.opts.Timeout, func(ctx context.Context) error { return c.call(ctx, c.admin, "backup", &stream, args...) })
 	if err != nil {
 		return err
 	}

@@ -45,25 +45,22 @@ func TestEmptiedLog(t *testing.T) {
 	}
 }
 
-// After a restore without events the log of an object starts at offset 1 again, which tells
-// replicas that no call is missing.  Other topics keep their offsets.
-func TestLogRestartsWithoutEvents(t *testing.T) {
+// A backup without the user's events keeps the log of an object.  One without any keeps its offsets, by
+// which replicas know that calls are missing.
+func TestLogInBackupsWithoutEvents(t *testing.T) {
 	t.Parallel()
 	s := broker.NewStandalone(nil)
-	for name, settings := range map[string]string{topicOf("bank"): events.ObjectLog, "orders": ""} {
-		for _, c := range []fsm.Command{
-			{Kind: fsm.KindPutTopic, Name: name, Settings: settings},
-			{Kind: fsm.KindAppend, Name: name, Events: []fsm.NewEvent{{Data: []byte("a")}, {Data: []byte("b")}}},
-		} {
-			if r, err := s.Apply(t.Context(), c); err != nil || r.Code != fsm.OK {
-				t.Fatal(r, err)
-			}
+	for _, c := range []fsm.Command{
+		{Kind: fsm.KindPutTopic, Name: topicOf("bank"), Settings: events.ObjectLog},
+		{Kind: fsm.KindAppend, Name: topicOf("bank"), Events: []fsm.NewEvent{{Data: []byte("a")}, {Data: []byte("b")}}},
+	} {
+		if r, err := s.Apply(t.Context(), c); err != nil || r.Code != fsm.OK {
+			t.Fatal(r, err)
 		}
 	}
-	v := s.LocalView().WithoutEvents()
-	for name, first := range map[string]uint64{topicOf("bank"): 1, "orders": 3} {
-		if got, ok := v.Topic(name); !ok || got.First != first || got.Last != first-1 {
-			t.Errorf("%s: got %+v, want no events, and %d as the next offset", name, got, first)
+	for first, v := range map[uint64]*fsm.View{1: s.LocalView().WithoutUserEvents(), 3: s.LocalView().WithoutEvents()} {
+		if got, _ := v.Topic(topicOf("bank")); got.First != first || got.Last != 2 {
+			t.Errorf("got the offsets %d to %d, want %d to 2", got.First, got.Last, first)
 		}
 	}
 }

@@ -365,3 +365,24 @@ func (n *closedNode) checkRouter() {
 		}
 	}
 }
+
+// States are application data, which a backup without events did not have before release 0.6.
+func TestStatesInABackupNeedThePermissionToSubscribe(t *testing.T) {
+	t.Parallel()
+	n := startClosedNode(t)
+	n.setRules(fmt.Sprintf("rules: [{who: %s, may: all}, {who: %s, may: [lookup, lock]}]", userName("all"), userName("lock")))
+	client := clientOf(t, n.node, core.ProxyOptions{TLS: n.withCert, Handshake: secretOf("lock")})
+	check(t, client.BackupStates(t.Context(), io.Discard))
+
+	topics, err := events.NewClient([]string{n.node.Addr()}, events.ClientOptions{Proxy: core.ProxyOptions{TLS: n.withCert, Handshake: secretOf("all")}})
+	check(t, err)
+	defer topics.Close()
+	check(t, topics.CreateTopic(t.Context(), "replica.bank", events.TopicOptions{Settings: events.ObjectLog}))
+	_, err = topics.Append(t.Context(), "replica.bank", events.NewEvent{Message: private})
+	check(t, err)
+	if err := client.BackupStates(t.Context(), io.Discard); !errors.Is(err, python.PermissionError) {
+		t.Errorf("got %v, want a PermissionError", err)
+	}
+	check(t, client.Backup(t.Context(), io.Discard, false))
+	check(t, n.admin.BackupStates(t.Context(), io.Discard))
+}

@@ -55,26 +55,48 @@ func (a admin) RemoveNode(ctx context.Context, id string) error {
 }
 
 func (a admin) Backup(ctx context.Context, events bool) (io.WriterTo, error) {
-	b, err := backupOf(ctx, a.Node, events)
+	if events {
+		return backupOf(ctx, a.Node, true)
+	}
+	v, err := a.View(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if !events { // "ns export" decodes this backup, and may be of any release
+	return &backups.Backup{View: v.Portable(), Saved: time.Now()}, nil // "ns export" decodes it, and may be of any release
+}
+
+// BackupStates implements [nameserver.StateBackuper].
+func (a admin) BackupStates(ctx context.Context, mayReadStates func() error) (io.WriterTo, error) {
+	b, err := backupOf(ctx, a.Node, false)
+	if err != nil {
+		return nil, err
+	}
+	if !b.OnlyStates { // there are none, so all releases can read it
 		b.View = b.View.Portable()
+		return b, nil
+	}
+	if err := mayReadStates(); err != nil {
+		b.Release()
+		return nil, err
 	}
 	return b, nil
 }
 
-func backupOf(ctx context.Context, n *cluster.Node, events bool) (*backups.Backup, error) {
-	if !events {
-		v, err := n.View(ctx)
-		return &backups.Backup{View: v, Saved: time.Now()}, err
-	}
+// backupOf returns a backup with the states of all replicated objects, and perhaps with the events of the other topics.
+func backupOf(ctx context.Context, n *cluster.Node, userEvents bool) (*backups.Backup, error) {
 	held, err := n.Hold(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &backups.Backup{View: held.View, Saved: time.Now(), Events: held}, nil
+	if userEvents {
+		return &backups.Backup{View: held.View, Saved: time.Now(), Events: held}, nil
+	}
+	if !held.View.HasObjectStates() {
+		held.Release()
+		return &backups.Backup{View: held.View, Saved: time.Now()}, nil
+	}
+	held.View = held.View.WithoutUserEvents()
+	return &backups.Backup{View: held.View, Saved: time.Now(), Events: held, Info: backups.Info{OnlyStates: true}}, nil
 }
 
 // operator adds the operations that need other parts of the node than Raft.

@@ -216,7 +216,7 @@ type BackupConfig struct {
 	Interval time.Duration
 	// Keep is the number of backups to keep.  Zero means [DefaultBackupKeep].
 	Keep int
-	// NoEvents omits the events of durable topics, and with them the state of replicated objects.
+	// NoEvents omits the events of durable topics, but keeps the state of replicated objects.
 	NoEvents bool
 }
 

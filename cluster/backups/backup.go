@@ -31,7 +31,7 @@ type Backup struct {
 	// Events are those of the topics, a [*cluster.Held].  Nil leaves them out.  In a backup that
 	// was read it is nil.
 	Events Events
-	Info
+	Info   // of these, WriteTo uses only OnlyStates
 }
 
 // Events writes events in the form that [cluster.Restore] reads.
@@ -43,8 +43,11 @@ type Events interface {
 // Info is the metadata of a backup file.
 type Info struct {
 	Size      int64
-	HasEvents bool                 // of topics
-	Lost      []cluster.LostEvents // that no node had when the backup was made
+	HasEvents bool // of all topics
+	// OnlyStates says that the backup has only the events that store replicated objects, see
+	// [fsm.View.WithoutUserEvents].
+	OnlyStates bool
+	Lost       []cluster.LostEvents // that no node had when the backup was made
 }
 
 // The file of a backup:
@@ -59,13 +62,18 @@ type Info struct {
 //	8 bytes   backupEnd, without which the file was cut off
 //	32 bytes  SHA-256 of all bytes before
 //
-// A backup without events begins with bareMagic, and has nothing between the snapshot and
+// With [Info].OnlyStates the events begin with onlyStatesMark.  Earlier releases skip that, and restore
+// the backup as a full one whose other topics are empty.
+//
+// A backup without any events begins with bareMagic, and has nothing between the snapshot and
 // backupEnd.  The last byte of the magic is the version.  Every version ends with backupEnd and the
 // checksum, so that damage can be told from a newer one.
 const (
 	backupMagic = "pyrobak\x02"
 	bareMagic   = "pyrobak\x01"
 	backupEnd   = "\x01pyroend"
+
+	onlyStatesMark = "\x50\x2a\x4d\x18\x06\x00\x00\x00states" // a skippable frame of zstd (RFC 8878, 3.1.2)
 
 	backupHeader  = 16
 	backupLengths = 16
@@ -110,6 +118,11 @@ func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 // writeEvents writes what comes after the snapshot.
 func (b *Backup) writeEvents(c *summer) error {
 	start := c.n
+	if b.OnlyStates {
+		if _, err := io.WriteString(c, onlyStatesMark); err != nil {
+			return err
+		}
+	}
 	z, err := zstd.NewWriter(c, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1))
 	if err != nil {
 		return err
@@ -165,11 +178,19 @@ func check(f *os.File) (contents, error) {
 	if err != nil {
 		return contents{}, err
 	}
-	return checkParts(f, info.Size(), func() ([]byte, error) {
+	c, err := checkParts(f, info.Size(), func() ([]byte, error) {
 		sum := sha256.New()
 		_, err := io.Copy(sum, io.NewSectionReader(f, 0, info.Size()-sha256.Size))
 		return sum.Sum(nil), err
 	})
+	if err != nil || c.events == nil {
+		return c, err
+	}
+	start, err := io.ReadAll(io.NewSectionReader(c.events, 0, int64(len(onlyStatesMark))))
+	if string(start) == onlyStatesMark {
+		c.HasEvents, c.OnlyStates = false, true
+	}
+	return c, err
 }
 
 // checkParts is check for a backup of which only the header and the end have to be readable.
@@ -265,7 +286,7 @@ func open(path string, use func(b *Backup, events io.Reader) error) (*Backup, er
 		return nil, fmt.Errorf("%s: %w: %v", path, ErrUnusable, err) // only if it was made to deceive
 	}
 	b := &Backup{View: v, Saved: c.saved, Info: c.Info}
-	if !c.HasEvents {
+	if c.events == nil {
 		b.View = v.WithoutEvents()
 		return b, use(b, nil)
 	}

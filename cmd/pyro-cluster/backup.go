@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,14 +37,18 @@ A FILE of - is standard output, and the summary goes to standard error then.  St
 check the exit code.  A symbolic link is followed.`,
 		Example: `  pyro-cluster backup save pyro.backup --ns n1:9090,n2:9090,n3:9090
   pyro-cluster backup save - | gpg --encrypt -r ops >pyro.backup.gpg
-  pyro-cluster backup save names.backup --no-events`,
+  pyro-cluster backup save small.backup --no-events`,
 		Args: exactly("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, summary := args[0], cmd.OutOrStdout()
 			if isStandardOutput(path, summary) {
 				path, summary = "-", cmd.ErrOrStderr()
 			}
-			info, err := g.saveBackup(cmd, path, !noEvents)
+			fetch := fetchFull
+			if noEvents {
+				fetch = fetchStates
+			}
+			info, err := g.saveBackup(cmd, path, fetch)
 			if err != nil {
 				return err
 			}
@@ -56,7 +61,7 @@ check the exit code.  A symbolic link is followed.`,
 			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], count(int(info.Size), "byte")) })
 		},
 	}
-	cmd.Flags().BoolVar(&noEvents, "no-events", false, "leave out the events of durable topics: they are empty after a restore, and replicated objects begin anew")
+	cmd.Flags().BoolVar(&noEvents, "no-events", false, "leave out the events of durable topics: they are empty after a restore, but replicated objects keep their state")
 	return cmd
 }
 
@@ -69,7 +74,7 @@ func reportLost(cmd *cobra.Command, info backups.Info) {
 
 // saveBackup starts again at another node if one fails in the middle of the backup, which works only
 // for a regular file.  The path "-" is standard output.
-func (g *globals) saveBackup(cmd *cobra.Command, path string, events bool) (info backups.Info, err error) {
+func (g *globals) saveBackup(cmd *cobra.Command, path string, fetch fetchBackup) (info backups.Info, err error) {
 	_, cancel, err := g.context(cmd) // each part has one of its own; this one is for a --timeout that is none
 	if err != nil {
 		return info, err
@@ -83,7 +88,7 @@ func (g *globals) saveBackup(cmd *cobra.Command, path string, events bool) (info
 	for range backupTries {
 		begun := false
 		write := func(w io.Writer) error {
-			err := c.Backup(cmd.Context(), w, events)
+			err := fetch(cmd.Context(), c, w)
 			if file, ok := w.(io.Seeker); ok {
 				at, _ := file.Seek(0, io.SeekCurrent)
 				begun = at > 0
@@ -123,10 +128,12 @@ type backupRow struct {
 	Subscribers int       `json:"subscribers"`
 	Nodes       int       `json:"nodes"`
 	Size        int64     `json:"size"` // of the file
-	// Topics are empty if HasEvents is not set, apart from those that were.
+	// Unless HasEvents is set, all topics are empty, except those that store replicated objects.
 	HasEvents bool                 `json:"has_events"`
 	Topics    []backupTopic        `json:"topics"`
 	Lost      []cluster.LostEvents `json:"lost"`
+	// WithoutState names the replicated objects whose state the backup lacks.
+	WithoutState []string `json:"without_state"`
 }
 
 // backupTopic is a durable topic in a backup.
@@ -169,7 +176,7 @@ REVISION counts the changes since the cluster began.  The second table has the d
 			v := b.View
 			r := backupRow{
 				Cluster: v.ClusterID(), Saved: b.Saved.UTC(), Revision: v.Revision(), Nodes: len(v.Nodes()), Size: b.Size,
-				HasEvents: b.HasEvents, Topics: topicsOf(v), Lost: b.Lost,
+				HasEvents: b.HasEvents, Topics: topicsOf(v), Lost: b.Lost, WithoutState: reportMissingStates(cmd, v),
 			}
 			for range v.Entries("") {
 				r.Names++
@@ -193,8 +200,13 @@ REVISION counts the changes since the cluster began.  The second table has the d
 				for _, t := range r.Topics {
 					row(w, t.Name, t.Events, t.First, t.Last, t.Bytes, t.Subscriptions)
 				}
-				if !r.HasEvents {
+				if b.OnlyStates {
+					fmt.Fprintln(w, "\nThe backup was saved without events, except for the states of replicated objects.")
+				} else if !r.HasEvents {
 					fmt.Fprintln(w, "\nThe backup was saved without events.")
+				}
+				if len(r.WithoutState) > 0 {
+					fmt.Fprintf(w, "It lacks the state of %s.\n", strings.Join(r.WithoutState, ", "))
 				}
 			})
 		},
@@ -218,7 +230,7 @@ func (g *globals) readOrTakeBackup(cmd *cobra.Command, path string) (*backups.Ba
 		}
 		defer os.RemoveAll(dir)
 		path = filepath.Join(dir, "backup")
-		if _, err := g.saveBackup(cmd, path, false); err != nil {
+		if _, err := g.saveBackup(cmd, path, fetchNames); err != nil {
 			return nil, err
 		}
 	}
@@ -252,12 +264,13 @@ for each node: each would begin a cluster of its own.  Nodes of the old cluster 
 			}
 			reportLost(cmd, b.Info)
 			value := struct {
-				DataDir string `json:"data_dir"`
-				Cluster string `json:"cluster"`
-				Node    string `json:"node"`
-				Names   int    `json:"names"`
-				Topics  int    `json:"topics"`
-			}{dir, id.Cluster, id.Node, b.View.Count(), len(topicsOf(b.View))}
+				DataDir      string   `json:"data_dir"`
+				Cluster      string   `json:"cluster"`
+				Node         string   `json:"node"`
+				Names        int      `json:"names"`
+				Topics       int      `json:"topics"`
+				WithoutState []string `json:"without_state"`
+			}{dir, id.Cluster, id.Node, b.View.Count(), len(topicsOf(b.View)), reportMissingStates(cmd, b.View)}
 			return g.print(cmd.OutOrStdout(), value, func(w io.Writer) {
 				fmt.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", count(value.Names, "name"), count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
 			})

@@ -126,7 +126,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.backup.Dir, "backup-dir", "", "`directory` for scheduled backups; nodes may share one")
 	flags.DurationVar(&f.backup.Interval, "backup-every", server.DefaultBackupInterval, "`interval` between backups")
 	flags.IntVar(&f.backup.Keep, "backup-keep", server.DefaultBackupKeep, "`number` of backups to keep in --backup-dir; fewer if the disk has no room for the next")
-	flags.BoolVar(&f.backup.NoEvents, "backup-no-events", false, "omit the events of durable topics from backups, and with them the state of replicated objects")
+	flags.BoolVar(&f.backup.NoEvents, "backup-no-events", false, "omit the events of durable topics from backups, which still have the state of replicated objects")
 	flags.DurationVar(&f.node.ReplaceDeadNodes, "replace-dead", server.DefaultReplaceDeadNodes, "`how long` a node may be dead before the leader removes it, which needs a live node that has taken its place; 0 keeps it")
 	flags.BoolVar(&f.node.ReplaceDeadNodesDryRun, "replace-dead-dry-run", false, "only log which dead node would be removed")
 	flags.DurationVar(&f.node.Autoclean, "autoclean", 0, "`how often` to check for names whose server has been unreachable for 20s, and remove them (Pyro5's NS_AUTOCLEAN); 0 never does")

@@ -32,8 +32,8 @@ type Admin interface {
 // [Server.Guarded] to enforce the ACL.
 //
 // Of its methods, nodes() and clients() return lists of dicts, and leader() one dict or None.
-// health() returns this node's view, backup(events=False) a generator of bytes, and sign_in() a
-// link.  transfer(to=None) and remove(id) return None, and raise a NamingError for an unknown node.
+// health() returns this node's view, backup(events=False, states=False) a generator of bytes, and
+// sign_in() a link.  transfer(to=None) and remove(id) return None, and raise a NamingError for an unknown node.
 func AdminServant(a Admin) *expose.Servant {
 	s := adminServant{a}
 	return &expose.Servant{Class: "Cluster", Methods: []expose.Method{
@@ -41,7 +41,7 @@ func AdminServant(a Admin) *expose.Servant {
 		{Name: "health", Contract: expose.ReadOnly, Func: s.health},
 		{Name: "leader", Contract: expose.ReadOnly, Func: s.leader},
 		{Name: "clients", Contract: expose.ReadOnly, Func: s.clients},
-		{Name: "backup", Params: []expose.Param{{Name: "events", Optional: true}}, Contract: expose.ReadOnly, Func: s.backup, Streams: true},
+		{Name: "backup", Params: []expose.Param{{Name: "events", Optional: true}, {Name: "states", Optional: true}}, Contract: expose.ReadOnly, Func: s.backup, Streams: true},
 		{Name: "sign_in", Func: s.signIn},
 		{Name: "transfer", Params: []expose.Param{{Name: "to", Optional: true}}, Func: s.transfer},
 		{Name: "remove", Params: []expose.Param{{Name: "id"}}, Contract: expose.Idempotent, Func: s.remove},

@@ -17,10 +17,30 @@ const (
 	backupFlushInterval = time.Second
 )
 
+// StateBackuper is an [Admin] whose backups can leave out events, and yet keep the states of replicated objects.
+type StateBackuper interface {
+	// BackupStates returns such a backup.  If it has a state, it first calls mayReadStates, and returns its error.
+	BackupStates(ctx context.Context, mayReadStates func() error) (io.WriterTo, error)
+}
+
+func backupStatesOf(ctx context.Context, a Admin, mayReadStates func() error) (io.WriterTo, error) {
+	b, ok := a.(StateBackuper)
+	if !ok {
+		return nil, python.TypeError.New("this node cannot save the states without the other events")
+	}
+	return b.BackupStates(ctx, mayReadStates)
+}
+
 func (s adminServant) backup(ctx context.Context, args []any) (any, error) {
 	reading, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
-	b, err := s.admin.Backup(reading, python.Truth(args[0]))
+	var b io.WriterTo
+	var err error
+	if events, states := python.Truth(args[0]), python.Truth(args[1]); states && !events {
+		b, err = backupStatesOf(reading, s.admin, func() error { return nil })
+	} else {
+		b, err = s.admin.Backup(reading, events)
+	}
 	if err != nil {
 		return nil, unavailable(err)
 	}

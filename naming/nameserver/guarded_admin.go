@@ -25,12 +25,28 @@ func (a guardedAdmin) Backup(ctx context.Context, events bool) (io.WriterTo, err
 	if events {
 		actions = append(actions, subscribeAction)
 	}
-	for _, action := range actions {
-		if err := a.guard.Check(ctx, action, "*"); err != nil {
-			return nil, err
-		}
+	if err := a.checkAll(ctx, actions...); err != nil {
+		return nil, err
 	}
 	return a.Admin.Backup(ctx, events)
+}
+
+// BackupStates requires the permissions of a full backup if there are states, which are application data.
+func (a guardedAdmin) BackupStates(ctx context.Context, _ func() error) (io.WriterTo, error) {
+	if err := a.checkAll(ctx, lookupAction, lockAction); err != nil {
+		return nil, err
+	}
+	return backupStatesOf(ctx, a.Admin, func() error { return a.checkAll(ctx, subscribeAction) })
+}
+
+// checkAll checks that the caller may perform the actions on all names or topics.
+func (a guardedAdmin) checkAll(ctx context.Context, actions ...string) error {
+	for _, action := range actions {
+		if err := a.guard.Check(ctx, action, "*"); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Clients requires permission to look up all names, because the names and addresses of clients are

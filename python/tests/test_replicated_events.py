@@ -13,7 +13,7 @@ import uuid
 import pyro_cluster as pc
 import pytest
 from pyro_cluster.testing import LocalCluster
-from test_table_cluster import restore, serve, status
+from test_table_cluster import restore, save_without_states, serve, status
 
 BOUND = 60
 hooks = []  # each runs once, in the next order
@@ -287,7 +287,7 @@ def test_the_servers_permission_counts(tmp_path):
 
 @pytest.mark.faults
 def test_topic_matches_the_state_after_a_restore(tmp_path):
-    full, small = str(tmp_path / "full"), str(tmp_path / "small")
+    full, small, stateless = str(tmp_path / "full"), str(tmp_path / "small"), tmp_path / "stateless"
     with (
         LocalCluster(1) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
@@ -302,6 +302,7 @@ def test_topic_matches_the_state_after_a_restore(tmp_path):
         waiting = shop.order("shop")
         nodes.run("backup", "save", full)
         nodes.run("backup", "save", small, "--no-events")
+        save_without_states(nodes, stateless)
         shop.order("shop")
 
         restore(nodes, full)
@@ -311,6 +312,12 @@ def test_topic_matches_the_state_after_a_restore(tmp_path):
         assert numbers_in(cluster, "shop") == [delivered, waiting]
 
         restore(nodes, small)
+        nodes.run("replicate", "resume", "shop")
+        cluster.create_topic("gone")
+        assert shop.numbers() == [delivered, blocking, waiting]
+        assert numbers_in(cluster, "shop") == [waiting]
+
+        restore(nodes, stateless)
         assert "events that waited for their topics are lost" in nodes.run("replicate", "resume", "shop")
         later = shop.order("shop")
         assert numbers_in(cluster, "shop") == [later]

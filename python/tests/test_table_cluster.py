@@ -181,30 +181,33 @@ def test_tables_equal_dicts_through_faults(seed, tmp_path):
             assert shelves.contents() == model.contents(), fault
 
 
-@pytest.mark.parametrize("kind", [dict, pc.Table])
-def test_forced_end_leaves_the_last_write_with_every_server(shared_cluster, tmp_path, kind):
-    name, initial = f"tables.forced.{kind.__name__}", Bank()
-    initial.accounts = kind()
-    with (
-        pc.connect(shared_cluster.address, timeout=BOUND) as cluster,
-        serve(cluster, name, initial, ttl=3) as primary,
-        serve(cluster, name, initial, ttl=3),
-    ):
+def test_end_saves_the_state_and_only_a_new_server_creates_the_object(shared_cluster, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    nodes, name = shared_cluster, "tables.ended"
+    with pc.connect(nodes.address, timeout=BOUND) as cluster, serve(cluster, name, Bank(), ttl=3) as earlier:
         bank = cluster.proxy(name)
         bank.open(1)
-        for _ in range(20):
-            last = bank.deposit("a0")
-        shared_cluster.run("replicate", "end", name, "--force", "--file", str(tmp_path / "state"))
-        primary.close()  # so it is the standby that creates the object again
-        deadline = time.monotonic() + BOUND
-        while name not in shared_cluster.run("replicate", "list").split():
-            assert time.monotonic() < deadline
-            time.sleep(0.05)
-        assert cluster.proxy(name).total() == last
+        assert bank.deposit("a0") == 1
+        file = json.loads(nodes.run("replicate", "end", name, "--output", "json", "--timeout", "60s"))["file"]
+        wait_until(lambda: not earlier.ready.is_set())
+        assert name not in nodes.run("replicate", "list").split()
+
+        with serve(cluster, name, Bank()):
+            assert bank.total() == 0
+            assert earlier.ready.wait(BOUND)
+            nodes.run("replicate", "load", name, file, "--timeout", "60s")
+        assert bank.total() == 1
+
+
+def save_without_states(nodes, path):
+    """Save a backup as "backup save --no-events" did before release 0.6."""
+    with Pyro5.api.Proxy(f"PYRO:Pyro.Cluster@{nodes.address}") as admin:
+        admin._pyroSerializer = "marshal"
+        path.write_bytes(b"".join(admin.backup(False)))
 
 
 @pytest.mark.faults
-def test_large_tables_resume_after_a_restore_without_events(tmp_path):
+def test_large_tables_resume_after_a_restore_without_states(tmp_path):
     with (
         LocalCluster(1, ["--max-message-size", "2MiB"]) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
@@ -214,7 +217,7 @@ def test_large_tables_resume_after_a_restore_without_events(tmp_path):
         for part in range(10):
             bank.open(1, 1 << 20, prefix=f"part{part}-")
         bank.deposit("part0-0")
-        nodes.run("backup", "save", str(tmp_path / "backup"), "--no-events")
+        save_without_states(nodes, tmp_path / "backup")
         restore(nodes, tmp_path / "backup")
         nodes.run("replicate", "resume", "bank", "--timeout", "60s")
         assert bank.deposit("part9-0") == 1
@@ -224,7 +227,7 @@ def test_large_tables_resume_after_a_restore_without_events(tmp_path):
 
 
 @pytest.mark.faults
-def test_restarted_server_does_not_replace_the_state_after_a_restore_without_events(tmp_path):
+def test_restarted_server_does_not_replace_the_state_after_a_restore_without_states(tmp_path):
     with (
         LocalCluster(1) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
@@ -232,7 +235,7 @@ def test_restarted_server_does_not_replace_the_state_after_a_restore_without_eve
     ):
         bank = cluster.proxy("bank")
         bank.open(5)
-        nodes.run("backup", "save", str(tmp_path / "backup"), "--no-events")
+        save_without_states(nodes, tmp_path / "backup")
         restore(nodes, tmp_path / "backup")
         with serve_unready(cluster, "bank", Bank()):
             nodes.run("ns", "leave", "bank", holder.uri)  # it joins again, and is then the later member
@@ -262,34 +265,13 @@ class Cashbox:
 
 
 @pytest.mark.faults
-def test_server_that_refuses_the_state_does_not_create_the_object_anew():
-    with (
-        LocalCluster(1) as nodes,
-        pc.connect(nodes.address, timeout=BOUND) as cluster,
-        serve(cluster, "cash", Cashbox(), ttl=12),  # it notices the end after the other one
-    ):
-        assert cluster.proxy("cash").add(5) == 5
-        with serve_unready(cluster, "cash", Ledger()):
+def test_server_that_has_refused_the_state_does_not_create_the_object_anew(tmp_path):
+    with LocalCluster(1) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
+        with serve(cluster, "cash", Cashbox()):
+            assert cluster.proxy("cash").add(5) == 5
+        with serve_unready(cluster, "cash", Ledger()) as refusing:
             wait_until(lambda: "cannot load" in str(status(nodes, "cash")))
-            nodes.run("replicate", "end", "cash")
-            wait_until(lambda: "cash" in nodes.run("replicate", "list").split())
-            assert cluster.proxy("cash").add(1) == 6
-
-
-@pytest.mark.faults
-def test_standby_that_refuses_a_later_state_does_not_create_the_object_from_its_earlier_one(monkeypatch):
-    def refuse(state):
-        raise ValueError("cannot load the state as Cashbox: it has a newer class")
-
-    with (
-        LocalCluster(1) as nodes,
-        pc.connect(nodes.address, timeout=BOUND) as cluster,
-        serve(cluster, "cash", Cashbox(), ttl=30),  # it notices the end after the other one
-    ):
-        assert cluster.proxy("cash").add(5) == 5
-        with serve(cluster, "cash", Cashbox(), ttl=4) as standby:
-            monkeypatch.setattr(standby._replica._state, "load", refuse)
-            assert cluster.proxy("cash").add(1) == 6
-            nodes.run("replicate", "end", "cash")
-            wait_until(lambda: "cash" in nodes.run("replicate", "list").split())
-            assert cluster.proxy("cash").add(1) == 7
+            nodes.run("replicate", "end", "cash", "--file", str(tmp_path / "state"))
+            with cluster.lease(ttl=BOUND) as lease:
+                refusing._role(cluster).join(lease.id)
+            assert "cash" not in nodes.run("replicate", "list").split()

@@ -25,6 +25,7 @@ func (c *active) status() *Status {
 		}
 		j, age := m.conn.oldest()
 		hung := age > hungAfter && !c.isAwaitedLocked(j)
+		s.Members[i].Loading = !m.inSync && (m.lastErr == errNotConnected || hung)
 		if hung || age > BlockedAfter {
 			s.Members[i].InStep = s.Members[i].InStep && !hung
 			s.Members[i].Trouble = fmt.Sprintf("no answer to %s for %v", j.request.Method(), age.Round(time.Second))

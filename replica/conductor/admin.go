@@ -10,13 +10,17 @@ import (
 
 // runAdmin checks the caller's permission, and has the leader run an administrative operation.
 func (s *Service) runAdmin(ctx context.Context, action string, kind requestKind, arg any) (name string, answer []byte, err error) {
+	return s.runAdminWith(ctx, action, kind, arg, operationArgs{})
+}
+
+func (s *Service) runAdminWith(ctx context.Context, action string, kind requestKind, arg any, o operationArgs) (name string, answer []byte, err error) {
 	if name, _, _, err = s.objectFor(ctx, action, arg); err != nil {
 		return "", nil, err
 	}
 	if err := s.awaitExtended(ctx, "this command"); err != nil {
 		return "", nil, err
 	}
-	if answer, err = s.command(ctx, kind, name, nil); errors.Is(err, errEnded) {
+	if answer, err = s.commandWith(ctx, kind, name, o); errors.Is(err, errEnded) {
 		err = unknownObject(name)
 	}
 	return name, answer, asException(err)
@@ -42,7 +46,7 @@ func (s *Service) callSuspend(ctx context.Context, args []any) (any, error) {
 }
 
 func (s *Service) callResume(ctx context.Context, args []any) (any, error) {
-	name, _, err := s.runAdmin(ctx, registerAction, requestResume, args[0])
+	name, _, err := s.runAdminWith(ctx, registerAction, requestResume, args[0], operationArgs{AllowEmpty: python.Truth(args[1])})
 	if err != nil {
 		return nil, err
 	}

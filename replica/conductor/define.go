@@ -138,8 +138,9 @@ func (s *Service) statusOf(ctx context.Context, name string) (status Status, err
 }
 
 // awaitSync waits until all members except the absent ones are in sync, and returns the object's
-// status.  They must be the members that d names; if d is nil, one member in sync is enough.  works
-// is false only if the object is known to have no member in sync.
+// status.  They must be the members that d names; if d is nil, one member in sync is enough, or
+// in the end one that is still loading.  works is false only if the object is known to have no member
+// in sync.
 func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, absent []string) (text string, works bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx))
 	defer cancel()
@@ -175,6 +176,10 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 			return "", false, python.ValueError.New("%s cannot start: %s", name, last.Trouble)
 		case !ours:
 			return "", true, python.PyroError.New("another client has changed the members of %s meanwhile", name)
+		case d == nil && slices.ContainsFunc(last.Members, func(m MemberStatus) bool { return m.Loading }):
+			// The operation is done, and the object will serve without another one.
+			b, err := json.Marshal(last)
+			return string(b), true, err
 		case works:
 			return "", true, python.PyroError.New("%s works, but not all members are in sync: %s", name, strings.Join(problems, "; "))
 		case last.Starting:

@@ -46,11 +46,23 @@ type settings struct {
 	Switch   uint64 `json:"switch,omitempty"`
 	// Suspended keeps the nodes from using the members.  Package backups sets it during a restore.
 	Suspended bool `json:"suspended,omitempty"`
+	// StateLost says that the object was resumed after a restore from a backup that lacked its state.
+	// AllowEmpty says that the operator has then allowed it to start with an initial object.  Both matter
+	// only until it has a state again.
+	StateLost  bool `json:"state_lost,omitempty"`
+	AllowEmpty bool `json:"allow_empty,omitempty"`
+}
+
+// wasRestoredWithoutState reports whether an object that has no state in its log t has lost that in a restore.
+func (s *settings) wasRestoredWithoutState(t *fsm.Topic) bool {
+	wasEmptied := t.Last > 0 && t.First > t.Last
+	return s.StateLost || s.Suspended && wasEmptied
 }
 
 // sameEngine reports whether one engine can run the object under both settings.
 func (s *settings) sameEngine(o *settings) bool {
-	return s.Get == o.Get && s.Set == o.Set && slices.Equal(s.Read, o.Read) && s.mode() == o.mode() && s.Suspended == o.Suspended
+	return s.Get == o.Get && s.Set == o.Set && slices.Equal(s.Read, o.Read) && s.mode() == o.mode() &&
+		s.Suspended == o.Suspended && s.AllowEmpty == o.AllowEmpty
 }
 
 // switched returns the settings after the switch of modes.
@@ -67,6 +79,11 @@ func (d *Definition) isOnlyMode() bool {
 // hasPackageMethods reports whether the state methods are those of pc.serve, which speak the protocol
 // of chain_member.go.
 func (d *Definition) hasPackageMethods() bool { return d.Get == joinedGet }
+
+// isOfPackage reports whether this is the definition that servers of pc.serve create by joining.
+func (d *Definition) isOfPackage(object string) bool {
+	return d.Group == object && d.Get == joinedGet && d.Set == joinedSet
+}
 
 // isURI reports whether text is a spelling of uri.
 func isURI(text string, uri python.URI) bool {

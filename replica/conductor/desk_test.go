@@ -30,6 +30,7 @@ type desk struct {
 
 	mu     sync.Mutex
 	orders []string
+	served bool // it has been given a state
 	deltas deltas.Member
 	topics []any
 	room   int
@@ -117,6 +118,9 @@ func (d *desk) PcGetState(ctx context.Context, args ...any) (state any, err erro
 		d.room, d.topics = int(args[1].(int64)), args[2].([]any)
 		return nil, nil
 	}
+	if len(args) == 2 && args[0] == "dump" && args[1] == true && !d.served {
+		return false, nil
+	}
 	if d.office.hasTables {
 		state, err = d.deltas.GetState(ctx, args...)
 	} else {
@@ -131,9 +135,10 @@ func (d *desk) PcGetState(ctx context.Context, args ...any) (state any, err erro
 }
 
 func (d *desk) PcSetState(args ...any) (any, error) {
+	time.Sleep(time.Duration(d.office.loadTime.Swap(0)))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.events, d.topics = nil, nil
+	d.events, d.topics, d.served = nil, nil, true
 	if d.office.hasTables {
 		return d.deltas.SetState(args...)
 	}
@@ -161,6 +166,7 @@ type office struct {
 	client, admin *core.Proxy
 	numbers       atomic.Int64
 	questions     atomic.Int64           // calls of may_publish
+	loadTime      atomic.Int64           // of the next state, as a time.Duration
 	duringCall    atomic.Pointer[func()] // runs once, in the next order
 }
 

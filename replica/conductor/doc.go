@@ -35,6 +35,8 @@
 // The calls of such a server can publish events, which commit with their batch.  outbox.go explains how
 // they reach their topics exactly once, and primary_publish.go has the protocol with the servers.
 //
+// Such servers create their object by joining.  tombstone.go explains why they cannot revive one that has ended.
+//
 // # Active mode
 //
 // Every member runs every call (state machine replication; Schneider, Implementing fault-tolerant

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
@@ -17,6 +18,9 @@ import (
 // one member keeps that state.
 func (v *supervisor) end(ctx context.Context) error {
 	if t, _ := v.cluster.LocalView().Topic(topicOf(v.object)); t.First <= t.Last {
+		if v.settings.isOfPackage(v.object) {
+			return notEnded(v.object, errOnlyInFile)
+		}
 		if err := v.leaveStates(ctx); err != nil {
 			return notEnded(v.object, err)
 		}
@@ -28,6 +32,9 @@ func (v *supervisor) end(ctx context.Context) error {
 	_, err := v.remove(v.ctx, v.object)
 	return err
 }
+
+// errOnlyInFile refuses a plain end to a client that has not saved the state, as those before release 0.6.
+var errOnlyInFile = errors.New("servers of pc.serve do not create the object again from their memory")
 
 func notEnded(object string, why error) error {
 	if errors.Is(why, errMembersBusy) {
@@ -45,8 +52,8 @@ func (v *supervisor) leaveStates(ctx context.Context) error {
 }
 
 // catchUpStandbys leaves the committed state of an engine that has stopped with the members, as far as
-// they answer.  A forced end begins with a suspension, and servers that still run then create the object
-// again from the state of whichever joins first.  A standby would lack the last acknowledged writes.
+// they answer.  A forced end begins with a suspension, and stock servers then go on as separate objects.  A
+// standby would lack the last acknowledged writes.
 func (v *supervisor) catchUpStandbys(ctx context.Context, stopped *primary) {
 	stopped.mu.Lock()
 	state, isKnown := stopped.history.state, stopped.started
@@ -162,7 +169,10 @@ func (s *Service) checkMembersKeep(ctx context.Context, object string, d *Defini
 // a token are first removed from the group, since its name would lead clients to them.
 func (s *Service) remove(ctx context.Context, object string) (bool, error) {
 	ctx = context.WithoutCancel(ctx) // the leader's context ends with the object; Apply has its own timeout
-	view := s.cluster.LocalView()
+	view, err := s.closeToJoins(ctx, object)
+	if err != nil {
+		return false, err
+	}
 	g, _ := view.Group(object)
 	for _, m := range g.Members {
 		if _, ok := view.Document(tokenDocument(object, m.Lease, m.URI)); ok {
@@ -174,6 +184,22 @@ func (s *Service) remove(ctx context.Context, object string) (bool, error) {
 	s.dropTokensOf(ctx, object, true)
 	r, err := s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindRemoveTopics, Names: []string{topicOf(object)}})
 	return r.Count > 0, err
+}
+
+// closeToJoins writes the tombstone of an object of pc.serve.  It returns a view with all members that
+// have joined before, and later ones leave by themselves.
+func (s *Service) closeToJoins(ctx context.Context, object string) (*fsm.View, error) {
+	view := s.cluster.LocalView()
+	t, _ := view.Topic(topicOf(object))
+	if d, err := definitionIn(&t); err != nil || !d.isOfPackage(object) {
+		return view, nil
+	}
+	if err := s.putTombstone(ctx, object, strconv.FormatUint(t.Created, 10)); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	return s.cluster.View(ctx)
 }
 
 // suspendBeforeEnd lets the standbys catch up before a forced end, which goes on whatever happens here.

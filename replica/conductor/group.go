@@ -104,13 +104,22 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 	if err := s.awaitExtended(ctx, "joining a replicated object"); err != nil {
 		return nil, err
 	}
-	view, err := s.cluster.View(ctx)
+	view, err := s.viewAfterEnd(ctx, name)
 	if err != nil {
 		return nil, asException(err)
 	}
 	leaseEnded := python.NamingError.New("lease has ended: %s", lease)
 	if _, ok := view.Lease(lease); !ok {
 		return nil, leaseEnded
+	}
+	if awaitsNewServer(view, name) {
+		if s.isLeftOver(ctx, name, endpoint{uri, token}) {
+			return nil, nil // it learns the reason from "member", whereas an error would make it try again and again
+		}
+		view, err = s.viewAfterEnd(ctx, name) // another server may have created the object meanwhile
+		if err != nil {
+			return nil, asException(err)
+		}
 	}
 	if err := s.openFor(ctx, view, name, uri); err != nil {
 		return nil, asException(err)
@@ -128,7 +137,21 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 	case r.Code != fsm.OK:
 		return nil, python.PyroError.New("the cluster refuses %s as a member of %s (code %d)", uri, name, r.Code)
 	}
-	return nil, nil
+	return nil, asException(s.leaveIfEnded(ctx, name, uri))
+}
+
+// leaveIfEnded undoes a join that an end has overtaken.  The group would otherwise outlive its object,
+// and lead clients to a server that only nodes may call.
+func (s *Service) leaveIfEnded(ctx context.Context, name string, uri python.URI) error {
+	view, err := s.cluster.View(ctx)
+	if err != nil {
+		return err
+	}
+	if _, exists := view.Topic(topicOf(name)); exists && !isEnding(view, name) {
+		return nil
+	}
+	_, err = s.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindLeave, Name: name, Member: fsm.Member{ID: uri.String()}})
+	return err
 }
 
 // openFor makes sure that name is an object that a server can join with a token, and creates it if
@@ -152,7 +175,7 @@ func (s *Service) openFor(ctx context.Context, view *fsm.View, name string, uri 
 	switch d, err := definitionIn(&t); {
 	case err != nil:
 		return python.PyroError.New("%v", err)
-	case d.Group != name || d.Get != joinedGet || d.Set != joinedSet:
+	case !d.isOfPackage(name):
 		return python.ValueError.New(`%s was defined with "pyro-cluster replicate": end it, or choose another name`, name)
 	case len(g.Members) >= maxMembers && !slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return isURI(m.URI, uri) }):
 		return python.ValueError.New("%s has %d members already, which is the limit", name, maxMembers)
@@ -170,20 +193,27 @@ type memberReport struct {
 
 func (s *Service) callMember(ctx context.Context, args []any) (any, error) {
 	uri, err := memberArg(args[1])
-	action := lookupAction
-	if may, err := s.opts.Guard.Allowed(ctx, registerAction); err == nil && may(fmt.Sprint(args[0])) { // enough to join
+	action, object := lookupAction, fmt.Sprint(args[0])
+	if may, err := s.opts.Guard.Allowed(ctx, registerAction); err == nil && may(object) { // enough to join
 		action = registerAction
 	}
 	name, view, d, failed := s.objectFor(ctx, action, args[0])
+	if errors.Is(failed, python.NamingError) {
+		view = s.cluster.LocalView() // objectFor has just brought it up to date
+	}
+	isMember := failed == nil && slices.ContainsFunc(d.endpointsIn(view, name), func(m endpoint) bool { return m.uri == uri })
 	var r memberReport
 	switch {
 	case failed != nil && !errors.Is(failed, python.NamingError):
 		return nil, failed
 	case err != nil:
 		return nil, err
+	case !isMember && (isEnding(view, object) || awaitsNewServer(view, object)):
+		// A server of any release joins again as soon as it hears that it is no member.
+		r.Member, r.Trouble = true, endedText(object)
 	case failed != nil:
 		r.Trouble = plainText(failed)
-	case !slices.ContainsFunc(d.endpointsIn(view, name), func(m endpoint) bool { return m.uri == uri }):
+	case !isMember:
 		r.Trouble = "it is no member of " + name
 	default:
 		status, err := s.statusOf(ctx, name)

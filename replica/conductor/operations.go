@@ -34,7 +34,8 @@ type operationArgs struct {
 	Timeout    time.Duration `json:"timeout"`
 	Definition *Definition   `json:"definition,omitempty"`
 	Upload     uint64        `json:"upload,omitempty"`
-	Parts      *upload       `json:"parts,omitempty"` // in place of Upload
+	Parts      *upload       `json:"parts,omitempty"`       // in place of Upload
+	AllowEmpty bool          `json:"allow_empty,omitempty"` // for requestResume
 }
 
 // operation is an administrative operation on an object.  It outlives the request that started it.
@@ -168,8 +169,10 @@ func (v *supervisor) do(ctx context.Context, kind requestKind, o operationArgs) 
 			return nil, errors.New("no definition")
 		}
 		return nil, v.define(ctx, *o.Definition)
-	case requestSuspend, requestResume:
-		return nil, v.suspend(ctx, kind == requestSuspend)
+	case requestSuspend:
+		return nil, v.suspend(ctx)
+	case requestResume:
+		return nil, v.resume(o.AllowEmpty)
 	case requestEnd:
 		return nil, v.end(ctx)
 	case requestLoad:
@@ -250,7 +253,7 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 	old, want := v.settings, d.Mode
 	t, _ := v.cluster.LocalView().Topic(topicOf(v.object))
 	hasState := t.First <= t.Last
-	next := settings{Definition: d}
+	next := settings{Definition: d, StateLost: old.wasRestoredWithoutState(&t)}
 	if d.isOnlyMode() {
 		next = old
 	}
@@ -284,16 +287,33 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 	return v.switchMode(ctx)
 }
 
-// suspend suspends or resumes the object.  The nodes do not use the members of a suspended object.
-func (v *supervisor) suspend(ctx context.Context, suspended bool) error {
+// resume undoes a suspension, and an end that has failed halfway.
+func (v *supervisor) resume(allowEmpty bool) error {
+	view := v.cluster.LocalView()
+	if isEnding(view, v.object) {
+		if err := v.putTombstone(v.ctx, v.object, ""); err != nil {
+			return err
+		}
+	}
+	t, _ := view.Topic(topicOf(v.object))
 	next := v.settings
-	if next.Suspended == suspended {
+	next.StateLost = next.wasRestoredWithoutState(&t)
+	awaitsConsent := allowEmpty && next.StateLost && v.engineNow() == nil
+	if !next.Suspended && !awaitsConsent {
 		return nil
 	}
-	next.Suspended = suspended
-	if !suspended {
-		return v.store(next)
+	// The consent is for this restore alone, although a later backup has it in its settings.
+	next.Suspended, next.AllowEmpty = false, allowEmpty
+	return v.store(next)
+}
+
+// suspend suspends the object.  The nodes do not use the members of a suspended object.
+func (v *supervisor) suspend(ctx context.Context) error {
+	next := v.settings
+	if next.Suspended {
+		return nil
 	}
+	next.Suspended = true
 	sealed := v.engineNow()
 	sealing, cancel := context.WithTimeout(ctx, budget(ctx)/2)
 	defer cancel()

@@ -326,7 +326,7 @@ func (rs *relays) allWaiting() (all []WaitingEvents) {
 	return all
 }
 
-const lostEventsNote = "events that waited for their topics are lost, since the cluster was restored from a backup without events"
+const lostEventsNote = "events that waited for their topics are lost, since the cluster was restored from a backup without states"
 
 // hasLostEvents reports whether entries of an outbox have gone before they were forwarded.  That holds
 // until the next event is forwarded.

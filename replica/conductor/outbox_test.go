@@ -245,24 +245,20 @@ func TestWaitingEventsAreBounded(t *testing.T) {
 }
 
 func TestWaitingEventsOutliveTheirObject(t *testing.T) {
-	for _, force := range []bool{false, true} {
-		t.Run(fmt.Sprint("force=", force), func(t *testing.T) {
-			withOffice(t, deskKind{}, func(w *office) {
-				w.orderThatWaits(2, 0)
-				want := w.orders()
-				w.must("end", nil, "desk", force)
-				w.elect("b")
-				time.Sleep(time.Second)
-				if all := w.nodes["b"].service.Stats().Waiting; len(all) != 1 || all[0].Object != "desk" || all[0].Count != 2 {
-					w.Errorf("got %+v, want 2 events of desk", all)
-				}
-				w.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "orders"})
-				if got := w.published("orders"); !slices.Equal(got, want) || len(w.outboxes()) > 0 {
-					w.Errorf("got %v and the outboxes %v, want %v and none", got, w.outboxes(), want)
-				}
-			})
-		})
-	}
+	withOffice(t, deskKind{}, func(w *office) {
+		w.orderThatWaits(2, 0)
+		want := w.orders()
+		w.must("end", nil, "desk", true)
+		w.elect("b")
+		time.Sleep(time.Second)
+		if all := w.nodes["b"].service.Stats().Waiting; len(all) != 1 || all[0].Object != "desk" || all[0].Count != 2 {
+			w.Errorf("got %+v, want 2 events of desk", all)
+		}
+		w.apply(fsm.Command{Kind: fsm.KindPutTopic, Name: "orders"})
+		if got := w.published("orders"); !slices.Equal(got, want) || len(w.outboxes()) > 0 {
+			w.Errorf("got %v and the outboxes %v, want %v and none", got, w.outboxes(), want)
+		}
+	})
 }
 
 func TestRecreatedObjectPublishesAfterTheEndedOne(t *testing.T) {
@@ -270,7 +266,7 @@ func TestRecreatedObjectPublishesAfterTheEndedOne(t *testing.T) {
 		w.orderThatWaits(1, 0)
 		w.order("other", 2, 0)
 		want := w.orders()[1:]
-		w.must("end", nil, "desk")
+		w.must("end", nil, "desk", true)
 		w.restart("p")
 		time.Sleep(time.Second)
 		before := len(w.orders())
@@ -298,7 +294,7 @@ func TestEmptyOutboxEndsWithItsObject(t *testing.T) {
 	withOffice(t, deskKind{}, func(w *office) {
 		w.order("orders", 1, 0)
 		w.checkPublished()
-		w.must("end", nil, "desk")
+		w.must("end", nil, "desk", true)
 		time.Sleep(time.Second)
 		if left := w.outboxes(); len(left) > 0 {
 			w.Errorf("%s is left", left[0].Name)

@@ -458,8 +458,10 @@ func (p *primary) awaitLeavers(ctx context.Context) error {
 func (m *primaryMember) statusLocked() MemberStatus {
 	s := MemberStatus{URI: m.uri.String(), InStep: m.inSync, Since: m.since, Trouble: textOf(m.lastErr), Primary: m == m.engine.current}
 	if m.syncing {
+		s.Loading = m.lastErr == errNotConnected
 		if request, age := m.link.running(); age > max(slowResync, 4*m.syncTook) {
 			s.InStep, s.Since, s.Trouble = false, time.Now().Add(-age), request.Method()+" does not return"
+			s.Loading = true
 			if request.Method() == joinedSet { // a method of the package, whose name tells its users nothing
 				s.Trouble = "still loading the state, which takes long if it is large or its classes have changed"
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 )
 
 // seedTimeout is how long members may take to return their initial states.
@@ -77,14 +78,24 @@ var errAllInitial = errors.New("the members have only their initial objects")
 
 // seed writes the first checkpoint.  It changes no member before that is in the log.
 //
-// After an end, or a restore without events, the members have the only copies of the state.  So one that
-// has only its initial object, as after a restart, is the source only if all are like that.
-func (v *supervisor) seed(ctx context.Context, d *Definition, members []endpoint, term uint64) error {
-	err := v.seedFromFirst(ctx, d, members, term, true)
-	if errors.Is(err, errAllInitial) {
-		return v.seedFromFirst(ctx, d, members, term, false)
+// After a restore from a backup without states, the members have the only copies of the state.  So one that
+// has only its initial object, as after a restart, is the source only if all are like that, and only if
+// the operator allows it.
+func (v *supervisor) seed(ctx context.Context, s *settings, members []endpoint, term uint64) error {
+	d := &s.Definition
+	followsEnd := d.isOfPackage(v.object) && hasTombstone(v.cluster.LocalView(), v.object) && !s.StateLost
+	if followsEnd && len(members) > 0 {
+		return v.seedFromNewServer(ctx, d, members, term)
 	}
-	return err
+	err := v.seedFromFirst(ctx, d, members, term, true)
+	if !errors.Is(err, errAllInitial) {
+		return err
+	}
+	if s.StateLost && !s.AllowEmpty {
+		return permanentError{fmt.Errorf(`the backup lacks its state, and no server that has kept running has joined: `+
+			`restore a backup that has the state, or start it empty with "pyro-cluster replicate resume %s --allow-empty"`, shellword.Quote(v.object))}
+	}
+	return v.seedFromFirst(ctx, d, members, term, false)
 }
 
 func (v *supervisor) seedFromFirst(ctx context.Context, d *Definition, members []endpoint, term uint64, unlessInitial bool) error {

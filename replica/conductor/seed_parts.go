@@ -13,11 +13,11 @@ import (
 )
 
 // inspectFirst is [fence.inspect] for the state that an object starts with.  That may be large, as after
-// a restore without events.  So a member may answer that its tables follow in parts, and inParts is then set.
+// a restore without states.  So a member may answer that its tables follow in parts, and inParts is then set.
 func (v *supervisor) inspectFirst(ctx context.Context, d *Definition, m endpoint, term uint64, unlessInitial bool) (x *inspection, inParts bool) {
 	canStoreChain := d.hasPackageMethods() && d.mode() == ModePrimary && v.cluster.LocalView().Format() >= chainFormat
 	comparesStates := d.Group == ""
-	if !canStoreChain || comparesStates {
+	if !d.hasPackageMethods() || comparesStates {
 		return v.fence.inspect(ctx, m, term, d.Get), false
 	}
 	x = v.fence.inspect(ctx, m, term, d.Get, "dump", unlessInitial)
@@ -28,7 +28,12 @@ func (v *supervisor) inspectFirst(ctx context.Context, d *Definition, m endpoint
 		return x, false
 	}
 	payload, _ := x.state.Payload()
-	return x, string(payload) == marshalNone
+	inParts = string(payload) == marshalNone
+	if inParts && !canStoreChain {
+		x.state, x.err = x.invoke(d.Get)
+		return x, false
+	}
+	return x, inParts
 }
 
 const marshalNone, marshalFalse = "N", "F"

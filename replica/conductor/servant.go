@@ -25,8 +25,9 @@ const BeginTimeout = 8 * time.Second
 //     members are in sync.  define is the same, but unknown to nodes that would ignore a mode or a group.
 //   - status(name) returns the status, and list() the names.
 //   - end(name, force=False) returns whether there was such an object.  Without force it refuses to
-//     lose the state.
+//     lose the state, which servers of pc.serve never keep.
 //   - suspend(name) takes the members from an object, and resume(name) gives them its state again.
+//     resume(name, allow_empty=True) lets an object whose state a backup lacked start with an initial one.
 //   - save(name) writes a checkpoint, and skip(name) drops the call that blocks and returns its method.
 //   - state(name) returns None or a dict: "state" in Python's marshal format and, if that is not up
 //     to date, why ("trouble") and the later "calls" as Pyro messages.
@@ -46,7 +47,7 @@ func (s *Service) Servant() *expose.Servant {
 		{Name: "list", Contract: expose.ReadOnly, Func: s.callList},
 		{Name: "end", Params: []expose.Param{name, {Name: "force", Optional: true, Default: false}}, Contract: expose.Idempotent, Func: s.callEnd},
 		{Name: "suspend", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callSuspend},
-		{Name: "resume", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callResume},
+		{Name: "resume", Params: []expose.Param{name, {Name: "allow_empty", Optional: true, Default: false}}, Contract: expose.Idempotent, Func: s.callResume},
 		{Name: "state", Params: []expose.Param{name, {Name: "in_parts", Optional: true, Default: false}}, Contract: expose.Idempotent, Func: s.callState},
 		{Name: "save", Params: []expose.Param{name}, Contract: expose.Idempotent, Func: s.callSave},
 		{Name: "skip", Params: []expose.Param{name}, Func: s.callSkip},

@@ -99,7 +99,7 @@ func inBothModes(t *testing.T, hosts string, f func(w *shop)) {
 	}
 }
 
-func (w *shop) check(err error) {
+func (w *world) check(err error) {
 	if w.Helper(); err != nil {
 		w.Fatal(err)
 	}

@@ -42,6 +42,12 @@ type Status struct {
 	// Suspended reports that the object is suspended, as after a restore.  The nodes leave its
 	// members alone, and refuse its calls, until it is resumed.
 	Suspended bool `json:"suspended,omitempty"`
+	// StateLost reports that the cluster was restored from a backup that lacks the object's state, and
+	// that no member has supplied one since.
+	StateLost bool `json:"state_lost,omitempty"`
+	// OfPackage reports whether servers of pc.serve have created the object.  It is nil if the leader
+	// is of a release before 0.6.
+	OfPackage *bool `json:"of_package,omitempty"`
 	// Starting reports that the object is not running yet.  Trouble has the error, if there is one.
 	Starting bool `json:"starting,omitempty"`
 	// Waiting is set while events that its calls have committed cannot reach their topic.
@@ -78,6 +84,7 @@ type MemberStatus struct {
 	Since   time.Time `json:"since"`  // when InStep last changed
 	Trouble string    `json:"trouble"`
 	Primary bool      `json:"primary,omitempty"` // the member is the primary, in primary mode
+	Loading bool      `json:"loading,omitempty"` // the member is out of sync, and busy taking the state
 }
 
 // isThatOf reports whether a status shows the members of this definition.

@@ -220,7 +220,7 @@ func (v *supervisor) runEngine(r *engineRun, unsaved bool) error {
 		}
 	}
 	if unsaved || t.First > t.Last {
-		if err := v.seed(ctx, &s.Definition, members, term); err != nil {
+		if err := v.seed(ctx, &s, members, term); err != nil {
 			return err
 		}
 	}
@@ -339,6 +339,14 @@ func suspendedText(object string) string {
 	return fmt.Sprintf(`suspended, as after a restore: "pyro-cluster replicate resume %s" sets its members to the saved state`, shellword.Quote(object))
 }
 
+func suspendedWithoutStateText(object string, d *Definition) string {
+	source := "the state that its servers have now, which is their initial one if they were restarted"
+	if d.isOfPackage(object) {
+		source = "the state of a server that has kept running, and starts it empty only with --allow-empty"
+	}
+	return fmt.Sprintf(`suspended after a restore from a backup that lacks its state: "pyro-cluster replicate resume %s" takes %s`, shellword.Quote(object), source)
+}
+
 func (v *supervisor) status() *Status {
 	v.mu.Lock()
 	r, d, members := v.current, v.settings, v.endpoints
@@ -349,6 +357,7 @@ func (v *supervisor) status() *Status {
 		s = e.status()
 	}
 	s.Mode, s.Group, s.SeedSize, s.Suspended = d.mode(), d.Group, d.SeedSize, d.Suspended
+	s.OfPackage = new(d.isOfPackage(v.object))
 	s.StalledSince = v.stall.stalledSince()
 	outbox := outboxOf(v.object, v.created)
 	s.Waiting = v.relays.waitingIn(outbox)
@@ -358,6 +367,12 @@ func (v *supervisor) status() *Status {
 	why := errNotConnected.Error()
 	if d.Suspended {
 		s.Trouble, why, members = suspendedText(v.object), "suspended", d.endpointsIn(v.cluster.LocalView(), v.object)
+	}
+	if t, _ := v.cluster.LocalView().Topic(topicOf(v.object)); t.First > t.Last && d.wasRestoredWithoutState(&t) {
+		s.StateLost = true
+		if d.Suspended {
+			s.Trouble = suspendedWithoutStateText(v.object, &d.Definition)
+		}
 	}
 	if d.Group != "" && len(members) == 0 && s.Trouble == "" && !s.Starting {
 		s.Trouble = "its group has no members"

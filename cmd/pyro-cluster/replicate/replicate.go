@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -165,6 +166,12 @@ func (p Program) callNodes(ctx context.Context, nodes []string, proxy core.Proxy
 	return err
 }
 
+// isOnlyLoading reports whether no member is in sync yet, and one is on its way.
+func isOnlyLoading(members []conductor.MemberStatus) bool {
+	serves := slices.ContainsFunc(members, func(m conductor.MemberStatus) bool { return m.InStep })
+	return !serves && slices.ContainsFunc(members, func(m conductor.MemberStatus) bool { return m.Loading })
+}
+
 // status calls a method that returns the status of an object, and prints that.
 func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 	var text string
@@ -181,6 +188,8 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			state := "out of sync"
 			if m.InStep {
 				state = "in sync"
+			} else if m.Loading {
+				state = "out of sync, loading"
 			}
 			if m.Primary {
 				state += ", primary"
@@ -205,6 +214,7 @@ func (p Program) status(cmd *cobra.Command, method string, args ...any) error {
 			{s.MaxTableBytes > 0, fmt.Sprintf("its tables have %.1f of at most %.1f MiB", float64(s.TableBytes)/(1<<20), float64(s.MaxTableBytes)/(1<<20))},
 			{s.PlainBytes > diagnosis.LargeStateBytes, fmt.Sprintf("each change saves %.1f MiB: keep records in a pc.Table (docs/tables.md)", float64(s.PlainBytes)/(1<<20))},
 			{s.Trouble != "", s.Trouble},
+			{isOnlyLoading(s.Members), "the members are still loading the state, and the object serves as soon as one has it"},
 			{s.Repaired > 0, fmt.Sprintf("members had another state than the others, and got theirs: %d times", s.Repaired)},
 			{len(s.Different) > 0, "methods that members answered differently: " + strings.Join(s.Different, ", ")},
 		} {

@@ -107,63 +107,13 @@ func (p Program) newState() *cobra.Command {
 	return cmd
 }
 
-func (p Program) newEnd() *cobra.Command {
-	var force bool
-	var file string
-	cmd := &cobra.Command{
-		Use:   "end NAME",
-		Short: "Make the members of a replicated object separate objects again",
-		Long: `end leaves the latest state with the members, and forgets the object.  It refuses if no member keeps the state, as when none runs or the class
-has the instance mode "session".  The name then stands for what is registered under it, if anything is.
-
---force suspends the object, saves its state to a file, and then ends it.  In primary mode the members that answer get that state too.
-` + fileHelp,
-		Example: "  pyro-cluster replicate end bank\n  pyro-cluster replicate end bank --force --file bank.state",
-		Args:    p.Exactly("NAME"),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			name, params := args[0], []any{args[0]}
-			if file != "" && !force {
-				return p.Usage(errors.New("--file without --force"), `add --force, or use "pyro-cluster replicate state"`)
-			}
-			result := map[string]string{"ended": name}
-			if force {
-				if file, err = p.rescue(cmd, name, cmp.Or(file, defaultFile(name))); err != nil {
-					return err
-				}
-				params, result["file"] = append(params, true), file
-			}
-			var ended bool
-			if err := p.call(cmd, "end", &ended, params...); err != nil {
-				return err
-			}
-			if !ended {
-				return fmt.Errorf("%s %w", name, ErrUnknownObject)
-			}
-			return p.Print(cmd.OutOrStdout(), result, func(w io.Writer) {
-				fmt.Fprintln(w, "ended", name)
-				if file != "" {
-					fmt.Fprintln(w, "saved its state to", file)
-				}
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&force, "force", false, "end it even if no member keeps the state, and save that to a file")
-	cmd.Flags().StringVar(&file, "file", "", "new `file` for --force (default NAME-TIME.state)")
-	return cmd
-}
-
-// defaultFile returns NAME-TIME.state.
-func defaultFile(name string) string {
-	return strings.NewReplacer("/", "_", `\`, "_", ":", "_").Replace(name) + time.Now().UTC().Format("-20060102T150405Z") + ".state"
-}
-
 func (p Program) newLoad() *cobra.Command {
 	var discard bool
 	var backup string
 	cmd := &cobra.Command{
 		Use:   "load NAME FILE",
 		Short: "Replace the state of a replicated object by that in a file",
-		Long: `load reads a file of "replicate state --file" or "replicate end --force".  The object must exist, and have a member in sync that accepts
+		Long: `load reads a file of "replicate state --file" or "replicate end".  The object must exist, and have a member in sync that accepts
 the state.  load first saves the present state to a file.  Stop the clients before: what they write during the load is in neither state.`,
 		Example: "  pyro-cluster replicate load bank bank.state",
 		Args:    p.Exactly("NAME", "FILE"),
@@ -204,31 +154,6 @@ the state.  load first saves the present state to a file.  Stop the clients befo
 	return cmd
 }
 
-// rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.
-func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
-	// A file that cannot be written must not cost the object its availability.
-	if err := p.write(cmd, name, new(savedState), path); err != nil {
-		return "", err
-	}
-	if err := os.Remove(path); err != nil {
-		return "", err
-	}
-	if err := p.call(cmd, "suspend", nil, name); err != nil {
-		return "", err
-	}
-	s, err := p.state(cmd, name)
-	if err == nil && s == nil {
-		return "", nil
-	}
-	if err == nil {
-		err = p.write(cmd, name, s, path)
-	}
-	if err != nil {
-		return "", fmt.Errorf(`%s is suspended and not ended; "pyro-cluster replicate resume %[1]s" starts it again: %w`, name, err)
-	}
-	return path, nil
-}
-
 func (p Program) newSave() *cobra.Command {
 	return &cobra.Command{
 		Use:     "save NAME",
@@ -258,12 +183,35 @@ func (p Program) newSkip() *cobra.Command {
 }
 
 func (p Program) newResume() *cobra.Command {
-	return &cobra.Command{
-		Use:     "resume NAME",
-		Short:   "Start a replicated object after a restore",
-		Long:    "resume starts a suspended object, and sets its members to the saved state.  Make sure first that no other cluster uses them.",
+	var allowEmpty bool
+	cmd := &cobra.Command{
+		Use:   "resume NAME",
+		Short: "Start a replicated object after a restore",
+		Long: `resume starts a suspended object, and sets its members to the saved state.  Make sure first that no other cluster uses them.  It returns when
+a member is in sync, or after --timeout if members are still loading the state.
+
+If the backup lacks the state, the object takes that of a server that has kept running.  Newly started servers of pc.serve need --allow-empty.`,
 		Example: "  pyro-cluster replicate resume bank",
 		Args:    p.Exactly("NAME"),
-		RunE:    func(cmd *cobra.Command, args []string) error { return p.status(cmd, "resume", args[0]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if allowEmpty { // earlier nodes refuse the second argument
+				return p.status(cmd, "resume", args[0], true)
+			}
+			return p.status(cmd, "resume", args[0])
+		},
+	}
+	cmd.Flags().BoolVar(&allowEmpty, "allow-empty", false, "start with an initial object if neither the backup nor a server has the state")
+	return cmd
+}
+
+// defaultFile returns NAME-TIME.state, with a number before the extension if that file exists.
+func defaultFile(name string) string {
+	stem := strings.NewReplacer("/", "_", `\`, "_", ":", "_").Replace(name) + time.Now().UTC().Format("-20060102T150405Z")
+	path := stem + ".state"
+	for number := 2; ; number++ {
+		if _, err := os.Lstat(path); err != nil {
+			return path
+		}
+		path = fmt.Sprintf("%s-%d.state", stem, number)
 	}
 }

@@ -11,6 +11,13 @@ import (
 // ReplicaTopics are the topics that store a replicated Go object.
 type ReplicaTopics struct{ Log, Snapshots string }
 
+// HaveLostState reports whether the topics were emptied, as by a restore from a backup without states.
+func (r ReplicaTopics) HaveLostState(v *fsm.View) bool {
+	log, _ := v.Topic(r.Log)
+	snapshots, _ := v.Topic(r.Snapshots)
+	return log.Last > 0 && log.First > log.Last && snapshots.First > snapshots.Last
+}
+
 // ReplicatedGoObjects yields the names of the replicated Go objects.  It finds them by their
 // topics, because their group is deleted with its last member.
 func ReplicatedGoObjects(v *fsm.View) iter.Seq2[string, ReplicaTopics] {

@@ -103,7 +103,12 @@ func isLocal(address string) bool {
 // its last member, so checkGroups does not see them.
 func (c *checker) checkReplicas(v *fsm.View) {
 	for object, topics := range diagnosis.ReplicatedGoObjects(v) {
-		if _, served := v.Group(object); !served {
+		if topics.HaveLostState(v) {
+			c.report(naming.Condition{
+				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica can serve %s, since the cluster was restored from a backup that lacks its state", object),
+				Do: fmt.Sprintf(`Restore a backup that has the state.  To start it empty, remove the topics %s and %s with "pyro-cluster events remove"`, shellword.Quote(topics.Log), shellword.Quote(topics.Snapshots)),
+			})
+		} else if _, served := v.Group(object); !served {
 			c.reportAfter(restartGrace, 0, naming.Condition{
 				Kind: diagnosis.ReplicasDown, Object: object, What: fmt.Sprintf("No replica serves %s, whose state the cluster keeps", object),
 				Do: fmt.Sprintf(`Start one, or read its log.  To delete the object and its state, remove the topics %s and %s with "pyro-cluster events remove"`, shellword.Quote(topics.Log), shellword.Quote(topics.Snapshots)),
@@ -181,6 +186,9 @@ func (c *checker) checkReplicated() {
 			}
 			if o.Suspended {
 				do = "Resume it when no other cluster uses its members"
+			}
+			if o.StateLost {
+				do = "Restore a backup that has its state, or resume it when no other cluster uses its members"
 			}
 			c.reportAfter(resyncGrace, 0, condition(diagnosis.ReplicatedDown, do, "has no member in sync, so its calls fail: %.300s", errtext.Plain(why)))
 			continue

@@ -1,0 +1,142 @@
+package replicate
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
+)
+
+func (p Program) newEnd() *cobra.Command {
+	var force bool
+	var file string
+	cmd := &cobra.Command{
+		Use:   "end NAME",
+		Short: "Remove a replicated object, or make its stock servers separate objects again",
+		Long: `For an object of pc.serve, end saves the state to a new file, and then removes the object.  Its running servers become unready.  A newly started
+server creates the object anew, and "replicate load" gives it the state in the file.
+
+For stock servers, end leaves the latest state with the members, and forgets the object.  It refuses if no member keeps the state, as when none runs
+or the class has the instance mode "session".  The name then stands for what is registered under it, if anything is.  --force suspends the object,
+saves its state to a file, and then ends it.  In primary mode the members that answer get that state too.
+
+` + fileHelp,
+		Example: "  pyro-cluster replicate end bank\n  pyro-cluster replicate end bank --force --file bank.state",
+		Args:    p.Exactly("NAME"),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			name, params := args[0], []any{args[0]}
+			savesState := force
+			if !force {
+				if savesState, err = p.isOfPackage(cmd, name); err != nil {
+					return err
+				}
+			}
+			if file != "" && !savesState {
+				return p.Usage(errors.New("--file without --force, for stock servers"), `add --force, or use "pyro-cluster replicate state"`)
+			}
+			result := map[string]string{"ended": name}
+			if savesState {
+				if file, err = p.rescue(cmd, name, cmp.Or(file, defaultFile(name))); err != nil {
+					return err
+				}
+				params, result["file"] = append(params, true), file
+			}
+			var ended bool
+			err = p.call(cmd, "end", &ended, params...)
+			if err == nil && !ended {
+				err = fmt.Errorf("%s %w", name, ErrUnknownObject)
+			}
+			if err != nil {
+				if file != "" { // the object may have ended all the same
+					fmt.Fprintln(cmd.ErrOrStderr(), "saved its state to", file)
+				}
+				return err
+			}
+			return p.Print(cmd.OutOrStdout(), result, func(w io.Writer) {
+				fmt.Fprintln(w, "ended", name)
+				if file != "" {
+					fmt.Fprintln(w, "saved its state to", file)
+				}
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "end an object of stock servers even if no member keeps the state, and save that to a file")
+	cmd.Flags().StringVar(&file, "file", "", "new `file` for the state (default NAME-TIME.state)")
+	return cmd
+}
+
+// isOfPackage reports whether servers of pc.serve have created an object.  It returns an error if the
+// caller may not read the state of such an object, which rescue would find out only after the suspension.
+func (p Program) isOfPackage(cmd *cobra.Command, name string) (bool, error) {
+	var text string
+	err := p.call(cmd, "status", &text, name)
+	if errors.Is(err, python.PermissionError) {
+		return false, nil // that is enough to end stock servers, and the nodes refuse a plain end of others
+	}
+	if err != nil {
+		return false, err
+	}
+	var status conductor.Status
+	if err := json.Unmarshal([]byte(text), &status); err != nil {
+		return false, fmt.Errorf("status: %w", err)
+	}
+	if status.OfPackage == nil { // the leader is of an earlier release
+		return status.Group == name && p.hasStateOfPackage(cmd, name), nil
+	}
+	if !*status.OfPackage {
+		return false, nil
+	}
+	if _, err := p.state(cmd, name); errors.Is(err, python.PermissionError) {
+		return false, fmt.Errorf("%s was not ended, since its state cannot be saved first: %w", name, err)
+	}
+	return true, nil
+}
+
+// hasStateOfPackage reports whether the state of an object has the format of pc.serve (docs/formats.md).
+func (p Program) hasStateOfPackage(cmd *cobra.Command, name string) bool {
+	s, err := p.state(cmd, name)
+	if err != nil || s == nil {
+		return false
+	}
+	if s.Cursor != nil { // it has tables
+		return true
+	}
+	value, _ := python.Marshal{}.ParseValue(s.State)
+	state, _ := value.([]byte)
+	line, _, hasPickle := bytes.Cut(state, []byte("\n"))
+	var header struct{ Format int }
+	return hasPickle && json.Unmarshal(line, &header) == nil && header.Format > 0
+}
+
+// rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.
+func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
+	// A file that cannot be written must not cost the object its availability.
+	if err := p.write(cmd, name, new(savedState), path); err != nil {
+		return "", fmt.Errorf("%s was not ended, since its state cannot be saved first (--file names another file): %w", name, err)
+	}
+	if err := os.Remove(path); err != nil {
+		return "", err
+	}
+	if err := p.call(cmd, "suspend", nil, name); err != nil {
+		return "", err
+	}
+	s, err := p.state(cmd, name)
+	if err == nil && s == nil {
+		return "", nil
+	}
+	if err == nil {
+		err = p.write(cmd, name, s, path)
+	}
+	if err != nil {
+		return "", fmt.Errorf(`%s is suspended and not ended; "pyro-cluster replicate resume %[1]s" starts it again: %w`, name, err)
+	}
+	return path, nil
+}
