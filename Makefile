@@ -285,7 +285,7 @@ chaos: chaos-modules ## random faults on real processes and their network until 
 	  -chaos.machines -chaos.duration $(DURATION) -chaos.seed $(SEED) -chaos.profile $(PROFILE)
 
 .PHONY: soak-tables
-soak-tables: build venv ## a ledger of 100,000 accounts in a pc.Table under random faults (DURATION=30m; SEED=n repeats the faults)
+soak-tables: build venv ## a ledger of 100,000 accounts in a pc.Table under random faults, ends, restores and rollbacks (DURATION=30m; SEED=n repeats them)
 	SOAK_DURATION=$(DURATION) SOAK_SEED=$(SEED) SOAK_ACCOUNTS=100000 $(PYTEST) -s -o faulthandler_timeout=0 python/tests/test_table_ledger.py
 
 .PHONY: test-agents
