@@ -5,7 +5,6 @@ package browser
 import (
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -77,14 +76,8 @@ func TestOutageAndWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	link, err := exec.Command(c.Program, "cluster", "page", "--ns", c.Addresses()[0]).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
 	x := open(t, launch(t), pageOf(t, c.Addresses()[0]), look{width: 1280, height: 800})
-	x.visit(regexp.MustCompile(`/sign-in\S+`).FindString(string(link)))
-	x.click("main form button")
-	x.await(patience, "#nodes", "Remove")
+	x.signInByLink(c)
 	if err := c.Kill(2); err != nil {
 		t.Fatal(err)
 	}
