@@ -390,6 +390,6 @@ api-update: ## record new commands, flags, variables, routes, JSON keys and metr
 	go test -tags api -count=1 -timeout 20m -run TestInventory ./internal/e2e/api -update
 
 .PHONY: screenshots
-screenshots: venv ## those of docs/console.md, two minutes
+screenshots: venv ## those of docs/console.md, five minutes
 	@scripts/chromium.sh
 	go test -tags browser,shots -count=1 -run TestShots ./internal/e2e/browser

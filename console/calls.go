@@ -43,7 +43,7 @@ func (p *Page) showCalls(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	for _, x := range c.Charts {
-		x.mark(b, c.Marks)
+		x.mark(&b.axis, c.Marks)
 	}
 	c.Busiest, c.Since = p.traffic.busiest()
 	c.Busiest = slices.DeleteFunc(c.Busiest, func(m busyMethod) bool {

@@ -39,12 +39,17 @@ type chartMark struct {
 // Left reports whether there is no room for the number on the right.
 func (m *chartMark) Left() bool { return m.At > 96 }
 
-// bins aggregate samples over equal intervals.  They are aligned to multiples of their length, so
-// that a line scrolls without changing its shape.
+// axis divides the time of a chart into equal intervals.
+type axis struct {
+	begin  time.Time
+	step   time.Duration
+	length []time.Duration // time that the samples cover; 0 where there are none
+}
+
+// bins aggregate the node's traffic.  They are aligned to multiples of their length, so that a line
+// scrolls without changing its shape.
 type bins struct {
-	begin            time.Time
-	step             time.Duration
-	length           []time.Duration // time that the samples cover; 0 where there are none
+	axis
 	answered, passed []Calls
 }
 
@@ -53,7 +58,8 @@ const maxBins = 300
 func (r *recorder) bins(now time.Time, length time.Duration) *bins {
 	step := max(length/maxBins, sampleEvery)
 	n := int(length / step)
-	b := &bins{now.Truncate(step).Add(-time.Duration(n-1) * step), step, make([]time.Duration, n), make([]Calls, n), make([]Calls, n)}
+	begin := now.Truncate(step).Add(-time.Duration(n-1) * step)
+	b := &bins{axis{begin, step, make([]time.Duration, n)}, make([]Calls, n), make([]Calls, n)}
 	r.since(b.begin, func(s *sample) {
 		if i := int(s.at.Sub(b.begin) / step); i >= 0 && i < n {
 			b.length[i] += s.took
@@ -64,13 +70,13 @@ func (r *recorder) bins(now time.Time, length time.Duration) *bins {
 	return b
 }
 
-func (b *bins) at(t time.Time) float64 {
-	return 100 * float64(t.Sub(b.begin)) / float64(b.step*time.Duration(len(b.length)))
+func (a *axis) at(t time.Time) float64 {
+	return 100 * float64(t.Sub(a.begin)) / float64(a.step*time.Duration(len(a.length)))
 }
 
 // times are the labels of the time axis.
-func (b *bins) times() (list []tick) {
-	length := b.step * time.Duration(len(b.length))
+func (a *axis) times() (list []tick) {
+	length := a.step * time.Duration(len(a.length))
 	every, format := 15*time.Second, "15:04:05"
 	for _, longer := range []time.Duration{30 * time.Second, time.Minute, 5 * time.Minute} {
 		if length/6 >= every {
@@ -80,8 +86,8 @@ func (b *bins) times() (list []tick) {
 	if every >= time.Minute {
 		format = "15:04"
 	}
-	for t := b.begin.Truncate(every).Add(every); t.Before(b.begin.Add(length)); t = t.Add(every) {
-		if at := b.at(t); at > 4 && at < 96 {
+	for t := a.begin.Truncate(every).Add(every); t.Before(a.begin.Add(length)); t = t.Add(every) {
+		if at := a.at(t); at > 4 && at < 96 {
 			list = append(list, tick{at, t.Format(format)})
 		}
 	}
@@ -89,12 +95,12 @@ func (b *bins) times() (list []tick) {
 }
 
 // path draws the values that there are; y is a part of the height, from the bottom.
-func (b *bins) path(y func(i int) (float64, bool)) string {
+func (a *axis) path(y func(i int) (float64, bool)) string {
 	var p strings.Builder
 	drawing := false
-	for i := range b.length {
+	for i := range a.length {
 		v, ok := y(i)
-		if !ok || b.length[i] == 0 {
+		if !ok || a.length[i] == 0 {
 			drawing = false
 			continue
 		}
@@ -103,9 +109,9 @@ func (b *bins) path(y func(i int) (float64, bool)) string {
 			command = 'M'
 		}
 		drawing = true
-		x := 1000 * (float64(i) + .5) / float64(len(b.length))
+		x := 1000 * (float64(i) + .5) / float64(len(a.length))
 		fmt.Fprintf(&p, "%c%.1f %.1f", command, x, 1000*(1-min(max(v, 0), 1)))
-		if next := i + 1; next == len(b.length) || b.length[next] == 0 {
+		if next := i + 1; next == len(a.length) || a.length[next] == 0 {
 			p.WriteString("h1") // a single value is a dot
 		}
 	}
@@ -201,29 +207,24 @@ func (b *bins) latencies(title string, calls []Calls) *chart {
 	if _, any := all.quantile(.5); !any {
 		return nil
 	}
-	// The scale is logarithmic, so that a pause of a second does not flatten the milliseconds.
-	low, high := math.Inf(1), math.Inf(-1)
+	least, most := time.Duration(math.MaxInt64), time.Duration(0)
 	for i := range calls {
 		if q, ok := calls[i].quantile(.5); ok {
-			low = min(low, math.Log10(q.Seconds()))
+			least = min(least, q)
 		}
 		if q, ok := calls[i].quantile(1); ok {
-			high = max(high, math.Log10(q.Seconds()))
+			most = max(most, q)
 		}
 	}
-	low, high = math.Floor(low), math.Ceil(high)
-	high = max(high, low+1)
-	c := &chart{Title: title, Times: b.times()}
-	for e := high; e > low; e-- {
-		c.Grid = append(c.Grid, tick{100 * (high - e) / (high - low), duration(time.Duration(math.Pow(10, e) * 1e9).Round(10 * time.Microsecond))})
-	}
+	scale := newLogScale(least, most)
+	c := &chart{Title: title, Times: b.times(), Grid: scale.grid()}
 	for _, x := range []struct {
 		class, label string
 		q            float64
 	}{{"first", "p50", .5}, {"second", "p99", .99}, {"third", "max", 1}} {
 		path := b.path(func(i int) (float64, bool) {
 			v, ok := calls[i].quantile(x.q)
-			return (math.Log10(max(v.Seconds(), 1e-9)) - low) / (high - low), ok
+			return scale.height(v), ok
 		})
 		now := "–"
 		if v, ok := calls[b.latest()].quantile(x.q); ok {
@@ -233,6 +234,28 @@ func (b *bins) latencies(title string, calls []Calls) *chart {
 	}
 	c.describe()
 	return c
+}
+
+// logScale is the scale of latencies, on which a pause of a second does not flatten the milliseconds.
+type logScale struct{ low, high float64 } // powers of ten, in seconds
+
+func newLogScale(least, most time.Duration) logScale {
+	low := math.Floor(math.Log10(least.Seconds()))
+	high := math.Ceil(math.Log10(most.Seconds()))
+	return logScale{low, max(high, low+1)}
+}
+
+// height returns a part of the chart's height, from the bottom.
+func (s logScale) height(d time.Duration) float64 {
+	return (math.Log10(max(d.Seconds(), 1e-9)) - s.low) / (s.high - s.low)
+}
+
+func (s logScale) grid() (ticks []tick) {
+	for e := s.high; e > s.low; e-- {
+		label := duration(time.Duration(math.Round(math.Pow(10, e) * 1e9)))
+		ticks = append(ticks, tick{100 * (s.high - e) / (s.high - s.low), label})
+	}
+	return ticks
 }
 
 func (c *chart) describe() {
@@ -245,10 +268,10 @@ func (c *chart) describe() {
 
 // mark draws a line for each mark.  The numbers are those of the list, of which neighbours too
 // close to each other share the first.
-func (c *chart) mark(b *bins, marks []Mark) {
+func (c *chart) mark(a *axis, marks []Mark) {
 	last := math.Inf(1)
 	for i, m := range marks { // the latest first
-		x := &chartMark{At: b.at(m.Time), Bad: m.Bad}
+		x := &chartMark{At: a.at(m.Time), Bad: m.Bad}
 		if last-x.At > 2.5 {
 			x.Number, last = i+1, x.At
 		}

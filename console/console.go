@@ -81,6 +81,7 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (p *Page) Run(ctx context.Context, n Node) {
 	p.node.Store(&n)
 	p.running.Go(func() { p.record(ctx) })
+	p.running.Go(func() { p.outcomes.record(ctx) })
 	p.running.Go(func() { p.keepDrained(ctx) })
 	p.running.Go(func() { p.objects.run(ctx) })
 	p.pollLoop(ctx)

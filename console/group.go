@@ -12,6 +12,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -23,6 +24,7 @@ type groupPage struct {
 	*jobview.Group
 	Topic, Name  string
 	Conditions   []naming.Condition
+	Outcomes     outcomesPart
 	MayRequeue   bool
 	First, Older string // addresses of other pages of dead letters; empty if there are none
 }
@@ -76,6 +78,7 @@ func (p *Page) showGroup(w http.ResponseWriter, r *http.Request) {
 
 	f := p.frame(r, q.Group, "events")
 	x := &groupPage{Group: g, Topic: q.Topic, Name: q.Group, Conditions: now.conditionsOfGroup(q.Topic, q.Group)}
+	x.Outcomes = p.outcomesOf(outcomes.Subject{Topic: q.Topic, Subscription: q.Group}, "Attempts")
 	x.MayRequeue = f.Who != "" && p.allows(r.Context(), "publish", q.Topic)
 	if q.LettersBefore != 0 {
 		x.First = groupURL(q.Topic, q.Group)

@@ -74,7 +74,7 @@ func TestPageOfConsumerGroup(t *testing.T) {
 		}})
 		wantText(t, p, groupPath,
 			"builders lags. Add workers.",
-			"1 running, 5,000 ready, 1 delayed, 1 dead. A job has 3 attempts.",
+			"1 running, 5,000 ready, 1 delayed, 1 dead . A job gets up to 3 attempts.",
 			"web-1, pid 7 10.0.0.7:4711 busy builder 1 60 min",
 			"4 march web-1, pid 7 2 48 s",
 			"5 april id r-5 1 ready for 3 s 2 900 kB, too large to show 3 due in 5 min These are the first of 5,000",

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -36,6 +37,7 @@ type namePage struct {
 	Log        *logState     // nil unless the object is replicated
 	Replicas   []Replica
 	Stats      []naming.MemberStats
+	Outcomes   outcomesPart
 	ShowErrors bool // which may quote the data of callers
 	GoObject   bool // the group's members are the replicas of a Go object
 	Unserved   bool // it is a replicated Go object without replicas
@@ -118,6 +120,7 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	x.Group = x.Group && len(x.Replicas) == 0 // which are the same servers
 	x.Forgot = (isEntry || isGroup) && oldest <= v.Oldest()
 	x.readContract()
+	x.Outcomes = p.outcomesOf(outcomes.Subject{Object: name}, "Calls")
 	f := p.frame(r, name, "names")
 	x.MayRemove = f.Who != "" && (isEntry || isGroup) && p.allows(r.Context(), "remove", name)
 	x.MayLeave = f.Who != "" && isGroup && p.allows(r.Context(), "register", name)

@@ -131,6 +131,7 @@ type Page struct {
 	handler       http.Handler
 	watch         watch
 	traffic       recorder
+	outcomes      outcomeHistory
 	lookups       lookups
 	objects       objects
 	tokens        tokens

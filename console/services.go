@@ -70,7 +70,7 @@ var verdicts = map[string]health{
 	diagnosis.ServiceHung:       {"hung", "bad"},
 	diagnosis.ReplicatedStalled: {"hung", "bad"},
 	diagnosis.ServiceOverloaded: {"overloaded", "bad"},
-	diagnosis.ServiceRaising:    {"raising", "warn"},
+	diagnosis.ServiceRaising:    {"failing", "warn"},
 }
 
 // healthOf returns the health that one of the verdicts gives its service.

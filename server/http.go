@@ -22,6 +22,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
+	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // serveHTTP serves the HTTP port until the caller closes the server.
@@ -142,7 +143,11 @@ func (n *Node) initWebUI() (err error) {
 		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest
 	}
 	n.ui, err = webui.New(opts)
-	return err
+	if err != nil {
+		return err
+	}
+	nodehook.ChartOutcomes(n.ui.Page, &n.outcomes)
+	return nil
 }
 
 // serveWebUI checks the Host header against DNS rebinding, then serves the web UI.

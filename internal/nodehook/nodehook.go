@@ -48,5 +48,9 @@ var CountJobs func(broker any, count func(outcomes.Subject, outcomes.Update))
 // HasWorker returns a test of which consumer groups have a worker now, at a *broker.Broker that leads.
 var HasWorker func(broker any) func(topic, subscription string) bool
 
+// ChartOutcomes gives a *console.Page that does not run yet the records from which it draws the charts of
+// services and consumer groups.
+var ChartOutcomes func(page any, table *outcomes.Table)
+
 // ReplicatedCalls counts the calls of each object since a *conductor.Service began to drive it.
 var ReplicatedCalls func(service any) map[string]memberstats.Message

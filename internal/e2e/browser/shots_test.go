@@ -30,40 +30,78 @@ func TestShots(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	names, _ := furnish(t, c)
+	names, topics := furnish(t, c)
+	if _, err := topics.RemoveTopic(t.Context(), "orders"); err != nil { // its group has no worker, which would be a note
+		t.Fatal(err)
+	}
 	for range 4 {
 		traffic(t, c, names)
 	}
-	browser := launch(t)
-	x := open(t, browser, pageOf(t, c.Addresses()[0]), look{width: 1100, height: 760})
+	browser, base := launch(t), pageOf(t, c.Addresses()[0])
+	var x *tab
+	show := func(l look, path string) {
+		t.Helper()
+		x = open(t, browser, base, l)
+		x.visit(path)
+	}
 	save := func(name string) {
 		t.Helper()
 		if n := x.save("../../../docs", name); n > maxShot {
 			t.Errorf("the screenshot %s has %d bytes, want at most %d", name, n, maxShot)
 		}
 	}
-	x.visit("/name?name=shop.till")
-	x.await(patience, "#about", "total")
-	save("console-name")
+
+	// The bank has an outage, so that the history has something to show.
+	bank := startBank(t, c)
+	show(desk, "/services")
+	x.await(patience, "#service-bank", "1 of 1")
+	if err := bank.End(killed); err != nil {
+		t.Fatal(err)
+	}
+	x.visit("/")
+	x.await(time.Minute, "#lately .episodes", "Outage")
+	x.shot("history-of-an-outage")
+	time.Sleep(20 * time.Second)
 	serve(t, c, "shop.kiosk")
 	for range 3 {
 		startBank(t, c)
 	}
-	x = open(t, browser, x.base, look{width: 1100, height: 440})
-	x.visit("/services")
-	x.await(patience, "#service-bank", "3 of 3")
+	x.await(time.Minute, "#lately .episodes", "ended at")
+	show(look{width: 1100, height: 440}, "/services")
+	x.await(time.Minute, "#service-bank", "3 of 3")
 	save("console-services")
-	x = open(t, browser, x.base, look{width: 1100, height: 760})
-	time.Sleep(time.Minute) // the charts need something to show
+
+	time.Sleep(2 * time.Minute) // the charts need something to show
+	show(look{width: 1100, height: 860}, "/name?name=shop.till")
+	x.await(patience, "#charts", "Latency")
+	save("console-name")
+
+	show(look{width: 1100, height: 1000}, "/")
+	x.signInByLink(c)
+	furnishJobs(t, c, topics, x)
+	time.Sleep(8 * time.Second)
+	save("console-group")
+
 	if err := c.Kill(2); err != nil {
 		t.Fatal(err)
 	}
-	x.visit("/")
+	x.click("#person button")
+	x.await(patience, "#person", "Sign in")
+	show(look{width: 1100, height: 860}, "/")
 	x.await(patience, "#verdict", "node3 is unreachable")
 	save("console-cluster")
 	time.Sleep(20 * time.Second)
-	x = open(t, browser, x.base, look{width: 1100, height: 585, dark: true})
-	x.visit("/calls")
+	show(look{width: 1100, height: 585, dark: true}, "/calls")
 	x.await(patience, "#marks", "node3 is unreachable")
 	save("console-calls")
+
+	// These are for people who look at the design: the pages without a quorum.
+	if err := c.Kill(1); err != nil {
+		t.Fatal(err)
+	}
+	for name, path := range map[string]string{"cluster": "/", "group": groupPath, "name": "/name?name=shop.till", "topic": "/topic?name=reports"} {
+		show(look{width: 1100, height: 1200}, path)
+		x.await(patience, "#alone", "no quorum")
+		x.shot("no-quorum-" + name)
+	}
 }
