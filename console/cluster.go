@@ -11,8 +11,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// shownCertificate is how many certificates the overview shows, the earliest expiry first.
-const shownCertificate = 5
+const (
+	shownCertificate = 5 // the earliest expiry first
+	shownMarks       = 8
+)
 
 // clusterPage is the overview page.
 type clusterPage struct {
@@ -21,11 +23,29 @@ type clusterPage struct {
 	Certificates []certificateRow
 	Backups      []backupRow
 	NoBackup     bool // no node saves any
-	Marks        []Mark
-	Episodes     []episode
+	Lately       []happening
 	MoreEpisodes int
 	Since        time.Time // when this node started, if that was within the half hour
 	MayManage    bool
+}
+
+// happening is an episode, or else a mark.
+type happening struct {
+	Time    time.Time
+	Episode *episode
+	Mark    *Mark
+}
+
+// timeline merges episodes and marks, the latest first.
+func timeline(episodes []episode, marks []Mark) (all []happening) {
+	for i := range episodes {
+		all = append(all, happening{Time: episodes[i].Began, Episode: &episodes[i]})
+	}
+	for i := range marks {
+		all = append(all, happening{Time: marks[i].Time, Mark: &marks[i]})
+	}
+	slices.SortStableFunc(all, func(a, b happening) int { return b.Time.Compare(a.Time) })
+	return all
 }
 
 type counts struct{ All, Groups, Members, Silent int }
@@ -60,13 +80,13 @@ func (p *Page) showCluster(w http.ResponseWriter, r *http.Request) {
 	}
 	c := &clusterPage{
 		Names:     counts{now.names.all, now.names.groups, now.names.members, now.names.members - now.names.alive},
-		Marks:     p.visible(r.Context(), p.watch.marks.since(time.Now().Add(-markAge)), 8),
 		MayManage: f.Who != "" && p.allows(r.Context(), "admin", ""),
 		NoBackup:  true,
 	}
 	episodes := p.visibleEpisodes(r.Context())
-	c.Episodes = episodes[:min(len(episodes), shownEpisodes)]
-	c.MoreEpisodes = len(episodes) - len(c.Episodes)
+	shown := min(len(episodes), shownEpisodes)
+	marks := p.visible(r.Context(), p.watch.marks.since(time.Now().Add(-markAge)), shownMarks)
+	c.Lately, c.MoreEpisodes = timeline(episodes[:shown], marks), len(episodes)-shown
 	if time.Since(p.started) < markAge {
 		c.Since = p.started
 	}

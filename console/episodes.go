@@ -131,6 +131,10 @@ func (p *clusterState) findings() (found []finding) {
 	status.AddGroups(dead)
 	status.Conclude(rows)
 
+	if lacksQuorum := status.MayFail < 0; lacksQuorum && len(status.Problems) > 0 {
+		// No node reports that as a condition.  The status puts it first.
+		found = append(found, finding{naming.Condition{Kind: "no_quorum", Node: p.self, What: status.Problems[0].What}, "bad"})
+	}
 	for _, row := range rows {
 		for _, c := range row.Conditions {
 			c.Node = cmp.Or(c.Node, row.ID)

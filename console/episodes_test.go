@@ -75,6 +75,21 @@ func TestProblemDoesNotEndWithItsLeader(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.report(10 * time.Second)
-		h.want(t, "00:00:02 bank answers nobody. Outage, last reported at 00:00:20. 00:00:22 node2 became the leader")
+		h.want(t, "00:00:22 node2 became the leader 00:00:02 bank answers nobody. Outage, last reported at 00:00:20.")
+	})
+}
+
+func TestLostQuorumIsRemembered(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *consoletest.Node) {
+		h := newHistory(n)
+		for _, isUp := range []bool{false, true} {
+			for _, id := range []string{"n1", "n2", "n3"} {
+				n.Change(id, func(node *naming.NodeHealth) {
+					node.Alive, node.Leader = isUp || id == "n1", map[bool]string{true: "n1"}[isUp]
+				})
+			}
+			h.report(2 * time.Minute)
+		}
+		wantText(t, h.page, "/", "00:00:02 No quorum: 1 of 3 nodes are reachable, and 2 are needed. Outage, ended at 00:02:00 after 118 s.")
 	})
 }

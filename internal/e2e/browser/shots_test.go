@@ -59,24 +59,23 @@ func TestShots(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.visit("/")
-	x.await(time.Minute, "#lately .episodes", "Outage")
+	x.await(time.Minute, "#lately", "so far")
 	x.shot("history-of-an-outage")
 	time.Sleep(20 * time.Second)
 	serve(t, c, "shop.kiosk")
 	for range 3 {
 		startBank(t, c)
 	}
-	x.await(time.Minute, "#lately .episodes", "ended at")
 	show(look{width: 1100, height: 440}, "/services")
 	x.await(time.Minute, "#service-bank", "3 of 3")
 	save("console-services")
 
 	time.Sleep(2 * time.Minute) // the charts need something to show
-	show(look{width: 1100, height: 860}, "/name?name=shop.till")
+	show(look{width: 1100, height: 820}, "/name?name=shop.till")
 	x.await(patience, "#charts", "Latency")
 	save("console-name")
 
-	show(look{width: 1100, height: 1000}, "/")
+	show(look{width: 1100, height: 965}, "/")
 	x.signInByLink(c)
 	furnishJobs(t, c, topics, x)
 	time.Sleep(8 * time.Second)
