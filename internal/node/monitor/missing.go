@@ -125,7 +125,7 @@ func exists(v *fsm.View, name string) bool {
 }
 
 // checkMissing finds the groups that have shut down while their clients go on, as after a failed
-// deployment.  Each node checks that, because only it knows what its clients ask for.
+// deployment.  Each node checks that, because only it knows which lookups it has refused.
 func (c *checker) checkMissing(v *fsm.View) {
 	for _, name := range c.ended.update(v, c.Outcomes) {
 		c.report(naming.Condition{
