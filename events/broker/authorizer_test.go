@@ -54,7 +54,7 @@ func inGuardedWorld(t *testing.T, joeMay string, f func(t *testing.T, w *guarded
 		w := &guarded{fakeNet: newFakeNet(t), t: t}
 		w.Daemon.ValidateHandshake = auth.Require(secret)
 		b := broker.New(broker.Options{Proxy: core.ProxyOptions{Dial: w.Dial}, Guard: acl.NewGuard(w.rules, acl.GuardOptions{Ready: w.ready})})
-		w.state = broker.NewStandalone(b.Changes)
+		w.broker, w.state = b, broker.NewStandalone(b.Changes)
 		w.allow(joeMay)
 		ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 		var running sync.WaitGroup

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/acl"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
 	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
@@ -101,6 +104,37 @@ func TestOverviewPagesTheLettersThatAreStillDead(t *testing.T) {
 		_, err := nodehook.ConsumerGroup(j.Context(), j.net.broker, jobview.Query{Topic: "t", Group: "nobody"})
 		if !errors.Is(err, jobview.ErrUnknownGroup) {
 			j.Errorf("got %v for an unknown group", err)
+		}
+	})
+}
+
+func TestOverviewFollowsTheACL(t *testing.T) {
+	t.Parallel()
+	inGuardedWorld(t, "lookup", func(t *testing.T, w *guarded) {
+		ann := jobs{T: t, client: w.clientOf("ann")}
+		mustCreate(t, ann.client, "t", events.TopicOptions{})
+		appendMany(t, ann.client, 1)
+		worker := ann.worker(events.DurableOptions{})
+		ann.must(worker.Reject(t.Context(), ann.next(worker, 1), errors.New("hopeless")))
+		asJoe := func() (*jobview.Group, error) {
+			ctx := acl.WithCaller(t.Context(), acl.Caller{Name: "joe", Address: "10.0.0.7:4711"})
+			return nodehook.ConsumerGroup(ctx, w.broker, jobview.Query{Topic: "t", Group: "x"})
+		}
+
+		if _, err := asJoe(); !errors.Is(err, python.PermissionError) {
+			t.Errorf("without a permission, got %v", err)
+		}
+		w.allow(`"subscribe:t"`)
+		g, err := asJoe()
+		ann.must(err)
+		if !g.HidesLetters || g.DeadLetters != 1 || len(g.Letters) != 0 || g.Work.Workers[0].Identity != "ann" {
+			t.Errorf("with the permission for the topic, got %+v and %+v", g, g.Work)
+		}
+		w.allow(`["subscribe:t", "subscribe:dead.t.x"]`)
+		g, err = asJoe()
+		ann.must(err)
+		if len(g.Letters) != 1 {
+			t.Errorf("with the permission for the letters, got %+v", g)
 		}
 	})
 }
