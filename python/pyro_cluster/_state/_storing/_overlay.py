@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from itertools import chain, filterfalse
 from typing import Any
 
+_ABSENT = object()
+
 
 class Overlay:
     """Behaves like the dict that results from the changes, in its order too. ``below`` is a dict or an overlay."""
@@ -39,6 +41,22 @@ class Overlay:
         if key in self.deleted:
             raise KeyError(key)
         return self.below[key]
+
+    def find(self, key: Any) -> tuple[Any, bool]:
+        """Return the value of a key, and whether it is a change. Another thread may drop the changes meanwhile."""
+        for changes in self.added, self.updated:
+            value = changes.get(key, _ABSENT)
+            if value is not _ABSENT:
+                return value, True
+        if key in self.deleted:
+            raise KeyError(key)
+        return self.below[key], False
+
+    def set_if_unchanged(self, key: Any, value: Any) -> Any:
+        """Set the value of a key that is present, unless it has a changed one already. Return the one that it has."""
+        if key in self.added:
+            return self.added[key]
+        return self.updated.setdefault(key, value)
 
     def __setitem__(self, key: Any, value: Any) -> None:
         (self.updated if key not in self.deleted and key in self.below else self.added)[key] = value

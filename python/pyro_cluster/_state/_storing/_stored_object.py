@@ -119,8 +119,9 @@ class StoredObject:
         finally:
             for table in self._tables.values():
                 table._entries.updated.clear()
-            self._checks.check_read(self._object, self._entries.read_entries)
+            read_entries = list(self._entries.read_entries)  # another thread may still add one
             self._entries.read_entries.clear()
+            self._checks.check_read(self._object, read_entries)
 
     def _write_unsaved(self, run: Callable[[Any], Any]) -> Any:
         self._savepoint = None
@@ -184,7 +185,7 @@ class StoredObject:
             try:
                 saved = self._prepare(limited=True)
                 self._checks.check_write(self._object, saved, atomic)
-            except TypeError as error:
+            except Exception as error:  # noqa: BLE001 - whatever the error is, its caller must find nothing changed
                 problem = error
             else:
                 self._keep(saved)

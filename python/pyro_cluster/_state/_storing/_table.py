@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, MutableMapping, ValuesView
 from itertools import chain, filterfalse, tee
@@ -14,12 +15,15 @@ V = TypeVar("V")
 
 _MAX_REPR = 20  # entries
 _END = object()
+_NO_LOCK = contextlib.nullcontext()
 
 
 class Source(Protocol):
     """Turns a table's stored entries into values."""
 
-    in_call: bool  # a call is running, or the __setstate__ of the served object
+    # No call begins or ends while a thread has the lock. So what it changes belongs to the call that it has seen.
+    lock: contextlib.AbstractContextManager[object]
+    call: object | None  # stands for the running call, or for the __setstate__ of the served object
     reading: bool  # a read-only call is running
     refusal: str | None  # why no table may be changed now
 
@@ -60,7 +64,7 @@ class Table(MutableMapping[K, V]):
     """
 
     __module__ = "pyro_cluster"  # stored states have this name
-    __slots__ = ("_entries", "_first", "_last", "_refusal", "_source", "_version")
+    __slots__ = ("_entries", "_first", "_last", "_lock", "_refusal", "_source", "_version")
 
     _latest: ClassVar[object] = None  # differs whenever a table has been created
 
@@ -82,6 +86,7 @@ class Table(MutableMapping[K, V]):
         """Forget all loaded and changed entries, and read from ``stored``."""
         self._entries = Overlay(stored)  # ``updated`` has every entry that was loaded
         self._source = source
+        self._lock = _NO_LOCK if source is None else source.lock
         self._refusal: str | None = None  # why this table may no longer be changed
         # The stored keys without those that were deleted at either end, so that a queue drains in linear time.
         self._first: Iterator[K] | None = None
@@ -97,30 +102,39 @@ class Table(MutableMapping[K, V]):
         return self._get(key, keep=True)
 
     def _get(self, key: K, keep: bool) -> V:
-        entries, source = self._entries, self._source
-        value: V = entries[key]
+        value: V
+        source = self._source
         if source is None:
+            value = self._entries[key]
             return value
 
-        # Outside a call the value is a copy. Otherwise a timer's change would be committed with the next call.
-        in_call = source.in_call
-        is_loaded = key in entries.updated or key in entries.added
+        with self._lock:
+            call, entries = source.call, self._entries
+            value, is_loaded = entries.find(key)
         if is_loaded:
-            return value if in_call else copy.deepcopy(value)
+            # Outside a call the value is a copy. Otherwise a timer's change would be committed with the next call.
+            return copy.deepcopy(value) if call is None else value
+
+        # Loading runs the application's code, which may wait for other threads, so it does not hold the lock.
         value = source.load(key, value)
-        if keep and in_call:
-            entries.updated[key] = value
+        if keep and call is not None:
+            with self._lock:
+                # Meanwhile the call may have ended, or another thread may have loaded, replaced or deleted the entry.
+                if source.call is call and key in entries:
+                    value = entries.set_if_unchanged(key, value)
         return value
 
     def __setitem__(self, key: K, value: V) -> None:
-        self._check_writable()
-        self._version += key not in self._entries
-        self._entries[key] = value
+        with self._lock:
+            self._check_writable()
+            self._version += key not in self._entries
+            self._entries[key] = value
 
     def __delitem__(self, key: K) -> None:
-        self._check_writable()
-        del self._entries[key]
-        self._version += 1
+        with self._lock:
+            self._check_writable()
+            del self._entries[key]
+            self._version += 1
 
     def clear(self) -> None:
         """Remove all entries, without loading them.
@@ -128,10 +142,11 @@ class Table(MutableMapping[K, V]):
         Raises:
             TypeError: The table may not be changed now, as in a `read_only` method.
         """
-        self._check_writable()
-        self._entries.clear()
-        self._first = self._last = None
-        self._version += 1
+        with self._lock:
+            self._check_writable()
+            self._entries.clear()
+            self._first = self._last = None
+            self._version += 1
 
     def popitem(self) -> tuple[K, V]:
         """Remove the entry that was added last.
@@ -143,15 +158,16 @@ class Table(MutableMapping[K, V]):
             KeyError: The table is empty.
             TypeError: The table may not be changed now, as in a `read_only` method.
         """
-        self._check_writable()
-        entries = self._entries
-        if not entries:
-            raise KeyError("popitem(): the table is empty")
-        if entries.added:
-            self._version += 1
-            return entries.added.popitem()
-        self._last = self._last or reversed(entries.below)
-        key = next(key for key in self._last if key not in entries.deleted)
+        with self._lock:
+            self._check_writable()
+            entries = self._entries
+            if not entries:
+                raise KeyError("popitem(): the table is empty")
+            if entries.added:
+                self._version += 1
+                return entries.added.popitem()
+            self._last = self._last or reversed(entries.below)
+            key = next(key for key in self._last if key not in entries.deleted)
         return key, self.pop(key)
 
     def _check_writable(self) -> None:
@@ -160,9 +176,14 @@ class Table(MutableMapping[K, V]):
             raise TypeError(refusal)
 
     def __iter__(self) -> Iterator[K]:
+        with self._lock:
+            is_in_call = self._source is not None and self._source.call is not None
+            if is_in_call and self._entries.deleted:
+                return self._checked(self._keys_after_deletions(), self._version)
+            return self._checked(iter(self._entries), self._version)
+
+    def _keys_after_deletions(self) -> Iterator[K]:
         entries = self._entries
-        if not entries.deleted:
-            return self._checked(iter(entries), self._version)
         is_deleted = entries.deleted.__contains__
         rest = self._first or iter(entries.below)
         while True:
@@ -171,7 +192,7 @@ class Table(MutableMapping[K, V]):
                 break
             rest = ahead
         self._first, keys = tee(rest)
-        return self._checked(chain(filterfalse(is_deleted, keys), entries.added), self._version)
+        return chain(filterfalse(is_deleted, keys), entries.added)
 
     def __reversed__(self) -> Iterator[K]:
         return self._checked(reversed(self._entries), self._version)
@@ -284,7 +305,8 @@ class TableNumbers:
 class _Copies:
     """The source of a throwaway table on top of another one."""
 
-    in_call = True
+    lock: contextlib.AbstractContextManager[object] = _NO_LOCK
+    call: object | None = object()
     reading = False
     refusal: str | None = None
 

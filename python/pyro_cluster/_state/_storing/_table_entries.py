@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import datetime
 import reprlib
+import threading
 import uuid
 from pickle import PicklingError
 from typing import Any, NoReturn
@@ -31,7 +33,8 @@ class EntryCodec:
         self._resolve = codec.resolver(codec.module)
         self.schemas = StoredSchemas(store)
         self.upgrader = codec.upgrader.for_entries(self, store)
-        self.in_call = False
+        self.lock: contextlib.AbstractContextManager[object] = threading.RLock()  # a finalizer may use a table
+        self.call: object | None = None
         self.reading = False
         self.refusal: str | None = NO_CALL
         self.failure: ValueError | None = None
@@ -41,11 +44,13 @@ class EntryCodec:
 
     def begin(self, reading: bool = False) -> None:
         """Let a call, or the ``__setstate__`` of the served object, use the tables."""
-        self.in_call, self.reading, self.failure = True, reading, None
-        self.refusal = READ_ONLY if reading else None
+        with self.lock:
+            self.call, self.reading, self.failure = object(), reading, None
+            self.refusal = READ_ONLY if reading else None
 
     def end(self) -> None:
-        self.in_call, self.reading, self.refusal = False, False, NO_CALL
+        with self.lock:
+            self.call, self.reading, self.refusal = None, False, NO_CALL
 
     def pickle(self, value: object) -> Pickle:
         return Pickle(value, self._reducers)
