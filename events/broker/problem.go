@@ -118,7 +118,7 @@ func (c *cursor) check(now time.Time) (problems []Problem) {
 		c.log.Warn("events: topic dropped events before they were handled", "topic", c.id.topic, "subscription", c.id.name, "lost", h.unlogged)
 	}
 	if h.lost > 0 && now.Sub(h.lostAt) <= lossWindow {
-		report(protocol.ProblemLost, "%d events were dropped by retention or a purge before they were handled; raise the limits of the topic, add subscribers, or remove the subscription", h.lost)
+		report(protocol.ProblemLost, "%d events were dropped by retention, a purge or a restore without events before they were handled; if by retention, raise the limits of the topic, add subscribers, or remove the subscription", h.lost)
 	}
 	if !pending {
 		return problems

@@ -1,6 +1,8 @@
 """A stock whose reservations expire unless they are bought. Start it three times."""
 
 import logging
+import time
+import uuid
 from dataclasses import dataclass
 
 import pyro_cluster as pc
@@ -10,31 +12,35 @@ import pyro_cluster as pc
 class Reservation:
     item: str
     count: int
+    expires: float
 
 
 @pc.atomic
 class Stock:
     def __init__(self) -> None:
         self.available: pc.Table[str, int] = pc.Table({"tea": 100})
-        self.reservations: pc.Table[int, Reservation] = pc.Table()
-        self.last_number = 0  # never used twice, so that a late job cannot release another reservation
+        self.reservations: pc.Table[str, Reservation] = pc.Table()
 
-    def reserve(self, item: str, count: int, seconds: float) -> int:
+    def reserve(self, item: str, count: int, seconds: float) -> str:
         if not 0 < count <= self.available[item]:
             raise ValueError(f"cannot reserve {count} of {item}")
+        key = uuid.uuid4().hex  # a counter would repeat its numbers after an older state was loaded
         self.available[item] -= count
-        self.last_number += 1
-        self.reservations[self.last_number] = Reservation(item, count)
-        pc.current_call().publish("expiries", self.last_number, delay=seconds)
-        return self.last_number
+        self.reservations[key] = Reservation(item, count, time.time() + seconds)
+        pc.current_call().publish("expiries", key, delay=seconds)
+        return key
 
-    def buy(self, number: int) -> None:
-        del self.reservations[number]  # a KeyError tells the caller that it has expired
+    def buy(self, key: str) -> None:
+        del self.reservations[key]  # a KeyError tells the caller that it has expired
 
-    def expire(self, number: int) -> None:
-        reservation = self.reservations.pop(number, None)
+    def expire(self, key: str) -> None:
+        reservation = self.reservations.pop(key, None)
         if reservation is not None:  # otherwise it was bought, or this job runs for the second time
             self.available[reservation.item] += reservation.count
+
+    def publish_again(self) -> None:
+        for key, reservation in self.reservations.items():
+            pc.current_call().publish("expiries", key, delay=max(reservation.expires - time.time(), 0))
 
     @pc.read_only
     def count(self, item: str) -> int:

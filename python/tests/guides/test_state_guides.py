@@ -208,6 +208,23 @@ def test_reservation_expires_after_a_restart_unless_it_was_bought(start, client)
         stock.buy(expiring)
 
 
+def test_reservation_expires_although_its_event_was_lost(start, client, local_cluster):
+    start(GUIDES / "reserving_stock.py", until="stock: ready")
+    stock = client.proxy("stock")
+    stock.reserve("tea", 30, 0.1)
+    stock.reserve("tea", 7, 3600)
+    local_cluster.run("events", "remove", "expiries")
+    client.create_topic("expiries")
+
+    stock.publish_again()
+    start(GUIDES / "expiry_worker.py", until="")
+    deadline = time.monotonic() + BOUND
+    while stock.count("tea") == 63:
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+    assert stock.count("tea") == 93
+
+
 def test_order_is_announced(start, client):
     start(GUIDES / "replicated_shop.py", until="webshop: ready")
     assert client.proxy("webshop").order("tea") == 1
