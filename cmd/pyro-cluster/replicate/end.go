@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 
@@ -57,6 +58,7 @@ saves its state to a file, and then ends it.  In primary mode the members that a
 			if err != nil {
 				if file != "" { // the object may have ended all the same
 					fmt.Fprintln(cmd.ErrOrStderr(), "saved its state to", file)
+					warnOfSuspension(cmd, name)
 				}
 				return err
 			}
@@ -116,6 +118,11 @@ func (p Program) hasStateOfPackage(cmd *cobra.Command, name string) bool {
 	return hasPickle && json.Unmarshal(line, &header) == nil && header.Format > 0
 }
 
+// warnOfSuspension is for an end that was cut off, as by Ctrl-C, and so does not know how far it has got.
+func warnOfSuspension(cmd *cobra.Command, name string) {
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s may be suspended: repeat this command, or start it again with \"pyro-cluster replicate resume %s\"\n", name, shellword.Quote(name))
+}
+
 // rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.
 func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
 	// A file that cannot be written must not cost the object its availability.
@@ -126,6 +133,9 @@ func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
 		return "", err
 	}
 	if err := p.call(cmd, "suspend", nil, name); err != nil {
+		if isInterrupted := cmd.Context().Err() != nil; isInterrupted {
+			warnOfSuspension(cmd, name)
+		}
 		return "", err
 	}
 	s, err := p.state(cmd, name)
