@@ -1,6 +1,9 @@
 package fsm
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 const (
 	// objectLog is events.ObjectLog, the Settings of the topics of a replicated Go object.
@@ -42,10 +45,10 @@ func (v *View) WithoutUserEvents() *View {
 // event that is published again to replace a lost one would be dropped as a duplicate.
 func (v *View) withEmptyTopics(selects func(*Topic) bool) *View {
 	next := *v
-	keptIDs := make(map[string]bool) // by the prefix of their keys
+	var keptPrefixes []string // of the keys of ids
 	for _, topic := range v.topics.all() {
 		if !selects(topic) {
-			keptIDs[idKey(topic.Created, "")] = true
+			keptPrefixes = append(keptPrefixes, idKey(topic.Created, ""))
 			continue
 		}
 		empty := *topic
@@ -54,10 +57,11 @@ func (v *View) withEmptyTopics(selects func(*Topic) bool) *View {
 		empty.changeSchedules(func(s *Schedule) { *s = Schedule{} })
 		next.topics = next.topics.put(topic.Name, &empty)
 	}
+	slices.Sort(keptPrefixes)
 	next.eventIDs = eventIDs{}
 	for _, key := range v.eventIDs.queue.all() {
 		prefix := key[:strings.IndexByte(key, ' ')+1]
-		if keptIDs[prefix] {
+		if _, isKept := slices.BinarySearch(keptPrefixes, prefix); isKept {
 			number, _ := v.eventIDs.byID.get(key)
 			next.eventIDs.add(key, number)
 		}
