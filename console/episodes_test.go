@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/console"
@@ -38,6 +39,8 @@ func (h *history) report(d time.Duration, conditions ...naming.Condition) {
 
 func (h *history) want(t *testing.T, want string) {
 	t.Helper()
+	get(h.page, "/") // a first visit starts a poll, which the second one must not race
+	synctest.Wait()
 	_, got, _ := strings.Cut(textOf(get(h.page, "/").Body.String()), "In the last half hour ")
 	got, _, _ = strings.Cut(got, " This node started")
 	got, _, _ = strings.Cut(got, " Seen from")
@@ -60,7 +63,7 @@ func TestProblemsAreRemembered(t *testing.T) {
 		h.report(30*time.Second, hung)
 		h.report(2 * time.Minute)
 		h.report(20*time.Second, note)
-		h.want(t, "00:03:22 shop raises. Note, for 18 s so far. 00:00:02 bank answers nobody. Outage, ended at 00:01:20 after 78 s.")
+		h.want(t, "00:03:22 shop raises. Note, for 19 s so far. 00:00:02 bank answers nobody. Outage, ended at 00:01:20 after 78 s.")
 
 		h.report(31 * time.Minute)
 		h.want(t, "No problems, and no changes of nodes or group members.")
