@@ -25,10 +25,17 @@ var nobodyListens = nodehook.Callers{
 // checkResolve is checkLookup for a request that a call waits for, so that a denial fails that call.
 func (s *Server) checkResolve(ctx context.Context, name string) error {
 	err := s.guard.checkLookup(ctx, name)
-	if err != nil && errors.Is(err, python.PermissionError) {
+	if err != nil && errors.Is(err, python.PermissionError) && !s.mayServe(ctx, name) {
 		s.callers.Denied(ctx, name)
 	}
 	return err
+}
+
+// mayServe reports whether the caller may register a name.  A server keeps looking for itself in its group,
+// and does without if that is denied.  No call fails by that.
+func (s *Server) mayServe(ctx context.Context, name string) bool {
+	mayRegister, err := s.guard.Allowed(ctx, registerAction)
+	return err == nil && mayRegister(name)
 }
 
 // hearClient passes on the report that a request for the members of a group may carry.
