@@ -15,9 +15,10 @@ from pyro_cluster._client._call import Call, Method
 from pyro_cluster._contract import Contract
 from pyro_cluster.testing import LocalCluster
 
-ANN, JOE, SHOP, EVE = (f"{name}:{name[0] * 16}" for name in ("ann", "joe", "shop", "eve"))
+ANN, JOE, SHOP, EVE, HOST = (f"{name}:{name[0] * 16}" for name in ("ann", "joe", "shop", "eve", "host"))
 RULES = """rules:
   - {who: [ann, shop], may: all}
+  - {who: host, may: register}
   - {who: joe, may: [lookup, call], may not: ["lookup:secluded", "call:*.wipe"]}
   - {who: anyone, may: "call:*.buy"}
 """
@@ -37,7 +38,7 @@ class Shop:
 
 def call(**state):
     made = Call(Method.of("buy", (), Contract.PLAIN), (), {}, 1.0)
-    vars(made).update(state)
+    vars(made).update({"started": time.monotonic() + 3600} | state)  # so that it is young on a stalled machine too
     return made
 
 
@@ -50,7 +51,8 @@ def test_a_report_has_only_what_no_server_counts():
     failures.count(call(has_raised=True), PermissionError("joe may not call:shop.wipe (no rule allows it)"))
     failures.count(call(errors={"host:1": OSError()}), asyncio.CancelledError())
     failures.count(call(has_returned=True), TypeError("card 4711"))
-    expected = {"failed": {"PermissionError": 1, "NotExecuted": 1, "TypeError": 1}, "unreadable": 1}
+    failures.count(call(started=time.monotonic() - 2), asyncio.CancelledError())  # as by wait_for
+    expected = {"failed": {"PermissionError": 1, "NotExecuted": 1, "TypeError": 1, "TimeoutError": 1}, "unreadable": 1}
     assert json.loads(failures.take_report()) == expected
 
 
@@ -83,17 +85,19 @@ def test_reports_are_bounded_in_size_rate_and_age(monkeypatch):
 
 @pytest.mark.faults
 def test_the_status_hears_from_callers_servers_and_workers(tmp_path):
-    (tmp_path / "secrets").write_text(f"{ANN}\n{JOE}\n{SHOP}\n{EVE}")
+    (tmp_path / "secrets").write_text(f"{ANN}\n{JOE}\n{SHOP}\n{EVE}\n{HOST}")
     (tmp_path / "rules").write_text(RULES)
     names = ["renamed", "denied", "raising", "secluded", "replicated"]
     with contextlib.ExitStack() as stack:
         variables = {"PCLUSTER_SECRET_FILE": str(tmp_path / "secrets")}
         nodes = stack.enter_context(LocalCluster(3, ["--acl-file", str(tmp_path / "rules")], variables))
-        shop, joe = (stack.enter_context(pc.connect(nodes.address, secret=each, timeout=60)) for each in (SHOP, JOE))
+        shop, joe, servers = (
+            stack.enter_context(pc.connect(nodes.address, secret=each, timeout=60)) for each in (SHOP, JOE, HOST)
+        )
         uris = {}
         for name in names:
             options = {"replicated": True} if name == "replicated" else {"acl": True}
-            server = stack.enter_context(pc.Server(name, Shop(), cluster=shop, host="127.0.0.1", **options))
+            server = stack.enter_context(pc.Server(name, Shop(), cluster=servers, host="127.0.0.1", **options))
             assert server.ready.wait(BOUND)
             uris[name] = server.uri
             for _ in range(100):
@@ -140,7 +144,9 @@ def test_the_status_hears_from_callers_servers_and_workers(tmp_path):
         ]
         addresses = nodes.address.split(",")
         for address in addresses:
-            assert "4711" not in await_notes(ANN, address, wanted)
+            seen = await_notes(ANN, address, wanted)
+            assert "4711" not in seen
+            assert '"host"' not in seen  # its servers may not look themselves up, and no call fails by that
         hidden = await_notes(EVE, addresses[0], [("the ACL hides", "service_raising")])
         assert not any(word in hidden for word in [*names[:2], "joe", "builders", "Error"])
 

@@ -13,6 +13,7 @@ from ._call import Call
 ANNOTATION = "PCFL"  # nodes of release 0.5 and earlier ignore it
 
 _INTERVAL = 1.0  # seconds between two reports, at least
+_PATIENCE = 0.5  # seconds after which a cancelled call counts as late, as it does at a server
 _MAX_AGE = 30.0  # older failures would be mistaken for new ones
 
 
@@ -31,6 +32,8 @@ class Failures:
             name = class_name(error)
         elif call.errors:  # a cancellation after a failed attempt is probably the caller's own timeout
             name = NotExecuted.__name__
+        elif time.monotonic() - call.started >= _PATIENCE:  # so is a late one, and no server may have seen the call
+            name = TimeoutError.__name__
         else:
             return
         self._drop_stale()
