@@ -58,6 +58,7 @@ func newBuilders(n *consoletest.Node) *builders {
 		},
 		Waiting: []jobview.Job{
 			{Offset: 5, Attempt: 1, Age: 3 * time.Second, Content: jobview.Content{ID: "r-5", Message: "april"}},
+			{Offset: 6, Attempt: 4, Content: jobview.Content{Message: "june"}},
 			{Offset: 2, Attempt: 3, DueIn: 5 * time.Minute, Content: jobview.Content{Omitted: "900 kB, too large to show"}},
 		},
 		Letters: []jobview.Letter{{LetterID: "7/1", Died: time.Now(), Attempts: 3, Error: traceback, Content: jobview.Content{Message: "may"}}},
@@ -77,7 +78,7 @@ func TestPageOfConsumerGroup(t *testing.T) {
 			"1 running, 5,000 ready, 1 delayed, 1 dead . A job gets up to 3 attempts.",
 			"web-1, pid 7 10.0.0.7:4711 busy builder 1 60 min",
 			"4 march web-1, pid 7 2 48 s",
-			"5 april id r-5 1 ready for 3 s 2 900 kB, too large to show 3 due in 5 min These are the first of 5,000",
+			"5 april id r-5 1 ready for 3 s 6 june – dead, once a worker asks for a job 2 900 kB, too large to show 3 due in 5 min These are the first of 5,000",
 			"may LookupError: no such <customer> Traceback")
 
 		b.group.Work, b.group.HidesLetters, b.group.Letters = nil, true, nil
