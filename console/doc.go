@@ -9,7 +9,11 @@
 // Run polls the cluster: it reads this node's view of the others' health, and requests a report
 // from each other node over the cluster's own transport.  So a page shows all nodes, needs no
 // quorum, and is rendered from memory.  Names, topics and their history come from the node's local
-// copy of the registry.
+// copy of the registry.  Only the leader knows the workers of a consumer group, so the event broker
+// asks it for that page.
+//
+// Each node keeps half an hour of the past in memory: the problems that the polls have shown
+// (episodes.go), its own traffic (traffic.go), and the calls of each service (outcomes.go).
 //
 // # How a page stays up to date
 //

@@ -14,7 +14,10 @@ import (
 const (
 	// relapse is the time within which a problem that comes back continues its episode.  It covers the
 	// time that a new leader needs to find the same problem again.
-	relapse       = time.Minute
+	relapse = time.Minute
+	// electionTime is how long a cluster may lack a leader before that is an episode.  Every election would
+	// be one otherwise, and so would the start of this node.
+	electionTime  = 3 * time.Second
 	maxEpisodes   = 200
 	shownEpisodes = 20
 )
@@ -47,8 +50,10 @@ func (e *episode) isAbout(c naming.Condition) bool {
 
 // episodes is the history of the problems.  Each node keeps its own, so it outlasts the leader.
 type episodes struct {
-	mu   sync.Mutex // guards list
+	mu   sync.Mutex // guards what follows
 	list []*episode // in the order in which they began
+	// leaderlessSince is zero while the cluster has a quorum and a leader.
+	leaderlessSince time.Time
 }
 
 // follow records the conditions of a poll.
@@ -56,13 +61,23 @@ func (h *episodes) follow(before, now *clusterState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	at := time.Now()
-	for _, f := range now.findings() {
+	status, found := now.findings()
+	if hasLeader := status.MayFail >= 0; hasLeader {
+		h.leaderlessSince = time.Time{}
+	} else if h.leaderlessSince.IsZero() {
+		h.leaderlessSince = at
+	} else if at.Sub(h.leaderlessSince) >= electionTime && len(status.Problems) > 0 {
+		// No node reports that as a condition.  The status puts it first.
+		noLeader := naming.Condition{Kind: "no_leader", Node: now.self, What: status.Problems[0].What}
+		found = append(found, finding{noLeader, "bad", h.leaderlessSince})
+	}
+	for _, f := range found {
 		i := slices.IndexFunc(h.list, func(e *episode) bool {
 			return e.isAbout(f.Condition) && (e.Lasts || at.Sub(e.Last) < relapse)
 		})
 		if i < 0 {
 			i = len(h.list)
-			h.list = append(h.list, &episode{Condition: f.Condition, Level: f.level, Began: at})
+			h.list = append(h.list, &episode{Condition: f.Condition, Level: f.level, Began: cmp.Or(f.since, at)})
 		}
 		e := h.list[i]
 		e.Last, e.Lasts, e.Unconfirmed, e.reporter = at, true, false, f.Node
@@ -112,10 +127,12 @@ func (p *Page) visibleEpisodes(ctx context.Context) []episode {
 type finding struct {
 	naming.Condition
 	level string
+	since time.Time // zero unless it is known to have begun earlier
 }
 
-// findings returns the conditions of all nodes, without those that are only symptoms of others.
-func (p *clusterState) findings() (found []finding) {
+// findings returns the status without any redaction, and the conditions of all nodes that are no mere
+// symptoms of others.
+func (p *clusterState) findings() (status *diagnosis.Status, found []finding) {
 	rows := make([]diagnosis.Node, len(p.nodes))
 	for i, n := range p.nodes {
 		rows[i] = n.Node
@@ -127,23 +144,19 @@ func (p *clusterState) findings() (found []finding) {
 	for _, name := range p.names.dead {
 		dead[name] = naming.GroupHealth{}
 	}
-	status := diagnosis.Judge(rows)
+	status = diagnosis.Judge(rows)
 	status.AddGroups(dead)
 	status.Conclude(rows)
 
-	if lacksQuorum := status.MayFail < 0; lacksQuorum && len(status.Problems) > 0 {
-		// No node reports that as a condition.  The status puts it first.
-		found = append(found, finding{naming.Condition{Kind: "no_quorum", Node: p.self, What: status.Problems[0].What}, "bad"})
-	}
 	for _, row := range rows {
 		for _, c := range row.Conditions {
 			c.Node = cmp.Or(c.Node, row.ID)
 			if level, isCause := levelIn(status, c); isCause {
-				found = append(found, finding{c, level})
+				found = append(found, finding{Condition: c, level: level})
 			}
 		}
 	}
-	return found
+	return status, found
 }
 
 // levelIn returns how grave a status takes a condition to be, and false if that is only a symptom.

@@ -85,14 +85,23 @@ func TestProblemDoesNotEndWithItsLeader(t *testing.T) {
 func TestLostQuorumIsRemembered(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *consoletest.Node) {
 		h := newHistory(n)
-		for _, isUp := range []bool{false, true} {
+		loseQuorum := func(d time.Duration) {
 			for _, id := range []string{"n1", "n2", "n3"} {
-				n.Change(id, func(node *naming.NodeHealth) {
-					node.Alive, node.Leader = isUp || id == "n1", map[bool]string{true: "n1"}[isUp]
-				})
+				n.Change(id, func(node *naming.NodeHealth) { node.Alive, node.Leader = id == "n1", "" })
+			}
+			h.report(d)
+			for _, id := range []string{"n1", "n2", "n3"} {
+				n.Change(id, func(node *naming.NodeHealth) { node.Alive, node.Leader = true, "n1" })
 			}
 			h.report(2 * time.Minute)
 		}
-		wantText(t, h.page, "/", "00:00:02 No quorum: 1 of 3 nodes are reachable, and 2 are needed. Outage, ended at 00:02:00 after 118 s.")
+		loseQuorum(2 * time.Minute)
+		loseQuorum(2 * time.Second) // as in an election, or while this node starts
+
+		got := textOf(get(h.page, "/").Body.String())
+		const want = "00:00:02 No quorum: 1 of 3 nodes are reachable, and 2 are needed. Outage, ended at 00:02:00 after 118 s."
+		if !strings.Contains(got, want) || strings.Count(got, "Outage") != 1 {
+			t.Errorf("got %s, want only the outage %q", got, want)
+		}
 	})
 }
