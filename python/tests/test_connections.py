@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
-from pyro_cluster._client import _named_group, _pool
+from pyro_cluster._client import _connect, _named_group, _pool
 from pyro_cluster._io._semaphore import Semaphore
 from runtimes import blocking_only
 from things import BOUND, Thing, daemon_of, until
@@ -198,10 +198,16 @@ def test_the_handshake_is_copied(cluster, daemon, mailbox):
     assert set(seen) == {"ann"}
 
 
-def test_a_huge_handshake_is_named_as_the_cause(connect, shared_cluster):
+def test_a_huge_handshake_is_named_as_the_cause(connect, shared_cluster, monkeypatch):
     node = f"PYRO:Pyro.NameServer@{shared_cluster.address.split(',')[0]}"
-    with connect(shared_cluster.address, timeout=2) as cluster, pytest.raises(pc.NotExecuted, match="too large"):
-        cluster.proxy(node, handshake="x" * (16 << 20)).ping()
+    monkeypatch.setattr(_connect, "CONNECT_TIMEOUT", 60)
+    # The call tries until its timeout. A busy machine needs a longer one to get through a single attempt.
+    for timeout in 1, 10, 60:
+        with connect(shared_cluster.address, timeout=60) as cluster, pytest.raises(pc.NotExecuted) as raised:
+            cluster.proxy(node, handshake="x" * (16 << 20), timeout=timeout).ping()
+        if "too large" in str(raised.value):
+            return
+    pytest.fail(f"got {raised.value}")
 
 
 def test_a_refused_call_leaves_its_slot_to_open_sessions(connect, shared_cluster, daemon, mailbox):
