@@ -58,32 +58,13 @@ type episodes struct {
 
 // follow records the conditions of a poll.
 func (h *episodes) follow(before, now *clusterState) {
+	status, found := now.findings()
+	at := time.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	at := time.Now()
-	status, found := now.findings()
-	if hasLeader := status.MayFail >= 0; hasLeader {
-		h.leaderlessSince = time.Time{}
-	} else if h.leaderlessSince.IsZero() {
-		h.leaderlessSince = at
-	} else if at.Sub(h.leaderlessSince) >= electionTime && len(status.Problems) > 0 {
-		// No node reports that as a condition.  The status puts it first.
-		noLeader := naming.Condition{Kind: "no_leader", Node: now.self, What: status.Problems[0].What}
-		found = append(found, finding{noLeader, "bad", h.leaderlessSince})
-	}
+	found = append(found, h.followLeaderLocked(status, now.self, at)...)
 	for _, f := range found {
-		i := slices.IndexFunc(h.list, func(e *episode) bool {
-			return e.isAbout(f.Condition) && (e.Lasts || at.Sub(e.Last) < relapse)
-		})
-		if i < 0 {
-			i = len(h.list)
-			h.list = append(h.list, &episode{Condition: f.Condition, Level: f.level, Began: cmp.Or(f.since, at)})
-		}
-		e := h.list[i]
-		e.Last, e.Lasts, e.Unconfirmed, e.reporter = at, true, false, f.Node
-		if f.level == "bad" {
-			e.Level = f.level
-		}
+		h.recordLocked(f, at)
 	}
 	for _, e := range h.list {
 		if e.Lasts && e.Last != at {
@@ -91,6 +72,45 @@ func (h *episodes) follow(before, now *clusterState) {
 			e.Unconfirmed = !now.stillChecks(e.reporter, before)
 		}
 	}
+	h.forgetLocked(at)
+}
+
+// followLeaderLocked returns a finding if the cluster has lacked a leader for longer than an election.  No
+// node reports that as a condition.
+func (h *episodes) followLeaderLocked(status *diagnosis.Status, self string, at time.Time) []finding {
+	hasLeader := status.MayFail >= 0
+	if hasLeader {
+		h.leaderlessSince = time.Time{}
+		return nil
+	}
+	h.leaderlessSince = cmp.Or(h.leaderlessSince, at)
+	if at.Sub(h.leaderlessSince) < electionTime || len(status.Problems) == 0 {
+		return nil
+	}
+	gravest := status.Problems[0]
+	noLeader := naming.Condition{Kind: "no_leader", Node: self, What: gravest.What}
+	return []finding{{noLeader, "bad", h.leaderlessSince}}
+}
+
+// recordLocked continues the episode of a finding, or begins one.
+func (h *episodes) recordLocked(f finding, at time.Time) {
+	i := slices.IndexFunc(h.list, func(e *episode) bool {
+		return e.isAbout(f.Condition) && (e.Lasts || at.Sub(e.Last) < relapse)
+	})
+	if i < 0 {
+		i = len(h.list)
+		h.list = append(h.list, &episode{Condition: f.Condition, Level: f.level, Began: cmp.Or(f.since, at)})
+	}
+	e := h.list[i]
+	e.Last, e.reporter = at, f.Node
+	e.Lasts, e.Unconfirmed = true, false
+	if f.level == "bad" {
+		e.Level = f.level
+	}
+}
+
+// forgetLocked drops the episodes that have ended long ago, and further ended ones if there are too many.
+func (h *episodes) forgetLocked(at time.Time) {
 	excess := len(h.list) - maxEpisodes
 	h.list = slices.DeleteFunc(h.list, func(e *episode) bool {
 		isForgotten := !e.Lasts && (excess > 0 || at.Sub(e.Last) > markAge)
