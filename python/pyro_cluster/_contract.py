@@ -14,7 +14,7 @@ _MARK = "_pyro_cluster_contract"
 
 
 class Contract(enum.IntEnum):
-    """What a method promises, with its number in the annotation ``PCCT``. All but PLAIN may be repeated."""
+    """What a method promises, with its number in the annotation CONTRACTS. All but PLAIN may be repeated."""
 
     PLAIN = 0
     IDEMPOTENT = 1
@@ -108,12 +108,12 @@ def declared(cls: type) -> dict[str, Contract]:
 
 
 def announce(cls: type) -> bytes:
-    """Return the annotation ``PCCT`` for a class."""
+    """Return the annotation CONTRACTS for a class."""
     return "".join(f"{name}={contract.value}\n" for name, contract in declared(cls).items() if contract).encode()
 
 
 def parse(annotation: bytes) -> tuple[dict[str, Contract], dict[str, float]]:
-    """Return the contracts in an annotation ``PCCT``, and the time limits in seconds. Other lines are ignored."""
+    """Return the contracts in an annotation CONTRACTS, and the time limits in seconds. Other lines are ignored."""
     text = annotation.decode(errors="replace")
     contracts = {name: Contract(int(n)) for name, n in re.findall(r"(?m)^(\S+)=([124])$", text)}
     limits = {name: int(ms) / 1000 for name, ms in re.findall(r"(?m)^(\S+) within ([1-9][0-9]{0,11})$", text)}

@@ -23,6 +23,7 @@ from collections.abc import Iterator
 
 from Pyro5.callcontext import current_context
 
+from ._codec import _annotations
 from ._errors import NotExecuted, OutcomeUnknown
 from ._interceptor import Invocation
 
@@ -35,7 +36,7 @@ except ModuleNotFoundError as error:
 
 __all__ = ["client_interceptor", "server_interceptor"]
 
-_ANNOTATIONS = {"traceparent": "PCTP", "tracestate": "PCTS"}
+_ANNOTATIONS = {"traceparent": _annotations.TRACE_PARENT, "tracestate": _annotations.TRACE_STATE}
 _propagator = TraceContextTextMapPropagator()
 _tracer = trace.get_tracer("pyro_cluster")
 
@@ -102,5 +103,5 @@ def _extract(annotations: dict[str, bytes]) -> Context:
 def _inject(annotations: dict[str, bytes]) -> None:
     headers: dict[str, str] = {}
     _propagator.inject(headers)
-    annotations.pop("PCTS", None)  # that of another trace
+    annotations.pop(_annotations.TRACE_STATE, None)  # that of another trace
     annotations.update({_ANNOTATIONS[header]: value.encode() for header, value in headers.items()})

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from Pyro5.callcontext import current_context
 
+from .._codec import _annotations
 from .._codec._codes import Code, code_of
 from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
@@ -41,7 +42,7 @@ _EMPTY: Mapping[Any, Any] = types.MappingProxyType({})
 
 def end_to_end(annotations: Mapping[str, bytes]) -> dict[str, bytes]:
     """Drop the annotations that are about one hop, such as the idempotency key of the call that a server is running."""
-    return {key: value for key, value in annotations.items() if key[:2] != "PC" or key in ("PCTP", "PCTS")}
+    return {key: value for key, value in annotations.items() if key[:2] != "PC" or key in _annotations.END_TO_END}
 
 
 class Method(NamedTuple):
@@ -149,7 +150,7 @@ class Call:
         if self.key is not None:
             self.key.finish()
         self.key, self.may_pack, self.encoded = None, False, None
-        self.annotations.pop("PCSQ", None)
+        self.annotations.pop(_annotations.IDEMPOTENCY_KEY, None)
 
     def failure(self, target: str, reason: str, code: str | None = None) -> Exception:
         """Return the exception for a call that ends without a result."""

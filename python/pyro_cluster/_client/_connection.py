@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING, Any
 from Pyro5 import errors, protocol, serializers
 
 from .. import _contract
-from .._codec import _codes, _remote_exceptions, _values
-from .._codec._encoding import PACKED, ClientCodec
+from .._codec import _annotations, _codes, _remote_exceptions, _values
+from .._codec._encoding import ClientCodec
 from .._codec._values import Serializer
 from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations
 from .._io._runtime import RemoteStopIteration, Stream
-from .._settings import _token
 
 if TYPE_CHECKING:
     from ._call import Method
@@ -39,18 +38,18 @@ class Metadata:
         self.methods = frozenset[str](meta["methods"])
         self.oneway = frozenset[str](meta["oneway"])
         self.attributes = frozenset[str](meta["attrs"])
-        self.contracts, self.time_limits = _contract.parse(bytes(annotations.get("PCCT", b"")))
-        self.sessionless = "PCNS" in annotations
+        self.contracts, self.time_limits = _contract.parse(bytes(annotations.get(_annotations.CONTRACTS, b"")))
+        self.sessionless = _annotations.NO_SESSION in annotations
         """Whether the server says that it keeps no instance per connection."""
-        self.max_request = int.from_bytes(annotations.get("PCMX", b""), "big")
+        self.max_request = int.from_bytes(annotations.get(_annotations.MAX_BYTES, b""), "big")
         """The size of the largest request that the server takes. Only servers in Go have one."""
-        self.heeds_deadlines = bool(self.max_request) or "PCDL" in annotations
-        self.takes_call_ids = "PCCI" in annotations
-        self.hands_back = "PCHB" in annotations
+        self.heeds_deadlines = bool(self.max_request) or _annotations.DEADLINE in annotations
+        self.takes_call_ids = _annotations.CALL_ID in annotations
+        self.hands_back = _annotations.HAND_BACK in annotations
         self.is_own_server = self.sessionless
         """Whether it is a server of this project, or a replicated object. A router may lead to a stock server."""
         self.is_package = self.sessionless and not self.max_request
-        self.may_be_release_03 = "PCCT" in annotations and not self.sessionless and not self.max_request
+        self.may_be_release_03 = _annotations.CONTRACTS in annotations and not self.sessionless and not self.max_request
         self.routes: dict[Method, Route] = {}
 
 
@@ -81,10 +80,10 @@ class Connection:
 
     async def handshake(self, object_id: str, value: object, deadline: float, token: bytes = b"") -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
-        # PCAB asks for the annotations of core/DESIGN.md, on a plain connection.
-        annotations = {"PCAB": b"\0", "PCNS": b"", PACKED: b""}
+        # ABILITIES asks for the annotations of core/DESIGN.md, on a plain connection.
+        annotations = {_annotations.ABILITIES: b"\0", _annotations.NO_SESSION: b"", _annotations.PACKED: b""}
         if token:
-            annotations[_token.ANNOTATION] = token
+            annotations[_annotations.SERVER_TOKEN] = token
         try:
             await self.stream.send(
                 self._encode(protocol.MSG_CONNECT, payload, encode_annotations(annotations)), deadline
@@ -101,12 +100,13 @@ class Connection:
                 self.trusted_until = time.monotonic() + _TRUST_IDLE
                 self.metadata = Metadata(answer["meta"], reply.annotations)
                 replicated = "pc_set_state" in self.metadata.methods and self.metadata.max_request > 0
-                self.codec = ClientCodec(self.serializer, PACKED in reply.annotations, replicated)
+                self.codec = ClientCodec(self.serializer, _annotations.PACKED in reply.annotations, replicated)
                 return
         except Exception as error:
             raise errors.ProtocolError(f"invalid reply to the handshake: {error!r}") from error
         refused = Refused(str(answer))
-        setattr(refused, _codes.ATTRIBUTE, bytes(reply.annotations.get("PCER", b"")).decode(errors="replace"))
+        code = bytes(reply.annotations.get(_annotations.ERROR_CODE, b""))
+        setattr(refused, _codes.ATTRIBUTE, code.decode(errors="replace"))
         raise refused
 
     async def identify_server(self, deadline: float) -> None:
@@ -120,7 +120,7 @@ class Connection:
         except BaseException:
             self.close()
             raise
-        self.metadata.sessionless = "PCCT" not in pong.annotations
+        self.metadata.sessionless = _annotations.CONTRACTS not in pong.annotations
 
     async def send_ping(self, deadline: float) -> None:
         await self.stream.send(self._encode(protocol.MSG_PING, b"ping"), deadline)

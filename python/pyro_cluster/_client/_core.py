@@ -11,13 +11,13 @@ import Pyro5
 from Pyro5 import serializers
 from Pyro5.core import NAMESERVER_NAME, URI
 
+from .._codec import _annotations
 from .._codec._values import Serializer
 from .._contract import Contract
 from .._interceptor import Interceptor, check_interceptors
 from .._io._process import notice_fork
 from .._io._runtime import Runtime, check_seconds
 from .._settings._config import Config
-from . import _report
 from ._call import Call, Method
 from ._direct_group import URIGroup
 from ._group import Group
@@ -140,7 +140,7 @@ class Client:
         call.wait, call.attempt_timeout = wait, attempt or _ATTEMPT_TIMEOUT
         call.queued = not wait and attempt is None
         if report:
-            call.annotations[_report.ANNOTATION] = report
+            call.annotations[_annotations.OUTCOMES] = report
         return await self.nodes.service(obj, serializer or "serpent").call(call)
 
     def group(self, name: str | URI, serializer: str | None = None, handshake: object = None) -> Group:

@@ -14,9 +14,9 @@ from Pyro5 import errors
 from Pyro5.callcontext import current_context
 from Pyro5.protocol import FLAGS_EXCEPTION
 
+from .._codec import _annotations
 from .._codec._codes import Code
 from .._codec._encoding import NotUnpacked
-from .._codec._notes import UNSET
 from .._codec._remote_exceptions import with_remote_traceback
 from .._errors import as_received
 from .._interceptor import Interceptor, Invocation, arguments, intercept
@@ -90,10 +90,11 @@ class Group:
 
     async def _intercept(self, call: Call) -> Any:
         args = arguments(call.method.request, call.args)
-        unset = call.annotations.pop(UNSET, None)  # it is a part of the arguments, which interceptors cannot change
+        # This annotation is a part of the arguments, which interceptors cannot change.
+        unset = call.annotations.pop(_annotations.UNSET_FIELDS, None)
         with intercept(self.interceptors, Invocation(self.name, call.name, args, call.kwargs, call.annotations)):
             if unset:
-                call.annotations[UNSET] = unset
+                call.annotations[_annotations.UNSET_FIELDS] = unset
             return await self._call(call)
 
     async def _call(self, call: Call) -> Any:
@@ -300,7 +301,7 @@ class Group:
             return
         if route.is_numbered:
             call.key = self._keys.next()
-            call.annotations["PCSQ"] = call.key.annotation
+            call.annotations[_annotations.IDEMPOTENCY_KEY] = call.key.annotation
         elif not call.id:
             call.id = fresh_id()
 
@@ -349,7 +350,7 @@ class Group:
         return value
 
     def _iterator(self, call: Call, attempt: Attempt) -> AsyncRemoteIterator:
-        stream = attempt.reply.annotations.pop("STRM", None)
+        stream = attempt.reply.annotations.pop(_annotations.STREAM, None)
         if not stream:
             raise errors.ProtocolError("the result is an iterator, but the server does not allow streaming")
         self.policy.note_result(attempt)
@@ -370,8 +371,8 @@ class Group:
                     self.policy.note_failure(other, self.members)
 
         annotations = attempt.reply.annotations
-        if "PCLD" in annotations:
-            self.policy.note_leader(bytes(annotations["PCLD"]).decode(errors="replace"), self.members)
+        if _annotations.LEADER in annotations:
+            self.policy.note_leader(bytes(annotations[_annotations.LEADER]).decode(errors="replace"), self.members)
         current_context.response_annotations = end_to_end(annotations) if annotations else {}
 
     def _fail(self, call: Call, attempt: Attempt, outcome: Outcome, error: Exception) -> NoReturn:
@@ -379,7 +380,7 @@ class Group:
         match outcome:
             case Outcome.HANDED_BACK:
                 attempt.member.readmit()
-                raise HandedBack(attempt.reply.annotations["PCHB"])
+                raise HandedBack(attempt.reply.annotations[_annotations.HAND_BACK])
             case Outcome.BUSY | Outcome.UNAVAILABLE:
                 raise Failed(error)
             case Outcome.UNKNOWN:

@@ -27,7 +27,7 @@ class Key:
         self._number = session.last = session.last + 1
         session.unfinished[self._number] = None
         self.annotation = struct.pack("!16sQQ", session.id, self._number, session.floor())
-        """The value of ``PCSQ``."""
+        """The value of the annotation IDEMPOTENCY_KEY."""
 
     def finish(self) -> None:
         """Declare that the call will not be sent again, so that servers may forget its result."""

@@ -8,6 +8,7 @@ from collections.abc import Container
 from Pyro5 import errors
 from Pyro5.protocol import FLAGS_EXCEPTION, FLAGS_ITEMSTREAMRESULT
 
+from .._codec import _annotations
 from .._codec._codes import Code, code_of
 from .._errors import is_unavailable
 
@@ -40,12 +41,12 @@ def classify(flags: int, annotations: Container[str], value: object) -> Outcome:
 
     if code_of(value) == Code.KEY_EXPIRED:
         return Outcome.KEY_EXPIRED
-    # By Pyro's convention, a CommunicationError is about the server. PCDL says that the deadline has stopped the call.
-    is_cut_off = is_unavailable(value) or "PCDL" in annotations
-    did_not_run = "PCNX" in annotations or _is_unknown_object(value)
+    # By Pyro's convention, a CommunicationError is about the server. DEADLINE says that time has run out there.
+    is_cut_off = is_unavailable(value) or _annotations.DEADLINE in annotations
+    did_not_run = _annotations.NOT_EXECUTED in annotations or _is_unknown_object(value)
     if not did_not_run:
         return Outcome.UNKNOWN if is_cut_off else Outcome.RAISED
-    if "PCHB" in annotations:
+    if _annotations.HAND_BACK in annotations:
         return Outcome.HANDED_BACK
     if is_cut_off:
         return Outcome.UNAVAILABLE

@@ -10,8 +10,6 @@ from .._errors import Closed, NotExecuted
 from .._tally import Tally, class_name
 from ._call import Call
 
-ANNOTATION = "PCFL"  # nodes of release 0.5 and earlier ignore it
-
 _INTERVAL = 1.0  # seconds between two reports, at least
 _PATIENCE = 0.5  # seconds after which a cancelled call counts as late, as it does at a server
 _MAX_AGE = 30.0  # older failures would be mistaken for new ones

@@ -6,6 +6,7 @@ import math
 import struct
 import time
 
+from .._codec import _annotations
 from .._codec._wire import encode_annotations
 from .._contract import Contract
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
@@ -13,8 +14,9 @@ from ._connection import Connection, Metadata
 
 # The annotations that the path of a call adds, each with its name and its length.
 _DEADLINE = struct.Struct("!4sII")
-_CALL_ID = b"PCCI" + (16).to_bytes(4, "big")
-_HAND_BACK = b"PCHB" + bytes(4)
+_DEADLINE_NAME = _annotations.DEADLINE.encode()
+_CALL_ID = _annotations.CALL_ID.encode() + (16).to_bytes(4, "big")
+_HAND_BACK = _annotations.HAND_BACK.encode() + bytes(4)
 _MAX_MILLISECONDS = 0xFFFFFFFF
 
 
@@ -82,7 +84,7 @@ class Route:
             milliseconds = int(1000 * (limit - time.monotonic())) + 1
             if not 0 < milliseconds <= _MAX_MILLISECONDS:
                 milliseconds = min(max(milliseconds, 1), _MAX_MILLISECONDS)
-            annotations += _DEADLINE.pack(b"PCDL", 4, milliseconds)
+            annotations += _DEADLINE.pack(_DEADLINE_NAME, 4, milliseconds)
         if call.id and self._takes_ids:
             annotations += _CALL_ID + call.id
         if hand_back:

@@ -9,8 +9,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from .._errors import InvalidArgument, refusal_of_arguments
+from . import _annotations
 from ._hints import Hint
-from ._notes import DIGITS, TEXTS, UNSET, Notes
+from ._notes import Notes
 from ._parameters import Unsendable
 from ._shapes._shape import MAX_FAULTS
 
@@ -26,12 +27,12 @@ class Arguments:
         self._texts: set[int] = set()
 
         annotations = notes.annotations
-        if unset := annotations.pop(UNSET, None):
+        if unset := annotations.pop(_annotations.UNSET_FIELDS, None):
             self._unset = _decode_unset(unset, len(args), list(kwargs))
-        if texts := annotations.pop(TEXTS, None):
+        if texts := annotations.pop(_annotations.TEXT_ARGUMENTS, None):
             names = json.loads(texts)
             self._texts = {place for place, name in enumerate(kwargs, len(args)) if name in names}
-        if digits := annotations.pop(DIGITS, None):
+        if digits := annotations.pop(_annotations.DIGITS, None):
             _note_digits(digits, dict([*enumerate(args), *kwargs.items()]), notes)
 
     def load(self, hints: Sequence[Hint]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:

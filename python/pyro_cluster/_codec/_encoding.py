@@ -18,14 +18,11 @@ from typing import Any
 from Pyro5 import errors
 from Pyro5.callcontext import current_context
 
-from . import _msgpack, _packed, _serpent, _values
+from . import _annotations, _msgpack, _packed, _serpent, _values
 from ._notes import Notes, take_annotations
 from ._packed import Packed
 from ._subclasses import writer_for
 from ._values import JSON, MSGPACK, SERPENT, Serializer
-
-PACKED = "PCPK"
-_FINGERPRINTS = "PCFP"
 
 _CALL, _RESULT = b"\x94", b"\x91"  # msgpack's arrays of four and of one
 # Comments, and not annotations, which a stock proxy in a released member would send on with its own calls.
@@ -89,22 +86,22 @@ class ClientCodec:
                 if packed and self._direct:
                     return packed, added
                 if packed and len(packed) <= _MAX_RELAYED:
-                    return _envelope(target, method), {PACKED: packed, **added}
+                    return _envelope(target, method), {_annotations.PACKED: packed, **added}
             if typed:
                 args, kwargs = _packed.expand_arguments(args, kwargs)
             payload = _serpent.dump((target, method, args, kwargs), bytes_repr=True)
             return payload + _WANTS_PACKED if self._direct or self._relayed else payload, _NONE
         if self._id == MSGPACK and (self._direct or self._relayed):
-            annotations = {_msgpack.OFFSETS: b""}
+            annotations = {_annotations.UTC_OFFSETS: b""}
             return _msgpack.dump((target, method, args, kwargs), annotations), annotations
         return bytes(writer_for(self._serializer).dumpsCall(target, method, args, kwargs)), _NONE
 
     def load_result(self, reply: Any, typed: bool) -> Any:
         if self._id != SERPENT or reply.data[:1] != _RESULT:
-            offsets = reply.annotations.get(_msgpack.OFFSETS, b"")
+            offsets = reply.annotations.get(_annotations.UTC_OFFSETS, b"")
             return _values.load(self._serializer, bytes(reply.data), _UNREADABLE, typed, offsets)
         self._member_packs = self._relayed
-        if typed and (fingerprint := reply.annotations.pop(_FINGERPRINTS, None)):
+        if typed and (fingerprint := reply.annotations.pop(_annotations.FINGERPRINTS, None)):
             return Packed(reply.data[1:], bytes(fingerprint))
         try:
             return _packed.unpack(reply.data)[0]
@@ -126,7 +123,7 @@ def _pack_call(
 ) -> tuple[bytes | None, Mapping[str, bytes]]:
     if typed and (Packed in map(type, args) or Packed in map(type, kwargs.values())):
         packed, fingerprints = _packed.pack_typed_call(target, method, args, kwargs)
-        return packed, {_FINGERPRINTS: fingerprints}
+        return packed, {_annotations.FINGERPRINTS: fingerprints}
     values = (*args, kwargs) if kwargs else args
     return _packed.pack([target, method, list(args), kwargs], values, typed), _NONE
 
@@ -156,9 +153,9 @@ class ServerCodec:
         self._serializer, self._typed = serializer, typed
         self._packs = packs and serializer.serializer_id == SERPENT
         self._reply_packed = False
-        self._arguments = annotations.pop(PACKED, None)
-        self._offsets = annotations.pop(_msgpack.OFFSETS, None)
-        self._fingerprints = annotations.pop(_FINGERPRINTS, None)
+        self._arguments = annotations.pop(_annotations.PACKED, None)
+        self._offsets = annotations.pop(_annotations.UTC_OFFSETS, None)
+        self._fingerprints = annotations.pop(_annotations.FINGERPRINTS, None)
         self.notes = Notes(take_annotations(annotations)) if annotations else None
         """What a request for a typed class has said beside its plain data."""
 
@@ -193,7 +190,7 @@ class ServerCodec:
     def dumps(self, result: object) -> bytes:
         if type(result) is Packed:
             if self._reply_packed:
-                current_context.response_annotations[_FINGERPRINTS] = result.fingerprint
+                current_context.response_annotations[_annotations.FINGERPRINTS] = result.fingerprint
                 return _RESULT + result.data
             result = _packed.expand(result)
         if self._reply_packed:

@@ -13,9 +13,8 @@ from typing import Any
 import msgpack
 from Pyro5 import serializers
 
+from . import _annotations
 from ._subclasses import writer_for
-
-OFFSETS = "PCTZ"
 
 _PYRO = writer_for(serializers.serializers["msgpack"])
 _DATETIME = 0x32
@@ -38,7 +37,7 @@ def dump(value: object, annotations: MutableMapping[str, bytes]) -> bytes:
 
     payload: bytes = msgpack.packb(value, default=convert)
     if offsets:
-        annotations[OFFSETS] = bytes(offsets)
+        annotations[_annotations.UTC_OFFSETS] = bytes(offsets)
     return payload
 
 

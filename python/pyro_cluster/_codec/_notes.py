@@ -5,18 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
+from . import _annotations
+
 NAMELESS = "?"
 """The class name of a model whose serializer has written its state without that name."""
 
-UNSET = "PCUS"  # a typed proxy names the unset fields of the models in the arguments
-TEXTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
-DIGITS = "PCDG"  # the command line gives the text of the numbers that it has sent as floats
-GATEWAY = "PCGW"  # the gateway names the member whose result it shows to an HTTP caller
+_ABOUT_VALUES = (_annotations.UNSET_FIELDS, _annotations.TEXT_ARGUMENTS, _annotations.DIGITS, _annotations.SHOWN_RESULT)
 
 
 def take_annotations(annotations: dict[str, bytes]) -> dict[str, bytes]:
     """Remove those about the values of a request, before an interceptor can clear them or a stock proxy send them on."""
-    return {key: bytes(annotations.pop(key)) for key in (UNSET, TEXTS, DIGITS, GATEWAY) if key in annotations}
+    return {key: bytes(annotations.pop(key)) for key in _ABOUT_VALUES if key in annotations}
 
 
 class Notes:

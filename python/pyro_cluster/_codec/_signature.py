@@ -12,10 +12,10 @@ from typing import Any
 from Pyro5.callcontext import current_context
 
 from .._errors import InvalidArgument
-from . import _pydantic
+from . import _annotations, _pydantic
 from ._arguments import Arguments, encode_unset, split
 from ._hints import SCALARS
-from ._notes import GATEWAY, UNSET, Notes
+from ._notes import Notes
 from ._parameters import (
     Parameters,
     is_decorated,
@@ -80,7 +80,7 @@ class Signature:
             if found := hint.unset_fields(value):
                 unset[place] = found
         if unset:
-            annotations[UNSET] = encode_unset(unset, len(args), list(kwargs))
+            annotations[_annotations.UNSET_FIELDS] = encode_unset(unset, len(args), list(kwargs))
         return split(dumped, kwargs)
 
     def load_result(self, data: object) -> Any:
@@ -99,7 +99,7 @@ class Signature:
         result = member(*args) if needs_nothing else self._call(member, args, kwargs, notes or Notes())
         if type(result) in SCALARS and self._result.whole.sends_scalars_as_they_are:
             return result
-        is_for_http = notes is not None and notes.annotations.get(GATEWAY) == self._name.encode()
+        is_for_http = notes is not None and notes.annotations.get(_annotations.SHOWN_RESULT) == self._name.encode()
         return (self._result_for_http if is_for_http else self._result).dump(result, serializer_id)
 
     def _call(self, member: Any, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes) -> Any:

@@ -15,11 +15,10 @@ from typing import Any
 
 from Pyro5 import config, errors, protocol, serializers, socketutil
 
-from .._codec._encoding import PACKED
+from .._codec import _annotations
 from .._codec._wire import MAX_HANDSHAKE_BYTES
 from .._io._keepalive import keep_alive
 from .._io._process import reset_after_fork
-from .._settings import _token
 from ._capacity import ShuttingDown
 from ._connection import Connection, reply_to
 from ._dispatch import Dispatcher
@@ -218,7 +217,7 @@ class Daemon:
                 self._connections.add(connection)
             meta = self._dispatcher.metadata(hello["object"])
             if guard := self._dispatcher.guard:
-                token = bytes(request.annotations.get(_token.ANNOTATION, b""))
+                token = bytes(request.annotations.get(_annotations.SERVER_TOKEN, b""))
                 connection.identity = guard.authenticate(connection, hello["object"], token)
             payload = serializer.dumps({"handshake": GREETING if guard else "hello", "meta": meta})
         except Exception as error:  # noqa: BLE001 - the client gets the reason
@@ -226,21 +225,21 @@ class Daemon:
                 request.serializer_id = serializers.MarshalSerializer.serializer_id
             connection.send(reply_to(request, serializer_of(request).dumps(str(error)), kind=protocol.MSG_CONNECTFAIL))
             return False
-        annotations = {"PCCT": self._contracts, "PCNS": b""}
-        if PACKED in request.annotations:
-            annotations[PACKED] = b""
+        annotations = {_annotations.CONTRACTS: self._contracts, _annotations.NO_SESSION: b""}
+        if _annotations.PACKED in request.annotations:
+            annotations[_annotations.PACKED] = b""
             connection.packs = True
         elif connection.credentials is not None and isinstance(hello["handshake"], dict):
             connection.packs = "packed" in hello["handshake"]  # the leader, in primary mode
-        connection.is_ours = "PCAB" in request.annotations
+        connection.is_ours = _annotations.ABILITIES in request.annotations
         if connection.is_ours:
-            annotations["PCCI"] = b""
+            annotations[_annotations.CALL_ID] = b""
             if self._deadlines:
-                annotations["PCDL"] = b""
+                annotations[_annotations.DEADLINE] = b""
             if self._dispatcher.capacity.limit is not None:
-                annotations["PCHB"] = b""
+                annotations[_annotations.HAND_BACK] = b""
             if self._dispatcher.cancels_abandoned:
-                annotations["PCCN"] = b""
+                annotations[_annotations.CANCEL] = b""
         connection.send(reply_to(request, payload, annotations, kind=protocol.MSG_CONNECTOK))
         return True
 

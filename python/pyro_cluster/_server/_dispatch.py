@@ -17,7 +17,7 @@ from Pyro5 import client, config, core, errors, protocol
 from Pyro5.callcontext import current_context
 
 from .._client._call import IN_SERVED_CALL
-from .._codec import _packed, _remote_exceptions
+from .._codec import _annotations, _packed, _remote_exceptions
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
@@ -140,7 +140,7 @@ class Dispatcher:
         CURRENT.set(call)
         try:
             if flags & protocol.FLAGS_KEEPSERIALIZED:
-                info, target, method = marshal.loads(request.annotations["BLBI"])
+                info, target, method = marshal.loads(request.annotations[_annotations.BLOB])
                 args, kwargs = (client.SerializedBlob(info, request, is_blob=True),), dict[str, Any]()
             else:
                 target, method, args, kwargs = serializer.loadsCall(request.data)  # Go seeks this line in tracebacks
@@ -163,7 +163,7 @@ class Dispatcher:
             if hasattr(result, "__next__") and isinstance(result, Iterator):
                 stream = {}
                 if config.ITER_STREAMING:
-                    stream["STRM"] = self.iterators.add(result, connection, context).encode()
+                    stream[_annotations.STREAM] = self.iterators.add(result, connection, context).encode()
                 notice = errors.ProtocolError("result of call is an iterator")
                 return OK, failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
             try:
@@ -179,7 +179,7 @@ class Dispatcher:
         except Exception as error:  # noqa: BLE001 - the caller gets it
             # A client that is late in noticing its own timeout must not take this for the method's answer.
             is_cut_off = self.cancels_abandoned and time.monotonic() >= call._deadline
-            annotations = {"PCDL": b""} if is_cut_off else None
+            annotations = {_annotations.DEADLINE: b""} if is_cut_off else None
             server = connection.hidden_address()
             return EXCEPTION, failure(request, with_traceback(error), annotations, server=server, typed=typed)
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from Pyro5 import config, errors, protocol, serializers
 
-from .._codec import _codes, _remote_exceptions
+from .._codec import _annotations, _codes, _remote_exceptions
 from ._capacity import HandedBack, Overloaded, ShuttingDown, Stalled
 from ._connection import reply_to
 
@@ -22,12 +22,12 @@ def serializer_of(request: Any) -> Any:
 
 def refusal(request: Any, error: Exception) -> bytes:
     """Return the reply that says that the call did not run."""
-    return failure(request, error, {"PCNX": b""})
+    return failure(request, error, {_annotations.NOT_EXECUTED: b""})
 
 
 def hand_back(request: Any, reason: HandedBack) -> bytes:
     forecast = _milliseconds(reason.wait) + _milliseconds(reason.step)
-    return failure(request, not_admitted(reason), {"PCNX": b"", "PCHB": forecast})
+    return failure(request, not_admitted(reason), {_annotations.NOT_EXECUTED: b"", _annotations.HAND_BACK: forecast})
 
 
 def _milliseconds(seconds: float) -> bytes:

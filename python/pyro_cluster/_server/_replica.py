@@ -16,6 +16,7 @@ import Pyro5.serializers
 import serpent
 from Pyro5.callcontext import current_context
 
+from .._codec import _annotations
 from .._state._replica_state import MAX_TABLE_BYTES, ReplicaState
 from .._state._storing._allowlist import Allowed
 from .._state._storing._table import Table
@@ -28,7 +29,6 @@ from ._runner import Runner
 
 log = logging.getLogger("pyro_cluster.serve")
 
-_DELTA = "PCTB"  # the annotation by which the leader asks for a delta: its id, and the mark of the latest commit
 _ID_BYTES = 8
 _LOG_AGAIN_AFTER = 60.0  # seconds between two logs of one error, since the leader tries again and again
 _MAX_WHOLE_TABLES = 1 << 20  # the nodes take a state of this size at any --max-message-size
@@ -155,7 +155,7 @@ class Replica:
             if step == "snapshot":
                 mark, connection.snapshot = self._state.snapshot(*args)
                 return mark
-            if asked := bytes(current_context.annotations.get(_DELTA, b"")):
+            if asked := bytes(current_context.annotations.get(_annotations.DELTA, b"")):
                 return self._end_batch(asked[:_ID_BYTES], asked[_ID_BYTES:])
             return self._state.dump()
 

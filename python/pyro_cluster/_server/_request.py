@@ -9,7 +9,7 @@ import uuid
 from Pyro5.callcontext import current_context
 from Pyro5.protocol import FLAGS_CORR_ID, FLAGS_ONEWAY
 
-from .._codec._notes import GATEWAY
+from .._codec import _annotations
 from .._codec._wire import Message
 from .._io._ids import fresh_id
 from ._connection import Connection
@@ -23,7 +23,7 @@ def enter(connection: Connection, request: Message) -> CallInfo:
     """Remove the annotations that are about this hop, since stock proxies would send them on with nested calls."""
     now, deadline = time.monotonic(), math.inf
     annotations, flags = request.annotations, request.flags
-    milliseconds = annotations.pop("PCDL", b"")
+    milliseconds = annotations.pop(_annotations.DEADLINE, b"")
     if len(milliseconds) == 4 and not flags & FLAGS_ONEWAY:
         deadline = now + int.from_bytes(milliseconds, "big") / 1000
 
@@ -53,19 +53,19 @@ def enter(connection: Connection, request: Message) -> CallInfo:
 
 def _client_of_leader(annotations: dict[str, bytes]) -> Identity:
     """The leader names the client for which it calls a replica. That of an earlier release does not."""
-    who = bytes(annotations.pop("PCWH", b""))
+    who = bytes(annotations.pop(_annotations.CALLER, b""))
     return Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)
 
 
 def _take_annotations(call: CallInfo, annotations: dict[str, bytes], is_ours: bool) -> None:
     """A stock proxy may only be sending on what its own caller has sent, so its annotations are ignored."""
-    call_id = annotations.pop("PCCI", b"")
-    may_hand_back = annotations.pop("PCHB", None) is not None
-    annotations.pop("PCSQ", None)
-    annotations.pop("PCID", None)
+    call_id = annotations.pop(_annotations.CALL_ID, b"")
+    may_hand_back = annotations.pop(_annotations.HAND_BACK, None) is not None
+    annotations.pop(_annotations.IDEMPOTENCY_KEY, None)
+    annotations.pop(_annotations.REPLY_CACHE_ID, None)
     if is_ours:
         call._may_hand_back = may_hand_back
         if len(call_id) == 16:
             call._id = bytes(call_id)
     else:
-        annotations.pop(GATEWAY, None)
+        annotations.pop(_annotations.SHOWN_RESULT, None)

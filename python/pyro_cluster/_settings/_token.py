@@ -8,7 +8,6 @@ import time
 
 from ._credentials import trim
 
-ANNOTATION = "PCTK"
 _MIN_KEY_BYTES = 16
 _PROCESS_SALT = secrets.token_hex(16)
 

@@ -1,0 +1,44 @@
+"""The ids of the annotations that this package sends or reads. core/DESIGN.md specifies their data.
+
+The names are those of the Go code, where it has one. An *offer* is an empty annotation in the answer to a handshake,
+by which a server announces that it understands the same annotation in calls.
+"""
+
+# Pyro's own.
+STREAM = "STRM"  # the result is an iterator, and this is its id
+BLOB = "BLBI"  # the arguments stay serialized, and this names the object and the method
+
+# In the handshake.
+ABILITIES = "PCAB"  # the client belongs to this project, and so understands the annotations below
+SERVER_TOKEN = "PCTK"  # identifies the client to a server that enforces the ACL
+CONTRACTS = "PCCT"  # the contracts and the time limits of the object's methods
+MAX_BYTES = "PCMX"  # the largest request that the server takes
+NO_SESSION = "PCNS"  # the object has no instance per connection, so callers may share one connection
+CANCEL = "PCCN"  # an offer: the server cancels calls that nobody waits for
+ERROR_CODE = "PCER"  # why the server has refused the handshake
+
+# About a call and its outcome.
+DEADLINE = "PCDL"  # how long the caller still waits; in a reply, the deadline has stopped the call; also an offer
+CALL_ID = "PCCI"  # the id that is the same in every attempt of a call; also an offer
+IDEMPOTENCY_KEY = "PCSQ"  # the session and the number by which a call runs once, however often it is sent
+REPLY_CACHE_ID = "PCID"  # the number under which a Go server caches its reply; Go's AnnotationCallID
+HAND_BACK = "PCHB"  # return the call if no worker is free; in a reply, the probable wait; also an offer
+NOT_EXECUTED = "PCNX"  # the method did not run, so the call may be sent again, to any server
+TRACE_PARENT = "PCTP"  # the header traceparent of W3C Trace Context
+TRACE_STATE = "PCTS"  # the header tracestate, which means nothing without its traceparent
+END_TO_END = (TRACE_PARENT, TRACE_STATE)  # all others of this project are about one hop
+
+# Between a node and its clients or replicas.
+LEADER = "PCLD"  # the address of the leader, in a follower's reply to a write
+OUTCOMES = "PCFL"  # the calls of a group that have failed since the last report; nodes before 0.6 ignore it
+CALLER = "PCWH"  # who has called a replicated object
+DELTA = "PCTB"  # the leader asks a replica for a delta: its id, and the mark of the latest commit
+
+# About the values in a message.
+PACKED = "PCPK"  # in the handshake, this end reads packed messages; in a call through a node, the packed call
+FINGERPRINTS = "PCFP"  # the fingerprints of the fields of typed arguments, or of a typed result
+UTC_OFFSETS = "PCTZ"  # the sender's UTC offset for each naive datetime in msgpack
+UNSET_FIELDS = "PCUS"  # a typed proxy names the unset fields of the models in the arguments
+TEXT_ARGUMENTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
+DIGITS = "PCDG"  # the command line gives the text of the numbers that it has sent as floats
+SHOWN_RESULT = "PCGW"  # the gateway names the member whose result it shows to an HTTP caller
