@@ -111,7 +111,7 @@ func (s *activeSession) replay() (answers []repeated, slowest time.Duration, err
 			err = s.confirm(answers[len(answers)-1], stepwise)
 		}
 		if err != nil {
-			s.conn.disconnect()
+			s.conn.disconnect(err)
 			<-s.conn.ended // no callback may write to the results any more
 			return nil, 0, err
 		}

@@ -27,7 +27,8 @@ type scroll struct {
 	broken bool
 	deltas deltas.Member
 
-	failingSnapshots int // how many more requests for a piece of a snapshot fail
+	failingSnapshots int    // how many more requests for a piece of a snapshot fail
+	beforePiece      func() // runs without the lock at each such request, unless it is nil
 }
 
 func (s *scroll) lock() func() { s.mu.Lock(); return s.mu.Unlock }
@@ -52,8 +53,15 @@ func (s *scroll) Rewrite(n int) { s.Paint(n) }
 func (s *scroll) Spoil() { s.Add(1); defer s.lock()(); s.broken = true }
 
 func (s *scroll) PcGetState(ctx context.Context, args ...any) (any, error) {
+	asksForPiece := len(args) > 0 && args[0] == "next"
+	unlock := s.lock()
+	beforePiece := s.beforePiece
+	unlock()
+	if asksForPiece && beforePiece != nil {
+		beforePiece()
+	}
 	defer s.lock()()
-	if s.failingSnapshots > 0 && len(args) > 0 && args[0] == "next" {
+	if asksForPiece && s.failingSnapshots > 0 {
 		s.failingSnapshots--
 		return nil, python.TypeError.New("no piece")
 	}

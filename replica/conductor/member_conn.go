@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,12 +60,12 @@ type memberConn struct {
 	uri      python.URI
 	fence    *fence
 	conn     *pipeline.Conn
-	inflight chan job // the unanswered requests; size maxInflight
-	closing  atomic.Bool
+	inflight chan job              // the unanswered requests; size maxInflight
+	closedBy atomic.Pointer[error] // why this node has closed the connection; nil unless it has
 	release  func() bool
 	receiver sync.WaitGroup
 	ended    chan struct{} // closed when the connection has failed
-	err      error         // the cause; set before ended is closed
+	err      error         // an errConnEnded with the cause; set before ended is closed
 
 	mu      sync.Mutex // guards what follows
 	pending []job
@@ -91,20 +92,33 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 	}
 	l := &memberConn{ctx: ctx, uri: uri, fence: f, conn: conn, inflight: make(chan job, maxInflight), ended: make(chan struct{})}
 	l.receiver.Go(l.receive)
-	l.release = context.AfterFunc(ctx, l.disconnect) // a write to a hung member would block for long
+	// A write to a hung member would block for long.
+	l.release = context.AfterFunc(ctx, func() { l.disconnect(context.Cause(ctx)) })
 	return l, nil
 }
 
-// disconnect breaks the connection without calling any job's onCrash.
-func (l *memberConn) disconnect() {
-	l.closing.Store(true)
+// errConnEnded is wrapped by the errors of a connection that has broken, or that this node has closed.
+var errConnEnded = errors.New("the connection has ended")
+
+// disconnect breaks the connection without calling any job's onCrash.  Requests fail with the first cause.
+func (l *memberConn) disconnect(cause error) {
+	l.closedBy.CompareAndSwap(nil, &cause)
 	l.conn.Close()
+}
+
+// explain turns the error of a read or a write into an errConnEnded.  If this node has closed the
+// connection, the socket's error says only that, so the node's reason replaces it.
+func (l *memberConn) explain(err error) error {
+	if cause := l.closedBy.Load(); cause != nil {
+		return fmt.Errorf("%w: %v", errConnEnded, *cause)
+	}
+	return fmt.Errorf("%w: %w", errConnEnded, err)
 }
 
 // close ends the connection, and returns when all that was sent is either done or lost.
 func (l *memberConn) close() {
 	l.release()
-	l.disconnect()
+	l.disconnect(errors.New("the leader no longer needs it"))
 	close(l.inflight)
 	l.receiver.Wait()
 }
@@ -170,7 +184,10 @@ func (l *memberConn) write(work []job) error {
 	}
 	l.pending = append(l.pending, work...)
 	l.mu.Unlock()
-	return l.conn.Send(requests...)
+	if err := l.conn.Send(requests...); err != nil {
+		return l.explain(err)
+	}
+	return nil
 }
 
 func loseAll(work []job) {
@@ -247,8 +264,8 @@ func (l *memberConn) receive() {
 			reply, err = l.conn.ReceiveUpTo(l.fence.service.replyLimit(&j), j.request)
 		}
 		if err != nil {
-			l.err = err
-			if j.onCrash != nil && !l.closing.Load() && (previous == nil || !endsConnection(previous)) {
+			l.err = l.explain(err)
+			if j.onCrash != nil && l.closedBy.Load() == nil && (previous == nil || !endsConnection(previous)) {
 				j.onCrash()
 			}
 			loseAll([]job{j})

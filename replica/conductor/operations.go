@@ -183,12 +183,10 @@ func (v *supervisor) do(ctx context.Context, kind requestKind, o operationArgs) 
 	case requestState:
 		return v.latestState(ctx)
 	case requestSave:
-		err = v.withEngine(ctx, func(e engine) error {
+		err = v.withSuccessiveEngines(ctx, func(e engine) error {
 			_, err := e.save(ctx)
 			if p, ok := e.(*primary); ok && err == nil {
-				if err = p.compact(ctx); err != nil && ctx.Err() != nil {
-					err = fmt.Errorf("the changes of %s are saved, but its snapshot needs a longer --timeout", v.object)
-				}
+				return p.compact(ctx)
 			}
 			return err
 		})
@@ -209,7 +207,7 @@ func (v *supervisor) latestState(ctx context.Context) (answer []byte, err error)
 	}
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2) // the transfer takes time, too
 	defer cancel()
-	err = v.withEngine(ctx, func(e engine) error {
+	err = v.withSuccessiveEngines(ctx, func(e engine) error {
 		last, err := e.save(ctx)
 		if last == nil {
 			return err

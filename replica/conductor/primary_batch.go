@@ -437,6 +437,6 @@ func (p *primary) skip(context.Context) (method string, err error) {
 	if method == "" {
 		return "", errNothingToSkip
 	}
-	b.link.disconnect()
+	b.link.disconnect(errSkipped)
 	return method, nil
 }

@@ -3,10 +3,12 @@ package conductor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
@@ -102,12 +104,42 @@ func (p *primary) keepChainShort() {
 	}
 }
 
-// compact replaces the deltas of a chain by a snapshot.
+// compact replaces the deltas of a chain by a snapshot.  A snapshot has no effect until it is whole, so
+// one that is interrupted is taken again, until ctx ends.
 func (p *primary) compact(ctx context.Context) error {
-	return p.takeSnapshot(ctx, func(h *history) bool {
+	hasDeltas := func(h *history) bool {
 		c := h.chain()
 		return c != nil && c.base != c.head
-	})
+	}
+	hindrance := errors.New("it needs a longer --timeout")
+	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
+		err := p.takeSnapshot(ctx, hasDeltas)
+		switch {
+		case err == nil:
+			return nil
+		case p.ctx.Err() != nil:
+			return err
+		case isInterruption(err):
+			hindrance = err
+		case ctx.Err() == nil:
+			return err
+		}
+		if !retry.Wait(ctx) {
+			return fmt.Errorf("the changes of %s are saved, but no snapshot was taken in time: %w", p.object, hindrance)
+		}
+	}
+}
+
+var (
+	errNoSource        = errors.New("no member is in sync")
+	errSnapshotStalled = errors.New("the member has not answered within the node's --primary-timeout")
+)
+
+// isInterruption reports whether a snapshot has failed because its member was lost or its chain was
+// replaced, and not because the state cannot be saved.
+func isInterruption(err error) bool {
+	isShuttingDown := errors.Is(err, python.ConnectionClosedError)
+	return isShuttingDown || errors.Is(err, errConnEnded) || errors.Is(err, errNoSource) || errors.Is(err, errOutdated)
 }
 
 // takeSnapshot copies the state of a member to the log, in pieces between the commits, and purges the deltas
@@ -201,9 +233,9 @@ func (p *primary) copySnapshot(ctx context.Context, source *memberLink, valid fu
 
 // freezeState has a member begin a snapshot at or after a mark, and returns the snapshot's mark.
 func (p *primary) freezeState(ctx context.Context, least mark) (*memberLink, mark, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("no member is in sync"))
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	for {
+	for p.ctx.Err() == nil {
 		p.mu.Lock()
 		source, head := p.snapshotSourceLocked(), least
 		if c := p.history.chain(); c != nil {
@@ -217,9 +249,10 @@ func (p *primary) freezeState(ctx context.Context, least mark) (*memberLink, mar
 			}
 		}
 		if !deadline.Sleep(ctx, followPause) {
-			return nil, mark{}, context.Cause(ctx)
+			return nil, mark{}, errNoSource
 		}
 	}
+	return nil, mark{}, context.Cause(p.ctx)
 }
 
 // snapshotSourceLocked returns the connection to a member in sync, or nil.  A standby spares the primary.
@@ -238,19 +271,26 @@ func (p *primary) askBetweenBatches(ctx context.Context, link *memberLink, step 
 	done := make(chan struct{})
 	task := func() error {
 		defer close(done)
-		defer time.AfterFunc(p.opts.PrimaryTimeout, link.disconnect).Stop()
+		stalled := time.AfterFunc(p.opts.PrimaryTimeout, func() { link.disconnect(errSnapshotStalled) })
+		defer stalled.Stop()
 		b, err = link.stepBytes(joinedGet, step, args...)
 		return err
 	}
 	select {
 	case link.tasks <- task:
 		<-done
-		return b, err
 	case <-link.ended:
-		return nil, link.err
+		err = link.err
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+	if err == nil {
+		return b, nil
+	}
+	if link.ctx.Err() != nil {
+		err = fmt.Errorf("%w: the member has left", errConnEnded)
+	}
+	return nil, fmt.Errorf("member %s: %w", link.uri, err)
 }
 
 // isReplaced reports whether a state is a chain whose snapshot the committed state no longer has.

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 )
@@ -285,6 +286,21 @@ func (v *supervisor) withEngine(ctx context.Context, use func(engine) error) err
 		return errNotLeading
 	}
 	return err
+}
+
+// withSuccessiveEngines is withEngine for work that is safe to repeat.  If another operation stops the
+// engine, the next engine does the work.  A queued operation must not call it, since no engine starts
+// while one of those runs.
+func (v *supervisor) withSuccessiveEngines(ctx context.Context, use func(engine) error) error {
+	for {
+		err := v.withEngine(ctx, use)
+		if !errors.Is(err, errNotLeading) {
+			return err
+		}
+		if !deadline.Sleep(ctx, pollInterval) {
+			return fmt.Errorf("%s is busy with another operation", v.object)
+		}
+	}
 }
 
 func (v *supervisor) answer(ctx context.Context, q *leaderRequest) (answer []byte, err error) {
