@@ -50,9 +50,9 @@ OBJECT is a URI:
   PYRONAME:bank@n1:9090,n2:9090     the same, known to these nodes
   PYRO:bank@h1:7000,h2:7000         an object on one or several servers, without a name server
   PYROMETA:printer,floor:3          any object that has these tags
-  PYRO://h1:7000/bank  PYRONAME://n1/bank  PYROLOC://h1:7000/bank
+  PYRO://h1:7000/bank               an older form, like PYRONAME://n1/bank and PYROLOC://h1:7000/bank
 
-An argument that is JSON is sent as what it means (5, true, null, [1,2], {"a":1}, "5"), every other one as text; --string sends all as text.
+An argument that is JSON is sent as that value (5, true, null, [1,2], {"a":1}, "5"), and any other as text; --string sends all as text.
 A call that surely did not run is sent again to another server of the group; with --idempotent also one that may have run.`,
 		Example: `  pyro-cluster call PYRONAME:jokegen joke Irmen
   pyro-cluster call PYRONAME:bank balance irmen --kw currency=EUR --idempotent

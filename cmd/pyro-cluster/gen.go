@@ -17,7 +17,7 @@ func newGen() *cobra.Command {
 
   NewCalculatorProxy     a Calculator whose methods are calls through a proxy of an object or an object group
   CalculatorServant      an object that a daemon serves, made from any Calculator
-  CalculatorContracts    the contracts of the methods, if there are marks of that
+  CalculatorContracts    the contracts of the methods, if any method has one
 
 for an interface Calculator. Numbers, text and bytes are sent and read without reflection. Every method needs an error as its last result, and
 should take a context first. With --pyi gen writes type hints for Python as well. Comments above a method say what is special about it:

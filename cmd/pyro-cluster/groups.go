@@ -117,7 +117,7 @@ func newNSLeave(g *globals) *cobra.Command {
 		Short: "Remove a server, or all dead ones, from an object group",
 		Long: `leave removes a server from an object group, or with --dead all that fail their health checks.  An empty group is deleted.
 
-Dead members that have no id of their own leave by themselves after a time (server --remove-dead), but for the last one of a group.`,
+Dead members that have no id of their own leave by themselves after a time (server --remove-dead), except for the last one of a group.`,
 		Example: "  pyro-cluster ns leave bank db1\n  pyro-cluster ns leave bank --dead",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if dead {

@@ -46,7 +46,7 @@ func newNSWatch(g *globals) *cobra.Command {
 		Long: `watch prints each change of names and groups until it is interrupted: revision, time, what happened, name, address, who did it and why; or with -o json one
 object a line.  It fails over to another node without gaps: if changes are missing it exits with an error.
 
-Locks and elections are no names: see "pyro-cluster ns locks" and "pyro-cluster ns holder".`,
+It does not show locks and elections: see "pyro-cluster ns locks" and "pyro-cluster ns holder".`,
 		Example: `  pyro-cluster ns watch
   pyro-cluster ns watch bank
   pyro-cluster ns watch --prefix shop. -o json

@@ -43,7 +43,7 @@ func newNSLease(g *globals) *cobra.Command {
 }
 
 func addLeaseFlag(cmd *cobra.Command, ttl *time.Duration) {
-	cmd.Flags().DurationVar(ttl, "lease", 0, "keep running and renew a lease; `how long` the entry outlives a crash")
+	cmd.Flags().DurationVar(ttl, "lease", 0, "keep running and renew a lease; how long the entry outlives a crash")
 }
 
 // withLease calls register within --timeout, and then registered.  With a ttl it keeps the lease alive

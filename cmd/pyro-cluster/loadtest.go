@@ -131,7 +131,7 @@ func splitScript(args []string) (script string, rest []string) {
 
 func (f *runFlags) add(flags *pflag.FlagSet) {
 	f.addShared(flags)
-	flags.StringVar(&f.Rate, "rate", "", "open loop: `calls per second`, or steps such as 1000:10s,5000:10s")
+	flags.StringVar(&f.Rate, "rate", "", "open loop at this `rate` in calls per second, or steps such as 1000:10s,5000:10s")
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of the measurement, unless --rate has steps")
 	flags.StringSliceVar(&f.Baseline, "baseline", nil, "first measure these baselines under the same load: `rawtcp,pyro5`")
 	flags.StringVar(&f.Control, "control", "", "serve the control object, which starts phases and stops the run, on `host:port`")
@@ -144,7 +144,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.Name, "name", "", "name of the run in the report")
 	flags.StringVar(&f.Call, "call", "", "call `'OBJECT METHOD [ARG...]'` instead of a test server; ARG may contain {{counter}}, {{uuid}}, {{random:N}}, {{line:FILE}}")
 	flags.BoolVar(&f.allText, "string", false, "send all arguments of --call as text")
-	flags.StringVar(&f.Spawn, "spawn", "", "start the target: `nodes=3,replicas=3,python=1` (object servers in Go, and stock Pyro5 ones), or a counter: replicated=3, replicated-python=3; or your programs: bank=3,worker=2")
+	flags.StringVar(&f.Spawn, "spawn", "", "processes to start, as `NAME=COUNT,...`.  Besides nodes=3, name your programs (bank=3,worker=2), test servers in Go (replicas=3) or stock Pyro5 (python=1), or a counter (replicated=3, replicated-python=3)")
 	flags.StringArrayVar(&f.Commands, "command", nil, "`NAME=COMMAND`: the shell command of a program that --spawn names; may be repeated")
 	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL` that answers once a program is ready, if the nodes cannot tell; may be repeated")
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the replicated counter, whose state holds the ledger")

@@ -36,7 +36,7 @@ rule out noise. Expect 10 to 20 trials for each search. It overloads the target 
 
 Unless the SLO limits errors, errors<1% is added. The report says if the generator, not the target, was the bottleneck.
 
-The exit code is 1 if no rate meets the SLO, or if any trial loses or duplicates calls.`,
+The exit code is 1 if no rate meets the SLO, or if any trial gets a wrong answer, fails a check, or loses or duplicates calls.`,
 		Example: `  pyro-cluster loadtest capacity --spawn nodes=3,replicas=3 --slo 'p99<50ms,lost=0' --fault kill:replica@2s+2s,every=5s --html capacity.html
   pyro-cluster loadtest capacity --call 'PYRONAME:bank balance user{{random:1000}}' --slo 'p99<20ms' --max-rate 5000`,
 		Args: optionalTarget,
@@ -44,9 +44,9 @@ The exit code is 1 if no rate meets the SLO, or if any trial loses or duplicates
 	}
 	flags := cmd.Flags()
 	f.addShared(flags)
-	flags.StringVar(&f.Rate, "rate", "", fmt.Sprintf("`calls per second` of the first trial (default %d)", loadtest.DefaultStartRate))
+	flags.StringVar(&f.Rate, "rate", "", fmt.Sprintf("`rate` of the first trial, in calls per second (default %d)", loadtest.DefaultStartRate))
 	flags.DurationVar(&f.Duration, "duration", f.Duration, "length of each trial, without the warm-up")
-	flags.IntVar(&f.maxRate, "max-rate", 0, "highest rate to try, in `calls per second` (default: no limit)")
+	flags.IntVar(&f.maxRate, "max-rate", 0, "highest `rate` to try, in calls per second (default: no limit)")
 	flags.StringVar(&f.precision, "precision", fmt.Sprintf("%g%%", 100*loadtest.DefaultPrecision), "stop when a failing rate is within this `percentage` of a passing one")
 	flags.Float64Var(&f.overload, "overload", 0, "after the search, go on to this `multiple` of the capacity, at most 10")
 	return cmd

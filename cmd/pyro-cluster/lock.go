@@ -59,7 +59,7 @@ The variable ` + fenceVariable + ` has the fencing token, a number that grows wi
 		},
 	}
 	addLockFlags(cmd, &opts)
-	cmd.Flags().DurationVar(&wait, "wait", 0, "`how long` to wait for the lock; 0s means not at all (default: without end)")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for the lock; 0s means not at all (default: without end)")
 	return without(cmd, "output")
 }
 
@@ -103,7 +103,7 @@ when the command ends by itself, with the same exit code, or when a signal ends 
 }
 
 func addLockFlags(cmd *cobra.Command, opts *naming.LockOptions) {
-	cmd.Flags().DurationVar(&opts.TTL, "ttl", naming.DefaultTTL, "`how long` others wait after this machine has died")
+	cmd.Flags().DurationVar(&opts.TTL, "ttl", naming.DefaultTTL, "how long others wait after this machine has died")
 	cmd.Flags().StringVar(&opts.Value, "value", "", "`text` that others see of the holder (default: the name of this machine)")
 }
 

@@ -25,7 +25,7 @@ func newNS(g *globals) *cobra.Command {
 		"ns reads and changes what is registered: names of objects, and object groups, which are several servers behind one name.",
 		newNSList(g), newNSLookup(g), newNSRegister(g), newNSRemove(g), newNSSetMetadata(g), newNSYPLookup(g), newNSPing(g),
 		newNSMembers(g), newNSJoin(g), newNSLeave(g), newNSDrain(g), newNSResume(g), transfer.Export(), transfer.Import(), newNSWatch(g), newNSHistory(g), newNSDiff(g), newNSLocks(g), newNSHolder(g), newNSLease(g))
-	cmd.PersistentFlags().StringVar(&g.reason, "reason", "", "`text` for the history of what this command changes")
+	cmd.PersistentFlags().StringVar(&g.reason, "reason", "", "`text` that the history records with the changes of this command")
 	return cmd
 }
 
@@ -134,7 +134,7 @@ func newNSLookup(g *globals) *cobra.Command {
 	return cmd
 }
 
-const consistencyUsage = "how new the answer must be: linearizable, lease, age=500ms or revision=`NUMBER`"
+const consistencyUsage = "consistency `level`, which says how new the answer must be: linearizable, lease, age=500ms or revision=NUMBER"
 
 func parseConsistency(s string) (naming.Consistency, error) {
 	c, err := naming.ParseConsistency(s)
@@ -379,7 +379,7 @@ func newNSPing(g *globals) *cobra.Command {
 			return g.print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) { fmt.Fprintln(w, "ok") })
 		},
 	}
-	cmd.Flags().DurationVar(&wait, "wait", 0, "`how long` to try; 0 means once, within --timeout")
+	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to try; 0 means once, within --timeout")
 	return cmd
 }
 
@@ -445,8 +445,8 @@ already, and counts only if it says something about its methods.`,
 	addLeaseFlag(cmd, &ttl)
 	cmd.Flags().StringVar(&opts.Member, "member", "", "`id` of the member; a second join with it replaces the first (default: the URI)")
 	cmd.Flags().StringVar(&opts.Zone, "zone", "", "`zone` in which the server runs")
-	cmd.Flags().IntVar(&opts.Weight, "weight", 1, "its share of the calls")
-	cmd.Flags().BoolVar(&opts.NewContract, "new-contract", false, "the methods of the group promise from now on what this server promises")
+	cmd.Flags().IntVar(&opts.Weight, "weight", 1, "the member's share of the calls, relative to the other members")
+	cmd.Flags().BoolVar(&opts.NewContract, "new-contract", false, "replace the group's contracts by those of this server")
 	cmd.Flags().Var(&enum{&style, []string{"all", "primary"}}, "style", "who serves: all members, or one (active/standby) (docs/stock-replicas.md)")
 	return cmd
 }

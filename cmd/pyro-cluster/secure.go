@@ -39,7 +39,7 @@ func (s *security) add(flags *pflag.FlagSet) {
 	flags.StringVar(&s.cert, "tls-cert", "", "PEM `file` with this program's TLS certificate")
 	flags.StringVar(&s.key, "tls-key", "", "PEM `file` with the key of --tls-cert")
 	flags.BoolVar(&s.commonName, "tls-common-name", false, "accept servers whose certificate has the host as common name alone, as Python does")
-	flags.StringVar(&s.secretFile, "secret-file", "", "`file` whose first line is the secret that clients have to know; a node accepts that of each line")
+	flags.StringVar(&s.secretFile, "secret-file", "", "`file` with a secret on each line: a client sends the first, and a node accepts any of them")
 }
 
 func (s *security) check() error {

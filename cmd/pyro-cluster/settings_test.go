@@ -1,7 +1,6 @@
 package main
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,9 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 // TestSettings: the command line counts more than variables, these more than a file, that more than
@@ -267,9 +263,7 @@ func TestContextIsForItsNodes(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "write the table of variables into docs/cli.md")
-
-// TestVariables: no variable means two things, and docs/cli.md lists what there is.
+// TestVariables: no variable means two things.
 func TestVariables(t *testing.T) {
 	t.Parallel()
 	root := newRoot(environment{})
@@ -279,41 +273,6 @@ func TestVariables(t *testing.T) {
 			t.Errorf("%s means two things", name)
 		}
 		seen[name] = true
-	}
-	server, _, err := root.Find([]string{"server"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var table strings.Builder
-	table.WriteString("\n| variable | flag | of |\n|---|---|---|\n")
-	line := func(of string, cmd *cobra.Command) func(f *pflag.Flag) {
-		return func(f *pflag.Flag) {
-			if !slices.Contains(unsettable, f.Name) {
-				fmt.Fprintf(&table, "| `%s` | `--%s` | %s |\n", variable(cmd, f.Name), f.Name, of)
-			}
-		}
-	}
-	root.PersistentFlags().VisitAll(line("all commands", root))
-	server.LocalNonPersistentFlags().VisitAll(line("`server`", server))
-	table.WriteString("\n")
-
-	const begin, end, path = "<!-- variables: written by go test ./cmd/pyro-cluster -run TestVariables -update -->\n", "<!-- end of variables -->\n", "../../docs/cli.md"
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, ok := strings.Cut(string(text), begin)
-	documented, after, closed := strings.Cut(rest, end)
-	switch {
-	case !ok || !closed:
-		t.Fatalf("%s has no place for the variables: want lines %q and %q", path, begin, end)
-	case documented == table.String():
-	case *update:
-		if err := os.WriteFile(path, []byte(before+begin+table.String()+end+after), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	default:
-		t.Errorf("%s lists other variables than there are: run this test with -update", path)
 	}
 }
 

@@ -59,11 +59,11 @@ its server's running calls.  To change the object later, use "pyro-cluster repli
 		},
 	}
 	cmd.Flags().StringSliceVar(&f.state, "state", nil, "`GET,SET`: the methods that return the state and set it, for a replicated object")
-	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second, "`time` after which the server is removed if the sidecar dies")
+	cmd.Flags().DurationVar(&f.ttl, "ttl", 10*time.Second, "time after which the server is removed if the sidecar dies")
 	cmd.Flags().IntVar(&f.httpPort, "http-port", 0, "TCP port for /livez and /readyz, on the host of URI; 0 turns it off")
 	cmd.Flags().BoolVar(&f.newContract, "new-contract", false, "join a group whose members declare other contracts")
 	cmd.Flags().BoolVar(&f.overwrite, "overwrite", false, "with --state: join even if the server has data of its own, which is lost")
-	cmd.Flags().DurationVar(&f.drainTimeout, "drain-timeout", 20*time.Second, "with --state: `time` that the server's running calls get when the sidecar is stopped")
+	cmd.Flags().DurationVar(&f.drainTimeout, "drain-timeout", 20*time.Second, "with --state: time that the server's running calls get when the sidecar is stopped")
 	return without(cmd, "output")
 }
 

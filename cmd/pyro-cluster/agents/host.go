@@ -63,12 +63,12 @@ The agents run in a process of their own, which leaves the processors to others 
 	flags.StringVar(&host, "host", "localhost", "`host` to bind and advertise")
 	flags.IntVar(&port, "port", 0, "TCP port; 0 picks one")
 	flags.StringVar(&clientCA, "tls-client-ca", "", "admit only clients with certificates of the CAs in this PEM `file`")
-	flags.DurationVar(&opts.TTL, "ttl", 5*time.Second, "`how long` agents wait after the death of this host until others take them")
+	flags.DurationVar(&opts.TTL, "ttl", 5*time.Second, "how long agents wait after the death of this host until others take them")
 	flags.IntVar(&memory, "max-memory", 64, "`MiB` of memory for each agent that runs")
-	flags.DurationVar(&opts.Time, "max-time", 10*time.Second, "`how long` an agent may compute in one visit")
-	flags.IntVar(&opts.Calls, "max-calls", 1000, "`calls` that an agent may make in one visit")
-	flags.IntVar(&opts.Visits, "max-visits", 200, "`visits` that the agents of one signer may begin in a second")
-	flags.IntVar(&opts.PerSigner, "max-agents", 1000, "`agents` that are taken from one signer")
+	flags.DurationVar(&opts.Time, "max-time", 10*time.Second, "how long an agent may compute in one visit")
+	flags.IntVar(&opts.Calls, "max-calls", 1000, "`number` of calls that an agent may make in one visit")
+	flags.IntVar(&opts.Visits, "max-visits", 200, "`number` of visits that the agents of one signer may begin in a second")
+	flags.IntVar(&opts.PerSigner, "max-agents", 1000, "`number` of agents that are taken from one signer")
 	return p.Without(cmd, "output")
 }
 

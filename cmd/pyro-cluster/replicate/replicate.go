@@ -47,15 +47,17 @@ func New(p Program) *cobra.Command {
 	var d conductor.Definition
 	cmd := &cobra.Command{
 		Use:   "replicate NAME [URI...]",
-		Short: "Make several Pyro servers of the same class one highly available object",
-		Long: `replicate makes objects of the same class, each on a server of its own, one object.  Clients call PYRONAME:NAME.  While one member lives the object
+		Short: "Operate replicated objects, or make one from stock Pyro5 servers",
+		Long: `The subcommands inspect, export and end the replicated objects of pc.serve and of stock servers.  See docs/replicated-operations.md.
+
+With a NAME, replicate combines several servers of the same class into one object.  Clients call PYRONAME:NAME.  While one member lives the object
 works, and a member that returns gets the latest state.  The servers and the clients are ordinary Pyro5 programs.  The class needs two methods,
 named by --state: one that returns its state as plain data, and one that takes it.  See docs/stock-replicas.md.
 
 With --mode primary, which is recommended, one member runs each call and the nodes commit the resulting state.  With --mode active every member
 runs every call, so the class must be deterministic: no clock, random numbers or files.
 
-Listed members must have the same state, unless --from says whose counts.  In a --group that of the first member counts.  The command returns when
+Listed members must have the same state, unless --from says whose state to use.  A --group uses the state of its first member.  The command returns when
 the members are in sync.  A second replicate with the same NAME changes the members, and with --mode the mode.`,
 		Example: `  pyro-cluster replicate bank --mode primary --state get_state,set_state PYRO:bank@h1:7000 PYRO:bank@h2:7000 PYRO:bank@h3:7000
   pyro-cluster replicate bank --mode primary --state get_state,set_state --group banks

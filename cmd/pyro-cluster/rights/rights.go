@@ -71,7 +71,7 @@ func (p Program) set() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&standard, "default", false, "bring back what holds without any rules")
+	cmd.Flags().BoolVar(&standard, "default", false, "restore the default permissions, which apply without any rules")
 	cmd.Flags().Uint64Var(&revision, "revision", 0, "refuse if the rules have changed since this `revision`, which list prints; 0 skips the check")
 	return cmd
 }

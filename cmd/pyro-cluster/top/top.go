@@ -82,8 +82,8 @@ func New(p Program) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&t.targets, "target", nil, "more servers with metrics, `host:port,...` or URLs")
-	flags.DurationVar(&t.every, "every", time.Second, "`time` between two refreshes")
-	flags.BoolVar(&t.once, "once", false, "print one picture and end")
+	flags.DurationVar(&t.every, "every", time.Second, "time between two refreshes")
+	flags.BoolVar(&t.once, "once", false, "print the table once, and exit")
 	flags.BoolVar(&t.show.byObject, "objects", false, "one row for all methods of an object")
 	flags.BoolVar(&t.show.byClient, "clients", false, "rows for those who call the nodes, instead of methods")
 	flags.Var(p.Choice(&sort, words...), "sort", "what the rows are sorted by")

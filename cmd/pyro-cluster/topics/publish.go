@@ -33,7 +33,7 @@ func (p Program) pub() *cobra.Command {
 		Short:   "Publish an event for each message, or for each line of standard input",
 		Long: `pub publishes one event for each MESSAGE; with - one for each line of standard input.  It exits when a node has them all, or a quorum if the topic is durable.
 
-A message that is JSON is sent as what it means (5, true, null, [1,2], {"a":1}, "5"), every other one as text; --string sends all as text.  Blank lines are skipped, except with --string.
+A message that is JSON is sent as that value (5, true, null, [1,2], {"a":1}, "5"), and any other as text; --string sends all as text.  Blank lines are skipped, except with --string.
 
 With --id a durable topic takes the event once, however often the command is repeated.  With --delay the consumer groups of a durable topic get it that much later.`,
 		Example: `  pyro-cluster events pub news "hello, world"
@@ -67,8 +67,8 @@ With --id a durable topic takes the event once, however often the command is rep
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.allText, "string", false, "send all messages as text")
-	flags.StringVar(&f.id, "id", "", "`name` of the event, for a durable topic")
-	flags.StringVar(&f.key, "key", "", "`what` the events are about, for a durable topic")
+	flags.StringVar(&f.id, "id", "", "idempotency `key`: a durable topic ignores an event whose id it has seen")
+	flags.StringVar(&f.key, "key", "", "`key` that says what the events are about, for a durable topic")
 	flags.StringVar(&delay, "delay", "0", "`time` after which consumer groups get the events, such as 90s or 7d, for a durable topic")
 	return p.WithoutOutput(cmd)
 }

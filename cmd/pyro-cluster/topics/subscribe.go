@@ -76,7 +76,7 @@ Lost events are reported on standard error.  --timeout applies only to connectin
 	flags.BoolVar(&f.regex, "regex", false, "patterns are regular expressions")
 	flags.IntVar(&f.count, "count", 0, "exit after this `number` of events; 0 means never")
 	flags.Var(p.Choice(&f.policy, "drop-oldest", "drop-new", "block", "disconnect"), "policy", "what happens when the queue is full")
-	flags.IntVar(&f.queue, "queue", events.DefaultQueue, "`events` that a node buffers for a slow subscriber")
+	flags.IntVar(&f.queue, "queue", events.DefaultQueue, "`number` of events that a node buffers for a slow subscriber")
 	flags.StringVar(&f.durable, "durable", "", "`name` of a durable subscription")
 	flags.StringVar(&f.from, "from", "", "`place` where a new durable subscription begins: first, last, an offset, a time, or an age such as 2h (default the next event)")
 	return cmd

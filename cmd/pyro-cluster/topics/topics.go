@@ -89,7 +89,7 @@ oldest events are dropped. For a topic that is already durable, it sets new limi
 	flags := cmd.Flags()
 	flags.StringVar(&keep, "keep", "0", "retention `age` of events, such as 7d; 0 means forever")
 	flags.StringVar(&maxBytes, "max-bytes", "0", "`size` that the topic may have on the disk of each node, such as 10GiB; 0 means any")
-	flags.Int64Var(&maxEvents, "max-events", 0, "`events` that are kept; 0 means all")
+	flags.Int64Var(&maxEvents, "max-events", 0, "`number` of events that are kept; 0 means all")
 	return cmd
 }
 
