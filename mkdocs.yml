@@ -40,7 +40,7 @@ markdown_extensions:
   - toc:
       permalink: true
       toc_depth: 3
-      # The same anchors as on GitHub, since errors and alerts print them.
+      # The same anchors as on GitHub, so that one link works in both places.
       slugify: !!python/object/apply:pymdownx.slugs.slugify { kwds: { case: lower } }
 
 plugins:
@@ -52,6 +52,7 @@ plugins:
           options:
             docstring_style: google
             docstring_section_style: list
+            extensions: [scripts/griffe_links.py]
             filters: ["!^_", "!^after_fork$"]
             heading_level: 2
             inherited_members: true
@@ -127,6 +128,7 @@ nav:
           - operating.md
           - replicated-operations.md
           - upgrading.md
+          - upgrading-older.md
           - backup.md
           - clocks.md
       - Watch:
@@ -156,6 +158,7 @@ nav:
           - limits.md
           - values.md
       - Commands and formats:
+          - commands.md
           - cli.md
           - input.md
           - formats.md

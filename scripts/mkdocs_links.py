@@ -1,14 +1,16 @@
-"""A hook for MkDocs: links that leave docs/ work in the repository, and on the site they lead to the repository."""
+"""A hook for MkDocs, which adapts pages that are written for the repository to the site."""
 
 import re
 from collections.abc import Mapping
 from pathlib import Path
 
 _LINK_TO_PARENT = re.compile(r"\]\(\.\./([^)#]*)")
+_NOT_ON_THE_SITE = re.compile(r"<!-- not on the site -->\n.*?\n\n", re.DOTALL)  # marks one paragraph
 
 
 def on_page_markdown(markdown: str, config: Mapping[str, str], **_: object) -> str:
-    """Point each link that begins with "../" at the file or directory in the repository."""
+    """Drop the remarks for readers of the repository, and point links that begin with "../" at the repository."""
+    markdown = _NOT_ON_THE_SITE.sub("", markdown)
     root = Path(config["docs_dir"]).parent
 
     def in_repository(link: re.Match[str]) -> str:
