@@ -155,7 +155,7 @@ faults-simulation: cc
 	$(RACE) nice -n 10 scripts/in-memory.sh go test $(RACEFLAGS) -timeout 45m -skip '^TestOutages$$' ./internal/e2e/simulation
 	nice -n 10 scripts/in-memory.sh go test -timeout 45m -run '^TestOutages$$' ./internal/e2e/simulation
 faults-python: build venv
-	$(PYTEST) -m faults
+	scripts/in-memory.sh $(PYTEST) -m faults
 
 .PHONY: test-tools
 test-tools: cc venv ## the release tools, the Kubernetes manifests and the benchmark programs
@@ -185,8 +185,8 @@ api-python: build venv
 
 .PHONY: test-applications
 test-applications: ## the applications of examples/README.md, while parts of them are killed, five minutes
-	@set -e; for run in examples/*/run.sh; do echo "== $$run"; $$run; done
-	examples/system/run.sh --scenario outages.yaml
+	@set -e; for run in examples/*/run.sh; do echo "== $$run"; scripts/in-memory.sh $$run; done
+	scripts/in-memory.sh examples/system/run.sh --scenario outages.yaml
 
 .PHONY: test-postgres
 test-postgres: build venv ## examples/postgres while its servers and database are killed, PostgreSQL is installed if it is missing

@@ -78,6 +78,7 @@ def main(stack: contextlib.ExitStack) -> None:
     stack.callback(collector.shutdown)
     os.environ.update(
         PCLUSTER_NS=stack.enter_context(LocalCluster()).address,
+        PCLUSTER_TIMEOUT="60s",  # a busy machine must not fail an order
         PYRO_HOST="127.0.0.1",
         OTEL_EXPORTER_OTLP_ENDPOINT=f"http://127.0.0.1:{collector.server_port}",
         OTEL_BSP_SCHEDULE_DELAY="200",

@@ -8,7 +8,7 @@ import pyro_cluster as pc
 from pyro_cluster import load
 from shop import Order, Shop
 
-shop = pc.connect().proxy("shop", Shop, timeout=30)
+shop = pc.connect().proxy("shop", Shop)
 
 
 @load.task(weight=3)

@@ -25,7 +25,7 @@ hypothesis.settings.load_profile("repeatable")
 @pytest.fixture(scope="session")
 def shared_cluster():
     """One cluster for all tests that kill no node. Each uses names of its own."""
-    with LocalCluster() as cluster:
+    with LocalCluster(env={"PCLUSTER_TIMEOUT": "60s"}) as cluster:
         yield cluster
 
 

@@ -77,7 +77,7 @@ def abandon(served, call):
         except (pc.NotExecuted, pc.OutcomeUnknown) as raised:
             error = raised
         with contextlib.suppress(queue.Empty):
-            assert served.events.get(timeout=5) == "waiting"
+            assert served.events.get(timeout=LONG) == "waiting"
             return error
     pytest.fail("the method never began")
 
@@ -213,13 +213,14 @@ def test_a_replica_that_loses_its_leader_cancels_only_a_read(method, end, monkey
         ThreadPoolExecutor(1) as pool,
     ):
         assert cluster.proxy("replica").ping() is None
-        pool.submit(getattr(cluster.proxy("replica", timeout=3), method))
+        pool.submit(getattr(cluster.proxy("replica"), method))
         assert events(backend, 1) == ["waiting"]
         nodes.kill(0)
         if end == "finished":
             time.sleep(1)  # in which a wrong cancellation would come
             backend.is_back.set()
         assert events(backend, 1) == [end]
+        backend.is_back.set()  # the client repeats its call
         nodes.start(0)
 
 

@@ -176,7 +176,11 @@ def test_a_lock_is_renewed_and_lost_without_a_quorum(local_cluster):
 
 @pytest.mark.faults
 def test_an_election_that_begins_in_an_outage_outlasts_it(connect, caplog):
-    with LocalCluster(nodes=1) as nodes, ThreadPoolExecutor(1) as pool, connect(nodes.address, timeout=1) as cluster:
+    with (
+        LocalCluster(nodes=1) as nodes,
+        ThreadPoolExecutor(1) as pool,
+        connect(nodes.address, timeout=1, lazy=True) as cluster,  # a busy machine needs over a second to connect
+    ):
         nodes.kill(0)
         with pytest.raises(pc.NotExecuted):
             cluster.lock("job").acquire()

@@ -152,7 +152,7 @@ def test_the_text_of_an_error_is_bounded_and_keeps_its_class(text, repetitions):
 def test_a_job_from_before_a_restore_acknowledges_no_other_at_its_offset(tmp_path):
     backup = str(tmp_path / "backup")
     with (
-        LocalCluster(1) as nodes,
+        LocalCluster(1, env={"PCLUSTER_TIMEOUT": f"{BOUND}s"}) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
         cluster.subscribe("jobs", durable="workers", ack_wait=3600) as jobs,
     ):

@@ -289,7 +289,7 @@ def test_the_servers_permission_counts(tmp_path):
 def test_topic_matches_the_state_after_a_restore(tmp_path):
     full, small, stateless = str(tmp_path / "full"), str(tmp_path / "small"), tmp_path / "stateless"
     with (
-        LocalCluster(1) as nodes,
+        LocalCluster(1, env={"PCLUSTER_TIMEOUT": f"{BOUND}s"}) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
         serve(cluster, "shop", Shop(pc.Table), ttl=3),
     ):

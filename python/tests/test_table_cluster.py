@@ -16,6 +16,7 @@ from pyro_cluster.testing import LocalCluster
 from table_model import Account, Shelves, random_step
 
 BOUND = 60
+PATIENT = {"PCLUSTER_TIMEOUT": f"{BOUND}s"}  # for the commands of a LocalCluster
 
 
 class Bank:
@@ -142,8 +143,12 @@ def restore(nodes, backup):
 @pytest.mark.parametrize("seed", range(2))
 def test_tables_equal_dicts_through_faults(seed, tmp_path):
     rng, model = random.Random(seed), Shelves(dict)
-    with LocalCluster(1) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster, contextlib.ExitStack() as stack:
-        servers = [stack.enter_context(serve(cluster, "shelves", Shelves(pc.Table), ttl=3)) for _ in range(2)]
+    with (
+        LocalCluster(1, env=PATIENT) as nodes,
+        pc.connect(nodes.address, timeout=BOUND) as cluster,
+        contextlib.ExitStack() as stack,
+    ):
+        servers = [stack.enter_context(serve(cluster, "shelves", Shelves(pc.Table))) for _ in range(2)]
         shelves = cluster.proxy("shelves")
 
         def steps(model):
@@ -158,7 +163,7 @@ def test_tables_equal_dicts_through_faults(seed, tmp_path):
             match fault:
                 case "failover":
                     servers.pop(0).close()
-                    servers.append(stack.enter_context(serve(cluster, "shelves", Shelves(pc.Table), ttl=3)))
+                    servers.append(stack.enter_context(serve(cluster, "shelves", Shelves(pc.Table))))
                 case "rollback":
                     with pytest.raises(pc.PyroError, match="rolled back"):
                         shelves.spoil(*random_step(rng))
@@ -177,6 +182,7 @@ def test_tables_equal_dicts_through_faults(seed, tmp_path):
                     nodes.run("replicate", "state", "shelves", "--file", file)
                     shelves.step("create", "b", 0, 0)
                     shelves.step("put", "b", 99, 1)
+                    wait_until(lambda: all(server.ready.is_set() for server in servers))  # a load needs one in sync
                     nodes.run("replicate", "load", "shelves", file, "--backup", file + ".old")
             assert shelves.contents() == model.contents(), fault
 
@@ -209,7 +215,7 @@ def save_without_states(nodes, path):
 @pytest.mark.faults
 def test_large_tables_resume_after_a_restore_without_states(tmp_path):
     with (
-        LocalCluster(1, ["--max-message-size", "2MiB"]) as nodes,
+        LocalCluster(1, ["--max-message-size", "2MiB"], PATIENT) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
         serve(cluster, "bank", Bank(), ttl=3),
     ):
@@ -219,7 +225,7 @@ def test_large_tables_resume_after_a_restore_without_states(tmp_path):
         bank.deposit("part0-0")
         save_without_states(nodes, tmp_path / "backup")
         restore(nodes, tmp_path / "backup")
-        nodes.run("replicate", "resume", "bank", "--timeout", "60s")
+        nodes.run("replicate", "resume", "bank")
         assert bank.deposit("part9-0") == 1
         with serve(cluster, "bank", Bank()):  # the log has all of the state again
             assert status(nodes, "bank")["table_bytes"] > 10 << 20
@@ -229,7 +235,7 @@ def test_large_tables_resume_after_a_restore_without_states(tmp_path):
 @pytest.mark.faults
 def test_restarted_server_does_not_replace_the_state_after_a_restore_without_states(tmp_path):
     with (
-        LocalCluster(1) as nodes,
+        LocalCluster(1, env=PATIENT) as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
         serve(cluster, "bank", Bank(), ttl=3) as holder,
     ):
@@ -240,7 +246,7 @@ def test_restarted_server_does_not_replace_the_state_after_a_restore_without_sta
         with serve_unready(cluster, "bank", Bank()):
             nodes.run("ns", "leave", "bank", holder.uri)  # it joins again, and is then the later member
             wait_until(lambda: holder.uri in str(status(nodes, "bank")))
-            nodes.run("replicate", "resume", "bank", "--timeout", "60s")
+            nodes.run("replicate", "resume", "bank")
             assert bank.total() == 10
 
 
@@ -266,7 +272,7 @@ class Cashbox:
 
 @pytest.mark.faults
 def test_server_that_has_refused_the_state_does_not_create_the_object_anew(tmp_path):
-    with LocalCluster(1) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
+    with LocalCluster(1, env=PATIENT) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
         with serve(cluster, "cash", Cashbox()):
             assert cluster.proxy("cash").add(5) == 5
         with serve_unready(cluster, "cash", Ledger()) as refusing:

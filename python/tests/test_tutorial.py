@@ -16,12 +16,18 @@ import pytest
 pytestmark = pytest.mark.faults
 
 ROOT = Path(__file__).parents[2]
-TIMEOUT = 90  # for what takes ten seconds on an idle machine
+TIMEOUT = 180  # for what takes up to half a minute on an idle machine
 SHELL_NOISE = re.compile(r"command \d+ has ended with \d+\n|bash: line \d+: +\d+ Killed.*\n")
 
 # The tutorial runs this command also while a node is down, when it must fail.  A reader types it seconds after the step
 # before, so the test repeats it until the nodes have caught up.
 STATUS = "pyro-cluster cluster status"
+
+# The load test exits with 1 if the machine stalls, since the shop then does not keep up with the rate.  That is the right
+# verdict, and no fault of the page as long as the lines that it shows are there: no error, and a check that holds.
+TOO_SLOW = re.compile(
+    r"^pyro-cluster: loadtest run: the (offered rate was not sustained|generator could not offer)", re.MULTILINE
+)
 
 
 def pages():
@@ -78,13 +84,16 @@ class Terminal:
             output = SHELL_NOISE.sub("", output)
             if finished and (not shown or shows(shown, output)):
                 break
-            assert time.monotonic() < deadline, "\n".join([f"$ {command}", output, "but the page shows:", *shown])
+            has_failed = finished and finished[1] != "0" and command != STATUS
+            if has_failed or time.monotonic() > deadline:
+                end = f"it has ended with {finished[1]}" if finished else "it is still running"
+                pytest.fail("\n".join([f"$ {command}", end, "the page shows:", *shown, "it has printed:", output]))
             time.sleep(0.05)
             if finished and command == STATUS:
                 self._read += len(printed)
                 time.sleep(0.5)
                 self._send(command)
-        assert finished[1] == "0" or command == STATUS, f"$ {command}\n{output}"
+        assert finished[1] == "0" or command == STATUS or TOO_SLOW.search(output), f"$ {command}\n{output}"
         # If a step shows nothing, what it has printed is compared with the next step.
         if shown:
             self._read += len(printed)

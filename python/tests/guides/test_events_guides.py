@@ -53,7 +53,7 @@ def start(nodes, tmp_path):
     programs = []
 
     def start(name, *args):
-        env = os.environ | {"PCLUSTER_NS": nodes.address}
+        env = os.environ | {"PCLUSTER_NS": nodes.address, "PCLUSTER_TIMEOUT": f"{BOUND}s"}
         programs.append(Program([sys.executable, GUIDES / name, *args], env, tmp_path / f"{len(programs)}.out"))
         return programs[-1]
 

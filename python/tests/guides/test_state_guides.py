@@ -23,8 +23,9 @@ REFUSAL = "cannot load the state as Bank: the stored Account has {}, and this ve
 
 
 @pytest.fixture
-def start(local_cluster, tmp_path):
+def start(local_cluster, tmp_path, monkeypatch):
     """Start a program, and return its process and its output once that contains ``until``."""
+    monkeypatch.setenv("PCLUSTER_TIMEOUT", f"{BOUND}s")
     processes = []
 
     def start(program, *args, until):

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 from pyro_cluster.testing import LocalCluster
-from world import World, eventually
+from world import TIMEOUT, World, eventually
 
 pytestmark = pytest.mark.faults
 
@@ -91,7 +91,7 @@ def test_restored_cluster_leaves_live_members_alone(world):
     backup = str(world.directory / "backup")
     world.cluster.run("backup", "save", backup)
     assert world.call("deposit", "joe", 900) == 1000
-    with LocalCluster(nodes=1) as drill:
+    with LocalCluster(nodes=1, env={"PCLUSTER_TIMEOUT": f"{TIMEOUT}s"}) as drill:
         drill.kill(0)
         shutil.rmtree(drill._dir / "0")
         drill.run("restore", backup, "--data-dir", str(drill._dir / "0"))
