@@ -45,6 +45,15 @@ class System(Protocol):
     def connect(self, address: str) -> Client: ...
 
 
+class Group(Protocol):
+    """A system that spreads the calls of one proxy over several servers."""
+
+    def serve_member(self, name: str, add: Callable[[int, int], int]) -> str:
+        """Serve ``add`` in the background as one server of the group ``name``, and return the address."""
+
+    def connect_group(self, name: str, addresses: list[str]) -> Callable[[int, int], int]: ...
+
+
 class Service:
     def add(self, a: int, b: int) -> int:
         return a + b
@@ -75,6 +84,19 @@ class Package:
         cls = self._class()
         proxy: Any = pc.connect().proxy(address, cls)
         return Client(proxy.add, lambda: proxy.records(RECORDS if self.typed else DICTS), proxy.data, connect_async)
+
+    def serve_member(self, name: str, add: Callable[[int, int], int]) -> str:
+        class Member(Service):
+            def add(self, a: int, b: int) -> int:
+                return add(a, b)
+
+        self.server = pc.Server(name, (pc.typed(Member) if self.typed else Member)())
+        self.server.start()
+        self.server.ready.wait()
+        return self.server.uri
+
+    def connect_group(self, name: str, addresses: list[str]) -> Callable[[int, int], int]:
+        return self.connect(name).add
 
 
 class Stock:
@@ -137,9 +159,12 @@ class ZerocIce:
         servant = module.Service()
         servant.add = lambda a, b, _: a + b
         servant.echoRecords = servant.echoData = lambda value, _: value
+        return str(self._listen().addWithUUID(servant))
+
+    def _listen(self) -> Any:
         adapter = self.communicator.createObjectAdapterWithEndpoints("bench", "tcp -h 127.0.0.1")
         adapter.activate()
-        return str(adapter.addWithUUID(servant))
+        return adapter
 
     def connect(self, address: str) -> Client:
         async def connect_async() -> Any:
@@ -150,11 +175,31 @@ class ZerocIce:
         records = [module.Record(**fields) for fields in DICTS]
         return Client(proxy.add, lambda: proxy.echoRecords(records), proxy.echoData, connect_async)
 
+    def serve_member(self, name: str, add: Callable[[int, int], int]) -> str:
+        ice, module = self._load()
+        servant = module.Service()
+        servant.add = lambda a, b, _: add(a, b)
+        adapter = self._listen()
+        adapter.add(servant, ice.stringToIdentity(name))
+        return str(adapter.getEndpoints()[0])
+
+    def connect_group(self, name: str, addresses: list[str]) -> Callable[[int, int], int]:
+        _, module = self._load()
+        # By default a proxy stays with its first server. Without that cache it chooses one for each call.
+        proxy = self.communicator.stringToProxy(":".join([name, *addresses])).ice_connectionCached(False)
+        add: Callable[[int, int], int] = module.ServicePrx.uncheckedCast(proxy).add
+        return add
+
 
 SYSTEMS: dict[str, System] = {
     "pyro_cluster": Package(typed=False),
     "typed": Package(typed=True),
     "Pyro5": Stock(),
     "grpcio": Grpc(),
+    "Ice": ZerocIce(),
+}
+GROUPS: dict[str, Group] = {
+    "pyro_cluster": Package(typed=False),
+    "typed": Package(typed=True),
     "Ice": ZerocIce(),
 }
