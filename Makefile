@@ -131,8 +131,10 @@ test-stopping: ## every way to stop with every kind of server, with and without 
 
 PYTHON_TESTS = --ignore python/tests/releases/test_signatures.py --ignore python/tests/replicate --ignore python/tests/postgres
 # These tests depend most on the versions of Python and of the libraries: on hints, pickles, tracebacks, asyncio and TLS.
-VERSION_TESTS = $(filter-out %_generated.py,$(wildcard python/tests/test_typed*.py)) \
-  $(patsubst %,python/tests/test_%.py,config encoding exceptions observe proxy record_migrations replicated serve state table tracebacks wire) \
+VERSION_TESTS = $(filter-out %_generated.py,$(wildcard python/tests/codec/test_typed*.py)) \
+  $(patsubst %,python/tests/codec/test_%.py,encoding exceptions wire) \
+  $(patsubst %,python/tests/state/test_%.py,record_migrations replicated state table) \
+  $(patsubst %,python/tests/%.py,client/test_proxy package/test_tracebacks server/test_observe server/test_serve settings/test_config) \
   python/tests/releases/test_recorded_calls.py python/tests/releases/test_saved_states.py
 
 .PHONY: test-pythons test-python-oldest test-python-newest pythons-core
@@ -286,7 +288,7 @@ chaos: chaos-modules ## random faults on real processes and their network until 
 
 .PHONY: soak-tables
 soak-tables: build venv ## a ledger of 100,000 accounts in a pc.Table under random faults, ends, restores and rollbacks (DURATION=30m; SEED=n repeats them)
-	SOAK_DURATION=$(DURATION) SOAK_SEED=$(SEED) SOAK_ACCOUNTS=100000 $(PYTEST) -s -o faulthandler_timeout=0 python/tests/test_table_ledger.py
+	SOAK_DURATION=$(DURATION) SOAK_SEED=$(SEED) SOAK_ACCOUNTS=100000 $(PYTEST) -s -o faulthandler_timeout=0 python/tests/state/test_table_ledger.py
 
 .PHONY: test-agents
 test-agents: ## a thousand agents hop between five hosts that are killed and paused, a minute

@@ -12,7 +12,8 @@ from pyro_cluster.testing import LocalCluster
 ROOT = Path(__file__).parents[2]
 
 os.environ.setdefault("PCLUSTER_PROGRAM", str(ROOT / "bin" / "pyro-cluster"))
-os.environ["PYTHONPATH"] = str(ROOT / "python")  # for the programs that tests start
+# The programs that tests start get the same path as the tests, which have theirs from pyproject.toml.
+os.environ["PYTHONPATH"] = os.pathsep.join([str(ROOT / "python"), str(ROOT / "python" / "tests" / "helpers")])
 
 # Property tests try the same examples in every run, and a busy machine must not fail them.
 hypothesis.configuration.set_hypothesis_home_dir(ROOT / ".cache" / "hypothesis")

@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from things import until
+from waiting import wait_until
 
 pytestmark = pytest.mark.faults
 
@@ -35,7 +35,9 @@ def running(directory, name, *args):
 @contextlib.contextmanager
 def serving(directory, name, copy=0):
     with running(directory, f"{name}{copy}", GUIDES / f"{name}.py") as (process, log):
-        until(lambda: f"{name}: ready" in log.read_text() and f"{name}: serving at PYRO:{name}@" in log.read_text())
+        wait_until(
+            lambda: f"{name}: ready" in log.read_text() and f"{name}: serving at PYRO:{name}@" in log.read_text()
+        )
         yield process
 
 
@@ -72,7 +74,7 @@ def test_the_library_behind_fastapi(local_cluster, tmp_path, monkeypatch):
         port = reserved.getsockname()[1]
         uvicorn = ["-m", "uvicorn", "--app-dir", GUIDES, "--host", "127.0.0.1", "--port", str(port), "library_web:app"]
         with running(tmp_path, "web", *uvicorn) as (_, log):
-            until(lambda: "Uvicorn running" in log.read_text())
+            wait_until(lambda: "Uvicorn running" in log.read_text())
             assert request(port, "/books/1") == (503, '{"detail":"nothing was done: try again"}')
             with serving(tmp_path, "library"):
                 emma = (200, '{"title":"Emma","year":1815,"id":1}')

@@ -4,23 +4,16 @@ import json
 import os
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
 from pyro_cluster.testing import LocalCluster
+from waiting import wait_until
 
 pytestmark = pytest.mark.faults
 
 GUIDES = Path(__file__).parents[3] / "examples" / "guides"
 BOUND = 60
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + BOUND
-    while not condition():
-        assert time.monotonic() < deadline, "the condition did not come true in time"
-        time.sleep(0.05)
 
 
 class Program:

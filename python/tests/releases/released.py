@@ -4,12 +4,15 @@ import functools
 import json
 import os
 import subprocess
+import time
 from pathlib import Path
 
 import pytest
 from pyro_cluster.testing import LocalCluster
 
 ROOT = Path(__file__).parents[3]
+HELPERS = ROOT / "python" / "tests" / "helpers"
+BOUND = 120
 TODAY = "today"
 PACKAGES = ["b8caa184", "6e1f8536", "aae3759f"]  # the releases that have the package
 RECORDED = ["6e1f8536", "aae3759f"]  # those whose typed calls and states record.py has recorded
@@ -44,5 +47,20 @@ def cluster_of(version):
         return LocalCluster(1)
 
 
+def with_package(version):
+    """Return the environment of a program that imports the package of a version, and today's helpers."""
+    return os.environ | {"PYTHONPATH": os.pathsep.join([str(python_path(version)), str(HELPERS)])}
+
+
 def environment(cluster, version):
-    return os.environ | {"PCLUSTER_NS": cluster.address, "PYTHONPATH": str(python_path(version))}
+    return with_package(version) | {"PCLUSTER_NS": cluster.address}
+
+
+def await_member(nodes, uri, holds):
+    deadline = time.monotonic() + BOUND
+    while True:
+        members = json.loads(nodes.run("replicate", "status", "bank", "--output", "json"))["members"]
+        if any(member["uri"] == uri and holds(member) for member in members):
+            return
+        assert time.monotonic() < deadline, members
+        time.sleep(0.05)

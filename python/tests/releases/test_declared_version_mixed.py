@@ -1,15 +1,13 @@
 """A state with a state_version beside the servers of the releases, which lack that argument."""
 
 import contextlib
-import os
 import subprocess
 import sys
 from pathlib import Path
 
 import pyro_cluster as pc
 import pytest
-from released import RECORDED, TODAY, cluster_of, environment, python_path
-from test_tables import await_member
+from released import RECORDED, TODAY, await_member, cluster_of, environment, with_package
 
 pytestmark = pytest.mark.releases
 
@@ -67,7 +65,7 @@ def test_state_without_a_version_has_the_bytes_of_the_latest_release(mapping):
     )
 
     def saved_by(package):
-        env = os.environ | {"PYTHONPATH": str(python_path(package))}
+        env = with_package(package)
         return subprocess.check_output([sys.executable, "-c", program], env=env, cwd=Path(__file__).parent)
 
     assert saved_by(TODAY) == saved_by(RECORDED[-1])

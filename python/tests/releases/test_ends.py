@@ -12,6 +12,7 @@ import time
 import pyro_cluster as pc
 import pytest
 from released import TODAY, cluster_of, environment, program
+from waiting import wait_until
 
 pytestmark = pytest.mark.releases
 
@@ -37,13 +38,6 @@ def serving(nodes, version, log, ttl=30):
             yield server
         finally:
             server.kill()
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + BOUND
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
 
 
 def run(version, nodes, *args):

@@ -13,8 +13,8 @@ import pydantic
 import pyro_cluster
 import pytest
 from generated_hints import VIOLATION
+from generated_runs import Comparison, assert_none, generate
 from released import python_path
-from test_typed_generated import Comparison, assert_none, generate
 from typed_service import TIMEOUT, service_class
 
 pytestmark = pytest.mark.releases

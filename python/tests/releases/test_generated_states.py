@@ -1,15 +1,13 @@
-"""The third rule of test_upgrade_outcomes.py: what a release has stored or loaded rightly stays so."""
+"""The third rule of state/test_upgrade_outcomes.py: what a release has stored or loaded rightly stays so."""
 
 import itertools
-import os
 import pickle
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 from class_versions import KINDS, Server, Version, first_state, new_record, upgrades, values
-from released import python_path
+from released import with_package
 from upgrade_outcomes import check_values
 
 pytestmark = pytest.mark.releases
@@ -21,9 +19,8 @@ each_mapping = pytest.mark.parametrize("mapping", ["dict", "table"])
 
 def in_release(release, function, *args):
     """Call a function of this module in a process that has the package of a release."""
-    path = os.pathsep.join(map(str, [python_path(RELEASES[release]), Path(__file__).parents[1]]))
     request = pickle.dumps((function.__name__, args))
-    answer = subprocess.check_output([sys.executable, __file__], input=request, env=os.environ | {"PYTHONPATH": path})
+    answer = subprocess.check_output([sys.executable, __file__], input=request, env=with_package(RELEASES[release]))
     return pickle.loads(answer)
 
 

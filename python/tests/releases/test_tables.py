@@ -1,7 +1,6 @@
 """Tables beside the servers and nodes of a release that has none."""
 
 import contextlib
-import json
 import subprocess
 import sys
 import time
@@ -10,7 +9,7 @@ import Pyro5.api
 import Pyro5.errors
 import pyro_cluster as pc
 import pytest
-from released import TODAY, cluster_of, environment, program
+from released import TODAY, await_member, cluster_of, environment, program
 
 pytestmark = pytest.mark.releases
 
@@ -39,16 +38,6 @@ def serving(nodes, version):
             server.communicate(timeout=BOUND)
         finally:
             server.kill()
-
-
-def await_member(nodes, uri, holds):
-    deadline = time.monotonic() + BOUND
-    while True:
-        members = json.loads(nodes.run("replicate", "status", "bank", "--output", "json"))["members"]
-        if any(member["uri"] == uri and holds(member) for member in members):
-            return
-        assert time.monotonic() < deadline, members
-        time.sleep(0.05)
 
 
 @pytest.mark.parametrize("nodes_version", [TODAY, RELEASE])

@@ -1,17 +1,15 @@
 """Every change of every kind of record, from the states of releases. And the way back to them."""
 
 import functools
-import os
 import pickle
 import random
 import subprocess
 import sys
-from pathlib import Path
 
 import class_histories
 import pytest
 from class_versions import KINDS, Server, Version, add_record, first_state, new_record, values
-from released import PACKAGES, python_path
+from released import PACKAGES, with_package
 from upgrade_outcomes import check_values, wrong_upgrades
 
 pytestmark = pytest.mark.releases
@@ -22,13 +20,12 @@ STATES = [(RELEASE_03, "dict"), (RELEASE_04, "dict"), (RELEASE_04, "table")]
 
 def in_release(release, function, *args):
     """Call a function of this module in a process that has the package of a release."""
-    path = os.pathsep.join(map(str, [python_path(release), Path(__file__).parents[1]]))
     request = pickle.dumps((function.__name__, args))
     done = subprocess.run(
         [sys.executable, __file__],
         input=request,
         stdout=subprocess.PIPE,
-        env=os.environ | {"PYTHONPATH": path},
+        env=with_package(release),
         check=True,
     )
     return pickle.loads(done.stdout)
