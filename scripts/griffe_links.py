@@ -14,7 +14,7 @@ _TITLE = re.compile(r"^# (.+)$", re.MULTILINE)
 
 
 class ManualLinks(griffe.Extension):
-    """MkDocs checks these links like all others, so a missing page or anchor fails the build."""
+    """A link to a missing page or anchor fails the build, with the help of mkdocs_links.py."""
 
     def on_instance(self, *, obj: griffe.Object, **_: object) -> None:
         if obj.docstring is not None:

@@ -3,8 +3,10 @@
 import re
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 _LINK_TO_PARENT = re.compile(r"\]\(\.\./([^)#]*)")
+_LINK_TO_ANCHOR = re.compile(r'href="([\w-]+)\.html#([^"]+)"')
 _NOT_ON_THE_SITE = re.compile(r"<!-- not on the site -->\n.*?\n\n", re.DOTALL)  # marks one paragraph
 
 
@@ -21,3 +23,14 @@ def on_page_markdown(markdown: str, config: Mapping[str, str], **_: object) -> s
         return f"]({config['repo_url']}/{view}/main/{path}"
 
     return _LINK_TO_PARENT.sub(in_repository, markdown)
+
+
+def on_page_content(html: str, page: Any, files: Any, **_: object) -> str:
+    """Have MkDocs check the anchors that docstrings link to. By itself it checks only that their pages exist."""
+    if page.links_to_anchors is None:  # with --verbose, MkDocs checks no anchors
+        return html
+    for name, anchor in _LINK_TO_ANCHOR.findall(html):
+        target = files.get_file_from_path(f"{name}.md")
+        if target is not None:
+            page.links_to_anchors.setdefault(target, {}).setdefault(anchor, f"{name}.md#{anchor}")
+    return html

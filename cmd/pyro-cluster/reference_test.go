@@ -17,9 +17,9 @@ import (
 
 var update = flag.Bool("update", false, "write docs/commands.md")
 
-const referenceIntroduction = `<!-- Generated from the help texts: go test ./cmd/pyro-cluster -run TestReference -update -->
+const referenceIntroduction = `# Commands and flags
 
-# Commands and flags
+<!-- Generated from the help texts: go test ./cmd/pyro-cluster -run TestReference -update -->
 
 This page has the same texts as ` + "`pyro-cluster COMMAND --help`" + `. [The command line](cli.md) explains what the commands
 have in common: addresses, contexts, environment variables and exit codes.
@@ -112,15 +112,18 @@ func commandLink(label string, cmd *cobra.Command) string {
 }
 
 func writeContents(page *strings.Builder, groups []commandGroup) {
-	page.WriteString("\n| command | purpose | subcommands |\n|---|---|---|\n")
 	for _, group := range groups {
-		fmt.Fprintf(page, "| **%s** | | |\n", group.title)
+		fmt.Fprintf(page, "\n**%s**\n\n", group.title)
 		for _, cmd := range group.commands {
+			fmt.Fprintf(page, "- %s: %s.", commandLink(cmd.Name(), cmd), inlineMarkdown(cmd.Short))
 			var below []string
 			for _, sub := range availableBelow(cmd) {
 				below = append(below, commandLink(sub.Name(), sub))
 			}
-			fmt.Fprintf(page, "| %s | %s | %s |\n", commandLink(cmd.Name(), cmd), tableCell(cmd.Short), strings.Join(below, ", "))
+			if len(below) > 0 {
+				page.WriteString("<br>" + strings.Join(below, ", "))
+			}
+			page.WriteString("\n")
 		}
 	}
 }

@@ -96,7 +96,7 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 	}
 	cmd.Flags().StringSliceVar(&state, "state", nil, "`GET,SET`: the methods that return the state and set it")
 	cmd.Flags().StringSliceVar(&d.Read, "read", nil, "`methods` that change nothing: one member runs them")
-	cmd.Flags().StringVar((*string)(&d.Mode), "mode", "", "`primary` or active (default: active for a new object, else the present mode)")
+	cmd.Flags().StringVar((*string)(&d.Mode), "mode", "", "`mode` of replication: primary or active (default: active for a new object, else the present mode)")
 	cmd.Flags().StringVar(&d.Group, "group", "", "object `group` whose servers are the members")
 	cmd.Flags().StringVar(&d.From, "from", "", "`URI` of the member whose state a new object starts with")
 	cmd.AddCommand(&cobra.Command{
