@@ -19,6 +19,7 @@ from . import _serve
 from ._capacity import MAX_ABANDONED
 from ._daemon import MAX_CONNECTIONS
 from ._dispatch import MAX_ONEWAY
+from ._options import options_among
 
 
 class Server:
@@ -28,48 +29,11 @@ class Server:
     joins. Leaving it shuts the server down gracefully, also when its task is cancelled. A server can be entered only
     once, and installs no signal handler. `docs/python-server.md` is the guide.
 
+    It takes the arguments of `serve`, which explains them. Interceptors return plain context managers here too.
+
     Args:
-        name: The name under which clients find the object, without spaces and `@`.
-        obj: The instance to serve. With `replicated`, it is only the initial state.
-        replicated: Whether all servers of this name are one object, whose state the nodes store. By default they form a
-            group and share no state.
         cluster: An asyncio or a blocking connection, or the address of the nodes. By default the server finds the nodes
             as `connect()` does.
-        host: The address to listen on. The default is `PYRO_HOST`, then `POD_IP`, and then the interface that leads to
-            the nodes.
-        port: The port to listen on. The default of 0 takes a free port.
-        advertise: The `host` or `host:port` to publish. The default is `PYRO_NATHOST`, and then the address on which
-            the server listens.
-        http_port: A port that serves `/livez`, `/readyz` and `/metrics`. By default there is none.
-        ttl: Seconds after which the nodes remove a server that has died, at least 1. The default is 10.
-        drain_timeout: Seconds that the calls in progress get to end at shutdown. The default is 20.
-        allow: Further classes, functions and names of packages that a replicated state may contain. By default there
-            are none. This needs `replicated`.
-        new_contract: Whether to join a group whose members have other `read_only` and `idempotent` marks. By default
-            such a server is refused, unless `PCLUSTER_NEW_CONTRACT=1` is set. This excludes `replicated`.
-        tls: A server-side context to listen with. By default it is made from the `PCLUSTER_TLS_*` files or the
-            `PYRO_SSL` settings, if any.
-        acl: Whether the server enforces the `call:` rules of the cluster's ACL. By default it does not.
-        max_concurrency: The number of calls that run at a time. By default there is no limit. This excludes
-            `replicated`.
-        max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
-            longest. The default is 10,000.
-        max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
-            `PYRO_MAX_MESSAGE_SIZE`. This excludes `replicated`.
-        max_handshake_bytes: The size in bytes above which a handshake is refused, at least 1024. The default is 64 KiB.
-        max_oneway: The number of one-way calls that run at a time. The default is 1,000.
-        max_abandoned: The number of calls of one method that may run past their deadlines before further ones are
-            refused. The default is 100.
-        interceptors: Functions that take an `Invocation` and return a plain context manager, which surrounds each call.
-            By default there are none.
-        health: A plain or `async` function without arguments. While it returns a false value other than None, raises or
-            hangs, the server is not ready. By default there is no such check. This excludes `replicated`.
-        max_table_bytes: The size in bytes of the keys and entries of all tables together. The default is 256 MiB. This
-            needs `replicated`.
-        cancel_abandoned: Whether an `async` method is cancelled when its caller hangs up or its deadline passes. By
-            default every method runs to its end.
-        state_version: A number that you raise when older programs would misread what this one stores. A server stays
-            unready once one with a higher number has committed a write. The default is 0. This needs `replicated`.
 
     Attributes:
         name: The name under which the object is served.
@@ -123,32 +87,7 @@ class Server:
     ) -> None:
         self.name = name
         self._cluster = cluster
-        self._server = _serve.Server(
-            name,
-            obj,
-            replicated=replicated,
-            host=host,
-            port=port,
-            advertise=advertise,
-            http_port=http_port,
-            ttl=ttl,
-            drain_timeout=drain_timeout,
-            allow=allow,
-            new_contract=new_contract,
-            tls=tls,
-            acl=acl,
-            max_concurrency=max_concurrency,
-            max_connections=max_connections,
-            max_request_bytes=max_request_bytes,
-            max_handshake_bytes=max_handshake_bytes,
-            max_oneway=max_oneway,
-            max_abandoned=max_abandoned,
-            interceptors=interceptors,
-            health=health,
-            max_table_bytes=max_table_bytes,
-            cancel_abandoned=cancel_abandoned,
-            state_version=state_version,
-        )
+        self._server = _serve.Server(name, obj, **options_among(locals()))
         self.ready = self._server.ready
         self._stack = contextlib.ExitStack()
         self._thread = ThreadPoolExecutor(1, "pyro-cluster server")  # so a stop follows even a cancelled start

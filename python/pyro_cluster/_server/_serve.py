@@ -24,7 +24,6 @@ from .._interceptor import Interceptor, check_interceptors
 from .._io._forks import guard_forks, unguard_forks
 from .._io._hosts import check_main_guard
 from .._io._process import notice_fork
-from .._io._runtime import check_seconds
 from .._settings import _config
 from .._state._replica_state import MAX_TABLE_BYTES
 from .._state._storing._allowlist import Allowed
@@ -35,6 +34,7 @@ from ._daemon import MAX_CONNECTIONS, Daemon
 from ._dispatch import MAX_ONEWAY, Dispatcher
 from ._expose import Interface, Operation
 from ._guard import Guard
+from ._options import Options, options_among
 from ._redefinition import warn_of_redefinition
 from ._registration import GroupMember, Membership, ReplicaMember, Role, new_contract_by_variable
 from ._replica import Replica
@@ -155,33 +155,7 @@ def serve(
             pc.serve("greeter", Greeter())
         ```
     """
-    server = Server(
-        name,
-        obj,
-        replicated=replicated,
-        cluster=cluster,
-        host=host,
-        port=port,
-        advertise=advertise,
-        http_port=http_port,
-        ttl=ttl,
-        drain_timeout=drain_timeout,
-        allow=allow,
-        new_contract=new_contract,
-        tls=tls,
-        acl=acl,
-        max_concurrency=max_concurrency,
-        max_connections=max_connections,
-        max_request_bytes=max_request_bytes,
-        max_handshake_bytes=max_handshake_bytes,
-        max_oneway=max_oneway,
-        max_abandoned=max_abandoned,
-        interceptors=interceptors,
-        health=health,
-        max_table_bytes=max_table_bytes,
-        cancel_abandoned=cancel_abandoned,
-        state_version=state_version,
-    )
+    server = Server(name, obj, cluster=cluster, **options_among(locals()))
 
     def run() -> None:
         server.start()
@@ -198,51 +172,7 @@ class Server:
     `start` does. A server can be started only once. It installs no signal handler, so your program must close it on
     SIGTERM. `docs/python-server.md` is the guide.
 
-    Args:
-        name: The name under which clients find the object, without spaces and `@`.
-        obj: The instance to serve. With `replicated`, it is only the initial state, which counts if the name is new.
-        replicated: Whether all servers of this name are one object, whose state the nodes store. Its calls run one at a
-            time. By default the servers form a group and share no state, and calls run concurrently in threads.
-        cluster: A connection, or the address of the nodes. By default the server finds the nodes as `connect()` does.
-        host: The address to listen on. The default is `PYRO_HOST`, then `POD_IP`, and then the interface that leads to
-            the nodes.
-        port: The port to listen on. The default of 0 takes a free port.
-        advertise: The `host` or `host:port` to publish, if others reach the server at another address, as behind NAT.
-            The default is `PYRO_NATHOST`, and then the address on which the server listens.
-        http_port: A port on `host` that serves `/livez`, `/readyz` and `/metrics`. By default there is none.
-        ttl: Seconds after which the nodes remove a server that has died, at least 1. The default is 10.
-        drain_timeout: Seconds that the calls in progress get to end at shutdown. The default is 20.
-        allow: Further classes, functions and names of packages that a replicated state may contain. By default it may
-            contain the classes of your application and the common data types. This needs `replicated`.
-        new_contract: Whether to join a group whose members have other `read_only` and `idempotent` marks. By default
-            such a server is refused, unless `PCLUSTER_NEW_CONTRACT=1` is set. This excludes `replicated`.
-        tls: A server-side context to listen with. By default it is made from the `PCLUSTER_TLS_*` files, or from
-            Pyro5's `PYRO_SSL` settings. Without any, the server listens in plain text.
-        acl: Whether the server enforces the `call:` rules of the cluster's ACL. By default a member of a group serves
-            everybody who can connect to it.
-        max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
-            refused if they would miss their deadline. By default there is no limit. This excludes `replicated`.
-        max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
-            longest. The default is 10,000.
-        max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
-            `PYRO_MAX_MESSAGE_SIZE`. This excludes `replicated`.
-        max_handshake_bytes: The size in bytes above which a handshake is refused, at least 1024. The default is 64 KiB.
-        max_oneway: The number of one-way calls that run at a time. Further ones wait. The default is 1,000.
-        max_abandoned: The number of calls of one method that may run past their deadlines. At that number, further
-            calls of the method that have a deadline are refused. The default is 100.
-        interceptors: Functions that take an `Invocation` and return a context manager, which surrounds each call. The
-            first is outermost. By default there are none.
-        health: A plain or `async` function without arguments, which is called once a second. While it returns a false
-            value other than None, raises, or takes over 5 seconds, the server is not ready, and calls go to the members
-            that are. By default there is no such check. This excludes `replicated`.
-        max_table_bytes: The size in bytes of the keys and entries of all tables together. A call that would grow them
-            beyond it fails. The default is 256 MiB. This needs `replicated`.
-        cancel_abandoned: Whether an `async` method is cancelled when its caller hangs up or its deadline passes. The
-            calls that a method makes through proxies then also end by that deadline. One-way calls and the writes of a
-            replicated object are never cancelled. By default every method runs to its end.
-        state_version: A number that you raise when older programs would misread what this one stores. The state
-            remembers the highest number that has committed a write, and a server with a lower one stays unready. It
-            converts nothing. The default is 0. This needs `replicated`.
+    It takes the arguments of `serve`, which explains them.
 
     Attributes:
         name: The name under which the object is served.
@@ -301,48 +231,11 @@ class Server:
             raise ValueError(f"the name is {name!r}: want one without spaces and @, since it is part of a URI")
         if isinstance(obj, type):
             raise TypeError(f"want an instance, not a class: {obj.__qualname__}()")
-        check_seconds("ttl", ttl)
-        check_seconds("drain_timeout", drain_timeout)
-        if not (ttl >= 1 and drain_timeout >= 0):
-            raise ValueError(f"ttl is {ttl} and drain_timeout {drain_timeout}: want at least 1 and 0 seconds")
-        if allow and not replicated:
-            raise ValueError("allow is for the state of a replicated object: add replicated=True")
-        if max_table_bytes != MAX_TABLE_BYTES and not replicated:
-            raise ValueError("max_table_bytes is for the state of a replicated object: add replicated=True")
-        if state_version != 0 and not replicated:
-            raise ValueError("state_version is for the state of a replicated object: add replicated=True")
-        if new_contract and replicated:
-            raise ValueError("new_contract is for groups that are not replicated")
-        if health is not None and replicated:
-            raise ValueError("health is for groups: the nodes choose the primary of a replicated object")
-        if tls is not None and (not isinstance(tls, ssl.SSLContext) or tls.protocol == ssl.PROTOCOL_TLS_CLIENT):
-            raise TypeError(
-                "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
-            )
         if isinstance(cluster, _aio_cluster.Cluster):
             raise TypeError("cluster is an asyncio connection: use pc.aio.Server, or pass one of pc.connect")
-        if not isinstance(acl, bool):
-            raise TypeError(f"acl is {acl!r}: want True or False, and set the rules with `pyro-cluster acl set`")
-        if not isinstance(cancel_abandoned, bool):
-            raise TypeError(f"cancel_abandoned is {cancel_abandoned!r}: want True or False")
-        _check_limit("max_connections", max_connections)
-        _check_limit("max_handshake_bytes", max_handshake_bytes, least=1024)  # room for that of a node
-        _check_limit("max_table_bytes", max_table_bytes)
-        _check_state_version(state_version)
-        _check_limit("max_oneway", max_oneway)
-        _check_limit("max_abandoned", max_abandoned)
-        for option, limit in ("max_concurrency", max_concurrency), ("max_request_bytes", max_request_bytes):
-            if limit is not None:
-                _check_limit(option, limit)
-                if replicated:
-                    raise ValueError(f"{option} is for groups: the nodes limit the calls of a replicated object")
-        self._capacity, self._max_oneway = Capacity(max_concurrency, max_abandoned), max_oneway
-        self._max_connections, self._max_handshake_bytes = max_connections, max_handshake_bytes
+        self._options = Options(**options_among(locals()))
         self._interceptors = check_interceptors(interceptors)
-        # Only the leader has anything to send to a replica, and it is exempt.
-        self._max_request_bytes = MAX_HANDSHAKE_BYTES if replicated else max_request_bytes
-        self._tls, self._acl = tls, acl
-        self._cancel_abandoned = cancel_abandoned
+        self._cluster = cluster
         self.name = name
         self.ready = threading.Event()
         self._object = obj
@@ -358,14 +251,6 @@ class Server:
         self._replica: Replica | None = None
         if replicated:
             self._replica = Replica(name, obj, self._runner, allow, max_table_bytes, has_atomic, state_version)
-        self._cluster, self._host, self._port, self._advertise, self._http_port = (
-            cluster,
-            host,
-            port,
-            advertise,
-            http_port,
-        )
-        self._ttl, self._drain_timeout = ttl, drain_timeout
         self._new_contract = new_contract_by_variable() or new_contract
         if max_concurrency != 1 and not replicated:
             _warn_of_multiplex(name)
@@ -392,6 +277,7 @@ class Server:
             raise RuntimeError("a server can be started only once")
         check_main_guard(f"serve {self.name!r}")
         notice_fork()
+        options = self._options
         with contextlib.ExitStack() as stack:
             guard_forks(self, keep_handler=True)  # released programs may rely on their handler in a child
             stack.callback(unguard_forks, self)
@@ -402,27 +288,28 @@ class Server:
                 cluster = stack.enter_context(shared_cluster(_config.load(cluster), DEFAULT_TIMEOUT))
             config = cluster._client.config
             stack.enter_context(warn_of_redefinition(self.name, config.nodes, type(self._object)))
-            address = choose_address(self._host, self._advertise, config.nodes)
+            address = choose_address(options.host, options.advertise, config.nodes)
             guard = None
-            if self._acl:
+            if options.acl:
                 guard = Guard(cluster._client, self.name, [*self._interface.methods, *self._interface.properties])
                 stack.callback(guard.close)
             dispatcher = self._dispatcher(guard)
             daemon = Daemon(
                 address.listen,
-                self._port,
+                options.port,
                 dispatcher=dispatcher,
                 deadlines=self._replica is None,  # the leader decides which calls run
-                max_connections=self._max_connections,
-                max_request_bytes=self._max_request_bytes,
-                max_handshake_bytes=self._max_handshake_bytes,
+                max_connections=options.max_connections,
+                # Only the leader has anything to send to a replica, and it is exempt.
+                max_request_bytes=MAX_HANDSHAKE_BYTES if options.replicated else options.max_request_bytes,
+                max_handshake_bytes=options.max_handshake_bytes,
                 contracts=announce(type(self._object)),
-                tls=choose_tls(self.name, self._tls, config),
+                tls=choose_tls(self.name, options.tls, config),
                 validate=self._replica.admit if self._replica else lambda _: None,
             )
             stack.callback(daemon.close)
             self.uri = f"PYRO:{self.name}@{address.location(daemon.port)}"
-            interval = self._ttl / 3
+            interval = options.ttl / 3
             if self._health:
                 interval = min(interval, _health.INTERVAL)
                 stack.callback(self._health.close)
@@ -430,19 +317,19 @@ class Server:
             if guard:
                 guard.location = address.location(daemon.port)
             membership = Membership(
-                self.name, self._role(cluster), lambda: cluster.lease(ttl=self._ttl), interval, self.ready
+                self.name, self._role(cluster), lambda: cluster.lease(ttl=options.ttl), interval, self.ready
             )
             stack.callback(membership.release)
-            if self._http_port is not None:
+            if options.http_port is not None:
                 probes = Probes(
-                    address.listen, self._http_port, {"/livez": lambda: None, "/readyz": lambda: membership.problem}
+                    address.listen, options.http_port, {"/livez": lambda: None, "/readyz": lambda: membership.problem}
                 )
                 stack.callback(probes.close)
             stack.callback(Reporter(cluster._client, self.uri, dispatcher).close)
             daemon.start()
             membership.start()
             stack.callback(self._drain, membership, daemon)
-            self._shutdown = Shutdown(self.name, stack.pop_all().close, self._drain_timeout + _STOP_MARGIN)
+            self._shutdown = Shutdown(self.name, stack.pop_all().close, options.drain_timeout + _STOP_MARGIN)
         log.info("%s: serving at %s", self.name, self.uri)
 
     def close(self) -> None:
@@ -470,12 +357,12 @@ class Server:
             self._interface,
             self._as_own_method(replica.run if replica else self._run),
             {"pc_get_state": replica.get_state, "pc_set_state": replica.set_state} if replica else None,
-            self._capacity,
-            self._max_oneway,
+            Capacity(self._options.max_concurrency, self._options.max_abandoned),
+            self._options.max_oneway,
             self._interceptors,
             guard,
             self._as_own_method(replica.run_atomic) if replica else None,
-            cancel_abandoned=self._cancel_abandoned,
+            cancel_abandoned=self._options.cancel_abandoned,
             replicated=replica is not None,
         )
 
@@ -503,13 +390,13 @@ class Server:
         return _health.CheckedMember(member, self._health) if self._health else member
 
     def _drain(self, membership: Membership, daemon: Daemon) -> None:
-        deadline = time.monotonic() + self._drain_timeout
+        deadline = time.monotonic() + self._options.drain_timeout
         membership.close(deadline)
         if not daemon.drain(deadline):
             log.warning(
                 "%s: calls or iterators may have been cut off after the drain timeout of %g s",
                 self.name,
-                self._drain_timeout,
+                self._options.drain_timeout,
             )
 
 
@@ -521,13 +408,3 @@ def _warn_of_multiplex(name: str) -> None:
             "pass max_concurrency=1 to run one at a time",
             name,
         )
-
-
-def _check_state_version(version: object) -> None:
-    if isinstance(version, bool) or not isinstance(version, int) or version < 0:
-        raise ValueError(f"state_version is {version!r}: want an integer of at least 0")
-
-
-def _check_limit(option: str, limit: object, least: int = 1) -> None:
-    if not isinstance(limit, int) or limit < least:
-        raise ValueError(f"{option} is {limit!r}: want an integer of at least {least}")

@@ -12,6 +12,7 @@ import pytest
 from pyro_cluster import _errors, load, otel, testing
 from pyro_cluster._client._iterator import AsyncRemoteIterator, RemoteIterator
 from pyro_cluster._client._proxy import _AsyncMember
+from pyro_cluster._server._options import Options
 
 MODULES = [pc, pc.aio, load, otel, testing]
 
@@ -97,6 +98,8 @@ def mismatches(thing):
     else:
         actual = parameters_for_users(thing)
         described = explained(thing, "Args")
+        if thing in (pc.Server, pc.aio.Server):  # their docstrings refer to that of serve
+            described |= explained(pc.serve, "Args")
     return actual - described, described - actual
 
 
@@ -154,3 +157,8 @@ def test_servers_take_the_same_parameters_with_the_same_defaults(twin):
         return [(each.name, each.kind, each.default) for each in inspect.signature(server).parameters.values()]
 
     assert described(twin) == described(pc.Server)
+
+
+def test_servers_pass_on_every_option():
+    """They forward the fields of Options, so a parameter without a field would be accepted and ignored."""
+    assert {field.name for field in dataclasses.fields(Options)} == parameters(pc.serve) - {"name", "obj", "cluster"}

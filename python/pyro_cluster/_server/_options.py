@@ -1,0 +1,111 @@
+"""The options of a server, and the checks of their values.
+
+A new option is a field here, an entry in the docstring of ``serve``, and a parameter of ``serve``, ``Server`` and
+``aio.Server``. Those three spell out the parameters with their defaults, because editors, type checkers and the manual
+read them from the source. They pass them on through ``options_among``.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import ssl
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+from .._interceptor import Interceptor
+from .._io._runtime import check_seconds
+from .._state._replica_state import MAX_TABLE_BYTES
+from .._state._storing._allowlist import Allowed
+
+
+@dataclasses.dataclass(frozen=True)
+class Options:
+    """Raises TypeError or ValueError for an option that is invalid, or that does not go with the others."""
+
+    replicated: bool
+    host: str | None
+    port: int
+    advertise: str | None
+    http_port: int | None
+    ttl: float
+    drain_timeout: float
+    allow: Iterable[Allowed]
+    new_contract: bool
+    tls: ssl.SSLContext | None
+    acl: bool
+    max_concurrency: int | None
+    max_connections: int
+    max_request_bytes: int | None
+    max_handshake_bytes: int
+    max_oneway: int
+    max_abandoned: int
+    interceptors: Iterable[Interceptor]
+    health: Callable[[], object] | None
+    max_table_bytes: int
+    cancel_abandoned: bool
+    state_version: int
+
+    def __post_init__(self) -> None:
+        self._check_types()
+        self._check_numbers()
+        if self.replicated:
+            self._refuse_those_for_groups()
+        else:
+            self._refuse_those_for_replicas()
+
+    def _check_types(self) -> None:
+        is_for_servers = isinstance(self.tls, ssl.SSLContext) and self.tls.protocol != ssl.PROTOCOL_TLS_CLIENT
+        if self.tls is not None and not is_for_servers:
+            raise TypeError(
+                "tls must be a server's context, such as ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)"
+            )
+        if not isinstance(self.acl, bool):
+            raise TypeError(f"acl is {self.acl!r}: want True or False, and set the rules with `pyro-cluster acl set`")
+        if not isinstance(self.cancel_abandoned, bool):
+            raise TypeError(f"cancel_abandoned is {self.cancel_abandoned!r}: want True or False")
+
+    def _check_numbers(self) -> None:
+        check_seconds("ttl", self.ttl)
+        check_seconds("drain_timeout", self.drain_timeout)
+        if not (self.ttl >= 1 and self.drain_timeout >= 0):
+            raise ValueError(f"ttl is {self.ttl} and drain_timeout {self.drain_timeout}: want at least 1 and 0 seconds")
+        _check_limit("max_connections", self.max_connections)
+        _check_limit("max_handshake_bytes", self.max_handshake_bytes, least=1024)  # room for that of a node
+        _check_limit("max_table_bytes", self.max_table_bytes)
+        _check_limit("max_oneway", self.max_oneway)
+        _check_limit("max_abandoned", self.max_abandoned)
+        if self.max_concurrency is not None:
+            _check_limit("max_concurrency", self.max_concurrency)
+        if self.max_request_bytes is not None:
+            _check_limit("max_request_bytes", self.max_request_bytes)
+        if isinstance(self.state_version, bool) or not isinstance(self.state_version, int) or self.state_version < 0:
+            raise ValueError(f"state_version is {self.state_version!r}: want an integer of at least 0")
+
+    def _refuse_those_for_groups(self) -> None:
+        if self.new_contract:
+            raise ValueError("new_contract is for groups that are not replicated")
+        if self.health is not None:
+            raise ValueError("health is for groups: the nodes choose the primary of a replicated object")
+        for option in "max_concurrency", "max_request_bytes":
+            if getattr(self, option) is not None:
+                raise ValueError(f"{option} is for groups: the nodes limit the calls of a replicated object")
+
+    def _refuse_those_for_replicas(self) -> None:
+        given = {
+            "allow": bool(self.allow),
+            "max_table_bytes": self.max_table_bytes != MAX_TABLE_BYTES,
+            "state_version": self.state_version != 0,
+        }
+        for option, is_given in given.items():
+            if is_given:
+                raise ValueError(f"{option} is for the state of a replicated object: add replicated=True")
+
+
+def options_among(variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Pick the options from the ``locals()`` of a function that has all of them as parameters."""
+    return {field.name: variables[field.name] for field in dataclasses.fields(Options)}
+
+
+def _check_limit(option: str, limit: object, least: int = 1) -> None:
+    if not isinstance(limit, int) or limit < least:
+        raise ValueError(f"{option} is {limit!r}: want an integer of at least {least}")
