@@ -1,7 +1,8 @@
-// Package conductor turns several stock Pyro servers of the same class into one highly available,
-// replicated object.  Neither the servers nor their clients need changes.  The object's log is a
-// durable topic, stored on a quorum of the nodes.  Every node accepts calls ([Service]), and the
-// Raft leader drives the servers, called members, in one of two modes.
+// Package conductor turns several Python servers of the same class into one highly available,
+// replicated object.  They are servers of pc.serve, or stock Pyro servers with methods that get and
+// set their state.  Clients need no changes.  The object's log is a durable topic, stored on a quorum
+// of the nodes.  Every node accepts calls ([Service]), and the Raft leader drives the servers, called
+// members, in one of two modes.
 //
 // The leader sheds calls that cannot finish by their deadline, after deduplication and before they
 // start or enter the log.  It also decides which calls are reads, by the contracts of the member that
