@@ -1,51 +1,36 @@
-"""A worker of a consumer group.
+"""What a program does with the jobs of a consumer group: it takes them, works on them, and settles or releases them.
 
-The leader ties a worker's jobs to its connection, so the connection lasts until the last job has ended, also after
-``close()``. Only polls and the background claims use it. A program's thread or task that is interrupted while it
-extends or retries one job therefore cannot cost the worker the others.
-
-No lock guards the state, because ``close()`` may interrupt any line from a signal handler.
+``_job_holder`` keeps the jobs at the leader meanwhile. As there, no lock guards the state, because ``close()`` may
+interrupt any line from a signal handler.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
-import socket
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from Pyro5.errors import CommunicationError
 
 from .._client._core import Client
-from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Reader, Refusal, holds, offsets_in, ranges, read_record
+from .._codec._event_wire import EVENT_SERVICE, SERIALIZER, Refusal, holds
 from .._errors import Closed, NotExecuted
 from .._io._forks import guard_forks, unguard_forks
 from .._io._hosts import check_main_guard
-from .._io._periodic import Periodic
 from .._io._process import notice_fork
-from .._io._runtime import Event, log
+from .._io._runtime import log
 from ._job import End, Job, check_retry_delay
-from ._outcome import Outcome, Owed
-from ._publish import create_on_first_use
-from ._subscriber import REPLY_TIMEOUT, Subscriber
+from ._job_holder import JobHolder, job_of
+from ._outcome import Outcome
+from ._subscriber import REPLY_TIMEOUT
 
 if TYPE_CHECKING:
     from ._subscribe import BaseEvent
 
 V = TypeVar("V", bound="BaseEvent[Any]")
-
-_CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
-_CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
-_EXTEND_INTERVAL = 0.5  # between the extensions of a job in a block
-# A worker may fall silent just before an extension, so the leader is asked to wait for this much more than ack_wait.
-# It is short, because it also delays the jobs outside a block.
-_ACK_WAIT_MARGIN = _EXTEND_INTERVAL + _CLAIM_INTERVAL
-_LEADER_TIMEOUT = 0.6
-_KEEP_BUFFERED = 0.75  # for the next get(), after the one that asked for the event has left
 
 
 def _current_taker() -> int:
@@ -57,54 +42,23 @@ def _current_taker() -> int:
     return threading.get_ident() if task is None else id(task)
 
 
-def _job_of(event: BaseEvent[Any]) -> Job:
-    return cast(Job, event._job)
-
-
-class Durable(Subscriber[V]):
+class Durable(JobHolder[V]):
     """A worker of a consumer group. It fetches one event at a time, so a slow worker holds up no other."""
 
     def __init__(
         self, client: Client, kind: Callable[..., V], topic: str, group: str, options: dict[str, float], backoff: float
     ) -> None:
-        super().__init__(client, kind, f"{topic} as {group}")
-        self._topic, self._group, self._options = topic, group, options
-        self._ack_wait = options["ack_wait"]
+        super().__init__(client, kind, topic, group, options)
         self._backoff = backoff
-        self._jobs: dict[int, Job] = {}  # by offset: those that are prefetched, and those that the program has
-        self._received: set[int] = set()  # offsets of which the node does not know yet that the program has them
-        # Offsets whose receipts are to be withdrawn unless they are still prefetched, since the jobs have not begun.
-        self._not_begun: set[int] = set()
-        self._owed = Owed(self.name)
-        self._in_outage = False  # extend() has found no leader, and none has answered since
-        self._token = ""  # of the cluster and the group; nodes before release 0.6 have none
         self._uses_blocks = False  # the program has entered the block of a job
-        self._extending: dict[Event, Job] = {}  # the calls of extend() that wait for the leader
-        self._refusal: Exception | None = None  # why the last claim has failed, unless that was an outage
-        self._takes_receipts = False  # nodes of earlier releases do not
-        self._sends_attempts = False  # nor do they do that
-        self._buffered_until = 0.0
-        self._leader: str | None = None  # the location that the node advertises
-        self._claimer = Periodic(client.runtime, self.name, _CLAIM_INTERVAL, self._claim)
-        self._claiming = False
-
-    def after_fork(self) -> None:
-        super().after_fork()
-        for job in self._jobs.values():
-            if job.in_block:
-                job.settled = True  # the outcome of the block is the parent's, however the child leaves it
-        self._jobs, self._received, self._extending, self._claiming = {}, set(), {}, False
-        self._not_begun, self._owed = set(), Owed(self.name)
 
     async def _open(self) -> None:
         check_main_guard(f"join the consumer group {self._group!r}")
         await super()._open()
 
-    # What the program calls.
-
     def take(self) -> V | None:
         while (event := super().take()) is not None:
-            job = _job_of(event)
+            job = job_of(event)
             if self.closed:  # close() has come between the check and the removal from the buffer
                 self._forget(job)
                 raise Closed(f"{self.name} is closed")
@@ -118,16 +72,6 @@ class Durable(Subscriber[V]):
             self._claimer.start()
             return event
         return None
-
-    async def fill(self, deadline: float) -> None:
-        # get(timeout=0) must not come back empty only because a claim has the connection.
-        await super().fill(max(deadline, time.monotonic() + _CLAIM_INTERVAL) if self._claiming else deadline)
-
-    def has_jobs(self) -> bool:
-        return bool(self._running())
-
-    def owes_outcomes(self) -> bool:
-        return bool(self._owed)
 
     async def ack(self, job: Job) -> None:
         await self._settle(Outcome.acknowledged(job))
@@ -169,31 +113,6 @@ class Durable(Subscriber[V]):
             if not job.in_block or self.client.runtime.closed:
                 raise
             self._in_outage = True
-
-    async def _extend_at_the_leader(self, job: Job) -> None:
-        job.check_held()
-        deadline = time.monotonic() + self.client.timeout
-        answered = self.client.runtime.event()
-        self._refusal = None
-        # The status finds a hung job by its age. Unlike the extensions of a block, this one shows progress.
-        job.taken = time.monotonic()
-        self._extending[answered] = job
-        try:
-            # The job may have timed out here, and still be the leader's to give.
-            if self._jobs.setdefault(job.offset, job) is not job:
-                job.end = End.LOST
-                job.check_held()
-            self._claimer.start()
-            self._claimer.hurry()
-            while not await answered.wait(_CLAIM_INTERVAL):
-                job.check_held()
-                if self._refusal is not None:
-                    raise self._refusal
-                if time.monotonic() >= deadline:
-                    raise NotExecuted(f"{self.name} found no leader to extend a job within {self.client.timeout:g} s")
-        finally:
-            self._extending.pop(answered, None)
-        job.check_held()
 
     async def begin(self, job: Job) -> None:
         """Enter the block of a job, from which on the claims extend it."""
@@ -283,13 +202,6 @@ class Durable(Subscriber[V]):
             with contextlib.suppress(CommunicationError, ValueError, PermissionError):  # then ack_wait releases them
                 await self._write("retry_events", holds(numbered), 0.0, *cause, timeout=REPLY_TIMEOUT)
 
-    async def _return_not_begun(self) -> None:
-        """Withdraw receipts without waiting for the next claim, because the process may be about to exit."""
-        with self._turn.ticket() as ticket, contextlib.suppress(CommunicationError):
-            if await self._turn.acquire(ticket, time.monotonic() + REPLY_TIMEOUT):
-                self._drop_buffered()
-                await self._withdraw_receipts()
-
     async def _settle(self, outcome: Outcome) -> None:
         """Keep a job while the cluster records its outcome, which may take an election."""
         job = outcome.job
@@ -326,252 +238,4 @@ class Durable(Subscriber[V]):
     async def _write(self, method: str, *args: object, timeout: float | None = None) -> None:
         await self.client.write(
             method, self._topic, self._group, *args, obj=EVENT_SERVICE, serializer=SERIALIZER, timeout=timeout
-        )
-
-    # The jobs.
-
-    def _running(self) -> list[Job]:
-        """Return the jobs that the program has, and forget those whose time is over."""
-        now, running = time.monotonic(), []
-        for job in self._jobs.copy().values():
-            if job.taken is None:
-                continue
-            if job.until >= now or self._is_kept(job):
-                running.append(job)
-            else:
-                self._forget(job)
-        return running
-
-    def _buffered(self) -> set[int]:
-        return {job.offset for job in self._jobs.copy().values() if job.taken is None}
-
-    def _is_kept(self, job: Job) -> bool:
-        return job.is_pinned or job in self._extending.copy().values()
-
-    def _is_due(self, job: Job) -> bool:
-        """Report whether a job that is to stay needs an extension."""
-        return time.monotonic() - job.extended >= _EXTEND_INTERVAL
-
-    def _forget(self, job: Job) -> None:
-        if self._jobs.get(job.offset) is job:  # and not a later attempt
-            self._jobs.pop(job.offset, None)
-        self._disconnect_if_over()
-
-    def _lose(self, job: Job) -> None:
-        """Note that the leader does not keep a job for this worker."""
-        if not job.settled and job.end is None:
-            job.end = End.LOST
-            if job.in_block:
-                log.warning("%s has lost the event at offset %d, which may run twice", self.name, job.offset)
-        self._forget(job)
-
-    def _drop_buffered(self) -> None:
-        """Drop the events that nobody has taken. The next request releases them to the other workers."""
-        with contextlib.suppress(IndexError):
-            while True:
-                self._forget(_job_of(self.items.popleft()))
-
-    def _is_over(self) -> bool:
-        return self.closed and not self._jobs and not self._not_begun and not self._owed
-
-    def _disconnect(self) -> None:
-        self._not_begun = set()  # only the connection that has a job can withdraw its receipt
-        super()._disconnect()
-
-    def _disconnect_if_over(self) -> None:
-        if self._is_over():
-            self._disconnect()
-
-    # The connection to the leader.
-
-    async def _claim(self) -> bool:
-        """Follow the leader while the program works on events, so that no other worker gets them."""
-        if not self._running() and not self._buffered() and not self._not_begun and not self._owed:
-            return False
-        self._claiming = True
-        try:
-            with self._turn.ticket() as ticket:
-                if await self._turn.acquire(ticket, 0):  # otherwise a poll does the same
-                    await self._report()
-        except CommunicationError as error:
-            log.debug("%s cannot claim its events: %s", self.name, error)
-        except Exception as error:  # noqa: BLE001 (extend() or the next poll raises it to the program)
-            log.debug("%s may not claim its events: %s", self.name, error)
-            self._refusal = error
-            self._owed.give_up(error, self._forget)
-        finally:
-            self._claiming = False
-        return not self.client.runtime.closed
-
-    async def _report(self) -> None:
-        if self.closed or time.monotonic() >= self._buffered_until:
-            self._drop_buffered()
-        with contextlib.suppress(CommunicationError):
-            await self._next(0, 0.0, _CLAIM_TIMEOUT)
-        if self._connection is None and not self._is_over():
-            await self._connect(REPLY_TIMEOUT)
-
-    async def _is_deposed(self) -> bool:
-        """Report whether this worker has events, and the cluster another leader. One that hangs cannot say so."""
-        if self._jobs and self._leader:
-            leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
-            if leader and leader != self._leader:
-                self._redirect = leader
-                return True
-        return False
-
-    async def _join(self) -> str | None:
-        running = self._running()
-        jobs = self._jobs.copy()
-        described = [job.hold(self._ack_wait if self._is_kept(job) else None) for job in running if job.attempt]
-        options = {
-            **self._options,
-            "ack_wait": self._ack_wait + _ACK_WAIT_MARGIN,
-            "again": self.opened,
-            "left": self._key,
-            "receipts": True,
-            "attempts": True,
-            "running": holds(described),
-            "group": self._token,
-            "letters": True,
-            "worker": f"{socket.gethostname()}, pid {os.getpid()}",
-        }
-        try:
-            answer = await self._call("open_subscription", self._topic, self._group, options, ranges(jobs))
-        except ValueError as error:
-            if self.opened or not Refusal.UNKNOWN_TOPIC.explains(error):
-                raise  # a running worker must not undo the removal of its topic
-            await create_on_first_use(self.client, self._topic)
-            return ""
-        if not answer.get("key"):
-            return str(answer.get("leader") or "")
-        self._key = answer["key"]
-        self._takes_receipts, self._sends_attempts = answer.get("receipts", False), answer.get("attempts", False)
-        self._token = answer.get("group", "")
-        retained = offsets_in(answer["held"])
-        for offset, job in jobs.items():
-            if offset in retained:
-                job.group = job.group or self._token
-            else:
-                self._lose(job)
-        self._owed.give_up(End.OTHER_GROUP.value, self._forget, except_of_group=self._token)
-        self._received |= {job.offset for job in self._running()}
-        self._leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
-        return None
-
-    async def _confirm(self, offsets: set[int]) -> None:
-        if offsets and self._takes_receipts:
-            await self._call("confirm_receipt", self._key, ranges(offsets))
-
-    async def _withdraw_receipts(self) -> None:
-        """Give back the jobs that have not begun, so that they cost no attempt."""
-        buffered = self._buffered()  # first, so that a job which take() gets meanwhile is not given back
-        offsets = self._not_begun.copy() - buffered
-        if not offsets:
-            return
-        self._received -= offsets
-        try:
-            await self._call("confirm_receipt", self._key, b"", ranges(offsets))
-        finally:
-            self._not_begun -= offsets
-        self._disconnect_if_over()
-
-    async def _send_owed(self, outcome: Outcome) -> None:
-        arguments = (self._topic, self._group, *outcome.arguments)
-        await self._call(outcome.method, *arguments, wait=_CLAIM_TIMEOUT, give_up=self._is_deposed)
-
-    async def _leave(self) -> None:
-        await self._confirm(self._received.copy())
-        await self._call("leave_subscription", self._key)
-
-    async def _send_extensions(self) -> bool:
-        """Extend the jobs in blocks that are due, and those that extend() waits for. Report whether the node leads."""
-        asked = self._extending.copy()
-        jobs = {job for job in self._running() if job.attempt and job.is_pinned and self._is_due(job)}
-        jobs.update(job for job in asked.values() if job.end is None)
-        if not jobs:
-            return True
-        sent, described = time.monotonic(), holds(job.hold(self._ack_wait) for job in jobs)
-        reply = await self._call("extend_events", self._key, described, wait=_CLAIM_TIMEOUT, give_up=self._is_deposed)
-        if reply is None:
-            return False
-        retained = offsets_in(reply)
-        for job in jobs:
-            if job.offset in retained:
-                job.extended, job.until = sent, sent + self._ack_wait
-            else:
-                self._lose(job)
-        for answered in asked:
-            answered.set()
-        return True
-
-    async def _next(self, most: int, wait: float, timeout: float) -> Reader | None:
-        """Send extensions and receipts, and ask for events. Return None if another node leads."""
-        await self._withdraw_receipts()
-        await self._owed.send(self._send_owed, self._forget)  # first, so that this worker does not get those jobs again
-        if not await self._send_extensions():
-            self._disconnect()
-            return None
-        buffered, received = self._buffered(), self._received.copy()  # in this order, take() loses none
-        self._received -= received
-        receipts = [ranges(received)] if self._takes_receipts else []
-        args = (self._key, most, ranges(buffered - received), float(wait), *receipts)
-        answer = Reader(await self._call("next_events", *args, wait=timeout, give_up=self._is_deposed))
-        if answer.fixed(1):
-            self._disconnect()
-            return None
-        self._in_outage = False
-        return answer
-
-    async def _poll(self, wait: float, timeout: float) -> None:
-        if self._connection is None:
-            await self._connect(timeout)
-        if self.has_jobs():  # the poll stands in for the claims of other threads or tasks
-            answer = await self._next(1, min(wait, _CLAIM_INTERVAL), _CLAIM_TIMEOUT)
-        else:
-            answer = await self._next(1, wait, wait)
-        if answer is not None:
-            await self._buffer(answer)
-
-    async def _buffer(self, answer: Reader) -> None:
-        """Add the event of a reply to the buffer, if it has one."""
-        arrived = time.monotonic()
-        lost = suspect = attempt = 0
-        if self._takes_receipts:
-            answer.take(1)
-            for _ in range(answer.uvarint()):
-                _offset, lost, suspect = answer.uvarint(), answer.uvarint(), answer.fixed(1)
-        if self._sends_attempts:
-            for _ in range(answer.uvarint()):
-                attempt = answer.uvarint()
-        if not answer or self.closed:
-            return
-        record = read_record(answer)
-        offset = record.offset
-        if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
-            if attempt:  # nodes of earlier releases cannot take it back
-                self._not_begun.add(offset)
-            await self._confirm({offset})
-        if lost:
-            log.warning("%s lost %d events to the topic's retention or a purge", self.name, lost)
-        costs_attempt = suspect or not self._takes_receipts
-        self._buffered_until = time.monotonic() + (self._ack_wait if costs_attempt else _KEEP_BUFFERED)
-        if (earlier := self._jobs.get(offset)) is not None:
-            self._lose(earlier)
-        job = self._jobs[offset] = Job(offset, attempt, extended=arrived, group=self._token)
-        self._claimer.start()
-        self.items.append(
-            self._kind(
-                self._topic,
-                record.time,
-                lost,
-                record.codec,
-                record.message,
-                offset,
-                record.id,
-                record.key,
-                self,
-                _job=job,
-                letter=record.letter,
-            )
         )

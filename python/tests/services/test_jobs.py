@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pyro_cluster as pc
 import pytest
 from pyro_cluster._client._nodes import Nodes
-from pyro_cluster._services import _worker
+from pyro_cluster._services import _job_holder, _worker
 from runtimes import blocking_only
 
 BOUND = 60
@@ -166,7 +166,7 @@ def test_leaving_releases_all_but_the_jobs_in_blocks(cluster, topic):
 
 
 def test_close_returns_a_prefetched_event(cluster, topic, monkeypatch):
-    monkeypatch.setattr(_worker, "_KEEP_BUFFERED", 3600)
+    monkeypatch.setattr(_job_holder, "_KEEP_BUFFERED", 3600)
     publish(cluster, topic, "running", "prefetched")
     with worker(cluster, topic, max_attempts=1) as jobs, worker(cluster, topic) as other:
         jobs.get(BOUND)
