@@ -41,6 +41,7 @@ type rollCall struct {
 	// registered receives this replica's URI once it is a member.
 	registered chan python.URI
 
+	alive  int       // the number of live members that the group has
 	places int       // the number of live members that the group had lately
 	filled time.Time // when it last had that many
 
@@ -83,7 +84,8 @@ func (c *rollCall) run(ctx context.Context, report func(allReadDeltas bool)) err
 // round answers for this replica, and reports whether all others have answered.
 func (c *rollCall) round(ctx context.Context, own python.URI, group failover.Group) (bool, error) {
 	isMember := slices.ContainsFunc(group.Members, func(m failover.Member) bool { return m.URI == own })
-	if c.hasVacancy(group) || !isMember {
+	c.countLiveMembers(group)
+	if c.hasVacancy() || !isMember {
 		return false, nil
 	}
 	if len(group.Members) == 1 {
@@ -104,19 +106,23 @@ func (c *rollCall) round(ctx context.Context, own python.URI, group failover.Gro
 	}
 }
 
-// hasVacancy reports whether the group has lost a live member lately, and nobody has replaced it.
-func (c *rollCall) hasVacancy(group failover.Group) bool {
-	alive := 0
+// countLiveMembers notes the size of the group.  A smaller size replaces the usual one only when its
+// vacancy has timed out.
+func (c *rollCall) countLiveMembers(group failover.Group) {
+	c.alive = 0
 	for _, m := range group.Members {
 		if m.Alive {
-			alive++
+			c.alive++
 		}
 	}
-	if alive < c.places && time.Since(c.filled) < vacancyTimeout {
-		return true
+	if !c.hasVacancy() {
+		c.places, c.filled = c.alive, time.Now()
 	}
-	c.places, c.filled = alive, time.Now()
-	return false
+}
+
+// hasVacancy reports whether the group has lost a live member lately, and nobody has replaced it.
+func (c *rollCall) hasVacancy() bool {
+	return c.alive < c.places && time.Since(c.filled) < vacancyTimeout
 }
 
 // answers is what the topic has for one version of the group.

@@ -17,7 +17,8 @@ func IsUnknownObject(e *python.Exception) bool {
 
 // IsUnreadRequest reports whether a stock server raised e while it decoded the request.  The
 // outermost frame of the traceback is the server's own, and its source line shows whether it was
-// decoding, running the method, or encoding the result.
+// decoding, running the method, or encoding the result.  Servers of the Python package show the same
+// line, so their call of loadsCall in _server/_dispatch.py is a part of the protocol.
 func IsUnreadRequest(e *python.Exception) bool {
 	start := 0 // of the last traceback; earlier ones belong to chained exceptions
 	for i, line := range e.Traceback {
