@@ -34,9 +34,9 @@ const freeDisconnects = 3
 // Without a limit, a call whose attempts all fail slowly would outlive its client for ever.
 const maxExtensions = 2
 
-// patienceWithStranger is how long a call whose method the other members lack waits for the first
-// handshake of a member.
-const patienceWithStranger = 5 * time.Second
+// patienceWithUnknownMember is how long a call whose method the other members lack waits for the
+// first handshake of a member.
+const patienceWithUnknownMember = 5 * time.Second
 
 // call is the state of one call across its attempts.
 type call struct {
@@ -335,7 +335,7 @@ func (c *call) mayYetOffer(r *replica, err error) bool {
 	// It has not answered a handshake.  The method may as well be misspelt, so the patience is limited.
 	waited := time.Duration(c.p.now() - c.begun)
 	hasHalfLeft := c.deadline.IsZero() || waited < time.Until(c.deadline)
-	return waited < patienceWithStranger && hasHalfLeft
+	return waited < patienceWithUnknownMember && hasHalfLeft
 }
 
 // countAttempt counts the attempt that begins, unless it continues one that was handed back.

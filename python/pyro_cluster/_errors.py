@@ -237,7 +237,7 @@ def is_nested_refusal(error: BaseException) -> bool:
 
 @public_name
 class ValueChangedWarning(UserWarning):
-    """A serializer or a validator of the application's changes a typed value on its way.
+    """A custom serializer or validator changes a typed value on its way.
 
     The sender finds that out by reading back the first ten values that it writes with such a hint. The message names
     the path, and no value. If a filter makes this warning an error, the sender reads back every value.

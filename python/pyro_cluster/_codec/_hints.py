@@ -44,7 +44,7 @@ class Hint:
         self._shape = shape = self.marked.inner if self.marked else shape
         self.scalar = shape.scalar if isinstance(shape, Leaf) else None
         """The type of the values that need no conversion, if there is one."""
-        self.sends_scalars_as_they_are = not shape.has_serializers and not shape.needs_rehearsal
+        self.sends_scalars_as_they_are = not shape.has_serializers and not shape.needs_trial_validation
         self._has_durations = any(map(is_duration, shape.reachable))
         self._one_pass = OnePass.of(hint, shape)
         self._read_back = ReadBack() if shape.has_code and not for_http else None
@@ -74,8 +74,8 @@ class Hint:
             data = self._for_serializer(data, serializer_id)
             reads_back = self._read_back is not None and self._read_back.wants_next()
             if reads_back or self._may_arrive_as_another_class(data, serializer_id):
-                reading = Reading(is_argument=is_argument, is_result=is_result, is_rehearsal=True)
-                self._rehearse(value, data, serializer_id, reading, subject + self._name if reads_back else "")
+                reading = Reading(is_argument=is_argument, is_result=is_result, is_trial=True)
+                self._validate_on_trial(value, data, serializer_id, reading, subject + self._name if reads_back else "")
         except Mismatch as error:
             raise self._explain(error) from None
         except RecursionError:
@@ -93,7 +93,7 @@ class Hint:
             _pydantic.FOR_HTTP.reset(token)
 
     def _may_arrive_as_another_class(self, data: object, serializer_id: int) -> bool:
-        if self._for_http or not self._shape.needs_rehearsal:  # an HTTP caller makes no classes
+        if self._for_http or not self._shape.needs_trial_validation:  # an HTTP caller makes no classes
             return False
         # JSON has yet to make texts of keys, so the data is not what will arrive.
         return serializer_id == JSON or _pydantic.may_arrive_as_another_class(self._shape, data)
@@ -107,7 +107,7 @@ class Hint:
         except ValueError as error:
             raise Mismatch(str(error)) from None
 
-    def _rehearse(self, value: object, data: Any, serializer_id: int, reading: Reading, subject: str) -> None:
+    def _validate_on_trial(self, value: object, data: Any, serializer_id: int, reading: Reading, subject: str) -> None:
         """Load the data as the receiver will, which is the only way to know what pydantic and the validators make of it.
 
         Without a ``subject`` for warnings, only the alternatives of unions are checked.

@@ -24,7 +24,7 @@ _NAMED = (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 
 
 class Pairing(typing.NamedTuple):
-    oddities: int
+    mismatches: int
     """How many hinted parameters get no argument although they need one, or one although they cannot be sent."""
     hints: list[Hint]
     """Those of the arguments."""
@@ -95,10 +95,10 @@ class Parameters:
             if supplied and any(name in names for name in self._positional[: supplied + count]):
                 break
             given = {*self._positional[supplied : supplied + count], *names}
-            found.append(Pairing(self._oddities(given), self.hints(count, names, supplied)))
-        return sorted(found, key=lambda pairing: pairing.oddities)
+            found.append(Pairing(self._mismatches(given), self.hints(count, names, supplied)))
+        return sorted(found, key=lambda pairing: pairing.mismatches)
 
-    def _oddities(self, given: set[str]) -> int:
+    def _mismatches(self, given: set[str]) -> int:
         found = 0
         for each in self._parameters:
             hint = self.by_name[each.name]
@@ -119,7 +119,7 @@ class Parameters:
             )
 
         possible = [each for each in pairings if not gives_a_scalar_to_a_record(each)] or pairings
-        return [each for each in possible if each.oddities == possible[0].oddities]
+        return [each for each in possible if each.mismatches == possible[0].mismatches]
 
     def lacks(self, name: str, pairing: Pairing) -> bool:
         """Report whether a marked parameter gets no argument. Another library's marker may be for the decorator."""

@@ -15,7 +15,7 @@ _FIRST_VALUES = 10
 
 
 class ReadBack:
-    """Serves one hint that has serializers or validators of the application's."""
+    """Serves one hint that has custom serializers or validators."""
 
     def __init__(self) -> None:
         self._count = 0

@@ -101,7 +101,7 @@ _RECORDS = {
 
 
 def marked_fields():
-    """Return records that are no models, whose field has a mark of pydantic's."""
+    """Return records that are no models, whose field has a pydantic mark."""
     pairs = [*itertools.product(_SIZED + _UNSIZED, _MARKS.items()), *itertools.product(_SIZED, _LENGTHS.items())]
     pairs.append(((Card | Cash, Cash()), ("a discriminator", Field(discriminator="type"))))
     cases = []

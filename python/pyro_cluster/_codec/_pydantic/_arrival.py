@@ -26,14 +26,16 @@ def may_arrive_as_another_class(shape: Shape, data: object) -> bool:
 
     def may_merge_items(part: Shape) -> bool:
         is_set = isinstance(part, Items) and part.make in (set, frozenset)
-        return (is_set and part.needs_rehearsal) or (isinstance(part, Entries) and part.key.needs_rehearsal)
+        return (is_set and part.needs_trial_validation) or (
+            isinstance(part, Entries) and part.key.needs_trial_validation
+        )
 
     return not are_usual(shape, (data,), may_merge_items)
 
 
 def check_arrival(shape: Shape, sent: Any, arrived: Any) -> None:
     """Raise Mismatch if a value of a union has arrived as another class of record, or has lost data."""
-    if not shape.needs_rehearsal:
+    if not shape.needs_trial_validation:
         return
     if isinstance(shape, Union) and shape.has_lookalikes:
         alternative = shape.alternative_of(sent)

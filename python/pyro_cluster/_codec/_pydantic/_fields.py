@@ -16,7 +16,7 @@ from ._models import Model, ModelField, Serialized, config_of
 from ._own_dumps import overrides_dump
 
 EARLY_VALIDATORS = frozenset({"BeforeValidator", "PlainValidator", "WrapValidator"})
-"""The marks of pydantic's that get the input as it came."""
+"""The pydantic marks that get the input as it came."""
 
 _VALIDATORS = EARLY_VALIDATORS | {"AfterValidator"}
 _ENCODINGS = frozenset({"EncodedBytes", "EncodedStr"})

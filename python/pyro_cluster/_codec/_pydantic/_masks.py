@@ -21,7 +21,7 @@ FOR_HTTP = contextvars.ContextVar("pyro_cluster.for_http", default=False)
 
 
 def has_json_serializer(schema: Any) -> bool:
-    """Report whether a core schema has a serializer of the application's that may treat JSON otherwise."""
+    """Report whether a core schema has a custom serializer that may treat JSON otherwise."""
     if isinstance(schema, list | tuple):
         return any(map(has_json_serializer, schema))
     if not isinstance(schema, Mapping):  # the schema of a class that is not built yet is no dict

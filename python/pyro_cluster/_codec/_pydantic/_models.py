@@ -37,7 +37,7 @@ class ModelField(Field):
 
     @functools.cached_property
     def may_pass_records_on(self) -> bool:
-        """Whether a serializer of the application's gets records, of which pydantic then cuts none down."""
+        """Whether a custom serializer gets records, of which pydantic then cuts none down."""
         return self.shape.is_opaque and self.shape.has_records and not self.is_sent_whole
 
     @property
@@ -354,7 +354,7 @@ def _has_masking_model(shape: Shape, value: object) -> bool:
 
 
 def explained(error: Exception) -> Exception:
-    """Return the complaints of pydantic's as a Mismatch."""
+    """Return pydantic's validation errors as a Mismatch."""
     faults = []
     for each in details(error)[:MAX_FAULTS]:
         path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in each["loc"])

@@ -1,4 +1,4 @@
-"""Finds the fields that a model of pydantic's would dump otherwise than its attributes have them."""
+"""Finds the fields that a pydantic model would dump otherwise than its attributes have them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Annotated, Any, get_args, get_origin
 from .._shapes._generics import alias_value, is_alias
 from ._instances import is_model_class
 
-# These marks of pydantic's have a schema of their own, but do not change what a value is written as.
+# These pydantic marks have a schema of their own, but do not change what a value is written as.
 KEEP_THE_FORM = frozenset({"AfterValidator", "BeforeValidator", "WrapValidator", "Discriminator", "Tag"})
 
 # These leave the dump of a record to its class.
@@ -21,7 +21,7 @@ _DUMP_BY_CLASS = frozenset({"InstanceOf", "SerializeAsAny", "SkipValidation"})
 
 
 def has_serializer(cls: Any) -> bool:
-    """Report whether a class is a model or a dataclass of pydantic's."""
+    """Report whether a class is a pydantic model or a pydantic dataclass."""
     return hasattr(cls, "__pydantic_serializer__")
 
 
@@ -35,7 +35,7 @@ def overrides_dump(cls: Any) -> bool:
 
 
 def dumps_as_a_whole(cls: Any) -> bool:
-    """Report whether code of the application's makes the whole dump, so that any field may be hidden or masked."""
+    """Report whether application code makes the whole dump, so that any field may be hidden or masked."""
     return bool(cls.__pydantic_decorators__.model_serializers) or overrides_dump(cls)
 
 

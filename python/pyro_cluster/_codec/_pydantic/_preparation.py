@@ -69,7 +69,7 @@ class Preparation:
             return self.prepare(self._root, data)
         except RecursionError:
             # pydantic goes deeper than Python does. It can do without help, unless it would choose or lose something.
-            if self._root.needs_rehearsal or any(map(self._needs_instance, self._root.reachable)):
+            if self._root.needs_trial_validation or any(map(self._needs_instance, self._root.reachable)):
                 raise
         self._must_settle = self._notes.has_records or any(map(_is_assigned_to, self._root.reachable))
         return data

@@ -102,7 +102,7 @@ def _masked_dataclass(resolver: Resolver, hint: Any, cls: type) -> Shape:
 
 
 def shape_of_marked(resolver: Resolver, hint: Any, limits: Sequence[object], within_pydantic: bool) -> Shape | None:
-    """Return None unless an ``Annotated`` has marks of pydantic's. ``limits`` are its constraints of msgspec's."""
+    """Return None unless an ``Annotated`` has pydantic marks. ``limits`` are its msgspec constraints."""
     bare, *marks = get_args(hint)
     if resolver.for_http and _masks_for_json(marks):
         within_pydantic = True  # whatever else the hint has, the mask must not be left out

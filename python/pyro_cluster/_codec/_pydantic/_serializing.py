@@ -1,4 +1,4 @@
-"""Runs the serializers of pydantic's."""
+"""Runs pydantic's serializers."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def serialized(cls: Any, value: Any, serializer: Any = None, **options: Any) -> 
 
 
 def serialize(dump: Callable[..., object], value: object, may_mask: bool = False, **options: Any) -> Any:
-    """Run a serializer of pydantic's. ``may_mask`` says that the hint of the value has one for JSON."""
+    """Run a pydantic serializer. ``may_mask`` says that the hint of the value has one for JSON."""
     try:
         return _plain_dump(dump, value, may_mask, **options)
     except _Unsendable as error:

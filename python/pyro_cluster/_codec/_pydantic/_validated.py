@@ -146,7 +146,7 @@ class Validated(Wrapper):
 
     @functools.cached_property
     def _may_reorder(self) -> bool:
-        """Whether code of the application's runs in the validation, which may sort or filter a list."""
+        """Whether application code runs in the validation, which may sort or filter a list."""
         records = [each for each in self.reachable if isinstance(each, Record)]
         hooks = (getattr(each, "sees_all_fields", hasattr(each.cls, "__post_init__")) for each in records)
         return self.has_code or any(hooks)
@@ -182,7 +182,7 @@ class Validated(Wrapper):
 
 
 class Checked(Wrapper):
-    """A hint with marks of pydantic's, whose type pydantic does not know. It checks the value that ``inner`` loads.
+    """A hint with pydantic marks, whose type pydantic does not know. It checks the value that ``inner`` loads.
 
     A value of one of the ``number_classes`` is checked as that class. As ``Any``, pydantic would compare it with
     Python's operators, for which ``Decimal("0.01")`` is less than 0.01, and an infinite amount is fine.

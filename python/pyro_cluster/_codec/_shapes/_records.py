@@ -39,7 +39,7 @@ class Field:
     is_in_init: bool = True
     travels: bool = True
     is_always_written: bool = True
-    """Whether no code of the application's can leave it out of a dump."""
+    """Whether no application code can leave it out of a dump."""
     reads_input: bool = False
     """Whether a validator or an AliasPath gets at the input before pydantic checks its type."""
     is_encoded: bool = False
@@ -260,7 +260,7 @@ class Record(Shape):
 
     def note_other_version(self, data: dict[Any, Any], reading: Reading) -> None:
         """Warn once of a field that only one end knows, since a record that is read and written back loses it."""
-        if reading.is_rehearsal:
+        if reading.is_trial:
             return
         unknown = [key for key in data.keys() - self.by_key.keys() - self.usual_keys if key != "__class__"]
         if unknown and not self.keeps_extra_fields:

@@ -68,7 +68,7 @@ class Resolver:
         self.for_http = for_http
         """Whether the shape is only for writing the results that the gateway shows."""
         self.has_limits = False
-        """Whether the hint has a constraint of msgspec's, which pydantic would not check."""
+        """Whether the hint has a msgspec constraint, which pydantic would not check."""
         self.checks: list[Callable[[], object]] = []
         """These run at the end, since the shapes of a recursive hint are incomplete until then."""
         self._begun: list[tuple[Any, bool, Shape]] = []  # a list, since not every hint can be hashed

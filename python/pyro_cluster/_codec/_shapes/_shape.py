@@ -85,7 +85,7 @@ class Reading:
     """Only an argument says which fields are unset."""
     is_result: bool = False
     """A result is converted as laxly as FastAPI would, and may have the fields of a newer version."""
-    is_rehearsal: bool = False
+    is_trial: bool = False
     """Whether the sender is only trying how its value would arrive."""
 
 
@@ -103,13 +103,13 @@ class Shape:
     is_root = False
     """Whether it is a RootModel."""
     reads_input = False
-    """Whether a validator of the application's gets its data before pydantic does."""
+    """Whether a custom validator gets its data before pydantic does."""
     is_opaque = False
-    """Whether a serializer of pydantic's or of the application's chooses its form on the wire."""
+    """Whether a pydantic serializer or a custom one chooses its form on the wire."""
     runs_code = False
-    """Whether it has a serializer or a validator of the application's."""
+    """Whether it has a custom serializer or validator."""
     masks_for_json = False
-    """Whether it has a secret, or a serializer of the application's that is meant for JSON."""
+    """Whether it has a secret, or a custom serializer that is meant for JSON."""
     has_lookalikes = False
     """Whether it is a union in which one alternative may take the data of another."""
 
@@ -249,7 +249,7 @@ class Shape:
         return any(shape.runs_code for shape in self.reachable)
 
     @functools.cached_property
-    def needs_rehearsal(self) -> bool:
+    def needs_trial_validation(self) -> bool:
         return any(shape.has_lookalikes for shape in self.reachable)
 
     @functools.cached_property

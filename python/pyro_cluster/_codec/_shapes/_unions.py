@@ -218,7 +218,7 @@ class Union(Shape):
         return self._dump_misfit(value, writing)
 
     def _check_tag(self, alternative: Shape, value: object, data: object) -> None:
-        """Models that their tags tell apart are not rehearsed. But a subclass may leave the tag out, or change it."""
+        """Models that their tags tell apart get no trial validation. But a subclass may omit or change the tag."""
         relies_on_tags = self.is_lax and bool(self._by_tag)
         is_subclass = is_record_class(type(value)) and type(value) not in self.by_class
         if not (relies_on_tags and is_subclass and isinstance(data, dict)):
@@ -356,7 +356,7 @@ def _agreement(name: str, record: Record) -> int:
 
 
 def _as_declared(shape: Shape) -> Shape | None:
-    """Return a shape without its wrappers, or None if code of the application's may give its data another form."""
+    """Return a shape without its wrappers, or None if application code may give its data another form."""
     while isinstance(shape, Wrapper):
         if shape.is_opaque or shape.reads_input or shape.is_root:
             return None
