@@ -48,6 +48,7 @@ class ClientCodec:
         self._serializer, self._id = serializer, serializer.serializer_id
         self._direct, self._relayed = direct, relayed
         self._member_packs = False
+        self.packs_directly: bool = direct and not relayed and self._id == SERPENT
         self.kind = direct, relayed
         """The server of any connection of one kind can be sent the same payload."""
 
@@ -158,6 +159,13 @@ class ServerCodec:
         self._fingerprints = annotations.pop(_annotations.FINGERPRINTS, None)
         self.notes = Notes(take_annotations(annotations)) if annotations else None
         """What a request for a typed class has said beside its plain data."""
+
+    @classmethod
+    def for_packed_call(cls, serializer: Serializer, typed: bool) -> ServerCodec:
+        """Return the codec for the result of a packed call without annotations, which somebody else has read."""
+        codec = cls(serializer, {}, packs=True, typed=typed)
+        codec._reply_packed = True
+        return codec
 
     def loadsCall(self, payload: bytes) -> Any:
         if self._packs:

@@ -21,7 +21,7 @@ _TUPLE, _SET = 1, 2  # extension types, whose data is an array
 _MAX_DEPTH = 32  # serpent decides what is too deep, or circular
 _MANY = 256
 _NO_FINGERPRINT = bytes(4)
-_TOO_MUCH = (KeyError, ValueError, OverflowError)  # an integer above 64 bits, a lone surrogate
+TOO_MUCH = (KeyError, ValueError, OverflowError)  # an integer above 64 bits, a lone surrogate
 
 _CONVERSIONS: dict[type, Callable[[Any], object]] = {
     decimal.Decimal: str,
@@ -32,12 +32,13 @@ _CONVERSIONS: dict[type, Callable[[Any], object]] = {
     datetime.timedelta: datetime.timedelta.total_seconds,
 }
 _KEYS = frozenset({str, int, bool})
-_SCALARS = _KEYS | {float, bytes, bytearray, type(None)}
+SCALARS = _KEYS | {float, bytes, bytearray, type(None)}
 _CONTAINERS = frozenset({dict, list, tuple, set, frozenset})
-_BUILTIN = _SCALARS | _CONTAINERS
-_SIMPLE = _SCALARS | {dict, list}
+_BUILTIN = SCALARS | _CONTAINERS
+_SIMPLE = SCALARS | {dict, list}
 
-_pack_simple: Callable[[object], bytes] = msgspec.msgpack.Encoder().encode
+are_scalars = SCALARS.issuperset
+pack_simple: Callable[[object], bytes] = msgspec.msgpack.Encoder().encode
 _split_call = msgspec.msgpack.Decoder(tuple[str, str, list[msgspec.Raw], dict[str, msgspec.Raw]]).decode
 
 
@@ -64,8 +65,8 @@ def pack_typed_call(target: str, method: str, args: Sequence[Any], kwargs: Mappi
     """Return a call of which some arguments are Packed, and the fingerprints of all. It is empty if it needs serpent."""
     try:
         parts = list(map(_as_part, args)), {name: _as_part(value) for name, value in kwargs.items()}
-        message = _pack_simple([target, method, *parts])
-    except _TOO_MUCH:
+        message = pack_simple([target, method, *parts])
+    except TOO_MUCH:
         return b"", b""
     return message, b"".join([getattr(value, "fingerprint", _NO_FINGERPRINT) for value in (*args, *kwargs.values())])
 
@@ -90,16 +91,21 @@ def pack(message: list[Any], values: Collection[Any], typed: bool = False) -> by
     ``values`` are the parts of the message that come from the application. If ``typed``, they are known to be plain data.
     """
     try:
-        if _SCALARS.issuperset(map(type, values)):
-            return _pack_simple(message)
+        if are_scalars(map(type, values)):
+            return pack_simple(message)
         if typed:
             return _pack(message)
         kinds = _kinds_in(values)
         if kinds is None:
             return None
-        return _pack_simple(message) if kinds <= _SIMPLE else _pack(message)
-    except _TOO_MUCH:
+        return pack_simple(message) if kinds <= _SIMPLE else _pack(message)
+    except TOO_MUCH:
         return None
+
+
+def are_scalar_keywords(kwargs: Mapping[str, Any]) -> bool:
+    """Report whether the values are scalars, under names that do not make serpent take them for a class or bytes."""
+    return are_scalars(map(type, kwargs.values())) and "__class__" not in kwargs and "encoding" not in kwargs
 
 
 def is_plain(values: Collection[Any]) -> bool:
@@ -167,3 +173,5 @@ def _extension(code: int, data: memoryview) -> object:
 
 
 unpack: Callable[[Any], Any] = msgspec.msgpack.Decoder(ext_hook=_extension).decode
+unpack_call = msgspec.msgpack.Decoder(tuple[str, str, tuple[Any, ...], dict[str, Any]], ext_hook=_extension).decode
+"""Also checks the types of the object, the method, the arguments and their names."""

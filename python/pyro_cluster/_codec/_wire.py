@@ -13,11 +13,11 @@ from Pyro5.protocol import FLAGS_COMPRESSED, FLAGS_CORR_ID, PROTOCOL_VERSION, Re
 
 _HEADER = struct.Struct("!6sBBHHII16sxxH")
 _ANNOTATION = struct.Struct("!4sI")
-_MAGIC = 0x4DC5
-_MIN_COMPRESSED = 101
+MIN_COMPRESSED = 101
 _LARGE = 128 << 10
 
 PREFIX = b"PYRO" + PROTOCOL_VERSION.to_bytes(2, "big")
+MAGIC = 0x4DC5
 HEADER_SIZE = _HEADER.size
 MAX_HANDSHAKE_BYTES = 64 << 10  # by default, at a Python server
 
@@ -44,7 +44,7 @@ def encode(
     correlation_id: bytes = b"",
 ) -> bytes:
     """Return a message, or raise ProtocolError. ``chunks`` are its encoded annotations."""
-    if config.COMPRESSION and len(payload) >= _MIN_COMPRESSED:
+    if config.COMPRESSION and len(payload) >= MIN_COMPRESSED:
         payload, flags = zlib.compress(payload, 4), flags | FLAGS_COMPRESSED
     size, annotated = len(payload), len(chunks)
     if size + annotated > config.MAX_MESSAGE_SIZE:
@@ -54,9 +54,7 @@ def encode(
     if correlation_id:
         flags |= FLAGS_CORR_ID
     return (
-        _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, size, annotated, correlation_id, _MAGIC)
-        + chunks
-        + payload
+        _HEADER.pack(PREFIX, kind, serializer_id, flags, seq, size, annotated, correlation_id, MAGIC) + chunks + payload
     )
 
 
@@ -72,7 +70,7 @@ class Message(ReceivingMessage):  # type: ignore[misc]
         prefix, self.type, self.serializer_id, self.flags, self.seq, size, annotated, self.corr_id, magic = (
             _HEADER.unpack_from(received)
         )
-        if prefix != PREFIX or magic != _MAGIC:
+        if prefix != PREFIX or magic != MAGIC:
             raise ProtocolError("invalid message or protocol version")
         if size + annotated > config.MAX_MESSAGE_SIZE and not any_size:
             raise _too_large(size + annotated)

@@ -19,7 +19,7 @@ from ._caller import wait_until
 from ._context import Identity
 from ._watcher import WATCHER
 
-_FIRST_READ = 1 << 14  # an idle connection has this much allocated
+FIRST_READ = 1 << 14  # an idle connection has this much allocated
 _CHUNK = 1 << 20
 _MAX_READ_AHEAD = 1 << 20
 _UNWATCHED = 0.05  # seconds at the start of a wait, so that a short call does not pay for the watcher
@@ -32,7 +32,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         super().__init__(sock)
         self.peer = peer
         self.is_ours = False  # a stock proxy may send on annotations that it does not know
-        self._received = b""
+        self.unread = b""  # what has been received of the next requests
         self.credentials: object = None  # what the validator made of the handshake
         self.snapshot: Iterator[bytes] = iter(())  # the frames that a leader has yet to fetch from a replica
         self.packs = False  # whether the handshake has allowed packed messages
@@ -42,21 +42,21 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
     def read_header(self, *types: int) -> Message:
-        if not self._received:
-            self._received = self._receive(_FIRST_READ)
-        while len(self._received) < HEADER_SIZE:
-            if not PREFIX.startswith(self._received[: len(PREFIX)]):
+        if not self.unread:
+            self.unread = self.receive(FIRST_READ)
+        while len(self.unread) < HEADER_SIZE:
+            if not PREFIX.startswith(self.unread[: len(PREFIX)]):
                 raise errors.ProtocolError("invalid message or protocol version")
-            self._received += self._receive(_FIRST_READ)
-        message = Message(self._received, any_size=True)  # read_body refuses one that is too large
+            self.unread += self.receive(FIRST_READ)
+        message = Message(self.unread, any_size=True)  # read_body refuses one that is too large
         if message.type not in types:
             raise errors.ProtocolError(f"unexpected message of type {message.type}")
         return message
 
     def read_body(self, message: Message, limit: int | None) -> None:
         """Complete the message. After MessageTooLargeError the connection is still usable."""
-        received, size = self._received, message.size - HEADER_SIZE
-        self._received = received[message.size :]
+        received, size = self.unread, message.size - HEADER_SIZE
+        self.unread = received[message.size :]
         largest = config.MAX_MESSAGE_SIZE
         if limit is not None and limit < largest:
             largest = limit
@@ -64,7 +64,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         if (missing := message.size - len(received)) > 0:
             chunks = [received]
             while missing:  # even if it is too large: a client reads no reply before it has sent everything
-                missing -= len(chunk := self._receive(min(missing, _CHUNK)))
+                missing -= len(chunk := self.receive(min(missing, _CHUNK)))
                 if fits:
                     chunks.append(chunk)
             received = b"".join(chunks)
@@ -72,7 +72,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
             raise errors.MessageTooLargeError(f"the message has {size} bytes, and the server takes {largest}")
         message.complete(received, limit)
 
-    def _receive(self, size: int) -> bytes:
+    def receive(self, size: int) -> bytes:
         data: bytes = self.sock.recv(size)
         if not data:
             raise errors.ConnectionClosedError("the client has closed the connection")
@@ -95,7 +95,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         woken.clear()
 
     def _wait_watched(self, woken: threading.Event, deadline: float) -> None:
-        if len(self._received) >= _MAX_READ_AHEAD:
+        if len(self.unread) >= _MAX_READ_AHEAD:
             # The socket may stay readable, and is_lost() would read no further.
             wait_until(woken, deadline)
             return
@@ -112,8 +112,8 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.sock.settimeout(0)
         try:
             with contextlib.suppress(BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
-                while len(self._received) < _MAX_READ_AHEAD:
-                    self._received += self._receive(_FIRST_READ)
+                while len(self.unread) < _MAX_READ_AHEAD:
+                    self.unread += self.receive(FIRST_READ)
         finally:
             self.sock.settimeout(timeout)
 

@@ -25,6 +25,7 @@ from ._dispatch import Dispatcher
 from ._failures import refusal, serializer_of
 from ._guard import GREETING
 from ._reactor import REACTOR
+from ._short_way import ShortWay, is_possible
 from ._stats import NOT_EXECUTED, STATS, UNKNOWN
 
 if sys.platform != "win32":
@@ -76,7 +77,6 @@ class Daemon:
         self._tls = tls
         self._validate = validate
         self._connections: set[Connection] = set()
-        self._draining = False
         self._draining_since = 0.0
         self._highest_fd = 0
         reset_after_fork(self)
@@ -108,7 +108,7 @@ class Daemon:
 
     def _stop_accepting(self) -> None:
         self._draining_since = time.monotonic()
-        self._draining = True
+        self._activity.is_draining = True
         REACTOR.unwatch(self._listener)
 
     def _wait_until_quiet(self, deadline: float) -> bool:
@@ -130,7 +130,7 @@ class Daemon:
             return
         except (OSError, RuntimeError) as error:  # out of files or threads, for now
             out_of_files = isinstance(error, OSError) and error.errno == errno.EMFILE
-            if self._draining or (out_of_files and _raise_file_limit()):
+            if self._activity.is_draining or (out_of_files and _raise_file_limit()):
                 return
             log.warning("cannot accept a connection: %s", error)
             if out_of_files or isinstance(error, RuntimeError):
@@ -180,8 +180,7 @@ class Daemon:
                         end, plain = "closed", connection.sock is sock
                         STATS.count_connection("opened", plain)
                         connection.settimeout(None)
-                        while self._answer(connection):
-                            pass
+                        self._answer_all(connection)
                 finally:
                     self._connections.discard(connection)
                     self._iterators.detach(connection)
@@ -243,11 +242,19 @@ class Daemon:
         connection.send(reply_to(request, payload, annotations, kind=protocol.MSG_CONNECTOK))
         return True
 
+    def _answer_all(self, connection: Connection) -> None:
+        short_way = None
+        if is_possible(self._dispatcher, connection, self._max_request_bytes):
+            short_way = ShortWay(self._dispatcher, connection)
+        while self._answer(connection):
+            if short_way:
+                short_way.answer_until_unusual()
+
     def _answer(self, connection: Connection) -> bool:
         """Serve the next request, and report whether the connection stays open."""
         request = connection.read_header(protocol.MSG_INVOKE, protocol.MSG_PING)
         oneway = request.flags & protocol.FLAGS_ONEWAY
-        if oneway and self._draining:
+        if oneway and self._activity.is_draining:
             self._send_steady_caller_away(connection)
         connection.idle_since = None
         self._activity.begin()
@@ -257,7 +264,7 @@ class Daemon:
                 connection.send(reply_to(request, b"pong", kind=protocol.MSG_PING))
             elif oneway:
                 self._dispatcher.dispatch(connection, request)
-            elif self._draining and connection not in self._iterators.readers():
+            elif self._activity.is_draining and connection not in self._iterators.readers():
                 reason = errors.ConnectionClosedError(str(ShuttingDown()))
                 self._refuse(connection, request, reason)
                 return False
@@ -266,8 +273,7 @@ class Daemon:
         except errors.MessageTooLargeError as error:
             self._refuse(connection, request, error)
         finally:
-            self._activity.end()
-            connection.idle_since = time.monotonic()
+            connection.idle_since = self._activity.end()
         return True
 
     def _send_steady_caller_away(self, connection: Connection) -> None:

@@ -45,15 +45,19 @@ class Activity:
     """Counts the calls in progress."""
 
     def __init__(self) -> None:
+        self.is_draining = False
+        """Whether the server waits for them to end, and takes no new ones."""
         self._running: list[None] = []  # an atomic counter
         self._ended = 0.0
 
     def begin(self) -> None:
         self._running.append(None)
 
-    def end(self) -> None:
-        self._ended = time.monotonic()
+    def end(self) -> float:
+        """Return the time."""
+        now = self._ended = time.monotonic()
         self._running.pop()
+        return now
 
     def quiet_for(self, since: float) -> float:
         return 0.0 if self._running else time.monotonic() - max(since, self._ended)
@@ -92,7 +96,7 @@ class Dispatcher:
         self.iterators = Iterators(self._log, guard)
         self.name, self._interface, self._run = name, interface, run
         self._run_atomic = run_atomic if interface.atomic else None
-        self._is_typed = bool(interface.signatures)
+        self.is_typed = bool(interface.signatures)
         self._reads = {"__getattr__"} | {
             name for name, method in interface.methods.items() if contract_of(method) is Contract.READ_ONLY
         }
@@ -112,6 +116,9 @@ class Dispatcher:
             },
             name: extra,
         }
+        has_only_to_run_them = not (interceptors or cancel_abandoned or replicated or extra)
+        self.usual_methods = interface.binders() if has_only_to_run_them else {}
+        """The methods that the short way may call."""
 
     def metadata(self, target: str) -> dict[str, set[str]]:
         if target not in self._builtins:
@@ -129,21 +136,23 @@ class Dispatcher:
         call = enter(connection, request)
         outcome, reply = context.run(self._dispatch, connection, request, call, context)
         caller = ONEWAY_CALLER if request.flags & protocol.FLAGS_ONEWAY else connection
-        self._count(call, outcome, request.size, len(reply), caller)
+        self.count(call, outcome, request.size, len(reply), caller)
         return reply
 
     def _dispatch(
         self, connection: Connection, request: Any, call: CallInfo, context: contextvars.Context
     ) -> tuple[str, bytes]:
-        typed, flags = self._is_typed, request.flags
-        serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, typed)
+        flags = request.flags
+        serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, self.is_typed)
         CURRENT.set(call)
         try:
             if flags & protocol.FLAGS_KEEPSERIALIZED:
                 info, target, method = marshal.loads(request.annotations[_annotations.BLOB])
                 args, kwargs = (client.SerializedBlob(info, request, is_blob=True),), dict[str, Any]()
             else:
-                target, method, args, kwargs = serializer.loadsCall(request.data)  # Go seeks this line in tracebacks
+                # The next line is protocol: Go takes a traceback that ends in it for that of a call that did not run.
+                # See core/internal/traceback/stock.go.
+                target, method, args, kwargs = serializer.loadsCall(request.data)
                 request.data = None  # it may be large, and the call long
                 call._notes = serializer.notes
             if target not in self._builtins:
@@ -160,28 +169,47 @@ class Dispatcher:
                 result = self._call(call, target, method, args, kwargs, caller, None if oneway else serializer)
             if oneway:
                 return OK, b""
-            if hasattr(result, "__next__") and isinstance(result, Iterator):
-                stream = {}
-                if config.ITER_STREAMING:
-                    stream[_annotations.STREAM] = self.iterators.add(result, connection, context).encode()
-                notice = errors.ProtocolError("result of call is an iterator")
-                return OK, failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
-            try:
-                return OK, reply_to(request, serializer.dumps(result), current_context.response_annotations, batch)
-            except Exception as error:
-                self._log(call._member or method, error)
-                raise
-        except HandedBack as handed_back:
-            call._member = None  # it is no refusal, and is counted where it ends
-            return NOT_EXECUTED, hand_back(request, handed_back)
-        except Overloaded as error:
-            return NOT_EXECUTED, refusal(request, not_admitted(error))
+            return OK, self.reply(connection, request, context, serializer, call._member or method, result)
         except Exception as error:  # noqa: BLE001 - the caller gets it
-            # A client that is late in noticing its own timeout must not take this for the method's answer.
-            is_cut_off = self.cancels_abandoned and time.monotonic() >= call._deadline
-            annotations = {_annotations.DEADLINE: b""} if is_cut_off else None
-            server = connection.hidden_address()
-            return EXCEPTION, failure(request, with_traceback(error), annotations, server=server, typed=typed)
+            return self.reply_to_error(connection, request, call, error)
+
+    def reply(
+        self,
+        connection: Connection,
+        request: Any,
+        context: contextvars.Context,
+        serializer: ServerCodec,
+        member: str,
+        result: Any,
+    ) -> bytes:
+        """Return the reply with a result, or raise the reason why that cannot be sent."""
+        if hasattr(result, "__next__") and isinstance(result, Iterator):
+            stream = {}
+            if config.ITER_STREAMING:
+                stream[_annotations.STREAM] = self.iterators.add(result, connection, context).encode()
+            notice = errors.ProtocolError("result of call is an iterator")
+            return failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
+        try:
+            batch = request.flags & protocol.FLAGS_BATCH
+            return reply_to(request, serializer.dumps(result), current_context.response_annotations, batch)
+        except Exception as error:
+            self._log(member, error)
+            raise
+
+    def reply_to_error(
+        self, connection: Connection, request: Any, call: CallInfo, error: Exception
+    ) -> tuple[str, bytes]:
+        """Return the outcome and the reply for the exception that is being handled."""
+        if isinstance(error, HandedBack):
+            call._member = None  # it is no refusal, and is counted where it ends
+            return NOT_EXECUTED, hand_back(request, error)
+        if isinstance(error, Overloaded):
+            return NOT_EXECUTED, refusal(request, not_admitted(error))
+        # A client that is late in noticing its own timeout must not take this for the method's answer.
+        is_cut_off = self.cancels_abandoned and time.monotonic() >= call._deadline
+        annotations = {_annotations.DEADLINE: b""} if is_cut_off else None
+        server = connection.hidden_address()
+        return EXCEPTION, failure(request, with_traceback(error), annotations, server=server, typed=self.is_typed)
 
     def _call(
         self,
@@ -226,6 +254,17 @@ class Dispatcher:
         finally:
             self.capacity.release(call)
 
+    def call_usual(self, call: CallInfo, operation: Operation, caller: Caller) -> Any:
+        """Run one of the usual methods, for a caller who may call it."""
+        self.capacity.acquire(call, caller)
+        try:
+            return self._run(operation)
+        except Exception as error:
+            self._log(str(call._member), error)
+            raise
+        finally:
+            self.capacity.release(call)
+
     def _watch_caller(self, call: CallInfo, caller: Caller) -> None:
         """Have the call stopped once nobody waits for it, unless it must run to its end."""
         is_oneway = caller is ONEWAY_CALLER
@@ -263,9 +302,9 @@ class Dispatcher:
             outcome = NOT_EXECUTED if isinstance(error, Overloaded) else EXCEPTION
             raise
         finally:
-            self._count(call, outcome, size, 0, ONEWAY_CALLER)
+            self.count(call, outcome, size, 0, ONEWAY_CALLER)
 
-    def _count(self, call: CallInfo, outcome: str, received: int, sent: int, caller: Caller) -> None:
+    def count(self, call: CallInfo, outcome: str, received: int, sent: int, caller: Caller) -> None:
         call._has_ended = True
         if call._member is not None:
             seconds = time.monotonic() - call._began

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+import operator
 import weakref
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -21,6 +22,9 @@ T = TypeVar("T", bound=type)
 
 Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
+
+Binder: TypeAlias = Callable[[Any, Any], Operation]
+"""Takes the positional and the keyword arguments for a method."""
 
 Surround: TypeAlias = Callable[[Callable[[], Any]], Any]
 """Takes a function that runs a method, and calls it amid the other steps that may fail the call."""
@@ -123,6 +127,10 @@ class Interface:
     def oneway(self) -> set[str]:
         return {name for name, method in self.methods.items() if getattr(method, "_pyroOneway", False)}
 
+    def binders(self) -> dict[str, Binder]:
+        """Return what ``operation`` does for each public method, if the request has no notes."""
+        return {name: _binder(name, self.signatures.get((name, name))) for name in self.methods if name[0] != "_"}
+
     def operation(self, method: str, args: Any, kwargs: Any, notes: Notes | None = None) -> tuple[str, Operation]:
         """Return the member that a request names, and what to do with it."""
         name = args[0] if method in ("__getattr__", "__setattr__") else method
@@ -137,6 +145,13 @@ class Interface:
         if Pyro5.server.is_private_attribute(name):
             raise AttributeError(f"attempt to access private attribute {name!r}")
         raise AttributeError(f"the object has no attribute {name!r}")
+
+
+def _binder(name: str, signature: Signature | None) -> Binder:
+    if signature is None:
+        return lambda args, kwargs: operator.methodcaller(name, *args, **kwargs)
+    serve = signature.serve
+    return lambda args, kwargs: lambda obj: serve(obj, args, kwargs, None)
 
 
 def _is_pydantic_class_method(served: type, name: str) -> bool:

@@ -81,6 +81,9 @@ class Guard:
         self._closed = True
         REACTOR.cancel(self._poll)
 
+    def allows(self, caller: Identity, member: str) -> bool:
+        return not self._policy.denials(caller)[member]
+
     def check(self, caller: Identity, member: str) -> None:
         if reason := self._policy.denials(caller)[member]:
             who = caller.name or "a caller without a name"

@@ -29,6 +29,7 @@ class _ServerCollector(Collector):
         return []  # claims no names, so that a program with such metrics of its own still starts
 
     def collect(self) -> Iterator[Metric]:
+        STATS.catch_up()
         with STATS.lock:
             methods, connections = copy.deepcopy(STATS.methods), STATS.connections.copy()
         labels = ["object", "method"]

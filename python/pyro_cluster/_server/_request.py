@@ -5,18 +5,16 @@ from __future__ import annotations
 import math
 import time
 import uuid
+from typing import Any
 
 from Pyro5.callcontext import current_context
 from Pyro5.protocol import FLAGS_CORR_ID, FLAGS_ONEWAY
 
 from .._codec import _annotations
 from .._codec._wire import Message
-from .._io._ids import fresh_id
+from .._io._ids import as_uuid, fresh_uuid
 from ._connection import Connection
 from ._context import CallInfo, Identity
-
-_UNKNOWN_SAFETY = uuid.SafeUUID.unknown
-_set_attribute = object.__setattr__
 
 
 def enter(connection: Connection, request: Message) -> CallInfo:
@@ -28,27 +26,37 @@ def enter(connection: Connection, request: Message) -> CallInfo:
         deadline = now + int.from_bytes(milliseconds, "big") / 1000
 
     identity = connection.identity if connection.credentials is None else _client_of_leader(annotations)
-    call = CallInfo(identity, now, deadline, fresh_id())
-    if not flags & FLAGS_CORR_ID:
-        request.corr_id = call._id
+    own_id, correlation_id = fresh_uuid()
+    call = CallInfo(identity, now, deadline, own_id)
+    if flags & FLAGS_CORR_ID:
+        correlation_id = as_uuid(request.corr_id)
+    else:
+        request.corr_id = own_id
     if annotations:
         _take_annotations(call, annotations, connection.is_ours)
+    describe(connection, request.seq, flags, request.serializer_id, correlation_id, annotations)
+    return call
 
-    # UUID's constructor checks its many forms of arguments, which would be a tenth of the work for a small call.
-    correlation_id = object.__new__(uuid.UUID)
-    _set_attribute(correlation_id, "int", int.from_bytes(request.corr_id, "big"))
-    _set_attribute(correlation_id, "is_safe", _UNKNOWN_SAFETY)
 
-    values = current_context.__dict__  # this thread's; each access of an attribute would look it up again
+def describe(
+    connection: Connection,
+    sequence: int,
+    flags: int,
+    serializer_id: int,
+    correlation_id: uuid.UUID,
+    annotations: dict[str, bytes],
+) -> dict[str, Any]:
+    """Fill this thread's ``current_context``, and return the dict that holds its attributes."""
+    values: dict[str, Any] = current_context.__dict__  # each access of an attribute would look it up again
     values["correlation_id"] = correlation_id
     values["client"] = connection
     values["client_sock_addr"] = connection.peer
-    values["seq"] = request.seq
+    values["seq"] = sequence
     values["msg_flags"] = flags
-    values["serializer_id"] = request.serializer_id
+    values["serializer_id"] = serializer_id
     values["annotations"] = annotations
     values["response_annotations"] = {}
-    return call
+    return values
 
 
 def _client_of_leader(annotations: dict[str, bytes]) -> Identity:

@@ -6,6 +6,7 @@ import bisect
 import collections
 import math
 import threading
+from typing import Any
 
 from .._io._process import PerProcess
 from .._tally import Tally
@@ -13,6 +14,7 @@ from .._tally import Tally
 BUCKETS = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 SLOW = 0.5  # seconds, as in Go
 _TIMED_OUT = 0.9  # the share of its deadline after which a cancelled call has timed out, as in Go
+_BATCH = 64  # calls
 OK, EXCEPTION, NOT_EXECUTED = "ok", "exception", "not_executed"
 UNKNOWN = "unknown"
 """Stands for the methods that an object lacks, so that callers cannot create series."""
@@ -26,6 +28,13 @@ class MethodStats:
         self.buckets = [0] * (len(BUCKETS) + 1)  # not cumulative
         self.seconds = 0.0
         self.received = self.sent = 0
+
+    def count(self, outcome: str, seconds: float, received: int, sent: int) -> None:
+        self.outcomes[outcome] += 1
+        self.buckets[bisect.bisect_left(BUCKETS, seconds)] += 1
+        self.seconds += seconds
+        self.received += received
+        self.sent += sent
 
 
 class Totals:
@@ -54,6 +63,7 @@ class Totals:
 
     def report(self) -> dict[str, object]:
         """Return the counts so far, and the classes of the errors since the last report."""
+        STATS.catch_up()
         ok, errors, refused = self._outcomes.values()
         counts = {"calls": ok + errors + refused, "errors": errors, "refused": refused, "slow": self._slow}
         classes = {"raised": self.raised.take(), "rejected": self.rejected.take()}
@@ -67,16 +77,30 @@ class Stats:
     # The keys are the names of an object and of a method.
     methods = PerProcess(lambda _: collections.defaultdict[tuple[str, str], MethodStats](MethodStats))
     connections = PerProcess(lambda _: collections.Counter[str]())
+    _uncounted = PerProcess(lambda _: collections.deque[tuple[Any, ...]]())
 
     def count_call(self, name: str, method: str, outcome: str, seconds: float, received: int, sent: int) -> None:
-        bucket = bisect.bisect_left(BUCKETS, seconds)
         with self.lock:
-            stats = self.methods[name, method]
-            stats.outcomes[outcome] += 1
-            stats.buckets[bucket] += 1
-            stats.seconds += seconds
-            stats.received += received
-            stats.sent += sent
+            self.methods[name, method].count(outcome, seconds, received, sent)
+
+    def count_later(self, *call: Any) -> None:
+        """Count a call that has returned soon and in time, given its totals, object, method, seconds and two sizes.
+
+        Counting many calls at once is cheaper, because the code is then in the processor's cache. So readers of the
+        counts call ``catch_up`` first.
+        """
+        uncounted = self._uncounted
+        uncounted.append(call)
+        if len(uncounted) >= _BATCH:
+            self.catch_up()
+
+    def catch_up(self) -> None:
+        with self.lock:
+            uncounted, methods = self._uncounted, self.methods
+            for _ in range(len(uncounted)):
+                totals, name, method, seconds, received, sent = uncounted.popleft()
+                totals.count(OK, seconds, False)
+                methods[name, method].count(OK, seconds, received, sent)
 
     def count_connection(self, event: str, plain: bool = False) -> None:
         with self.lock:

@@ -131,6 +131,7 @@ def test_handing_back_is_no_refusal_and_stock_clients_queue(cluster, shared_clus
         assert not any(member.ejected for member in proxy._group.members)
         busy.proceed.set()
         assert stock.result() == 1
+    STATS.catch_up()
     assert STATS.methods[name, "change"].outcomes == {"ok": 21, "exception": 0, "not_executed": 0}
 
 

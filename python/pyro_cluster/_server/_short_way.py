@@ -1,0 +1,112 @@
+"""Answers the usual request: a small call of a method, from this package's client.
+
+A small call has no hot spot, and its time depends on how much code it runs. So this does for that case what the
+dispatcher does for all, without asking what cannot apply. It leaves other requests untouched, and it has the dispatcher
+reply to every failure.
+"""
+
+from __future__ import annotations
+
+import contextvars
+import time
+import uuid
+from typing import Any
+
+from Pyro5.protocol import FLAGS_CORR_ID
+
+from .._client._call import IN_SERVED_CALL
+from .._codec import _usual
+from .._codec._encoding import ServerCodec
+from .._codec._values import SERPENT
+from .._codec._wire import Message
+from .._io._ids import as_uuid, fresh_uuid
+from ._connection import FIRST_READ, Connection
+from ._context import CURRENT, CallInfo
+from ._dispatch import Dispatcher
+from ._failures import serializer_of
+from ._request import describe
+from ._stats import OK, SLOW, STATS
+
+
+def is_possible(dispatcher: Dispatcher, connection: Connection, max_request_bytes: int | None) -> bool:
+    """Report whether a client may send usual requests, and the limit on their size can refuse none."""
+    is_own_client = connection.is_ours and connection.packs and connection.credentials is None
+    takes_any_size = max_request_bytes is None or max_request_bytes >= FIRST_READ
+    return is_own_client and takes_any_size and bool(dispatcher.usual_methods)
+
+
+class ShortWay:
+    """Answers the usual requests of one connection, in its thread."""
+
+    def __init__(self, dispatcher: Dispatcher, connection: Connection) -> None:
+        self._dispatcher = dispatcher
+        self._connection = connection
+        self._served_context = contextvars.Context()
+        self._served_context.run(IN_SERVED_CALL.set, True)
+
+    def answer_until_unusual(self) -> None:
+        """Return when the next request is one for the general way. That finds it in the connection's buffer."""
+        connection = self._connection
+        while not connection.unread:
+            # The client is still busy with the last reply, so these preparations do not delay it.
+            own_id, own_uuid = fresh_uuid()
+            call = CallInfo(connection.identity, 0.0, 0.0, own_id)
+            context = self._served_context.copy()
+            context.run(CURRENT.set, call)
+
+            received = connection.receive(FIRST_READ)
+            if not self._answer(received, call, own_uuid, context):
+                connection.unread = received
+
+    def _answer(self, received: bytes, call: CallInfo, correlation_id: uuid.UUID, context: contextvars.Context) -> bool:
+        """Answer the bytes if they are a usual request, and report whether they were."""
+        dispatcher, connection = self._dispatcher, self._connection
+        request = _usual.read_request(received)
+        if request is None or dispatcher.activity.is_draining:
+            return False
+        sequence, correlation, milliseconds, call_id, may_hand_back, (target, member, args, kwargs) = request
+        bind = dispatcher.usual_methods.get(member)
+        if bind is None or target != dispatcher.name:
+            return False
+        if dispatcher.guard and not dispatcher.guard.allows(connection.identity, member):
+            return False
+
+        if correlation:
+            flags, correlation_id = FLAGS_CORR_ID, as_uuid(correlation)
+        else:
+            flags, correlation = 0, call._id
+        values = describe(connection, sequence, flags, SERPENT, correlation_id, {})
+        call._began = began = time.monotonic()
+        call._deadline = deadline = began + milliseconds / 1000
+        call._member, call._permitted, call._may_hand_back = member, True, may_hand_back
+        if call_id:
+            call._id = call_id
+
+        connection.idle_since = None
+        dispatcher.activity.begin()
+        try:
+            outcome = OK
+            try:
+                result = context.run(dispatcher.call_usual, call, bind(args, kwargs), connection)
+                has_changed_context = values["response_annotations"] or values["correlation_id"] is not correlation_id
+                reply = None if has_changed_context else _usual.write_reply(sequence, correlation, result)
+                if reply is None:
+                    reply = context.run(self._reply, received, context, member, result)
+            except Exception as error:  # noqa: BLE001 - the caller gets it
+                outcome, reply = context.run(dispatcher.reply_to_error, connection, Message(received), call, error)
+
+            ended = time.monotonic()
+            if outcome is OK and ended - began <= SLOW and ended <= deadline:
+                call._has_ended = True
+                STATS.count_later(dispatcher.totals, target, member, ended - began, len(received), len(reply))
+            else:
+                dispatcher.count(call, outcome, len(received), len(reply), connection)
+            connection.sock.sendall(reply)
+        finally:
+            connection.idle_since = dispatcher.activity.end()
+        return True
+
+    def _reply(self, received: bytes, context: contextvars.Context, member: str, result: Any) -> bytes:
+        dispatcher, request = self._dispatcher, Message(received)
+        codec = ServerCodec.for_packed_call(serializer_of(request), dispatcher.is_typed)
+        return dispatcher.reply(self._connection, request, context, codec, member, result)

@@ -1,0 +1,95 @@
+"""The usual messages are those that the general codec writes, and read as it reads them."""
+
+import math
+import struct
+
+from hypothesis import given
+from hypothesis import strategies as st
+from Pyro5 import protocol, serializers
+from pyro_cluster._codec import _annotations, _packed, _usual
+from pyro_cluster._codec._encoding import ClientCodec
+from pyro_cluster._codec._values import SERPENT
+from pyro_cluster._codec._wire import Message, encode, encode_annotations
+
+SCALARS = st.none() | st.booleans() | st.integers(-(2**63), 2**63) | st.floats(-math.inf) | st.text() | st.binary()
+CALLS = st.tuples(
+    st.text(), st.text(), st.lists(SCALARS, max_size=3).map(tuple), st.dictionaries(st.sampled_from("abc"), SCALARS)
+)
+SEQUENCES = st.integers(1, 0xFFFE)
+IDS = st.binary(min_size=16, max_size=16)
+
+
+@st.composite
+def requests(draw):
+    """A request as the short way writes it, and as the general way does."""
+    call, sequence, milliseconds = draw(CALLS), draw(SEQUENCES), draw(st.integers(1, 2**32 - 1))
+    correlation_id, call_id, hand_back = draw(st.none() | st.uuids()), draw(st.none() | IDS), draw(st.booleans())
+    further = ({_annotations.CALL_ID: call_id} if call_id else {}) | (
+        {_annotations.HAND_BACK: b""} if hand_back else {}
+    )
+    short = _usual.write_request(call, sequence, milliseconds, correlation_id, encode_annotations(further))
+
+    payload, _ = ClientCodec(serializers.serializers["serpent"], direct=True).dump_call(*call)
+    chunks = encode_annotations({_annotations.DEADLINE: struct.pack("!I", milliseconds)} | further)
+    correlation = correlation_id.bytes if correlation_id else b""
+    return short, encode(protocol.MSG_INVOKE, 0, sequence, SERPENT, payload, chunks, correlation)
+
+
+@st.composite
+def damaged(draw, messages):
+    data = bytearray(draw(messages))
+    for _ in range(draw(st.integers(0, 2))):
+        at = draw(st.integers(0, len(data) - 1))
+        data[at : at + draw(st.integers(0, 1))] = draw(st.binary(max_size=2))
+    return bytes(data)
+
+
+def parse(received, kind):
+    message = Message(received)
+    assert (message.type, message.serializer_id, message.size) == (kind, SERPENT, len(received))
+    assert message.flags in (0, protocol.FLAGS_CORR_ID)
+    message.complete(received)
+    return message
+
+
+@given(requests())
+def test_both_ways_write_the_same_request(pair):
+    short, general = pair
+    assert short == general
+    assert _usual.read_request(short) is not None
+
+
+@given(SEQUENCES, IDS, SCALARS)
+def test_both_ways_write_the_same_reply(sequence, correlation, result):
+    short = _usual.write_reply(sequence, correlation, result)
+    assert short == encode(
+        protocol.MSG_RESULT, 0, sequence, SERPENT, _packed.pack([result], [result]), b"", correlation
+    )
+    assert _usual.read_reply(short, sequence) == [result]
+    assert _usual.read_reply(short, sequence + 1) is None
+
+
+@given(damaged(requests().map(lambda pair: pair[0])))
+def test_a_request_is_left_alone_or_read_as_the_general_way_would(received):
+    if (request := _usual.read_request(received)) is None:
+        return
+    message = parse(received, protocol.MSG_INVOKE)
+    annotations = {key: bytes(value) for key, value in message.annotations.items()}
+    target, method, args, kwargs = _packed.unpack(message.data)
+    wanted = (
+        message.seq,
+        message.corr_id if message.flags else b"",
+        int.from_bytes(annotations.pop(_annotations.DEADLINE), "big"),
+        annotations.pop(_annotations.CALL_ID, b""),
+        annotations.pop(_annotations.HAND_BACK, None) is not None,
+        (target, method, tuple(args), kwargs),
+    )
+    assert (repr(request), annotations) == (repr(wanted), {})
+
+
+@given(damaged(st.builds(_usual.write_reply, st.just(1), IDS, SCALARS)))
+def test_a_reply_is_left_alone_or_read_as_the_general_way_would(received):
+    if (results := _usual.read_reply(received, 1)) is None:
+        return
+    message = parse(received, protocol.MSG_RESULT)
+    assert (message.seq, message.annotations, repr(results)) == (1, {}, repr(_packed.unpack(message.data)))
