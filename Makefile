@@ -134,7 +134,7 @@ PYTHON_TESTS = --ignore python/tests/releases/test_signatures.py --ignore python
 VERSION_TESTS = $(filter-out %_generated.py,$(wildcard python/tests/codec/test_typed*.py)) \
   $(patsubst %,python/tests/codec/test_%.py,encoding exceptions wire) \
   $(patsubst %,python/tests/state/test_%.py,record_migrations replicated state table) \
-  $(patsubst %,python/tests/%.py,client/test_proxy package/test_tracebacks server/test_observe server/test_serve settings/test_config) \
+  $(patsubst %,python/tests/%.py,client/test_proxy client/test_short_way package/test_tracebacks server/test_observe server/test_serve settings/test_config) \
   python/tests/releases/test_recorded_calls.py python/tests/releases/test_saved_states.py
 
 .PHONY: test-pythons test-python-oldest test-python-newest pythons-core
@@ -144,6 +144,11 @@ test-python-oldest test-python-newest: test-python-%: build
 	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) $(PYTHON_TESTS)
 pythons-core: PYTHON_TESTS = $(VERSION_TESTS)
 pythons-core: test-pythons
+
+.PHONY: test-general-way
+test-general-way: build venv ## the tests of Python's proxies and its simulation again, without the short ways for usual calls
+	scripts/in-memory.sh $(PYTEST) $(QUICK) python/tests/client python/tests/simulation \
+	  --general-way --ignore python/tests/client/test_short_way.py
 
 .PHONY: test-faults faults-go faults-simulation faults-python
 test-faults: faults-go ## nodes, servers and hosts of agents as real processes that are killed and paused

@@ -87,5 +87,9 @@ class Admission:
         overloaded = now - self._refused_at < budget
         return arrived + longest_wait(budget, self.estimate(method, now), overloaded)
 
+    def may_start(self, method: str | None, arrived: float, deadline: float, now: float) -> bool:
+        has_hardly_waited = now - arrived <= margin_of(deadline - arrived)  # which is allowed whatever the estimate is
+        return has_hardly_waited or now <= self.latest_start(method, arrived, deadline, now)
+
     def note_refusal(self, now: float) -> None:
         self._refused_at = now

@@ -8,6 +8,7 @@ import pytest
 import runtimes
 from pyro_cluster._pytest_plugin import local_cluster  # noqa: F401 (the package is not installed)
 from pyro_cluster.testing import LocalCluster
+from ways import without_short_way
 
 ROOT = Path(__file__).parents[2]
 
@@ -21,6 +22,18 @@ hypothesis.settings.register_profile(
     "repeatable", derandomize=True, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
 )
 hypothesis.settings.load_profile("repeatable")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--general-way", action="store_true", help="make and serve all calls without the short ways")
+
+
+@pytest.fixture(autouse=True, scope="session")
+def way(request):
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        if request.config.getoption("--general-way"):
+            without_short_way(monkeypatch, "client", "server")
+        yield
 
 
 @pytest.fixture(scope="session")

@@ -21,51 +21,65 @@ writing = threading.Lock()
 current: contextvars.ContextVar[Message] = contextvars.ContextVar("request")
 
 
-def trace_attempts(name: str) -> None:
+class Tracer:
     """Adds each attempt at the object to the "tries" of the current request, and gives it the request's digits.
 
-    The package's interceptors see only whole calls, so this wraps two private methods. If the installed
-    version lacks them, calls have no tries, and the report says so.
+    The package's interceptors see only whole calls, so this is a private hook: see its _client/_tracer.py.
     """
-    module = sys.modules.get("pyro_cluster._client._group") or sys.modules.get("pyro_cluster._group")  # 0.3
-    group: Any = getattr(module, "Group", None)
-    if not hasattr(group, "_send") or not hasattr(group, "_conclude"):
-        return
+
+    def _request_of(self, call: Any) -> Message:
+        request = current.get(None)
+        return request if request and call.name == request["method"] else {"tries": []}
+
+    def chosen(self, call: Any, member: Any) -> None:
+        request, uri = self._request_of(call), member.uri
+        if digits := request.get("digits"):
+            call.annotations["PCDG"] = digits.encode()
+        entry = {"host": uri.host, "port": uri.port, "address": uri.sockname, "began": time.monotonic()}
+        request["tries"].append(entry | {"location": member.location, "outcome": "failed"})
+
+    def sent(self, call: Any, member: Any, expects_reply: bool) -> None:
+        if tries := self._request_of(call)["tries"]:
+            entry = tries[-1]
+            entry |= {"outcome": "open" if expects_reply else "ok", "seconds": time.monotonic() - entry["began"]}
+
+    def ended(self, call: Any, member: Any, ending: str) -> None:
+        tries = self._request_of(call)["tries"]
+        entry = next((t for t in tries if (t["location"], t["outcome"]) == (member.location, "open")), None)
+        if entry is None:
+            return
+        entry |= {"outcome": ending, "seconds": time.monotonic() - entry["began"]}
+        tries.sort(key=lambda t: t is entry)  # the attempt that decides the call comes last
+        if ending == "handed back":  # the search for an idle member is no retry
+            tries.pop()
+
+
+def trace_attempts(proxy: Any) -> None:
+    """Installs the tracer. If the package has no place for it, calls have no tries, and the report says so."""
+    group = getattr(proxy, "_group", None)
+    if hasattr(group, "tracer"):
+        proxy._group.tracer = Tracer()
+    elif hasattr(group, "_send") and hasattr(group, "_conclude"):
+        wrap_attempts(group, Tracer())
+
+
+def wrap_attempts(group: Any, tracer: Tracer) -> None:
+    """Calls the tracer from two private methods of the packages up to release 0.5, which lack the hook."""
     send_attempt, conclude = group._send, group._conclude
 
-    def request_of(self: Any, call: Any) -> Message:
-        request = current.get(None)  # the package's own calls, such as lookups, are not the request's
-        return request if request and (self.name, call.name) == (name, request["method"]) else {"tries": []}
-
-    def tries(self: Any, call: Any) -> list[Message]:
-        so_far: list[Message] = request_of(self, call)["tries"]
-        return so_far
-
-    async def traced_send(self: Any, call: Any, member: Any, *args: Any) -> Any:
-        if digits := request_of(self, call).get("digits"):
-            call.annotations["PCDG"] = digits.encode()
-        uri = member.uri
-        entry = {"host": uri.host, "port": uri.port, "address": uri.sockname, "began": time.monotonic()}
-        entry |= {"location": member.location, "outcome": "failed"}
-        tries(self, call).append(entry)
-        oneway = await send_attempt(self, call, member, *args)
-        entry |= {"outcome": "ok" if oneway else "open", "seconds": time.monotonic() - entry["began"]}
+    async def traced_send(call: Any, member: Any, *args: Any) -> Any:
+        tracer.chosen(call, member)
+        oneway = await send_attempt(call, member, *args)
+        tracer.sent(call, member, not oneway)
         return oneway
 
-    def traced_conclude(self: Any, call: Any, attempt: Any, *args: Any) -> Any:
-        so_far = tries(self, call)
-        entry = next((t for t in so_far if (t["location"], t["outcome"]) == (attempt.member.location, "open")), None)
-        if entry is None:
-            return conclude(self, call, attempt, *args)
-        entry |= {"outcome": "failed", "seconds": time.monotonic() - entry["began"]}
-        so_far.sort(key=lambda t: t is entry)  # the attempt that decides the call comes last
+    def traced_conclude(call: Any, attempt: Any, *args: Any) -> Any:
         try:
-            result = conclude(self, call, attempt, *args)
+            result = conclude(call, attempt, *args)
         except Exception as error:
-            if type(error).__name__ == "HandedBack":  # the search for an idle member is no retry
-                so_far.pop()
+            tracer.ended(call, attempt.member, "handed back" if type(error).__name__ == "HandedBack" else "failed")
             raise
-        entry["outcome"] = "ok"
+        tracer.ended(call, attempt.member, "ok")
         return result
 
     group._send, group._conclude = traced_send, traced_conclude
@@ -119,6 +133,7 @@ def with_threads(settings: Message) -> None:
     nodes, secret, callers = settings["nodes"], settings["secret"], settings["callers"]
     with pc.connect(nodes, secret=secret, max_connections=callers) as cluster, ThreadPoolExecutor(callers) as threads:
         proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])
+        trace_attempts(proxy)
         send({"id": 0})
         for line in sys.stdin:
             threads.submit(call, json.loads(line))
@@ -137,6 +152,7 @@ async def with_asyncio(settings: Message) -> None:
     nodes, secret, callers = settings["nodes"], settings["secret"], settings["callers"]
     async with await pc.aio.connect(nodes, secret=secret, max_connections=callers) as cluster:
         proxy = cluster.proxy(settings["name"], interface(settings["marks"]), timeout=settings["timeout"])
+        trace_attempts(proxy)
         send({"id": 0})
         async for line in requests:
             task = asyncio.create_task(call(json.loads(line)))
@@ -147,7 +163,6 @@ async def with_asyncio(settings: Message) -> None:
 def main() -> None:
     settings = json.loads(sys.argv[1])
     settings["secret"] = json.loads(sys.stdin.buffer.readline()) or None  # no request follows before the first reply
-    trace_attempts(settings["name"])
     if settings["asyncio"]:
         asyncio.run(with_asyncio(settings))
     else:

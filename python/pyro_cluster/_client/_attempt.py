@@ -28,20 +28,26 @@ class Attempt:
         self.deadline = deadline
         self.error: BaseException | None = None
 
+    def note_error(self, error: BaseException) -> None:
+        """End the attempt, unless the error only says that a brief wait for its reply is over."""
+        if not is_deadline(error) or time.monotonic() >= self.deadline:
+            self.error = error
+
     def is_suspect(self) -> bool:
         return self.member.ejected or self.member.has_moved(self.connection)
 
 
-async def first_ended(attempts: Sequence[Attempt]) -> Attempt | None:
-    """Wait briefly, and return an attempt that has got its reply or an error."""
+async def first_ended(attempts: Sequence[Attempt], waiting_since: float | None = None) -> Attempt | None:
+    """Wait briefly, and return an attempt that has got its reply or an error. That wait may have begun already."""
     wait = PROBE_AFTER if len(attempts) == 1 else _TURN
     for attempt in attempts:
-        until = time.monotonic() + wait
-        try:
-            attempt.reply = await attempt.connection.receive(min(until, attempt.deadline))
-        except TRANSPORT_ERRORS as error:
-            if is_deadline(error) and time.monotonic() < attempt.deadline:
-                continue
-            attempt.error = error
-        return attempt
+        if attempt.error is None:
+            until = (time.monotonic() if waiting_since is None else waiting_since) + wait
+            try:
+                attempt.reply = await attempt.connection.receive(min(until, attempt.deadline))
+                return attempt
+            except TRANSPORT_ERRORS as error:
+                attempt.note_error(error)
+        if attempt.error is not None:
+            return attempt
     return None

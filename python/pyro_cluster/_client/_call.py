@@ -6,7 +6,7 @@ import contextvars
 import math
 import types
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from Pyro5.callcontext import current_context
 
@@ -14,13 +14,11 @@ from .._codec import _annotations
 from .._codec._codes import Code, code_of
 from .._contract import Contract
 from .._errors import NotExecuted, OutcomeUnknown
-
-if TYPE_CHECKING:
-    from ._attempt import Attempt
-    from ._keys import Key
-    from ._member import Member
-    from ._outcome import HandedBack
-    from ._session import Session
+from ._attempt import Attempt
+from ._keys import Key
+from ._member import Member
+from ._outcome import HandedBack
+from ._session import Session
 
 GET_ATTRIBUTE = "__getattr__"
 SET_ATTRIBUTE = "__setattr__"

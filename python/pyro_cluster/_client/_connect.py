@@ -7,19 +7,16 @@ from __future__ import annotations
 
 import contextlib
 import time
-from typing import TYPE_CHECKING
 
 from .._errors import Closed
 from .._io._runtime import is_deadline
 from ._call import DESCRIBE, TIMEOUT, Call
 from ._connection import Connection
+from ._group import Group
 from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Member
 from ._outcome import Failed
 from ._route import is_offered
 from ._session import MAX_SILENCE, Session
-
-if TYPE_CHECKING:
-    from ._group import Group
 
 _MAX_PING_WAIT = 30.0
 

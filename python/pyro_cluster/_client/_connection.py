@@ -5,20 +5,16 @@ from __future__ import annotations
 import time
 import uuid
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from Pyro5 import errors, protocol, serializers
 
 from .. import _contract
-from .._codec import _annotations, _codes, _remote_exceptions, _values
+from .._codec import _annotations, _codes, _remote_exceptions, _usual, _values
 from .._codec._encoding import ClientCodec
 from .._codec._values import Serializer
 from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations
 from .._io._runtime import RemoteStopIteration, Stream
-
-if TYPE_CHECKING:
-    from ._call import Method
-    from ._route import Route
 
 # A firewall may forget a connection and tell nobody. After these seconds without a reply, ping before the next call.
 _TRUST_IDLE = 30.0
@@ -50,7 +46,8 @@ class Metadata:
         """Whether it is a server of this project, or a replicated object. A router may lead to a stock server."""
         self.is_package = self.sessionless and not self.max_request
         self.may_be_release_03 = _annotations.CONTRACTS in annotations and not self.sessionless and not self.max_request
-        self.routes: dict[Method, Route] = {}
+        self.derived: dict[Any, Any] = {}
+        """Here users of the connection keep what they have worked out from all this, for as long as it holds."""
 
 
 class Connection:
@@ -75,7 +72,7 @@ class Connection:
         self.backlog_until = 0.0
         """Until when one-way calls can explain a late reply."""
         self._sequence = 0
-        self._sending = False
+        self._is_sent = True  # the whole of the last request
         self._chunks: list[bytes] = []  # of a reply that is incomplete; the first has the header
 
     async def handshake(self, object_id: str, value: object, deadline: float, token: bytes = b"") -> None:
@@ -126,8 +123,18 @@ class Connection:
         await self.stream.send(self._encode(protocol.MSG_PING, b"ping"), deadline)
 
     def _encode(self, kind: int, payload: bytes, annotations: bytes = b"") -> bytes:
-        self._sequence = self._sequence % 0xFFFE + 1  # 0xFFFF is reserved for the server
-        return encode(kind, 0, self._sequence, self._serializer_id, payload, annotations)
+        return encode(kind, 0, self.next_sequence(), self._serializer_id, payload, annotations)
+
+    def next_sequence(self) -> int:
+        sequence = self._sequence = self._sequence % 0xFFFE + 1  # 0xFFFF is reserved for the server
+        return sequence
+
+    @property
+    def has_usual_calls(self) -> bool:
+        """Whether both ends write and read the messages of _usual.py."""
+        metadata = self.metadata
+        takes_annotations = metadata.heeds_deadlines and metadata.takes_call_ids
+        return metadata.is_package and takes_annotations and self.codec.packs_directly
 
     def request(
         self, payload: bytes, oneway: bool = False, annotations: bytes = b"", correlation_id: uuid.UUID | None = None
@@ -140,19 +147,20 @@ class Connection:
         if oneway:
             now, flags = time.monotonic(), protocol.FLAGS_ONEWAY
             self.trusted_until, self.backlog_until = min(self.trusted_until, now + _TRUST_ONEWAY), now + _TRUST_IDLE
-        sequence = self._sequence = self._sequence % 0xFFFE + 1
+        sequence = self.next_sequence()
         correlation = correlation_id.bytes if correlation_id else b""
         return encode(protocol.MSG_INVOKE, flags, sequence, self._serializer_id, payload, annotations, correlation)
 
-    def begin(self, request: bytes) -> None:
-        """Send as much of a request as needs no waiting. receive() sends the rest."""
-        self._sending = not self.stream.begin(request)
+    def begin(self, request: bytes) -> bool:
+        """Send as much of a request as needs no waiting, and report whether that was all. receive() sends the rest."""
+        is_sent = self._is_sent = self.stream.begin(request)
+        return is_sent
 
     async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
         """Return the reply to the last request."""
-        if self._sending:
+        if not self._is_sent:
             await self.stream.send(b"", deadline)
-            self._sending = False
+            self._is_sent = True
 
         received = b"" if self._chunks else await self.stream.receive(deadline)
         if len(received) >= HEADER_SIZE and (reply := Message(received)).size == len(received):
@@ -168,6 +176,18 @@ class Connection:
                 f"the reply has type {reply.type} and sequence number {reply.seq}, want {kind} and {self._sequence}"
             )
         return reply
+
+    def take_usual_reply(self, received: bytes, now: float) -> list[Any] | None:
+        """Return a list with the result, if the first bytes after a request are a usual reply.
+
+        Otherwise keep them, so that receive() goes on with them.
+        """
+        results = _usual.read_reply(received, self._sequence)
+        if results is None:
+            self._chunks.append(received)
+        else:
+            self.trusted_until = now + _TRUST_IDLE
+        return results
 
     async def _read(self, deadline: float) -> Message:
         """Read a message that may come in pieces. After a timeout, the next call goes on with it."""

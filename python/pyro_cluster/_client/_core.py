@@ -19,6 +19,7 @@ from .._io._process import notice_fork
 from .._io._runtime import Runtime, check_seconds
 from .._settings._config import Config
 from ._call import Call, Method
+from ._calling import make_call
 from ._direct_group import URIGroup
 from ._group import Group
 from ._member import Dialer
@@ -141,7 +142,7 @@ class Client:
         call.queued = not wait and attempt is None
         if report:
             call.annotations[_annotations.OUTCOMES] = report
-        return await self.nodes.service(obj, serializer or "serpent").call(call)
+        return await make_call(self.nodes.service(obj, serializer or "serpent"), call)
 
     def group(self, name: str | URI, serializer: str | None = None, handshake: object = None) -> Group:
         """Return the group for a name or a PYRO URI. Proxies with the same arguments share it."""

@@ -23,7 +23,7 @@ class DirectGroup(Group):
         known = {member.endpoint: member for member in self.members}
         members = []
         for endpoint in (*preferred, *fallback):
-            member = known.pop(endpoint, None) or Member.at(self.name, endpoint, self._dialer)
+            member = known.pop(endpoint, None) or Member.at(self.name, endpoint, self.dialer)
             member.fallback = endpoint in fallback
             members.append(member)
         self.members = members
@@ -45,7 +45,7 @@ class NodeGroup(DirectGroup):
 class URIGroup(DirectGroup):
     """The servers behind the host name of a PYRO URI."""
 
-    _stale = PerProcess(lambda _: True)
+    is_stale = PerProcess(lambda _: True)
 
     def __init__(self, uri: URI, dialer: Dialer) -> None:
         super().__init__(uri.object, dialer, Sticky())
@@ -53,9 +53,9 @@ class URIGroup(DirectGroup):
         self._endpoint = self.members[0].endpoint
 
     def suspect_list(self) -> None:
-        self._stale = True
+        self.is_stale = True
 
-    async def _refresh(self, call: Call) -> None:
+    async def refresh(self, call: Call) -> None:
         try:
             if self._endpoint is not None:
                 deadline = min(time.monotonic() + CONNECT_TIMEOUT * call.timeout_factor, call.deadline)
@@ -63,4 +63,4 @@ class URIGroup(DirectGroup):
                     self.install(await self._endpoint.expand(self.runtime, deadline))
                     self.policy.preferred = self.policy.preferred or self.members[0].location
         finally:
-            self._stale = False  # only now, so that concurrent calls wait for the same answer
+            self.is_stale = False  # only now, so that concurrent calls wait for the same answer

@@ -37,7 +37,7 @@ class Link:
             raise NotExecuted(f"{method} did not run: the connection to {uri} is closed")
         call = Call(Method.of(method, args, Contract.PLAIN), args, {}, timeout)
         deadline = time.monotonic() + timeout
-        route = Route(call.method, connection.metadata, self._member.object_id, Contract.PLAIN)
+        route = Route(call.method, connection, self._member.object_id, Contract.PLAIN)
         request = route.request(call, connection, deadline)
         try:
             await connection.stream.send(request, deadline)

@@ -9,7 +9,6 @@ import time
 import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from Pyro5 import protocol
 from Pyro5.core import URI
@@ -24,9 +23,6 @@ from .._settings._token import server_token
 from ._connection import Connection, Metadata, Refused
 from ._outlier import FailureRate
 from ._pool import Pool
-
-if TYPE_CHECKING:
-    from ._call import Call
 
 TRANSPORT_ERRORS = (OSError, CommunicationError)
 
@@ -66,7 +62,7 @@ def is_denial(error: BaseException) -> bool:
 class Member:
     """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
 
-    calls: PerProcess[set[Call]] = PerProcess(lambda _: set())  # in flight
+    calls = PerProcess[set[object]](lambda _: set())  # in flight
     _next_probe = PerProcess(lambda _: 0.0)
 
     def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
@@ -80,6 +76,7 @@ class Member:
         self.silent_since = math.inf  # it has not even refused a probe since then
         self.failures = FailureRate()
         self.metadata: Metadata | None = None  # of the latest handshake
+        self._has_usual_calls = False  # the latest handshake has shown a server for which the short way is made
         self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
         self._ips: list[str] = []  # of the last connection
         self._dialer = dialer
@@ -104,6 +101,12 @@ class Member:
         if connection and connection.ips != self._ips and self.has_moved(connection):
             connection.trusted_until = connection.backlog_until = 0.0
         return connection
+
+    def take_ready(self, now: float) -> Connection | None:
+        """Return the newest idle connection, if it has usual calls, and neither it nor this member needs a check."""
+        if self.ejected or not self._has_usual_calls:
+            return None
+        return self._pool.take_ready(self.location, self._ref, self._ips, now)
 
     def has_moved(self, connection: Connection) -> bool:
         """Report whether the host name now leads elsewhere, so that probes say nothing about the connection."""
@@ -133,6 +136,7 @@ class Member:
             connection.close()
             raise
         self._ips = connection.ips = ips
+        self._has_usual_calls = connection.has_usual_calls
         self.connect_allowance = min(2 * (time.monotonic() - started), _MAX_CONNECT_ALLOWANCE)
         return connection
 

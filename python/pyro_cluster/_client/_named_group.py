@@ -55,7 +55,7 @@ class NamedGroup(Group):
     A few groups get a long poll. In the others, a call renews a list that is too old.
     """
 
-    _stale = PerProcess(lambda _: True)
+    is_stale = PerProcess(lambda _: True)
     _renewal = PerProcess(lambda self: Semaphore(self.runtime, 1))
     _lock = PerProcess(lambda _: threading.RLock())  # guards changes of the list; never held across an await
 
@@ -71,7 +71,7 @@ class NamedGroup(Group):
 
     def suspect_list(self) -> None:
         if any(len(ips) > 1 for ips in self._ips.values()):  # no poll reports a change in DNS
-            self._stale = True
+            self.is_stale = True
 
     def _is_due(self) -> bool:
         return not self.members or time.monotonic() >= max(self._checked + _MAX_AGE, self._directory.down_until)
@@ -87,18 +87,18 @@ class NamedGroup(Group):
                 finally:
                     self._checked = time.monotonic()  # also if cancelled, or an outage would stop impatient callers
 
-    async def _refresh(self, call: Call) -> None:
+    async def refresh(self, call: Call) -> None:
         if self._is_due():
             await self._renew(call)
         directory = self._directory
         with directory.lock:
             if self in directory.polling:
-                self._stale = False
+                self.is_stale = False
                 return
             if len(directory.polling) >= _MAX_POLLS:
                 return
             directory.polling.add(self)
-            self._stale = False
+            self.is_stale = False
         try:
             self.runtime.spawn(self._follow(), f"members of {self.name}")
         except RuntimeError:  # no thread can start, as in an atexit handler
@@ -106,7 +106,7 @@ class NamedGroup(Group):
 
     def _unfollow(self) -> None:
         with self._directory.lock:
-            self._stale = True
+            self.is_stale = True
             self._directory.polling.discard(self)
 
     async def _look_up(self, call: Call) -> None:
@@ -189,7 +189,7 @@ class NamedGroup(Group):
             members = []
             for uri, entry in self._listed:
                 for ip in self._ips.get(uri.host, [None]):
-                    member = known.pop((str(uri), ip), None) or Member(uri, self._dialer, ip)
+                    member = known.pop((str(uri), ip), None) or Member(uri, self.dialer, ip)
                     member.weight, member.fallback = max(entry["weight"], 1), not entry["alive"]
                     members.append(member)
             self.members = members

@@ -19,6 +19,7 @@ from .._io._process import PerProcess
 from .._io._runtime import Runtime, log
 from .._settings._config import parse_address
 from ._call import Call, Method
+from ._calling import make_call
 from ._direct_group import NodeGroup
 from ._link import Link
 from ._member import TRANSPORT_ERRORS, Dialer, Member, is_denial
@@ -117,7 +118,7 @@ class Nodes:
         """Ask the cluster for its nodes."""
         call = Call(Method.of("nodes", (), Contract.READ_ONLY), (), {}, timeout)
         call.attempt_timeout = min(timeout, _TIMEOUT) / 2
-        nodes: list[dict[str, Any]] = await self.service(_CLUSTER, "serpent").call(call)
+        nodes: list[dict[str, Any]] = await make_call(self.service(_CLUSTER, "serpent"), call)
         self._advertised = {node["pyro"]: node["id"] for node in nodes if node["pyro"]}
         return nodes
 

@@ -30,8 +30,8 @@ class Policy:
     def note_leader(self, location: str, members: list[Member]) -> None:
         """A node has said that it had to forward the call."""
 
-    def note_result(self, attempt: Attempt) -> None:
-        """The method has returned."""
+    def note_result(self, member: Member, sent: float) -> None:
+        """The method has returned, to a request that was sent at that time."""
 
     def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
         """The method has raised."""
@@ -50,8 +50,8 @@ class Balanced(Policy):
         named = (each.location for each in members if each.uri.location == location and not each.ejected)
         self.preferred = next(named, location)
 
-    def note_result(self, attempt: Attempt) -> None:
-        attempt.member.failures.succeed(attempt.sent)
+    def note_result(self, member: Member, sent: float) -> None:
+        member.failures.succeed(sent)
 
     def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
         self.note_failure(attempt, members)
@@ -73,11 +73,11 @@ class Sticky(Policy):
         if any(each.location == location and not each.fallback for each in members):
             self.preferred = location
 
-    def note_result(self, attempt: Attempt) -> None:
-        self.preferred = attempt.member.location
+    def note_result(self, member: Member, sent: float) -> None:
+        self.preferred = member.location
 
     def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
-        self.note_result(attempt)
+        self.note_result(attempt.member, attempt.sent)
 
 
 class ForNodes(Sticky):

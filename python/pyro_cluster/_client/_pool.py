@@ -67,6 +67,19 @@ class Pool:
         self.expiry = Periodic(runtime, "idle connections", _SWEEP_INTERVAL, self._sweep)
         self._limit = limit
 
+    def take_ready(self, location: str, owner: object, ips: list[str], now: float) -> Connection | None:
+        """Return the newest connection to a server of this package, if it is the owner's and needs no check."""
+        try:
+            idle = self.servers[location]
+            newest = idle.pop()
+        except LookupError:
+            return None
+        is_trusted = newest.owner is owner and newest.ips == ips and now <= newest.trusted_until
+        if is_trusted and (now - newest.idle_since < _JUST_USED or newest.stream.is_quiet()):
+            return newest
+        idle.append(newest)
+        return None
+
     def put(self, location: str, connection: Connection) -> None:
         if connection.is_closed:
             return

@@ -21,6 +21,7 @@ from .._io._runtime import run
 from .._server._expose import Interface, is_typed
 from ._blocks import Blocks
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
+from ._calling import make_call
 from ._core import Client, check_timeout
 from ._group import Group
 from ._iterator import AsyncRemoteIterator, RemoteIterator
@@ -52,7 +53,7 @@ async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
         call.args, call.kwargs, group.serializer_id, call.annotations, may_pack
     )
     call.typed = True
-    result = await group.call(call)
+    result = await make_call(group, call)
     if isinstance(result, AsyncRemoteIterator):
         result.convert = signature.load_item
         return result
@@ -95,16 +96,18 @@ class _Base:
 
     def _enter(self) -> Self:
         """Begin a session, and return a proxy that uses it from any thread or task."""
-        bound = object.__new__(type(self))
-        blocks = self._blocks.enter(sys._getframe(2), self._group.runtime)
-        vars(bound).update(
+        return self._twin(self._blocks.enter(sys._getframe(2), self._group.runtime))
+
+    def _twin(self, blocks: Blocks) -> Self:
+        twin = object.__new__(type(self))
+        vars(twin).update(
             _group=self._group,
             _blocks=blocks,
             _timeout=self._timeout,
             _methods=self._methods,
             _signatures=self._signatures,
         )
-        return bound
+        return twin
 
     def __repr__(self) -> str:
         return f"<pyro_cluster.{type(self).__name__} for {self._group.name!r}>"
@@ -128,7 +131,7 @@ class _Base:
         call = Call(Method.of(method, args, declared), args, kwargs, self._timeout, self._blocks.session())
         if self._signatures and (signature := self._signatures.get((method, call.name))):
             return _call_typed(self._group, call, signature)
-        return self._group.call(call)
+        return make_call(self._group, call)
 
     def _starter(self, name: str) -> _Starter:
         """Return a function that begins the calls of a method, with all that they share looked up once.
@@ -141,7 +144,7 @@ class _Base:
 
         def begin(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Coroutine[Any, Any, Any]:
             call = Call(method, args, kwargs, timeout, session())
-            return _call_typed(group, call, signature) if signature else group.call(call)
+            return _call_typed(group, call, signature) if signature else make_call(group, call)
 
         return begin
 
@@ -339,7 +342,12 @@ class AsyncProxy(_Base, Generic[T]):
 
     def __getattr__(self, name: str) -> _AsyncMember:
         _check_public(name)
-        return _AsyncMember(self, name)
+        metadata = self._group.metadata
+        if metadata is None or name not in metadata.methods:
+            return _AsyncMember(self, name)
+        # The next access does not reach __getattr__. The member gets a twin, so that this proxy is in no reference cycle.
+        member = vars(self)[name] = _AsyncMember(self._twin(self._blocks), name)
+        return member
 
     def __setattr__(self, name: str, value: Any) -> NoReturn:
         raise AttributeError(f"an assignment cannot be awaited: use `await proxy.{name}.set(value)`")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import time
-from typing import TYPE_CHECKING
 
 from .._admission import margin_of
 from .._codec._codes import Code, code_of
@@ -14,12 +13,10 @@ from .._io._runtime import is_deadline
 from ._attempt import Attempt
 from ._call import Call
 from ._connection import Refused
+from ._group import Group
 from ._member import CONNECT_TIMEOUT, PROBE_AFTER, Member, is_denial
 from ._outcome import Failed
 from ._session import MAX_SILENCE
-
-if TYPE_CHECKING:
-    from ._group import Group
 
 _MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
 _ROUND = 1.0  # seconds after which members are tried again while an attempt is open
@@ -136,7 +133,7 @@ class Retries:
 
         def probable_wait(member: Member) -> float:
             told = call.waits[member]
-            own_calls = sum(each.queues_at is member for each in member.calls.copy())
+            own_calls = sum(isinstance(each, Call) and each.queues_at is member for each in member.calls.copy())
             jitter = self._group.policy.random.uniform(1, _JITTER)
             return (told.wait + _LEAST_WAIT) * jitter + own_calls * (told.step or guessed_step)
 
@@ -177,7 +174,8 @@ class Retries:
         with contextlib.suppress(Closed):  # next_member reports it, with the outcome so far
             if frees_slot:
                 await group.take_slot(call)
-            await group.refresh_if_stale(call)
+            if group.is_stale:
+                await group.refresh(call)
 
     async def _pause(self, seconds: float) -> None:
         jittered = seconds * self._group.policy.random.uniform(0.5, 1)

@@ -7,16 +7,14 @@ import struct
 import time
 
 from .._codec import _annotations
+from .._codec._usual import CALL_ID, HAND_BACK
 from .._codec._wire import encode_annotations
 from .._contract import Contract
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
 from ._connection import Connection, Metadata
 
-# The annotations that the path of a call adds, each with its name and its length.
-_DEADLINE = struct.Struct("!4sII")
+_DEADLINE = struct.Struct("!4sII")  # the annotation, with its name and its length
 _DEADLINE_NAME = _annotations.DEADLINE.encode()
-_CALL_ID = _annotations.CALL_ID.encode() + (16).to_bytes(4, "big")
-_HAND_BACK = _annotations.HAND_BACK.encode() + bytes(4)
 _MAX_MILLISECONDS = 0xFFFFFFFF
 
 
@@ -46,12 +44,14 @@ class Route:
         "contract",
         "hands_back",
         "is_numbered",
+        "is_usual",
         "oneway",
         "repeatable",
         "time_limit",
     )
 
-    def __init__(self, method: Method, metadata: Metadata, object_id: str, contract: Contract) -> None:
+    def __init__(self, method: Method, connection: Connection, object_id: str, contract: Contract) -> None:
+        metadata = connection.metadata
         self.contract = contract
         self.oneway = method.request in metadata.oneway
         self.is_numbered = contract is Contract.NUMBERED and not self.oneway
@@ -59,6 +59,9 @@ class Route:
         self.repeatable = self.is_numbered or contract in (Contract.IDEMPOTENT, Contract.READ_ONLY)
         self.hands_back = metadata.hands_back and not self.oneway and not self.is_numbered
         self.time_limit = metadata.time_limits.get(method.name)
+        needs_more = self.oneway or self.is_numbered or self.time_limit is not None or method.request == DESCRIBE
+        self.is_usual = connection.has_usual_calls and not needs_more
+        """Whether a first attempt can take the short way."""
         self._object_id = object_id
         self._heeds_deadlines = metadata.heeds_deadlines and not self.oneway
         self._takes_ids = metadata.takes_call_ids
@@ -86,7 +89,7 @@ class Route:
                 milliseconds = min(max(milliseconds, 1), _MAX_MILLISECONDS)
             annotations += _DEADLINE.pack(_DEADLINE_NAME, 4, milliseconds)
         if call.id and self._takes_ids:
-            annotations += _CALL_ID + call.id
+            annotations += CALL_ID + call.id
         if hand_back:
-            annotations += _HAND_BACK
+            annotations += HAND_BACK
         return connection.request(payload, self.oneway, annotations, call.correlation_id)

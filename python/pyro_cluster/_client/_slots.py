@@ -57,7 +57,7 @@ class Slots(Semaphore):
         has_slot = await self._wait_while_growing(ticket, deadline)
         self._turnover += has_slot
         now = time.monotonic()
-        if has_slot and now <= self.admission.latest_start(method, arrived, deadline, now):
+        if has_slot and self.admission.may_start(method, arrived, deadline, now):
             return True
         self.admission.note_refusal(now)
         return False
@@ -66,7 +66,8 @@ class Slots(Semaphore):
         if self._limit is None:
             return await self._wait(ticket, deadline)
         while True:
-            self.resize()
+            if time.monotonic() >= self._next_step_at:
+                self.resize()
             steps_ahead = max(self._queue.index(ticket) - self._permits, 0) // _LARGE_STEP
             reached_at = time.monotonic() + (1 + steps_ahead) * _GROWTH_INTERVAL
             if await self._wait(ticket, min(reached_at, deadline)):

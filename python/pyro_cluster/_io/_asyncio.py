@@ -200,7 +200,7 @@ class _Stream(asyncio.BufferedProtocol):
         return self._buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        self._received.append(bytes(self._buffer[:nbytes]))
+        self._received.append(self._buffer[:nbytes].tobytes())
         self._wake()
 
     def pause_writing(self) -> None:

@@ -247,7 +247,7 @@ def test_a_probe_allows_for_a_slow_handshake(cluster, monkeypatch):
         proxy.echo(1)
         (member,) = proxy._group.members
         member._probe, member._next_probe, started = probe, 0, time.monotonic()
-        monkeypatch.setattr(proxy._group.policy, "note_result", lambda _: member.probe())  # on the client's event loop
+        monkeypatch.setattr(proxy._group.policy, "note_result", lambda *_: member.probe())  # on the client's event loop
         proxy.echo(1)
         wait_until(lambda: deadlines)
         assert deadlines[0] >= started + 0.6

@@ -1,6 +1,7 @@
 """The rules for imports within the package."""
 
 import ast
+import graphlib
 import importlib.util
 from pathlib import Path
 
@@ -36,3 +37,22 @@ def test_a_layer_of_the_state_imports_only_those_below_it(layer, allowed):
     assert own
     prefixes = tuple(f"{STATE}.{each}." for each in allowed)
     assert {(file, name) for file, name in own if not name.startswith(prefixes)} == set()
+
+
+def imports_within_the_client():
+    """Return, for each module of _client, the others that it imports."""
+    prefix = "pyro_cluster._client."
+    return {
+        path.stem: {name.removeprefix(prefix).partition(".")[0] for name in imports_of(path) if name.startswith(prefix)}
+        for path in (ROOT / "pyro_cluster/_client").glob("*.py")
+    }
+
+
+def test_the_modules_of_the_client_form_no_circle():
+    order = list(graphlib.TopologicalSorter(imports_within_the_client()).static_order())
+    assert order.index("_connection") < order.index("_group") < order.index("_proxy")
+
+
+def test_connections_pools_and_members_know_nothing_of_calls():
+    imports, lowest = imports_within_the_client(), {"_connection", "_pool", "_member", "_outlier"}
+    assert set().union(*(imports[module] for module in lowest)) <= lowest

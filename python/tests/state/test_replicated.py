@@ -175,7 +175,7 @@ def test_repeated_key_gets_its_reply_until_it_expires(shared_cluster, monkeypatc
         first = keys.next()
         first.finish()
         first.finish = lambda: None
-        monkeypatch.setattr(ledger._group._keys, "next", iter([first, first, keys.next(), first, first]).__next__)
+        monkeypatch.setattr(ledger._group.keys, "next", iter([first, first, keys.next(), first, first]).__next__)
         assert [ledger.add("a"), ledger.add("a"), ledger.add("b")] == [1, 1, 2]
         with pytest.raises(pc.OutcomeUnknown, match="has expired"):
             ledger.add("a")

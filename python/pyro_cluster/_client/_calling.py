@@ -1,0 +1,102 @@
+"""The path of a call, for the servers of an object and for the nodes alike.
+
+A call takes a slot, and the policy picks a member. The first attempt takes the short way if it is a usual one. The
+general way goes on from wherever that has stopped, and makes all other attempts.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Coroutine
+from typing import Any
+
+from .._codec import _annotations
+from .._interceptor import Invocation, arguments, intercept
+from .._io._process import notice_fork
+from ._call import DESCRIBE, IN_SERVED_CALL, OUTER_DEADLINE, Call
+from ._connect import join_session
+from ._general_way import GeneralWay
+from ._group import Group
+from ._short_way import first_attempt
+
+
+def make_call(group: Group, call: Call) -> Coroutine[Any, Any, Any]:
+    """Return the result of the call, or raise the method's exception, NotExecuted or OutcomeUnknown."""
+    if group.interceptors and call.method.request != DESCRIBE:
+        return _intercept(group, call)
+    return _call(group, call)
+
+
+async def _intercept(group: Group, call: Call) -> Any:
+    args = arguments(call.method.request, call.args)
+    # This annotation is a part of the arguments, which interceptors cannot change.
+    unset = call.annotations.pop(_annotations.UNSET_FIELDS, None)
+    with intercept(group.interceptors, Invocation(group.name, call.name, args, call.kwargs, call.annotations)):
+        if unset:
+            call.annotations[_annotations.UNSET_FIELDS] = unset
+        return await _call(group, call)
+
+
+async def _call(group: Group, call: Call) -> Any:
+    notice_fork()
+    group.used = call.started = now = time.monotonic()
+    group.calls += 1
+    call.deadline = now + call.timeout
+    if IN_SERVED_CALL.get():
+        _nest(group, call)
+
+    slots = group.slots
+    try:
+        if call.session:
+            await join_session(group, call, call.session)
+        if call.queued and not slots.enqueue(call):
+            await group.wait_for_slot(call)
+            now = time.monotonic()
+
+        member = None
+        if group.is_stale:
+            await group.refresh(call)  # it may use up the time, which the general way checks before it picks
+        elif call.session is None and not group.runtime.closed:
+            members = group.members
+            member = members[0] if len(members) == 1 else group.policy.pick(members)
+
+        if member is not None:
+            if group.tracer:
+                group.tracer.chosen(call, member)
+            if results := await first_attempt(group, call, member, now):
+                slots.release(call)
+                return results[0]
+
+        result = await GeneralWay(group, call).go_on(None if call.attempts else member)
+        _finish(group, call)  # not in a finally clause, where Ctrl-C could skip it
+    except BaseException as error:
+        _abandon(group, call, error)
+        raise
+    return result
+
+
+def _nest(group: Group, call: Call) -> None:
+    """Tie a call to the served call that makes it."""
+    if group.policy.calls_nodes:
+        return  # these are exempt, so that a cancelled method can still release its locks
+    if outer_deadline := OUTER_DEADLINE.get():
+        call.nest(group.name, outer_deadline())
+    call.is_nested = True
+
+
+def _finish(group: Group, call: Call) -> None:
+    if call.attempts:
+        call.close_attempts()
+    group.slots.release(call)
+    if call.session:
+        call.session.leave(call)
+    if call.key is not None:
+        call.key.finish()
+
+
+def _abandon(group: Group, call: Call, error: BaseException) -> None:
+    _finish(group, call)
+    group.failures.count(call, error)
+    for attempt in call.attempts:
+        group.policy.note_failure(attempt, group.members)
+        group.note_cancellation(call, attempt.member)

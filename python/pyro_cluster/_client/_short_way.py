@@ -1,0 +1,97 @@
+"""The usual first attempt: a call on an idle connection to a server of this package, which soon returns a result.
+
+A small call has no hot spot, and its time depends on how much code it runs. So this does for that case what the general
+way does for all, without asking what cannot apply. It decides nothing about failures.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from Pyro5.callcontext import current_context
+
+from .._codec import _usual
+from .._io._ids import fresh_id
+from ._attempt import Attempt
+from ._call import Call
+from ._connection import Connection
+from ._group import Group
+from ._member import PROBE_AFTER, TRANSPORT_ERRORS, Member
+from ._route import Route
+
+_MAX_SECONDS = 4_000_000  # whose milliseconds fit into the annotation
+
+
+async def first_attempt(group: Group, call: Call, member: Member, now: float) -> list[Any] | None:
+    """Return a list with the result, or None if the general way has to go on.
+
+    The call then has an open attempt if its request was sent, and is otherwise untouched.
+    """
+    connection = member.take_ready(now)
+    if connection is None:
+        return None
+    route: Route | None = connection.metadata.derived.get(call.method)
+    seconds_left = call.deadline - now
+    if route is None or not route.is_usual or not 0 < seconds_left < _MAX_SECONDS:
+        member.release(connection)
+        return None
+    try:
+        request = _request(group, call, member, connection, route, seconds_left)
+    except BaseException:
+        member.release(connection)
+        raise
+
+    if group.tracer:
+        group.tracer.sent(call, member, expects_reply=True)
+    results, error = None, None
+    try:
+        is_sent = connection.begin(request)
+        # The server is busy with the request, so this does not delay the call.
+        member.calls.add(call)
+        group.metadata = connection.metadata
+        if is_sent:
+            received = await connection.stream.receive(
+                now + PROBE_AFTER if seconds_left > PROBE_AFTER else call.deadline
+            )
+            ended = time.monotonic()
+            results = connection.take_usual_reply(received, ended)
+    except TRANSPORT_ERRORS as failure:
+        error = failure
+    finally:
+        if results is None:  # also if the call is cancelled, so that the connection is closed
+            call.attempts.append(Attempt(member, connection, route.repeatable, now, call.deadline))
+            if error is not None:
+                call.attempts[0].note_error(error)
+    if results is None:
+        return None
+
+    member.calls.discard(call)
+    member.release(connection)
+    group.policy.note_result(member, now)
+    group.slots.admission.observe(call.method.name, ended - now, ended)
+    if member.ejected:
+        member.readmit()
+    current_context.response_annotations = {}
+    if group.tracer:
+        group.tracer.ended(call, member, "ok")
+    return results
+
+
+def _request(
+    group: Group, call: Call, member: Member, connection: Connection, route: Route, seconds_left: float
+) -> bytes:
+    annotations = b""
+    if route.contract:
+        call.id = fresh_id()
+        annotations = _usual.CALL_ID + call.id
+    if hand_back := route.hands_back and group.has_alternative_to(member):
+        annotations += _usual.HAND_BACK
+    request = not call.annotations and _usual.write_request(
+        (member.object_id, call.method.request, call.args, call.kwargs),
+        connection.next_sequence(),
+        int(1000 * seconds_left) + 1,
+        call.correlation_id,
+        annotations,
+    )
+    return request or route.request(call, connection, call.deadline, hand_back)
