@@ -299,3 +299,14 @@ def test_compression_and_the_limit_on_messages_hold(shared_cluster, monkeypatch)
         monkeypatch.setattr(Pyro5.config, "MAX_MESSAGE_SIZE", 9000)
         with pytest.raises(Pyro5.errors.ProtocolError, match="too large"):
             proxy.echo("x" * 10_000)
+
+
+def test_a_server_that_drains_takes_no_usual_call(shared_cluster, monkeypatch):
+    dispatchers, call_usual = [], Dispatcher.call_usual
+    monkeypatch.setattr(Dispatcher, "call_usual", lambda *args: dispatchers.append(args[0]) or call_usual(*args))
+    with served(shared_cluster.address, Shop) as (name, _), pc.connect(shared_cluster.address) as cluster:
+        proxy = cluster.proxy(name, timeout=BOUND)
+        wait_until(lambda: proxy.add(1) and dispatchers)
+        dispatchers[0].activity.is_draining = True
+        with pytest.raises(pc.NotExecuted):
+            cluster.proxy(name, timeout=1).add(1)

@@ -69,8 +69,31 @@ def test_both_ways_write_the_same_reply(sequence, correlation, result):
     assert _usual.read_reply(short, sequence + 1) is None
 
 
+def with_each_byte_changed(message):
+    return [message[:at] + bytes([message[at] ^ 4]) + message[at + 1 :] for at in range(len(message))]
+
+
 @given(damaged(requests().map(lambda pair: pair[0])))
 def test_a_request_is_left_alone_or_read_as_the_general_way_would(received):
+    check_request(received)
+
+
+@given(damaged(st.builds(_usual.write_reply, st.just(1), IDS, SCALARS)))
+def test_a_reply_is_left_alone_or_read_as_the_general_way_would(received):
+    check_reply(received)
+
+
+def test_no_byte_is_overlooked():
+    request = _usual.write_request(
+        ("shop", "add", (1,), {}), 1, 500, None, _usual.CALL_ID + bytes(16) + _usual.HAND_BACK
+    )
+    for received in with_each_byte_changed(request):
+        check_request(received)
+    for received in with_each_byte_changed(_usual.write_reply(1, bytes(16), 3)):
+        check_reply(received)
+
+
+def check_request(received):
     if (request := _usual.read_request(received)) is None:
         return
     message = parse(received, protocol.MSG_INVOKE)
@@ -87,8 +110,7 @@ def test_a_request_is_left_alone_or_read_as_the_general_way_would(received):
     assert (repr(request), annotations) == (repr(wanted), {})
 
 
-@given(damaged(st.builds(_usual.write_reply, st.just(1), IDS, SCALARS)))
-def test_a_reply_is_left_alone_or_read_as_the_general_way_would(received):
+def check_reply(received):
     if (results := _usual.read_reply(received, 1)) is None:
         return
     message = parse(received, protocol.MSG_RESULT)
