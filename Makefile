@@ -119,7 +119,7 @@ test-long: cc venv long-bulky ## the tests that "make test" shortens or leaves o
 long-bulky: venv
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest ./loadtest/report
 long-unraced: venv
-	GOGC=400 scripts/test-long.sh Long $(TESTFLAGS) -timeout 20m -skip '$(BULKY)'
+	GOGC=400 scripts/in-memory.sh scripts/test-long.sh Long $(TESTFLAGS) -timeout 20m -skip '$(BULKY)'
 
 .PHONY: test-conformance
 test-conformance: build venv ## what every call can rely on, for each kind of server and client (CONFORMANCE='-run ... -v')
@@ -204,20 +204,20 @@ test-postgres: build venv ## examples/postgres while its servers and database ar
 test-examples: build venv ## Pyro5's own examples with our name server, with servers in Go, and through a router, four minutes (EXAMPLES='-run banks')
 	@go build -o bin/pyro5/ ./examples/pyro5/...
 	@go build -o bin/pyro5examples ./internal/e2e/pyro5examples
-	bin/pyro5examples -python $(PCLUSTER_PYTHON) $(EXAMPLES)
-	bin/pyro5examples -python $(PCLUSTER_PYTHON) -route $(EXAMPLES)
+	scripts/in-memory.sh bin/pyro5examples -python $(PCLUSTER_PYTHON) $(EXAMPLES)
+	scripts/in-memory.sh bin/pyro5examples -python $(PCLUSTER_PYTHON) -route $(EXAMPLES)
 
 .PHONY: test-java
 test-java: ## a Java program with Pyrolite, a JDK and Maven are installed if they are missing
 	@scripts/java.sh
 	go vet -tags java ./internal/e2e/pyrolite
-	go test -tags java -count=1 -timeout 5m ./internal/e2e/pyrolite
+	scripts/in-memory.sh go test -tags java -count=1 -timeout 5m ./internal/e2e/pyrolite
 
 .PHONY: test-page
 test-page: venv ## the web UI in Chromium, which is installed if it is missing
 	@scripts/chromium.sh
 	go vet -tags browser ./internal/e2e/browser
-	go test -tags browser -count=1 -timeout 5m ./internal/e2e/browser
+	scripts/in-memory.sh go test -tags browser -count=1 -timeout 5m ./internal/e2e/browser
 
 .PHONY: test-million
 test-million: ## a node loads a million names, is killed, and lists them in bounded memory, Linux
@@ -227,7 +227,7 @@ test-million: ## a node loads a million names, is killed, and lists them in boun
 .PHONY: test-upgrade
 test-upgrade: ## clusters of the releases are upgraded while clients write, needs the history of git
 	go vet -tags upgrade ./internal/e2e/chaos
-	go test -tags upgrade -count=1 -timeout 20m -v -run TestUpgrade $(GO_RELEASES) ./internal/e2e/chaos
+	scripts/in-memory.sh go test -tags upgrade -count=1 -timeout 20m -v -run TestUpgrade $(GO_RELEASES) ./internal/e2e/chaos
 
 .PHONY: test-machines
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2
@@ -235,7 +235,7 @@ test-machines: venv ## what happens between machines with addresses and hosts fi
 
 .PHONY: test-localhost6
 test-localhost6: venv ## Python and Go programs together, where localhost is ::1 first, Linux
-	scripts/localhost6.sh go test -count=1 ./internal/e2e/interop ./loadtest/servant
+	scripts/in-memory.sh scripts/localhost6.sh go test -count=1 ./internal/e2e/interop ./loadtest/servant
 
 .PHONY: test-deb
 test-deb: ## packages that are installed, crashed, upgraded and removed on a second Debian with systemd, as root on Debian
@@ -267,13 +267,13 @@ test-power: cc chaos-modules ## machines whose network and power fail, or whose 
 test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node, a Go server and pc.Server
 	@scripts/suites.sh
 	go vet -tags packages ./internal/e2e/packages
-	go test -tags packages -count=1 -timeout 10m -run TestSuites ./internal/e2e/packages
+	scripts/in-memory.sh go test -tags packages -count=1 -timeout 10m -run TestSuites ./internal/e2e/packages
 
 ##@ Long runs, outside of CI
 
 .PHONY: before-release
 before-release: ## the whole of the targets that .ci/run runs in part
-	$(MAKE) --keep-going test-race test-long test-pythons api test-upgrade test-stopping
+	$(MAKE) --keep-going test-race test-long test-pythons api test-upgrade test-stopping test-general-way
 
 # One core is fastest, since simulated time advances only when all goroutines wait.  Start several for more.
 .PHONY: simulate
