@@ -334,3 +334,30 @@ def test_thread_changes_a_record_while_its_call_runs():
     with ThreadPoolExecutor() as pool:
         primary.call(lambda bank: pool.submit(lambda: deposit(bank.accounts[1])).result(), False)
     assert balance(primary) == 1
+
+
+class Counted(Account):
+    loads = 0
+
+    def __setstate__(self, state):
+        Counted.loads += 1
+        vars(self).update(state)
+
+
+class LargeBank:
+    def __init__(self):
+        self.accounts = pc.Table({number: Counted(0) for number in range(500)})
+        self.branch = types.SimpleNamespace(accounts=pc.Table({number: Counted(0) for number in range(500)}))
+
+
+def test_the_write_after_a_rollback_loads_only_what_it_touches():
+    def refuse(bank):
+        raise ValueError(bank.accounts[1].balance)
+
+    _, primary = start(LargeBank(), has_atomic=True)
+    with pytest.raises(ValueError) as refusal:  # its traceback keeps the replaced object alive
+        atomically(primary, refuse)
+    Counted.loads = 0
+    atomically(primary, lambda bank: deposit(bank.accounts[1]).balance)
+    assert refusal.value.args == (0,)
+    assert Counted.loads < 20

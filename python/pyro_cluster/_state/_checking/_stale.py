@@ -16,7 +16,8 @@ from collections.abc import Callable, Collection, Container, Iterable
 from typing import Any
 
 from .._storing._graph import GLOBAL, attributes, is_scalar, walk
-from .._storing._pickling import dumps
+from .._storing._pickling import Pickle, reducers
+from .._storing._table import AnyTable, Table
 from .._upgrading._classes import examine
 
 _WATCHED = 64  # records
@@ -126,6 +127,11 @@ def _references(records: Collection[object]) -> list[int]:
 
 def _pickle(record: object) -> bytes:
     try:
-        return dumps(record)
+        return Pickle(record, reducers({Table: _reduce_table})).data
     except Exception:  # noqa: BLE001 - the application has put something into its copy
         return b""
+
+
+def _reduce_table(table: AnyTable) -> tuple[Any, ...]:
+    """Leave out the entries of a large table. To load them all would make each rollback cost as much as a scan."""
+    return table.__reduce__() if len(table) <= _WATCHED else (Table, ())
