@@ -44,26 +44,25 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
 
     if group.tracer:
         group.tracer.sent(call, member, expects_reply=True)
-    results, error = None, None
+    results = None
     try:
         is_sent = connection.begin(request)
         # The server is busy with the request, so this does not delay the call.
         member.calls.add(call)
         group.metadata = connection.metadata
         if is_sent:
-            received = await connection.stream.receive(
-                now + PROBE_AFTER if seconds_left > PROBE_AFTER else call.deadline
-            )
+            until = now + PROBE_AFTER if seconds_left > PROBE_AFTER else call.deadline
+            received = await connection.stream.receive(until)
             ended = time.monotonic()
             results = connection.take_usual_reply(received, ended)
-    except TRANSPORT_ERRORS as failure:
-        error = failure
-    finally:
-        if results is None:  # also if the call is cancelled, so that the connection is closed
-            call.attempts.append(Attempt(member, connection, route.repeatable, now, call.deadline))
-            if error is not None:
-                call.attempts[0].note_error(error)
+    except TRANSPORT_ERRORS as error:
+        _leave_open(call, member, connection, route, now).note_error(error)
+        return None
+    except BaseException:
+        _leave_open(call, member, connection, route, now)  # so that the end of the call closes the connection
+        raise
     if results is None:
+        _leave_open(call, member, connection, route, now)
         return None
 
     member.calls.discard(call)
@@ -76,6 +75,12 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
     if group.tracer:
         group.tracer.ended(call, member, "ok")
     return results
+
+
+def _leave_open(call: Call, member: Member, connection: Connection, route: Route, sent: float) -> Attempt:
+    attempt = Attempt(member, connection, route.repeatable, sent, call.deadline)
+    call.attempts.append(attempt)
+    return attempt
 
 
 def _request(
