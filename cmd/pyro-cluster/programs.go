@@ -88,11 +88,13 @@ func newContract(g *globals) *cobra.Command {
 }
 
 func newEvents(g *globals) *cobra.Command {
-	return newGroup("events", "Publish events and subscribe to them", topics.Help, topics.Commands(topics.Program{
+	cmd := newGroup("events", "Publish and subscribe to events; inspect jobs and dead letters", topics.Help, topics.Commands(topics.Program{
 		Connect: g.withEvents, Context: g.context, Print: g.print, Row: row, IsJSON: g.isJSON,
 		Value: jsonValue, JSON: introspect.JSON, Text: printableText, Usage: usageError, Exactly: exactly, Choice: choice,
 		WithoutOutput: func(cmd *cobra.Command) *cobra.Command { return without(cmd, "output") },
 	})...)
+	cmd.SuggestFor = []string{"jobs", "queue", "topics"}
+	return cmd
 }
 
 // exportsProgram is for "ns export" and "ns import".

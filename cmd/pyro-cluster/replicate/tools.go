@@ -72,8 +72,8 @@ func (p Program) newState() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:     "state NAME",
-		Short:   "Print the state of a replicated object",
-		Long:    "state prints the latest state as JSON.  --file writes it with its exact types.\n" + fileHelp,
+		Short:   "Print the state of a replicated object, or export it to a file",
+		Long:    "state prints the latest state as JSON, in which that of pc.serve is a pickle in base64.  --file writes it with its exact types.\n" + fileHelp,
 		Example: "  pyro-cluster replicate state bank\n  pyro-cluster replicate state bank --file bank.state",
 		Args:    p.Exactly("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -157,8 +157,9 @@ the state.  load first saves the present state to a file.  Stop the clients befo
 func (p Program) newSave() *cobra.Command {
 	return &cobra.Command{
 		Use:     "save NAME",
-		Short:   "Save the state of a replicated object now",
-		Long:    "save writes a checkpoint, so that no earlier call is replayed.  Do that before you deploy a new version of a class in active mode.",
+		Short:   "Write a checkpoint of a replicated object to its log now",
+		Long:    "save writes a checkpoint, so that no earlier call is replayed.  Do that before you deploy a new version of a class in active mode.\n" +
+			"To export the state to a file, use \"replicate state --file\".",
 		Example: "  pyro-cluster replicate save bank",
 		Args:    p.Exactly("NAME"),
 		RunE:    func(cmd *cobra.Command, args []string) error { return p.status(cmd, "save", args[0]) },

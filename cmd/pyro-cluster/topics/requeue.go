@@ -39,6 +39,7 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 			}
 			return p.nonEmpty(cmd, "id") // it would requeue all letters
 		},
+		SuggestFor: []string{"retry", "dead"},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			beginning, cancel, err := p.Context(cmd)
 			if err != nil {
@@ -53,6 +54,8 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 				switch {
 				case err != nil && result.Jobs > 0:
 					return fmt.Errorf("after %s: %w", counted(result.Jobs, "requeued job"), err)
+				case errors.Is(err, events.ErrUnknownSubscription):
+					return fmt.Errorf("%w: name the topic of the jobs, not that of their dead letters, and one of its groups", err)
 				case err != nil:
 					return err
 				case id != "" && result == events.Requeued{}:
