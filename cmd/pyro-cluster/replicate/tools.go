@@ -156,9 +156,9 @@ the state.  load first saves the present state to a file.  Stop the clients befo
 
 func (p Program) newSave() *cobra.Command {
 	return &cobra.Command{
-		Use:     "save NAME",
-		Short:   "Write a checkpoint of a replicated object to its log now",
-		Long:    "save writes a checkpoint, so that no earlier call is replayed.  Do that before you deploy a new version of a class in active mode.\n" +
+		Use:   "save NAME",
+		Short: "Write a checkpoint of a replicated object to its log now",
+		Long: "save writes a checkpoint, so that no earlier call is replayed.  Do that before you deploy a new version of a class in active mode.\n" +
 			"To export the state to a file, use \"replicate state --file\".",
 		Example: "  pyro-cluster replicate save bank",
 		Args:    p.Exactly("NAME"),
