@@ -31,11 +31,16 @@ const (
 func (c *directCall) bounded() bool { return c.timing>>callDeadline != 0 }
 
 func (c *directCall) deadline() time.Time {
-	return wire.ProgramStart.Add(time.Duration(c.timing>>callDeadline) * time.Millisecond)
+	ms := int64(c.timing) >> callDeadline
+	return wire.ProgramStart.Add(time.Duration(ms) * time.Millisecond)
 }
 
+// setDeadline keeps the sign, because the clock of testing/synctest is before the program's start.
 func (c *directCall) setDeadline(wait time.Duration) {
-	ms := max((time.Duration(wire.Now())+wait).Milliseconds()+1, 1)
+	ms := (time.Duration(wire.Now()) + wait).Milliseconds() + 1
+	if ms == 0 {
+		ms = 1 // 0 means no deadline
+	}
 	c.timing = uint64(ms)<<callDeadline | c.timing&(1<<callDeadline-1)
 }
 

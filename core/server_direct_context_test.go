@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
@@ -207,4 +208,21 @@ func TestRequestAnnotation(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestDirectCallKeepsItsDeadline(t *testing.T) {
+	check := func(t *testing.T) {
+		const wait, rounding = 5 * time.Second, 2 * time.Millisecond
+		var call directCall
+		earliest := time.Now().Add(wait)
+		call.setDeadline(wait)
+		latest := time.Now().Add(wait + rounding)
+
+		got := call.deadline()
+		if !call.bounded() || got.Before(earliest) || got.After(latest) {
+			t.Errorf("got the deadline %v, want one from %v to %v", got, earliest, latest)
+		}
+	}
+	t.Run("real time", check)
+	t.Run("simulated time", func(t *testing.T) { synctest.Test(t, check) })
 }
