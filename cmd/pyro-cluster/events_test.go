@@ -249,14 +249,15 @@ func testJobCommands(t *testing.T, nodes string) {
 	want("job job-1, 1 attempt first line second line", "replay", "dead.jobs.workers")
 	want(`"letter":{"id":"job-1","attempts":1,"error":"first line\nsecond line"}`, "replay", "dead.jobs.workers", "-o", "json")
 	for refusal, args := range map[string][]string{
-		"got no --durable":      {"requeue", "jobs"},
-		"--id is empty":         {"requeue", "jobs", "--durable", "workers", "--id", ""},
-		"no dead letter":        {"requeue", "jobs", "--durable", "workers", "--id", "job-2"},
-		"unknown subscription":  {"requeue", "jobs", "--durable", "others"},
-		"the topic of the jobs": {"requeue", "jobs", "--durable", "others"},
-		"negative":              {"pub", "jobs", "never", "--delay", "-1s"},
-		"delay":                 {"pub", "jobs", "never", "--delay", "3d"},
-		"not created":           {"pub", "ordinary", "never", "--delay", "1s"},
+		"got no --durable":       {"requeue", "jobs"},
+		"--id is empty":          {"requeue", "jobs", "--durable", "workers", "--id", ""},
+		"no dead letter":         {"requeue", "jobs", "--durable", "workers", "--id", "job-2"},
+		"unknown subscription":   {"requeue", "jobs", "--durable", "others"},
+		`groups are ["workers"]`: {"requeue", "jobs", "--durable", "others"},
+		"the topic of the jobs":  {"requeue", "dead.jobs.workers", "--durable", "workers"},
+		"negative":               {"pub", "jobs", "never", "--delay", "-1s"},
+		"delay":                  {"pub", "jobs", "never", "--delay", "3d"},
+		"not created":            {"pub", "ordinary", "never", "--delay", "1s"},
 	} {
 		r := cli(t, append([]string{"events", "--ns", nodes}, args...)...)
 		if r.code == 0 || !strings.Contains(r.stderr, refusal) {

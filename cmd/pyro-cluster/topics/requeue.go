@@ -47,7 +47,8 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 			}
 			defer cancel()
 			return p.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
-				if _, err := c.TopicStatus(beginning, args[0]); err != nil { // Requeue would try for ever
+				topic, err := c.TopicStatus(beginning, args[0]) // Requeue would try for ever
+				if err != nil {
 					return err
 				}
 				result, err := c.Requeue(ctx, args[0], durable, id)
@@ -55,11 +56,11 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 				case err != nil && result.Jobs > 0:
 					return fmt.Errorf("after %s: %w", counted(result.Jobs, "requeued job"), err)
 				case errors.Is(err, events.ErrUnknownSubscription):
-					return fmt.Errorf("%w: name the topic of the jobs, not that of their dead letters, and one of its groups", err)
+					return fmt.Errorf("%w %q: %s", err, durable, describeGroups(topic.Subscriptions))
 				case err != nil:
 					return err
 				case id != "" && result == events.Requeued{}:
-					return fmt.Errorf("the group %q has no dead letter with the id %q, and none of such a job", durable, id)
+					return fmt.Errorf("the group %q has no dead letter whose id, or whose job's id, is %q", durable, id)
 				}
 				return p.Print(cmd.OutOrStdout(), requeued(result), func(w io.Writer) { printRequeued(w, result) })
 			})
@@ -68,6 +69,18 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 	cmd.Flags().StringVar(&durable, "durable", "", "`name` of the consumer group")
 	cmd.Flags().StringVar(&id, "id", "", "requeue only the job or the letter with this `id`")
 	return cmd
+}
+
+// describeGroups helps somebody who has named a group that the topic lacks.
+func describeGroups(groups []events.SubscriptionStatus) string {
+	if len(groups) == 0 {
+		return "it has no groups; name the topic of the jobs, not that of their dead letters"
+	}
+	var names []string
+	for _, group := range groups {
+		names = append(names, group.Name)
+	}
+	return fmt.Sprintf("its groups are %q", names)
 }
 
 func printRequeued(w io.Writer, result events.Requeued) {
