@@ -10,7 +10,7 @@ func TestACLFile(t *testing.T) {
 	t.Parallel()
 	data, file := t.TempDir(), filepath.Join(t.TempDir(), "rules.yaml")
 	for _, tt := range []struct{ allowed, denied string }{{"a", "b"}, {"b", "a"}} {
-		writeFile(t, file, "\ufeffrules:\r\n- {who: anyone, may: \"register:"+tt.allowed+"\"}\r\n")
+		writeFile(t, file, "\ufeffrules:\r\n- {who: anyone, may: \"register:"+tt.allowed+"\"}\r\n- {who: anyone, may: admin}\r\n")
 		node := start(t, oneNode(data, "--acl-file", file)...)
 		uri := uriOf(t, node.line("URI = ")) // the node is not ready yet, and the rules must hold already
 		register := func(name string) result {
@@ -21,6 +21,10 @@ func TestACLFile(t *testing.T) {
 		}
 		if r := register(tt.allowed); r.code != exitOK {
 			t.Errorf("register %s: got %+v", tt.allowed, r)
+		}
+		r := cli(t, "acl", "set", "--default", "--ns", join(uri.Host, uri.Port))
+		if r.code != exitOK || !strings.Contains(r.stderr, "--acl-file") {
+			t.Errorf("acl set: got %+v, want a reminder that the next start undoes it", r)
 		}
 		node.stop()
 	}

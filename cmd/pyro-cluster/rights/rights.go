@@ -67,7 +67,10 @@ func (p Program) set() *cobra.Command {
 				if err := c.SetRules(ctx, text, revision); err != nil {
 					return err
 				}
-				return p.Print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) { fmt.Fprintln(w, "the rules hold") })
+				return p.Print(cmd.OutOrStdout(), map[string]bool{"ok": true}, func(w io.Writer) {
+					fmt.Fprintln(w, "the rules hold")
+					fmt.Fprintln(cmd.ErrOrStderr(), "note: if the nodes have --acl-file, change that file too, or their next start undoes this")
+				})
 			})
 		},
 	}
