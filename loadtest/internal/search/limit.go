@@ -37,7 +37,7 @@ func limit(trials []report.Trial, high float64, opts Options) (report.Limit, str
 	inFlight := high * unloaded / 1e6
 	switch g := failed.Generator; {
 	case g.Saturated:
-		return report.LimitGenerator, missed + ": raise --processes, up to the number of idle cores"
+		return report.LimitGenerator, missed + ": raise --processes if cores are idle, and otherwise use a machine that has idle ones"
 	case g.CPUFrac >= saturated:
 		return report.LimitGenerator, fmt.Sprintf("%s, where the generator used %.0f%% of its CPUs: run it on a larger machine", missed, 100*g.CPUFrac)
 	case inFlight >= saturated*float64(opts.Callers):
