@@ -22,7 +22,7 @@ func TestACLFile(t *testing.T) {
 		if r := register(tt.allowed); r.code != exitOK {
 			t.Errorf("register %s: got %+v", tt.allowed, r)
 		}
-		r := cli(t, "acl", "set", "--default", "--ns", join(uri.Host, uri.Port))
+		r := cli(t, "acl", "set", file, "--ns", join(uri.Host, uri.Port))
 		if r.code != exitOK || !strings.Contains(r.stderr, "--acl-file") {
 			t.Errorf("acl set: got %+v, want a reminder that the next start undoes it", r)
 		}
