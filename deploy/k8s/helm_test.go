@@ -11,21 +11,13 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+	"sigs.k8s.io/yaml"
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 )
 
-// chartOf makes the chart from the manifests as they are now.
-func chartOf(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), "go", "run", "./internal/release/mkchart", "-o", dir)
-	cmd.Dir = "../.."
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("mkchart: %v\n%s", err, out)
-	}
-	return filepath.Join(dir, "pyro-cluster-0.0.0.tgz")
-}
+// chart is the folder of the chart, which Helm, Argo CD and Flux read as it is.
+const chart = "./chart"
 
 // helm runs Helm with settings of its own, not those of whoever runs the test.
 func helm(t *testing.T, args ...string) (string, error) {
@@ -73,7 +65,6 @@ func TestChart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	chart := chartOf(t)
 	if out, err := helm(t, "lint", "--strict", chart); err != nil {
 		t.Errorf("lint: %v\n%s", err, out)
 	}
@@ -91,9 +82,61 @@ func TestChart(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := install(t, chart, "broker", "--set", values); !got.same(want) {
-				t.Errorf("%s: the chart installs other objects:\n%+v\nwant those of %s:\n%+v", values, got.statefulSets[0].Spec, path, want.statefulSets[0].Spec)
+				t.Errorf("%s: the chart installs other objects:\n%+v\nwant those of %s:\n%+v", values, got.statefulSets, path, want.statefulSets)
 			}
 		})
+	}
+}
+
+// TestChartOptions compares the objects that the chart installs only on request with their manifests.
+func TestChartOptions(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{"podmonitor.yaml", "restore/claim.yaml", "restore/job.yaml"} {
+		want, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := helm(t, "template", "broker", chart, "--set", "podMonitor.enabled=true,restore.from=/backups", "--show-only", "templates/"+path)
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", path, err, got)
+		}
+		if !reflect.DeepEqual(specOf(t, []byte(got)), specOf(t, want)) {
+			t.Errorf("the chart installs\n%s\nwant the spec of %s:\n%s", got, path, want)
+		}
+	}
+}
+
+func specOf(t *testing.T, manifest []byte) map[string]any {
+	t.Helper()
+	var object struct{ Spec map[string]any }
+	if err := yaml.Unmarshal(manifest, &object); err != nil || len(object.Spec) == 0 {
+		t.Fatalf("got no spec and the error %v from\n%s", err, manifest)
+	}
+	return object.Spec
+}
+
+// TestChartArchive checks that "make chart" packs the whole folder, and sets the versions.
+func TestChartArchive(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cmd := exec.CommandContext(t.Context(), "go", "run", "./internal/release/mkchart", "-o", dir, "-version", "1.2.3.dev0")
+	cmd.Dir = "../.."
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("mkchart: %v\n%s", err, out)
+	}
+	archive := filepath.Join(dir, "pyro-cluster-1.2.3-dev0.tgz")
+
+	described, err := helm(t, "show", "chart", archive)
+	for _, want := range []string{"\nversion: 1.2.3-dev0\n", "\nappVersion: 1.2.3.dev0\n"} {
+		if err != nil || !strings.Contains(described, want) {
+			t.Errorf("got %v and %q, want a description with %q", err, described, want)
+		}
+	}
+	values := []string{"--values", "testdata/values.yaml", "--set", "restore.from=/backups"}
+	got := install(t, archive, "names", values...)
+	want := install(t, chart, "names", values...)
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("the archive installs\n%+v\nwant the objects of the folder:\n%+v", got, want)
 	}
 }
 
@@ -101,7 +144,6 @@ func TestChart(t *testing.T) {
 // manifests.
 func TestChartValues(t *testing.T) {
 	t.Parallel()
-	chart := chartOf(t)
 	m := install(t, chart, "names", "--set", "replicas=5,storage.size=20Gi,storage.class=fast,resources.limits.memory=2Gi,args={--profile=lan,--log-level=warn},"+
 		"imagePullSecrets[0].name=registry,nodeSelector.disk=ssd,tolerations[0].key=names,tls.mode=required,tls.secret=certificates")
 	for _, problem := range check(m) {
@@ -147,7 +189,6 @@ func TestChartValues(t *testing.T) {
 
 func TestChartFitsPlatforms(t *testing.T) {
 	t.Parallel()
-	chart := chartOf(t)
 	m := install(t, chart, "names", "--set", "platformAssignsUser=true,priorityClassName=critical,restore.from=/backups")
 	for _, pod := range []corev1.PodSpec{*m.pod(), m.jobs[0].Spec.Template.Spec} {
 		security := pod.SecurityContext
@@ -170,7 +211,6 @@ func TestChartFitsPlatforms(t *testing.T) {
 
 func TestChartSecurityAndExtras(t *testing.T) {
 	t.Parallel()
-	chart := chartOf(t)
 	m := install(t, chart, "names", "--values", "testdata/values.yaml")
 	for _, problem := range check(m) {
 		t.Error(problem)
@@ -216,7 +256,6 @@ func TestChartSecurityAndExtras(t *testing.T) {
 
 func TestChartRestore(t *testing.T) {
 	t.Parallel()
-	chart := chartOf(t)
 	m := install(t, chart, "names", "--set", "restore.from=/backups,backups.enabled=true,storage.size=20Gi,storage.class=fast,image=example.org/node:2")
 	checkRestore(t, m)
 	if got := m.claims[0].Annotations["helm.sh/hook-delete-policy"]; got != "hook-failed" {

@@ -1,4 +1,5 @@
-# "make chart" makes the templates from the manifests in ../base, and writes the versions below.
+# The chart installs the same objects as the manifests in deploy/k8s: change both, and run "make test-helm".
+# "make chart" sets the two versions in the archive that it writes.
 apiVersion: v2
 name: pyro-cluster
 description: Highly available Pyro, a replicated name server and object groups

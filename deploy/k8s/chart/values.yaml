@@ -2,7 +2,7 @@
 # to have fewer nodes than before: pods that end do not leave the cluster.
 replicas: 3
 
-# What "make image" writes. Give the name under which your registry has it.
+# What "make image" or "make dist" writes. Give the name under which your registry has it.
 image: localhost/pyro-cluster:devel
 imagePullSecrets: [] # such as [{name: registry}]
 

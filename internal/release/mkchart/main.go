@@ -1,4 +1,4 @@
-// Mkchart makes a Helm chart from the manifests in deploy/k8s, so that both install the same.
+// Mkchart packs deploy/k8s/chart with a version, as "helm package" does, but needs only Go.
 // "make chart" runs it.
 package main
 
@@ -13,8 +13,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
-	"strings"
+	"strconv"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/release/version"
 )
@@ -37,10 +38,11 @@ func run(dir, text string) (path string, err error) {
 	if err != nil {
 		return "", err
 	}
-	files, err := chart(os.DirFS("deploy/k8s"), text, v)
+	files, err := readFiles(os.DirFS("deploy/k8s/chart"))
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("read deploy/k8s/chart: %w", err)
 	}
+	files["Chart.yaml"] = withVersions(files["Chart.yaml"], v.Chart(), text)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
@@ -48,67 +50,30 @@ func run(dir, text string) (path string, err error) {
 	return path, os.WriteFile(path, archive(files), 0o644)
 }
 
-// chart returns the files of the chart by their paths.
-func chart(k8s fs.FS, appVersion string, v version.Version) (map[string]string, error) {
+// The lines of Chart.yaml that have the versions.
+var (
+	versionLine    = regexp.MustCompile(`(?m)^version: .*$`)
+	appVersionLine = regexp.MustCompile(`(?m)^appVersion: .*$`)
+)
+
+// withVersions returns the text of a Chart.yaml with other versions.
+func withVersions(text, chart, app string) string {
+	text = versionLine.ReplaceAllLiteralString(text, "version: "+chart)
+	return appVersionLine.ReplaceAllLiteralString(text, "appVersion: "+strconv.Quote(app))
+}
+
+// readFiles returns the contents of all files by their paths.
+func readFiles(chart fs.FS) (map[string]string, error) {
 	files := map[string]string{}
-	err := fs.WalkDir(k8s, "chart", func(path string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(chart, ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
-		text, err := fs.ReadFile(k8s, path)
-		files[strings.TrimPrefix(path, "chart/")] = string(text)
+		text, err := fs.ReadFile(chart, path)
+		files[path] = string(text)
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	described, err := replace(files["Chart.yaml"], map[string]string{
-		"\nversion: 0.0.0\n":    "\nversion: " + v.Chart() + "\n",
-		"\nappVersion: devel\n": fmt.Sprintf("\nappVersion: %q\n", appVersion),
-	})
-	if err != nil {
-		return nil, fmt.Errorf("chart/Chart.yaml: %w", err)
-	}
-	files["Chart.yaml"] = described
-	for name, edits := range manifests {
-		text, err := fs.ReadFile(k8s, name)
-		if err != nil {
-			return nil, err
-		}
-		made, err := template(string(text), edits)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
-		}
-		if condition, ok := conditions[name]; ok {
-			made = "{{- if " + condition + " }}\n" + made + "{{- end }}\n"
-		}
-		files["templates/"+strings.TrimPrefix(name, "base/")] = made
-	}
-	return files, nil
-}
-
-// template makes a template of a manifest.  The name of the release takes the place of "broker",
-// and objects get the label that kustomization.yaml adds.
-func template(manifest string, edits map[string]string) (string, error) {
-	text, err := replace(manifest, edits)
-	if err != nil {
-		return "", err
-	}
-	const name = "labels: {app.kubernetes.io/name: broker"
-	text = strings.ReplaceAll(text, " "+name, " "+name+", app.kubernetes.io/part-of: pyro-cluster")
-	return strings.ReplaceAll(text, "broker", "{{ .Release.Name }}"), nil
-}
-
-// replace makes each replacement once.  Text that is missing, or there twice, is an error: the
-// manifest was changed, and its template needs a thought.
-func replace(text string, edits map[string]string) (string, error) {
-	for _, old := range slices.Sorted(maps.Keys(edits)) {
-		if n := strings.Count(text, old); n != 1 {
-			return "", fmt.Errorf("%q is there %d times, want once: see internal/release/mkchart", old, n)
-		}
-		text = strings.Replace(text, old, edits[old], 1)
-	}
-	return text, nil
+	return files, err
 }
 
 // archive packs the files as Helm does, without times: the same source makes the same bytes.

@@ -1,4 +1,4 @@
-{{/* What the values add to the pods of ../../base. Each block is a YAML list or map without indentation. */}}
+{{/* What the values add to the pods. Each block is a YAML list or map without indentation. */}}
 
 {{- define "pyro-cluster.annotations" }}
 {{- $all := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9093" "prometheus.io/path" "/metrics" }}

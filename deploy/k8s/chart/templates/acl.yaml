@@ -3,7 +3,8 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ .Release.Name }}-acl
-  labels: {app.kubernetes.io/name: {{ .Release.Name }}, app.kubernetes.io/part-of: pyro-cluster}
+  labels:
+    {{- include "pyro-cluster.labels" . | nindent 4 }}
 data:
   rules.yaml: |
     {{- toYaml .Values.acl | nindent 4 }}

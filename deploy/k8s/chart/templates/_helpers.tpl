@@ -1,0 +1,19 @@
+{{/* The label that selects the pods of a release. Kubernetes refuses an upgrade that changes it. */}}
+{{- define "pyro-cluster.selectorLabels" -}}
+app.kubernetes.io/name: {{ .Release.Name }}
+{{- end }}
+
+{{- define "pyro-cluster.labels" -}}
+{{ include "pyro-cluster.selectorLabels" . }}
+app.kubernetes.io/part-of: pyro-cluster
+{{- end }}
+
+{{/* The Raft addresses of all nodes, separated by commas. */}}
+{{- define "pyro-cluster.peers" }}
+{{- $name := .Release.Name }}
+{{- $peers := list }}
+{{- range $i := until (int .Values.replicas) }}
+{{- $peers = append $peers (printf "%s-%d.%s-nodes.$(POD_NAMESPACE).svc:9092" $name $i $name) }}
+{{- end }}
+{{- join "," $peers }}
+{{- end }}

@@ -1,0 +1,23 @@
+# Only nodes may connect to the port between nodes. Clients and Prometheus may connect from everywhere.
+# This works only if the cluster's network enforces policies.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    {{- include "pyro-cluster.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "pyro-cluster.selectorLabels" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          {{- include "pyro-cluster.selectorLabels" . | nindent 10 }}
+    ports:
+    - {protocol: TCP, port: raft}
+  - ports:
+    - {protocol: TCP, port: pyro}
+    - {protocol: TCP, port: http}

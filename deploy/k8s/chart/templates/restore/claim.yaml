@@ -1,0 +1,15 @@
+{{- if .Values.restore.from }}
+# The StatefulSet finds this claim by its name.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  annotations:
+    helm.sh/hook: pre-install
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: hook-failed # the default would delete an existing volume first
+  name: data-{{ .Release.Name }}-0
+  labels:
+    {{- include "pyro-cluster.labels" . | nindent 4 }}
+spec:
+  {{- include "pyro-cluster.claim" .Values.storage | indent 2 }}
+{{- end }}

@@ -1,0 +1,153 @@
+{{- /* Some values have a default here too, for "helm upgrade --reuse-values" from a chart that lacked them. */}}
+{{- include "pyro-cluster.checks" . }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    {{- include "pyro-cluster.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ .Release.Name }}-nodes
+  replicas: {{ .Values.replicas }}
+  # Start all nodes at once. A node is ready when it has a leader, which takes a majority, so the first
+  # node would never be ready on its own.
+  podManagementPolicy: Parallel
+  # One at a time, the next when the last is ready. With a partition, a pod that is deleted during an update
+  # returns with the new version, so an update can repair the node that it waits for.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  # Volumes hold what was acknowledged; only people delete them.
+  persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
+  selector:
+    matchLabels:
+      {{- include "pyro-cluster.selectorLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "pyro-cluster.labels" . | nindent 8 }}
+      annotations:
+        {{- include "pyro-cluster.annotations" . | nindent 8 }}
+    spec:
+      # Keep the variables of other Services out. They could change the node's settings, or break a
+      # Python program that somebody adds to the pod.
+      enableServiceLinks: false
+      automountServiceAccountToken: false # a node asks nothing of Kubernetes
+      # Two nodes on one machine would be lost together, and with them the majority.  With a single machine there is no other choice, and these
+      # constraints allow it.
+      topologySpreadConstraints:
+      - topologyKey: kubernetes.io/hostname
+        maxSkew: 1
+        whenUnsatisfiable: DoNotSchedule
+        nodeTaintsPolicy: Honor # or a tainted control plane counts as an empty machine, and pods stay Pending
+        labelSelector:
+          matchLabels:
+            {{- include "pyro-cluster.selectorLabels" . | nindent 12 }}
+      - topologyKey: topology.kubernetes.io/zone
+        maxSkew: 1
+        whenUnsatisfiable: ScheduleAnyway # two zones are still better than one
+        labelSelector:
+          matchLabels:
+            {{- include "pyro-cluster.selectorLabels" . | nindent 12 }}
+      # 3 s of preStop, at most PCLUSTER_QUORUM_WAIT, and 25 s to finish calls and to hand leadership over.
+      # The rest is for closing files on a busy machine.
+      terminationGracePeriodSeconds: {{ add (.Values.quorumWaitSeconds | default 600) 35 }}
+      securityContext:
+        runAsNonRoot: true
+        {{- if not .Values.platformAssignsUser }}
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532 # may write to the volume
+        fsGroupChangePolicy: OnRootMismatch
+        {{- end }}
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+      - name: node
+        image: {{ .Values.image | quote }}
+        imagePullPolicy: IfNotPresent
+        args:
+        - server
+        # Not the volume itself: some file systems put a folder lost+found into it, and the node would take it for data.
+        - --data-dir=/data/node
+        - --host= # all addresses, IPv4 and IPv6
+        - --udp-port=0 # broadcasts do not cross the network of pods
+        # To clients and to the other nodes, by a name that means the same in every namespace.  An IP would not do: a pod that comes back has
+        # another one.
+        - --advertise=$(POD_NAME).{{ .Release.Name }}-nodes.$(POD_NAMESPACE).svc
+        # Both count only for a node without data.
+        - --expect={{ .Values.replicas }}
+        {{- if gt (int .Values.replicas) 1 }}
+        - --join={{ include "pyro-cluster.peers" . }}
+        {{- end }}
+        - --log-format=json
+        {{- include "pyro-cluster.args" . | indent 8 }}
+        env:
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: POD_NAMESPACE
+          valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+        # Go's garbage collector works harder near GOMEMLIMIT, so that the kernel need not end the pod. The
+        # value is the container's limit in MiB, read as MB: 95 % of the limit.
+        - name: MEMORY_LIMIT_MIB
+          valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: 1Mi}}
+        - {name: GOMEMLIMIT, value: $(MEMORY_LIMIT_MIB)000000}
+        # A rolling update ignores the disruption budget, and deletes the last pod even while the first is down. That
+        # node then keeps running until the others can spare it. Variables, unlike flags, also suit an older image.
+        - name: PCLUSTER_QUORUM_WAIT
+          value: {{ int (.Values.quorumWaitSeconds | default 600) }}s
+        # These are 1/32 and 1/8 of the container's memory limit. Raise them with it.
+        - name: PCLUSTER_MAX_MESSAGE_SIZE
+          value: {{ .Values.maxMessageSize | default "16MiB" | quote }}
+        - name: PCLUSTER_MAX_MEMORY_PER_CLIENT
+          value: {{ .Values.maxMemoryPerClient | default "64MiB" | quote }}
+        {{- include "pyro-cluster.env" . | indent 8 }}
+        ports:
+        - {name: pyro, containerPort: 9090}
+        - {name: raft, containerPort: 9092}
+        - {name: http, containerPort: 9093}
+        # The other probes wait until the process answers for the first time. The node answers at once, even
+        # while it reads a long log. The minute is for machines that have many pods to start.
+        startupProbe:
+          httpGet: {path: /livez, port: http}
+          periodSeconds: 1
+          failureThreshold: 60
+        # The node has a leader, and all that the leader had committed. Only then may clients connect, and an
+        # update or a drain go on to the next node.
+        readinessProbe:
+          httpGet: {path: /readyz, port: http}
+          periodSeconds: 1
+          timeoutSeconds: 2 # the node itself gives up asking the leader after 1 s, and says so
+          failureThreshold: 2
+        # The process answers. This must not depend on a leader: to restart nodes that have lost their majority
+        # would only keep them from forming it again.
+        livenessProbe:
+          httpGet: {path: /livez, port: http}
+          periodSeconds: 10
+          timeoutSeconds: 5
+          failureThreshold: 3
+          terminationGracePeriodSeconds: 30 # a hung node is of no use to the quorum
+        lifecycle:
+          # Kubernetes ends a pod and takes it out of Services at the same time.  The node goes on until new connections go to the others.
+          preStop: {sleep: {seconds: 3}}
+        resources:
+          {{- toYaml .Values.resources | nindent 10 }}
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities: {drop: [ALL]}
+        volumeMounts:
+        - {name: data, mountPath: /data}
+        {{- include "pyro-cluster.volumeMounts" . | indent 8 }}
+      {{- with include "pyro-cluster.volumes" . }}
+      volumes: {{- indent 6 . }}
+      {{- end }}
+      {{- include "pyro-cluster.placement" . | indent 6 }}
+  volumeClaimTemplates:
+  - metadata:
+      name: data
+    spec:
+      {{- include "pyro-cluster.claim" .Values.storage | indent 6 }}
+  {{- if .Values.backups.enabled }}
+  - metadata:
+      name: backups
+    spec:
+      {{- include "pyro-cluster.claim" .Values.backups | indent 6 }}
+  {{- end }}
