@@ -37,8 +37,16 @@ push: ## push the image for amd64 and arm64 to a registry, made without an engin
 	@SOURCE_DATE_EPOCH=$(COMMITTED) go run ./internal/release/mkimage -push -name '$(IMAGE)' -version '$(VERSION)'
 
 .PHONY: chart
-chart: ## Helm chart from the manifests in deploy/k8s, as bin/pyro-cluster-VERSION.tgz
+chart: ## the Helm chart in deploy/k8s/chart, as bin/pyro-cluster-VERSION.tgz
 	@go run ./internal/release/mkchart -version '$(VERSION)'
+
+IMAGE_REPOSITORY ?= localhost/pyro-cluster
+# The Makefile's default for VERSION is that of the source, which is no release.
+GIVEN_VERSION = $(if $(filter file,$(origin VERSION)),,$(VERSION))
+
+.PHONY: dist
+dist: venv ## a release in bin/dist/VERSION: wheels, archives, packages, images, chart and checksums (VERSION=1.2.3)
+	@.venv/bin/python scripts/dist.py --version='$(GIVEN_VERSION)' --arch='$(PACKAGES_ARCH)' --repository='$(IMAGE_REPOSITORY)'
 
 ENGINE ?= podman
 PYTHON_IMAGE ?= python:3.13-slim
@@ -50,3 +58,19 @@ example-images: ## images of examples/kubernetes, as bin/bank.tar and bin/stock-
 	$(ENGINE) build -t localhost/stock-bank:1 --build-arg PYTHON_IMAGE=$(PYTHON_IMAGE) -f examples/kubernetes/sidecar/Containerfile examples/replicated
 	$(ENGINE) save localhost/bank:1 >bin/bank.tar
 	$(ENGINE) save localhost/stock-bank:1 >bin/stock-bank.tar
+
+##@ Checks of releases and workflows
+
+.PHONY: test-dist
+test-dist: venv ## "make dist" for one platform: versions, checksums and the README's quick start; test-install includes it
+	$(PYTEST) -m install python/tests/package/test_install.py::TestDist
+
+.PHONY: lint-workflows
+lint-workflows: ## the workflows in .github, with actionlint, which it installs if it is missing
+	@scripts/conda-tool.sh actionlint
+	PATH="$$PATH:$(CURDIR)/.cache/actionlint/bin" actionlint
+
+# govulncheck is not in internal/tools, where its requirements could raise those of the workspace.
+.PHONY: vulncheck
+vulncheck: ## known vulnerabilities in the Go code that the product calls, asks vuln.go.dev (VULNCHECK='-show verbose')
+	go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 $(VULNCHECK) ./...
