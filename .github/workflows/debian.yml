@@ -1,0 +1,43 @@
+# Runs a command as root on Debian, where the make targets install what they lack.
+name: On Debian
+
+on:
+  workflow_call:
+    inputs:
+      command:
+        type: string
+        required: true
+      timeout-minutes:
+        type: number
+        required: true
+
+permissions:
+  contents: read
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.timeout-minutes }}
+    container:
+      image: buildpack-deps:bookworm
+      # The tests need privileges for namespaces, FUSE and a second systemd, and an init that reaps killed processes.
+      # scripts/in-memory.sh uses /dev/shm only if that is large and allows programs.
+      options: --privileged --init --tmpfs /dev/shm:rw,exec,size=6g
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # The tests build earlier releases from the history.
+      - name: Let root use the checkout, which belongs to the runner's user
+        run: git config --system --add safe.directory '*'
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+          cache-dependency-path: "**/go.sum"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - run: scripts/prepare-debian.sh
+      - run: ${{ inputs.command }}
