@@ -1,10 +1,13 @@
 #!/bin/sh
-# Prints a directory with the program of an earlier commit, pyro-cluster, and its python/ if it has one.
-# Each commit is built once.
+# Prints a directory with the program of a release, pyro-cluster, and its python/ if it has one.
+# The argument is a version in releases.txt, or any commit.  Each commit is built once.
 set -eu
 cd "$(dirname "$0")/.."
-if ! commit=$(git rev-parse --quiet --verify "${1:?usage: release.sh COMMIT}^{commit}"); then
-    echo "release.sh: this clone lacks commit $1: if it is shallow, run git fetch --unshallow" >&2
+name=${1:?usage: release.sh VERSION|COMMIT}
+# The quotes make awk compare text, since 0.1 and 0.10 are the same number.
+listed=$(awk -v version="$name" '$1 == version "" { print $2 }' releases.txt)
+if ! commit=$(git rev-parse --quiet --verify "${listed:-$name}^{commit}"); then
+    echo "release.sh: this clone lacks the release or commit $name: if it is shallow, run git fetch --unshallow" >&2
     exit 1
 fi
 dir=$PWD/.cache/releases/$commit

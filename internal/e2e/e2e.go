@@ -1,11 +1,11 @@
 // Package e2e gives tests the real programs of the project.  The end-to-end suites are below it:
 //
 //	interop        stock Pyro5 and Pyro4 programs                   make test-race
-//	simulation     whole clusters in simulated time                 make test-faults, make simulate
+//	simulation     whole clusters in simulated time                 make test-simulation, make simulate
 //	conformance    what every call can rely on                      make test-conformance
 //	chaos          nodes and servers that are killed and paused     make test-faults, make chaos
 //	agents         mobile agents whose hosts are killed and paused  make test-faults
-//	releases       data that the releases have stored               make test-faults
+//	releases       data that the releases have stored               make test-stored-data
 //	api            programs that were written against the releases  make api
 //	machines       hosts with addresses of their own                make test-machines
 //	pyro5examples  Pyro5's own examples                             make test-examples

@@ -51,15 +51,12 @@ func TestCitations(t *testing.T) {
 }
 
 // TestReleasedAddresses keeps the pages that the help texts, errors, alerts and docstrings of a release cite.
-// No release cites an anchor.
+// "make pin-release" lists them.
 func TestReleasedAddresses(t *testing.T) {
 	t.Parallel()
-	const cited = `agents class-changes console events failover formats gateway gen go-replicas input install jobs
-		kubernetes loadtest locks metrics names node-api operating performance pyro4 python python-server
-		replicated-events retries rights security state state-reference status stock-replicas tables testing
-		tracing tutorial typed upgrading values`
+	cited := readPage(t, "internal/repocheck/testdata/cited_pages.txt")
 	for page := range strings.FieldsSeq(cited) {
-		if err := follow(t, "docs/README.md", page+".md"); err != nil {
+		if err := follow(t, "README.md", page); err != nil {
 			t.Errorf("a release cites this page: %v", err)
 		}
 	}

@@ -25,7 +25,6 @@ import pydantic
 import pyro_cluster as pc
 from pyro_cluster.testing import LocalCluster
 
-RELEASE_04 = "6e1f8536"
 UNION_COUNT = 2_000
 COUNT = 20_000
 ROUNDS = 15
@@ -150,7 +149,7 @@ def union_cases() -> dict[str, tuple[Any, Any]]:
 def release_04() -> ModuleType:
     """Import the release under another name, so that both packages take turns in one process."""
     script = Path(__file__).parents[2] / "scripts/release.sh"
-    directory = subprocess.check_output([script, RELEASE_04], text=True).strip()
+    directory = subprocess.check_output([script, "0.4"], text=True).strip()
     spec = importlib.util.spec_from_file_location("release_04", f"{directory}/python/pyro_cluster/__init__.py")
     assert spec and spec.loader
     package = sys.modules[spec.name] = importlib.util.module_from_spec(spec)

@@ -12,8 +12,5 @@
 //	next.txt    what is not released yet; "make api-update" rewrites it
 //	except.txt  what a release had and could not be kept; docs/upgrading.md has the remedies
 //
-// To make a commit a release, append it to the variable releases, and run
-//
-//	go test -tags api -run TestInventory ./internal/e2e/api -record COMMIT
-//	make api-update
+// "make pin-release" writes the list of a new release.
 package api

@@ -21,7 +21,10 @@ func TestLibrary(t *testing.T) {
 	for _, commit := range releases {
 		t.Run(commit, func(t *testing.T) {
 			for _, change := range lines(run(t, ".", apidiff, checkOut(t, commit), e2e.Path("."))) {
-				if change = commit + " " + strings.ReplaceAll(change, module+"/", ""); !slices.Contains(except, change) {
+				change = commit + " " + strings.ReplaceAll(change, module+"/", "")
+				// This constant means "the newest log format of this version", so it has to change.
+				isNewFormat := strings.Contains(change, " ./fsm.Format: value changed ")
+				if !isNewFormat && !slices.Contains(except, change) {
 					t.Error(change)
 				}
 			}

@@ -14,14 +14,15 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	released "github.com/pyro-cluster/pyro-cluster/internal/e2e/releases"
 )
 
 const module = "github.com/pyro-cluster/pyro-cluster"
 
 // releases are commits, the oldest first.
-var releases = []string{firstRelease, "541cb90b", "b8caa184", "6e1f8536", "aae3759f"}
+var releases = released.Commits()
 
-const firstRelease = "e8fa523"
+var firstRelease = releases[0]
 
 // run returns the output of a tool.  Go builds with the settings of "make build", to share its
 // compiled packages, and without the workspace, as for those who import the module.

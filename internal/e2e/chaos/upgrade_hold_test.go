@@ -24,7 +24,7 @@ import (
 // then upgrades for good.  Clients write all the time.
 func TestUpgradeWithHold(t *testing.T) {
 	const oldFormat = 6
-	old, present := releases.Program(t, "6e1f8536"), e2e.Program(t)
+	old, present := releases.Program(t, "0.4"), e2e.Program(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	u := startUpgrade(t, old, present)

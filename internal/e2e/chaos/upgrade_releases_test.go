@@ -28,14 +28,11 @@ import (
 )
 
 // firstRelease speaks an older node protocol.
-const firstRelease = "e8fa523"
+const firstRelease = "0.1"
 
 func TestUpgradeRolling(t *testing.T) {
-	for _, release := range []struct {
-		commit string
-		format uint8 // its log format
-	}{{"541cb90b", 3}, {"b8caa184", 4}, {"6e1f8536", 6}, {"aae3759f", 7}} {
-		t.Run(release.commit, func(t *testing.T) { rollingUpgrade(t, release.commit, release.format) })
+	for _, release := range releases.All()[1:] { // The first release has a test of its own.
+		t.Run(release.Commit, func(t *testing.T) { rollingUpgrade(t, release.Commit, release.LogFormat) })
 	}
 }
 

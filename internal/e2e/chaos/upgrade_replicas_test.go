@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/e2e/releases"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
@@ -26,7 +27,7 @@ const shopPackage = "internal/e2e/chaos/testdata/shop"
 // one at a time and on the same ports.  After each step every earlier call is retried.
 func TestUpgradeGoReplicas(t *testing.T) {
 	present := e2e.Build(t, shopPackage)
-	for _, commit := range []string{"541cb90b", "b8caa184", "6e1f8536", "aae3759f"} {
+	for _, commit := range releases.Commits()[1:] { // The first release has no replicas.
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			old := buildShopAt(t, commit)

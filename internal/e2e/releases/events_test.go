@@ -2,13 +2,13 @@ package releases
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
 func (f *fixture) eventsClient() *events.Client {
@@ -64,12 +64,27 @@ func (j failedJob) delay() time.Duration { return time.Duration(j.Delay) * time.
 func (j failedJob) failed() time.Time    { return time.Unix(j.FailedAt, 0) }
 func (j failedJob) due() time.Time       { return j.failed().Add(j.delay()) }
 
+// isSoonAfter reports whether a time that a node has stored fits the one that its client had noted before.
+func isSoonAfter(stored, noted time.Time) bool {
+	return !stored.Before(noted) && stored.Sub(noted) <= storingTime
+}
+
 // failedJobs returns the jobs that wait for a retry, by offset.
 func (f *fixture) failedJobs() (jobs []failedJob) {
-	text, err := json.Marshal(f.answers["jobs"][0].Output)
-	must(f.T, err)
-	must(f.T, json.Unmarshal(text, &jobs))
+	f.decode("jobs", &jobs)
 	return jobs
+}
+
+// groupInBackup returns the state in the release's full backup, and one of its consumer groups.
+func (f *fixture) groupInBackup(topic, group string) (*fsm.View, fsm.Cursor) {
+	backup, err := backups.Read(f.path("pyro.backup"))
+	must(f.T, err)
+	stored, _ := backup.View.Topic(topic)
+	cursor, ok := stored.Cursor(group)
+	if !ok {
+		f.Fatalf("the backup lacks the group %s of the topic %s", group, topic)
+	}
+	return backup.View, cursor
 }
 
 // compareJobs works off the consumer group.  A job whose delay has passed comes with its next attempt.
@@ -121,12 +136,13 @@ func (f *fixture) compareJobs() {
 // whether they were read.  So this test looks at the state itself.
 func TestDelaysOfRetries(t *testing.T) {
 	forEachRelease(t, "jobs", func(f *fixture) {
-		backup, err := backups.Read(f.path("pyro.backup"))
-		must(f.T, err)
-		topic, _ := backup.View.Topic("jobs")
-		group, _ := topic.Cursor("workers")
+		state, group := f.groupInBackup("jobs", "workers")
 		jobs := f.failedJobs()
-		for failure, stored := range backup.View.Failures(&group, 0) {
+		if state.SchedulesJobs() {
+			f.compareScheduledRetries(group.Schedule, jobs)
+			return
+		}
+		for failure, stored := range state.Failures(&group, 0) {
 			if len(jobs) == 0 {
 				f.Fatalf("got %+v, want no more failures", failure)
 			}
@@ -135,12 +151,26 @@ func TestDelaysOfRetries(t *testing.T) {
 			if !failure.Retry || failure.Attempts != want.Attempts || failure.Delay != want.delay() {
 				f.Errorf("got %+v, want the retry of %+v", failure, want)
 			}
-			if took := time.Unix(0, stored).Sub(want.failed()); took < 0 || took > storingTime {
-				f.Errorf("the delay of %s begins %v after its failure", want.Name, took)
+			if began := time.Unix(0, stored); !isSoonAfter(began, want.failed()) {
+				f.Errorf("the delay of %s begins at %v, want %v", want.Name, began, want.failed())
 			}
 		}
 		if len(jobs) > 0 {
 			f.Errorf("the state lacks the failures of %+v", jobs)
 		}
 	})
+}
+
+// compareScheduledRetries checks the retries of a release from 0.6 on, which stores when each one is due.
+func (f *fixture) compareScheduledRetries(schedule fsm.Schedule, want []failedJob) {
+	var got []fsm.Scheduled
+	for _, retry := range schedule.From(0) {
+		got = append(got, retry)
+	}
+	isSame := func(got fsm.Scheduled, want failedJob) bool {
+		return got.Attempts == want.Attempts && isSoonAfter(time.Unix(0, got.Due), want.due())
+	}
+	if !slices.EqualFunc(got, want, isSame) {
+		f.Errorf("got the retries %+v, want those of %+v", got, want)
+	}
 }

@@ -172,6 +172,14 @@ func (f *fixture) compare(sections ...string) {
 	}
 }
 
+// decode reads a section that holds what a program in testdata has printed.
+func (f *fixture) decode(section string, into any) {
+	f.Helper()
+	text, err := json.Marshal(f.answers[section][0].Output)
+	must(f.T, err)
+	must(f.T, json.Unmarshal(text, into))
+}
+
 // includes reports whether two JSON values are equal, but for more keys in the objects of got.
 func includes(got, want any) bool {
 	switch want := want.(type) {

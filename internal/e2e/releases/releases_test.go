@@ -9,9 +9,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
-
-	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
 // The directory has a snapshot and a log behind it.  It opens as the release left it, and again
@@ -28,8 +25,10 @@ func TestDataDirectory(t *testing.T) {
 		f.startNode("data")
 		f.run("ns", "lookup", "added")
 		f.compare("names", "state", "directory")
-		f.comparePrograms()
+		f.compareObjects()
+		f.compareAgents()
 		f.compareJobs()
+		f.compareSchedule()
 	})
 }
 
@@ -81,58 +80,33 @@ func TestBackup(t *testing.T) {
 		f.startNode("restored")
 		f.compare("names", "state")
 		f.restored = true
-		f.comparePrograms()
+		f.compareObjects()
+		f.compareAgents()
 		f.compareJobs()
+		f.compareSchedule()
 	})
 }
 
-// comparePrograms starts empty replicas and a new host of agents.  They get their state from what
-// those of the release have stored in the cluster.
-func (f *fixture) comparePrograms() {
-	if f.answers["objects"] == nil {
-		return
-	}
-	host := f.start(e2e.Program(f), "agent", "host", "today", "--signers", "signer.pub", "--host", "127.0.0.1")
-	member := f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/member.py"))
-	replicas := f.start(e2e.Build(f, "internal/e2e/releases/testdata/tally"))
-	f.await(member, "serving")
-	f.await(replicas, "serving")
-	f.await(replicas, "serving")
-	if f.restored {
-		var names []string
-		must(f.T, json.Unmarshal(f.run("replicate", "list", "-o", "json"), &names))
-		for _, name := range names {
-			f.run("replicate", "resume", name)
+// A backup without events has the names and the state of every object.  Its topics are empty, but have their groups.
+func TestBackupWithoutEvents(t *testing.T) {
+	forEachRelease(t, "no-events", func(f *fixture) {
+		f.compare("no-events")
+		f.run("restore", "no-events.backup", "--data-dir", "restored")
+		f.startNode("restored")
+		f.compare("names")
+		f.restored = true
+		f.compareObjects()
+
+		var topic struct {
+			Events        int
+			Subscriptions []struct{ Name string }
 		}
-	}
-	if f.answers["served"] != nil {
-		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served.py")), "serving")
-	}
-	if f.answers["tables"] != nil {
-		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served_tables.py")), "serving")
-	}
-	if f.answers["outbox"] != nil {
-		f.await(f.start(e2e.Python(f), e2e.Path("internal/e2e/releases/testdata/served_events.py")), "serving")
-	}
-	f.compare("objects", "served", "tables")
-	f.compareOutbox()
-	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
-		var agents []struct{ At string }
-		must(f.T, json.Unmarshal(f.run("agent", "list", "-o", "json"), &agents))
-		adopted := 0
-		for _, a := range agents {
-			if a.At == "today" {
-				adopted++
-			}
+		must(f.T, json.Unmarshal(f.run("events", "info", "mails", "-o", "json"), &topic))
+		hasGroup := len(topic.Subscriptions) == 1 && topic.Subscriptions[0].Name == "senders"
+		if topic.Events != 0 || !hasGroup {
+			f.Errorf("the topic mails: got %+v, want no events, and the group senders", topic)
 		}
-		if adopted == len(f.answers["agents"]) {
-			break
-		}
-		if time.Now().After(deadline) {
-			f.Fatalf("the new host has %d of the agents %v:\n%s", adopted, agents, host.Tail())
-		}
-	}
-	f.compare("agents")
+	})
 }
 
 // Contexts, the audit log and the backup are read, the export is imported, and a node goes on with

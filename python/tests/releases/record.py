@@ -1,6 +1,6 @@
 """Records what the package of a release does, in a directory beside this file that is named after its commit.
 
-    .venv/bin/python python/tests/releases/record.py COMMIT
+    .venv/bin/python python/tests/releases/record.py VERSION
 
 ``typed_calls.jsonl`` has the messages and the values of typed calls, and ``states`` has saved states. Record an earlier
 release again only to add cases, and check that the existing ones stay as they are.
@@ -19,12 +19,12 @@ import typed_calls
 from released import cluster_of, python_path, records
 
 
-def record_typed_calls(commit):
+def record_typed_calls(release):
     with (
-        cluster_of(commit) as nodes,
+        cluster_of(release) as nodes,
         pc.connect(nodes.address, timeout=typed_calls.TIMEOUT) as cluster,
         tapped_calls.serving(cluster) as server,
-        (records(commit) / "typed_calls.jsonl").open("w") as file,
+        (records(release) / "typed_calls.jsonl").open("w") as file,
     ):
         for encoding in typed_calls.ENCODINGS:
             with tapped_calls.caller(cluster, server, encoding) as call:
@@ -35,22 +35,22 @@ def record_typed_calls(commit):
                         print(f"left out {case} in {encoding}: {error}")
 
 
-def record_states(commit):
-    directory = records(commit) / "states"
+def record_states(release):
+    directory = records(release) / "states"
     directory.mkdir(exist_ok=True)
     for kind in saved_states.KINDS:
         for container in saved_states.CONTAINERS:
             (directory / saved_states.file_name(kind, container)).write_bytes(saved_states.save(kind, container))
 
 
-def main(commit):
-    package = python_path(commit)
+def main(release):
+    package = python_path(release)
     if not Path(pc.__file__).is_relative_to(package):
         again = subprocess.run([sys.executable, *sys.argv], env=os.environ | {"PYTHONPATH": str(package)}, check=False)
         sys.exit(again.returncode)
-    records(commit).mkdir(exist_ok=True)
-    record_typed_calls(commit)
-    record_states(commit)
+    records(release).mkdir(exist_ok=True)
+    record_typed_calls(release)
+    record_states(release)
 
 
 if __name__ == "__main__":

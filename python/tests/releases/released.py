@@ -1,4 +1,7 @@
-"""The releases that the Python package is tested with."""
+"""The releases that the Python package is tested with, each named by its version.
+
+"make api RELEASES=last" selects the tests that have the last release as a parameter.
+"""
 
 import functools
 import json
@@ -14,13 +17,27 @@ ROOT = Path(__file__).parents[3]
 HELPERS = ROOT / "python" / "tests" / "helpers"
 BOUND = 120
 TODAY = "today"
-PACKAGES = ["b8caa184", "6e1f8536", "aae3759f"]  # the releases that have the package
-RECORDED = ["6e1f8536", "aae3759f"]  # those whose typed calls and states record.py has recorded
+
+
+def _read_commits():
+    lines = (ROOT / "releases.txt").read_text().splitlines()
+    rows = [line.split() for line in lines if line.strip() and not line.startswith("#")]
+    return {version: commit for version, commit, *_ in rows}
+
+
+def _since(first):
+    versions = list(COMMITS)
+    return versions[versions.index(first) :]
+
+
+COMMITS = _read_commits()
+PACKAGES = _since("0.3")  # the releases that have the package
+RECORDED = _since("0.4")  # those whose typed calls and states record.py has recorded
 
 
 @functools.cache
-def _built(commit):
-    return Path(subprocess.check_output([ROOT / "scripts/release.sh", commit], text=True).strip())
+def _built(release):
+    return Path(subprocess.check_output([ROOT / "scripts/release.sh", release], text=True).strip())
 
 
 def program(version):
@@ -32,7 +49,7 @@ def python_path(version):
 
 
 def records(release):
-    return Path(__file__).with_name(release)
+    return Path(__file__).with_name(COMMITS[release])
 
 
 def recorded_calls(release, encoding):

@@ -1,4 +1,4 @@
-"""A state with a state_version beside the servers of the releases, which lack that argument."""
+"""A state with a state_version beside the servers of the releases before 0.6, which lack that argument."""
 
 import contextlib
 import subprocess
@@ -46,7 +46,7 @@ def test_released_standbys_refuse_the_state_from_the_first_write_with_a_version(
             assert bank.deposit() == 1
         with serving(nodes, TODAY, mapping, "2"), contextlib.ExitStack() as stack:
             assert bank.balance() == 1
-            standbys = [stack.enter_context(serving(nodes, release, mapping)) for release in RECORDED]
+            standbys = [stack.enter_context(serving(nodes, release, mapping)) for release in ("0.4", "0.5")]
             for uri in standbys:
                 await_member(nodes, uri, lambda member: member["in_step"])
             assert bank.deposit() == 2
@@ -55,7 +55,8 @@ def test_released_standbys_refuse_the_state_from_the_first_write_with_a_version(
 
 
 @pytest.mark.parametrize("mapping", ["dict", "table"])
-def test_state_without_a_version_has_the_bytes_of_the_latest_release(mapping):
+@pytest.mark.parametrize("release", ["0.5", RECORDED[-1]])
+def test_state_without_a_version_has_the_bytes_of_a_release(mapping, release):
     program = (
         "import sys, test_declared_version_mixed as this\n"
         "from pyro_cluster._state._replica_state import ReplicaState\n"
@@ -68,7 +69,7 @@ def test_state_without_a_version_has_the_bytes_of_the_latest_release(mapping):
         env = with_package(package)
         return subprocess.check_output([sys.executable, "-c", program], env=env, cwd=Path(__file__).parent)
 
-    assert saved_by(TODAY) == saved_by(RECORDED[-1])
+    assert saved_by(TODAY) == saved_by(release)
 
 
 if __name__ == "__main__":

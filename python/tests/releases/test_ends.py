@@ -16,7 +16,6 @@ from waiting import wait_until
 
 pytestmark = pytest.mark.releases
 
-RELEASE_04, RELEASE_05 = "6e1f8536", "aae3759f"
 BOUND = 120
 
 
@@ -55,7 +54,7 @@ def restore(nodes, backup, version):
     return restored.stderr
 
 
-@pytest.mark.parametrize(("version", "misses_the_end"), [(RELEASE_04, False), (RELEASE_05, True)])
+@pytest.mark.parametrize(("version", "misses_the_end"), [("0.4", False), ("0.5", True)])
 def test_released_server_does_not_create_an_ended_object(tmp_path, version, misses_the_end):
     with (
         cluster_of(TODAY) as nodes,
@@ -78,7 +77,7 @@ def test_released_server_does_not_create_an_ended_object(tmp_path, version, miss
 
 def test_released_node_gives_states_to_the_commands_of_today(tmp_path):
     backup = tmp_path / "backup"
-    with cluster_of(RELEASE_05) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
+    with cluster_of("0.5") as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
         cluster.create_topic("orders")
         cluster.publish("orders", "lost")
         assert run(TODAY, nodes, "backup", "save", backup, "--no-events").returncode == 0  # it has no object yet
@@ -88,7 +87,7 @@ def test_released_node_gives_states_to_the_commands_of_today(tmp_path):
         inspected = json.loads(run(TODAY, nodes, "backup", "inspect", backup, "-o", "json").stdout)
         assert (inspected["has_events"], inspected["without_state"]) == (False, [])
 
-        restore(nodes, backup, RELEASE_05)
+        restore(nodes, backup, "0.5")
         assert nodes.run("events", "replay", "orders") == ""
         nodes.run("replicate", "resume", "bank")
         with serving(nodes, TODAY, tmp_path / "second"):
@@ -102,7 +101,7 @@ def test_backup_of_a_release_starts_empty_only_if_allowed(tmp_path):
     with cluster_of(TODAY) as nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
         with serving(nodes, TODAY, tmp_path / "first", ttl=3):
             assert cluster.proxy("bank").deposit() == 1
-            assert run(RELEASE_05, nodes, "backup", "save", backup, "--no-events").returncode == 0
+            assert run("0.5", nodes, "backup", "save", backup, "--no-events").returncode == 0
         assert "It lacks the state of bank" in nodes.run("backup", "inspect", str(backup))
         assert "lacks the state of the replicated object bank" in restore(nodes, backup, TODAY)
         assert "lacks its state" in nodes.run("replicate", "status", "bank")

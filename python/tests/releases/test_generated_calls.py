@@ -14,19 +14,19 @@ import pyro_cluster
 import pytest
 from generated_hints import VIOLATION
 from generated_runs import Comparison, assert_none, generate
-from released import python_path
+from released import COMMITS, RECORDED, python_path
 from typed_service import TIMEOUT, service_class
 
 pytestmark = pytest.mark.releases
 
-RELEASES = {"0.4": "6e1f8536", "0.5": "aae3759f"}
+each_release = pytest.mark.parametrize("release", RECORDED)
 
 
 @functools.cache
-def package_of(commit):
+def package_of(release):
     """Import a release under another name, so that it gets the very same classes and values as today's package."""
-    name = f"pyro_cluster_{commit}"
-    spec = importlib.util.spec_from_file_location(name, python_path(commit) / "pyro_cluster/__init__.py")
+    name = f"pyro_cluster_{COMMITS[release]}"
+    spec = importlib.util.spec_from_file_location(name, python_path(release) / "pyro_cluster/__init__.py")
     package = sys.modules[name] = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(package)
     return package
@@ -66,31 +66,30 @@ class End:
             return error
 
 
-def compare(cluster, cases, judge, releases=RELEASES):
-    """Send each value through all packages. ``judge`` says whether today's outcome is as good as a release's."""
-    faults, delivered = [], dict.fromkeys(releases, 0)
+def compare(cluster, release, cases, judge):
+    """Send each value through both packages. ``judge`` says whether today's outcome is as good as the release's."""
+    faults, delivered = [], 0
     with contextlib.ExitStack() as stack:
         today = End(pyro_cluster, cluster.address, cases, stack)
-        for release in releases:
-            earlier = End(package_of(RELEASES[release]), cluster.address, cases, stack)
-            for number in today.refusals.keys() - earlier.refusals.keys():
-                faults.append(f"{release} serves {cases[number][0].text}: {today.refusals[number]}")
-            pairs = {"today": (today, today), "its client": (earlier, today), "its server": (today, earlier)}
+        earlier = End(package_of(release), cluster.address, cases, stack)
+        for number in today.refusals.keys() - earlier.refusals.keys():
+            faults.append(f"{release} serves {cases[number][0].text}: {today.refusals[number]}")
+        pairs = {"today": (today, today), "its client": (earlier, today), "its server": (today, earlier)}
 
-            for number, (kind, values) in enumerate(cases):
-                for value, is_argument in itertools.product(values, (True, False)):
-                    then = earlier.send(earlier, number, value, is_argument)
-                    if isinstance(then, Exception) or number in today.refusals:
-                        continue
-                    delivered[release] += 1
-                    same = Comparison(with_unset=is_argument, has_union=kind.has_union).same
-                    for name, (client, server) in pairs.items():
-                        now = client.send(server, number, value, is_argument)
-                        if not judge(release, same, value, then, now):
-                            way = "argument" if is_argument else "result"
-                            faults.append(f"{kind.text} as {way}: {release} gives {then!r}, and {name} {now!r}")
+        for number, (kind, values) in enumerate(cases):
+            for value, is_argument in itertools.product(values, (True, False)):
+                then = earlier.send(earlier, number, value, is_argument)
+                if isinstance(then, Exception) or number in today.refusals:
+                    continue
+                delivered += 1
+                same = Comparison(with_unset=is_argument, has_union=kind.has_union).same
+                for name, (client, server) in pairs.items():
+                    now = client.send(server, number, value, is_argument)
+                    if not judge(release, same, value, then, now):
+                        way = "argument" if is_argument else "result"
+                        faults.append(f"{kind.text} as {way}: {release} gives {then!r}, and {name} {now!r}")
     assert_none(faults)
-    assert min(delivered.values()) > len(cases) // 2
+    assert delivered > len(cases) // 2
 
 
 def is_still_right(release, same, sent, then, now):
@@ -98,34 +97,41 @@ def is_still_right(release, same, sent, then, now):
     return not was_right or (not isinstance(now, Exception) and same(sent, now))
 
 
-def test_generated_values_still_arrive(shared_cluster):
-    compare(shared_cluster, generate(), is_still_right)
+@each_release
+def test_generated_values_still_arrive(shared_cluster, release):
+    compare(shared_cluster, release, generate(), is_still_right)
 
 
-def test_fields_with_marks_are_still_served(shared_cluster):
-    compare(shared_cluster, generated_fields.marked_fields(), is_still_right)
+@each_release
+def test_fields_with_marks_are_still_served(shared_cluster, release):
+    compare(shared_cluster, release, generated_fields.marked_fields(), is_still_right)
 
 
 @pytest.mark.filterwarnings("ignore:Pydantic serializer warnings")  # release 0.4 causes them
-def test_unset_defaults_arrive_as_release_04_has_converted_them(shared_cluster):
+@each_release
+def test_unset_defaults_arrive_as_release_04_has_converted_them(shared_cluster, release):
     def is_as_before(release, same, sent, then, now):
         if isinstance(now, Exception):
             return False
         return release != "0.4" or same(then, now)
 
-    compare(shared_cluster, generated_fields.unset_defaults(), is_as_before)
+    compare(shared_cluster, release, generated_fields.unset_defaults(), is_as_before)
 
 
-@pytest.mark.filterwarnings("ignore::pyro_cluster.ValueChangedWarning")
-def test_what_pydantic_converts_or_masks_arrives_as_before(shared_cluster):
+@pytest.mark.filterwarnings("ignore:.* arrives with another value")  # Each package has its own class of warning.
+@pytest.mark.parametrize("release", RECORDED[1:])  # 0.4 ignores marks outside models
+def test_what_pydantic_converts_or_masks_arrives_as_before(shared_cluster, release):
     def is_as_before(release, same, sent, then, now):
         return repr(then) == repr(now)
 
     tables = oracles.HINTS_OF_PYDANTIC + oracles.LOOSE_RESULTS + oracles.MASKED_FOR_JSON
     cases = oracles.placed(tables + oracles.CHANGED_BY_CODE + oracles.KEPT_BY_CODE, oracles.PLACES_OF_RESULTS)
-    compare(shared_cluster, cases, is_as_before, ["0.5"])  # 0.4 ignores marks outside models
+    compare(shared_cluster, release, cases, is_as_before)
 
 
-def test_releases_ignore_the_note_of_a_field_that_is_set_to_its_default(shared_cluster):
+@pytest.mark.parametrize("release", ["0.4", "0.5"])
+def test_releases_ignore_the_note_of_a_field_that_is_set_to_its_default(shared_cluster, release):
     order = pydantic.create_model("Order", note=(str, ""), count=(int, 1), __config__={"extra": "forbid"})
-    compare(shared_cluster, oracles.placed([(order, [order(note=""), order(note="", count=1)])]), is_still_right)
+    compare(
+        shared_cluster, release, oracles.placed([(order, [order(note=""), order(note="", count=1)])]), is_still_right
+    )

@@ -7,20 +7,19 @@ import sys
 
 import pytest
 from class_versions import KINDS, Server, Version, first_state, new_record, upgrades, values
-from released import with_package
+from released import RECORDED, with_package
 from upgrade_outcomes import check_values
 
 pytestmark = pytest.mark.releases
 
-RELEASES = {"0.4": "6e1f8536", "0.5": "aae3759f"}
-each_release = pytest.mark.parametrize("release", RELEASES)
+each_release = pytest.mark.parametrize("release", RECORDED)
 each_mapping = pytest.mark.parametrize("mapping", ["dict", "table"])
 
 
 def in_release(release, function, *args):
     """Call a function of this module in a process that has the package of a release."""
     request = pickle.dumps((function.__name__, args))
-    answer = subprocess.check_output([sys.executable, __file__], input=request, env=with_package(RELEASES[release]))
+    answer = subprocess.check_output([sys.executable, __file__], input=request, env=with_package(release))
     return pickle.loads(answer)
 
 

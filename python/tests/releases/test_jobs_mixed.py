@@ -9,7 +9,7 @@ from released import TODAY, program
 
 pytestmark = pytest.mark.releases
 
-RELEASE = "6e1f8536"
+RELEASE = "0.4"
 BOUND = 120
 
 
@@ -63,7 +63,7 @@ def check_only_new_features_raise(cluster):
 
 def test_a_held_format_refuses_delays_and_rejections_and_does_the_rest():
     nodes = LocalCluster(1)
-    nodes._program = str(program("aae3759f"))
+    nodes._program = str(program("0.5"))
     with nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
         cluster.create_topic("jobs")
         nodes._program, nodes._args = str(program(TODAY)), ["--hold-format"]
@@ -80,7 +80,7 @@ class Shop:
 
 def test_nodes_of_05_refuse_delays_and_rejections_and_do_the_rest():
     nodes = LocalCluster(1)
-    nodes._program = str(program("aae3759f"))
+    nodes._program = str(program("0.5"))
     with nodes, pc.connect(nodes.address, timeout=BOUND) as cluster:
         check_only_new_features_raise(cluster)
         with pc.Server("shop", Shop(), replicated=True, cluster=cluster):

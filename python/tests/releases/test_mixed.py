@@ -105,7 +105,7 @@ def test_packed_calls_survive_the_return_of_a_released_member(release):
 
 
 def test_nodes_older_than_the_package():
-    with cluster_of("541cb90b") as cluster:
+    with cluster_of("0.2") as cluster:
         assert run(cluster, TODAY, "coordinate") == COORDINATED
         assert run(cluster, TODAY, "consume") == EVENT
 

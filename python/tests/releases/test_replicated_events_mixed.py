@@ -13,7 +13,7 @@ from released import TODAY, environment, program
 
 pytestmark = pytest.mark.releases
 
-RELEASE = "6e1f8536"
+RELEASE = "0.4"
 BOUND = 120
 
 

@@ -20,7 +20,7 @@ class Shop:
 
 def test_old_nodes_ignore_the_reports():
     with (
-        cluster_of("aae3759f") as nodes,
+        cluster_of("0.5") as nodes,
         pc.connect(nodes.address, timeout=BOUND) as cluster,
         pc.Server("shop", Shop(), cluster=cluster, host="127.0.0.1") as server,
         Pyro5.api.Proxy(f"PYRO:Pyro.Cluster@{nodes.address}") as admin,

@@ -13,7 +13,7 @@ from released import TODAY, await_member, cluster_of, environment, program
 
 pytestmark = pytest.mark.releases
 
-RELEASE = "b8caa184"
+RELEASE = "0.3"
 BOUND = 120
 
 

@@ -26,7 +26,7 @@ import Pyro5.api
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[3]
-FILES = ["data", "pyro.backup", "export.jsonl", "audit.jsonl", "config", "signer.pub"]
+FILES = ["data", "pyro.backup", "no-events.backup", "export.jsonl", "audit.jsonl", "config", "signer.pub"]
 # Keys of answers that tell of running processes, and not of what is stored.
 VOLATILE = {"alive", "health", "reason", "since", "version", "age", "left", "oldest_age"}
 WORDS = ["one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "zwölf"]
@@ -200,9 +200,30 @@ def store_jobs(r: Release) -> None:
     r.record("state", "events", "replay", "dead.jobs.workers")
 
 
+def store_schedule(r: Release) -> None:
+    """Leaves delayed jobs, a requeued job, and dead letters with their errors."""
+    # The program comes from standard input, so that the stored traceback names no directory.
+    delayed = subprocess.check_output([sys.executable, "-"], input=(HERE / "scheduler.py").read_bytes(), env=r.env)
+    r.answers["schedule"] = [{"args": [], "output": json.loads(delayed)}]
+    r.run("events", "requeue", "mails", "--durable", "senders", "--id", "requeued")
+    r.record("state", "events", "replay", "dead.mails.senders")
+
+
+def store_versioned(r: Release) -> None:
+    """Leaves a state with a state_version, and a delayed event that waits for its topic."""
+    r.run("events", "create", "reminders")
+    r.start(sys.executable, str(HERE / "served_versioned.py"), "2", until="serving")
+    for word in WORDS:
+        r.run("call", "PYRONAME:diary", "add", word)
+    r.run("call", "PYRONAME:diary", "remind_and_lose_topic", r.program, "dentist")
+    wait_for("the waiting event", lambda: "waiting" in r.ask("replicate", "status", "diary")[0])
+    r.record("versioned", "call", "PYRONAME:diary", "contents")
+
+
 def store_agents(r: Release) -> None:
     r.run("agent", "keygen", "signer")
     r.start(r.program, "agent", "host", "site", "--signers", "signer.pub", "--host", "127.0.0.1", "--ttl", "2s")
+    wait_for("the name of the host", lambda: r.ask("ns", "list", "--prefix", "site")[0])
     module = str(ROOT / "internal/e2e/agents/testdata/waiter.wasm")
     # A small state is in the agent's record, a large one in a topic.
     for name, state in ("small", WORDS), ("large", " ".join(WORDS * 30)):
@@ -250,13 +271,20 @@ def store(r: Release) -> None:
     if any(r.source.glob("python/pyro_cluster/**/_outbox.py")):
         store_outbox(r)
         store_jobs(r)
+    is_06_or_later = "requeue" in r.run("events", "--help")
+    if is_06_or_later:
+        store_schedule(r)
+        store_versioned(r)
     store_agents(r)
     # A node probes the members of groups, and in a test their ports would belong to somebody else.
     r.kill(but=others)
-    groups = {"tally", "standby", "journal.members", "shelf.members", "shop.members"}
+    groups = {"tally", "standby", "journal.members", "shelf.members", "shop.members", "diary.members"}
     wait_for("the replicas' leases", lambda: not groups & {e["name"] for e in r.ask("ns", "list")[0]})
     r.record("state", "events", "topics")
     r.run("backup", "save", "pyro.backup")
+    if is_06_or_later:
+        r.run("backup", "save", "no-events.backup", "--no-events")
+        r.record("no-events", "backup", "inspect", "no-events.backup")
     r.run("context", "add", "prod", "--ns", "localhost:1,localhost:2", "--timeout", "3s", "--use")
     r.run("context", "add", "test", "--ns", "localhost:3")
     time.sleep(2)  # the audit log is written in the background
