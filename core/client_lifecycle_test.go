@@ -17,6 +17,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // moving is a resolver whose name moves.
@@ -509,6 +510,7 @@ func TestReleaseAfterOneway(t *testing.T) {
 
 // TestReleaseOfStuckConnection does not wait for a peer that does not read.
 func TestReleaseOfStuckConnection(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for name, opts := range modes {
 		t.Run(name, func(t *testing.T) {

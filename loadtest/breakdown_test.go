@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -39,6 +40,7 @@ func (m *troubled) Work() error {
 
 // Each kind of client has to report what the servers counted themselves.
 func TestBreakdown(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	nodes := &spawn.Cluster{Program: e2e.Program(t), Dir: t.TempDir()}
 	t.Cleanup(func() { nodes.Stop(syscall.SIGKILL) })

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 const walletScript = `
@@ -41,6 +42,7 @@ with pc.Server("wallet", Wallet(), cluster=sys.argv[1], host="127.0.0.1", replic
 `
 
 func TestDecimalsKeepTheirDigits(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	for _, kind := range []string{"stateless", "replicated"} {
 		t.Run(kind, func(t *testing.T) {

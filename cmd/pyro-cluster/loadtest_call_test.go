@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // shopScript serves an object whose meet fails unless 20 calls are in flight at some time.
@@ -43,6 +44,7 @@ daemon.requestLoop()
 `
 
 func TestLoadtestCallWithEachClient(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	node := start(t, oneNode(filepath.Join(t.TempDir(), "data"))...)
 	uri := uriOf(t, node.line("URI = "))

@@ -10,10 +10,12 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 func TestLoadtestPythonClientsWithCredentials(t *testing.T) {
+	tier.Long(t)
 	t.Parallel()
 	ca, dir := testcert.New(t, "ours"), t.TempDir()
 	cert, key := ca.Issue(t, "all", "localhost", "127.0.0.1", "::1")

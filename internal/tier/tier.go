@@ -4,8 +4,8 @@ package tier
 
 import "testing"
 
-// Long leaves a test to "make test-long".  It is for tests that fill a real limit, kill processes, or simulate
-// many runs.
+// Long leaves a test to "make test-long".  It is for tests that fill a real limit, kill processes, wait for a
+// real timeout, or simulate many runs.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

@@ -50,6 +50,7 @@ def quick_expiry(monkeypatch):
     monkeypatch.setattr(_pool, "_SWEEP_INTERVAL", 0.02)
 
 
+@pytest.mark.long
 def test_many_names_need_few_connections_and_threads(cluster, daemon, monkeypatch):
     names = [uuid.uuid4().hex for _ in range(90)]
     for name in names:

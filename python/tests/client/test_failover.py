@@ -114,6 +114,7 @@ def test_the_earlier_attempt_can_still_win(cluster, shared_cluster):
         assert len(entered) == len(set(entered)) == 2
 
 
+@pytest.mark.long
 def test_a_failing_member_gets_few_calls_until_it_recovers(cluster, shared_cluster):
     broken = Thing()
     broken.runs = None

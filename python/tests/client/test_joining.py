@@ -58,6 +58,7 @@ def call_as_stock_client(name, cluster):
         return proxy.version()
 
 
+@pytest.mark.long
 def test_new_clients_wait_for_a_name_that_was_just_lost(connect, shared_cluster, paused_server):
     name, process = paused_server
     with connect(shared_cluster.address, timeout=BOUND) as cluster, ThreadPoolExecutor(2) as pool:
@@ -70,6 +71,7 @@ def test_new_clients_wait_for_a_name_that_was_just_lost(connect, shared_cluster,
         assert [call.result() for call in calls] == [1, 1]
 
 
+@pytest.mark.long
 def test_the_name_of_a_dead_server_is_unknown_in_the_end(shared_cluster, paused_server):
     name, process = paused_server
     process.kill()

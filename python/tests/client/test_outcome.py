@@ -53,6 +53,7 @@ def test_classify(flags, annotations, value, outcome):
     assert classify(flags, annotations, value) is outcome
 
 
+@pytest.mark.long
 def test_error_has_the_call_and_the_error_of_each_member(cluster, shared_cluster):
     with socket.socket() as one, socket.socket() as other:
         for unused in one, other:
@@ -68,6 +69,7 @@ def test_error_has_the_call_and_the_error_of_each_member(cluster, shared_cluster
         )
 
 
+@pytest.mark.long
 def test_timeout_of_a_plain_call_names_the_timeout(cluster):
     with daemon_of(Thing()) as uri:
         cluster.proxy(uri).echo(1)

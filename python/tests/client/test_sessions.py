@@ -64,6 +64,7 @@ def test_a_block_outlasts_the_membership_of_its_server(cluster):
 
 
 @pytest.mark.parametrize("trust", [0, BOUND], ids=["ping", "call"])
+@pytest.mark.long
 def test_a_block_waits_for_a_busy_server(block, monkeypatch, trust):
     proxy, own, other = block
     set_max_silence(monkeypatch, BOUND)

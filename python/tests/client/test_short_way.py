@@ -204,6 +204,7 @@ def counts_of(name):
 
 
 @pytest.mark.parametrize("cls", [Shop, TypedShop])
+@pytest.mark.long
 def test_all_ways_have_the_same_outcomes(connect, address, monkeypatch, cls):
     def observe(*general_ends):
         with monkeypatch.context() as patch, served(address, cls) as (name, _), connect(address) as cluster:

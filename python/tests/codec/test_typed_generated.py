@@ -252,6 +252,7 @@ def events(world):
 
 
 @pytest.mark.filterwarnings("error::pyro_cluster.ValueChangedWarning")
+@pytest.mark.long
 def test_generated_values(world):
     """This is one test, so that the workers of pytest do not each generate the hints."""
     checks = [(hints_are_accepted,), (arguments_without_a_class,), (plain_results_sent_back,)]

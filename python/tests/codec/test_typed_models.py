@@ -209,6 +209,7 @@ STORED = StoredAccount(card="5678", note=None)
         (typing.Any, Credit(amount=1), {"amount": 1}),
     ],
 )
+@pytest.mark.filterwarnings("ignore:.*card arrives:pyro_cluster.ValueChangedWarning")
 def test_a_result_is_cut_down(service, hint, value, want):
     assert service.result(hint, value, with_class=False) == want
 
@@ -390,6 +391,7 @@ class Picture(BaseModel):
         (Picture, make_dataclass("Row", ["url", "name"])("a", "b"), {"url": "/cdn/a", "title": "b"}),
     ],
 )
+@pytest.mark.filterwarnings("ignore:.*url arrives:pyro_cluster.ValueChangedWarning")
 def test_a_result_is_cut_past_the_code_of_its_model(service, hint, value, want):
     before = repr(value)
     assert service.result(hint, value, with_class=False) == want

@@ -118,6 +118,7 @@ SOURCES = {
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("case", SOURCES)
+@pytest.mark.filterwarnings("ignore:.*(name|card) arrives:pyro_cluster.ValueChangedWarning")
 def test_a_model_dumps_itself_for_every_kind_of_record(service, kind, case):
     value, hint, expected = SOURCES[case]
     got = service.result(KINDS[kind](hint), value, with_class=False)
@@ -134,6 +135,7 @@ def test_an_excluded_field_stays_at_the_server(service, kind):
     pytest.raises(pc.PyroError, service.result, KINDS[kind](str), value, False).match("card")
 
 
+@pytest.mark.filterwarnings("ignore:.*card arrives:pyro_cluster.ValueChangedWarning")
 def test_the_hint_still_masks_what_the_model_does_not(service):
     value = create_model("Source", card=(str, NUMBER), site=(HttpUrl, HttpUrl(URL)))()
     hint = create_model("Out", card=(Masked, ...), site=(str, ...))

@@ -127,6 +127,7 @@ class Cached(BaseModel):
         return handler(self)
 
 
+@pytest.mark.filterwarnings("ignore:.*patches arrives:pyro_cluster.ValueChangedWarning")
 def test_models_that_stay_behind_are_no_reason_to_refuse(service):
     assert service.argument(Filtered, Filtered(patches=[PATCH, Patch()])).patches == [PATCH]
     assert service.argument(Cached, Cached(cache={"a": PATCH})).cache == {}

@@ -169,6 +169,7 @@ def test_a_failed_check_is_named_and_the_others_still_finish(tester):
     assert "the check books_balance failed: AssertionError: they do not (my_load.py:16" in done.stderr
 
 
+@pytest.mark.long
 def test_a_check_waits_for_the_tasks_that_were_cut_off(tester):
     script = """
         running = set()
@@ -219,6 +220,7 @@ TASK = "@load.task\ndef look(rng): pass\n"
         (TASK, ["--contract", "read-only"], "--contract has no effect on a script"),
     ],
 )
+@pytest.mark.long
 def test_mistakes_are_refused_before_any_load(tester, script, flags, error):
     done = tester.run(script, *BRIEF, *flags)
     assert done.returncode != 0
@@ -259,6 +261,7 @@ def test_a_process_that_dies_ends_the_run(tester):
 
 
 @pytest.mark.parametrize("moment", ["load", "check"])
+@pytest.mark.long
 def test_ctrl_c_lets_the_checks_clean_up_and_leaves_no_process(tester, moment):
     script = """
         import subprocess

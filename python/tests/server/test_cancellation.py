@@ -96,6 +96,7 @@ def serve(shared_cluster, request):
         yield start
 
 
+@pytest.mark.long
 def test_hung_calls_do_not_disable_a_method(cluster, serve):
     served = Backend()
     server = serve(served, cancel_abandoned=True, max_abandoned=2)
@@ -108,6 +109,7 @@ def test_hung_calls_do_not_disable_a_method(cluster, serve):
 
 
 @pytest.mark.parametrize("routed", [False, True])
+@pytest.mark.long
 def test_a_hang_up_cancels_a_call_without_a_deadline(shared_cluster, serve, routed):
     served = Backend()
     server = serve(served, cancel_abandoned=True)
@@ -261,6 +263,7 @@ class Front:
 
 
 @pytest.mark.parametrize("cancels", [True, False])
+@pytest.mark.long
 def test_nested_calls_get_the_remaining_time(shared_cluster, serve, cancels):
     with pc.connect(shared_cluster.address, timeout=10 * LONG) as cluster:
         served = Front(cluster, serve(Backend()).name)
@@ -335,6 +338,7 @@ def test_a_task_that_the_method_awaits_is_cancelled_at_the_next_server(shared_cl
     asyncio.run(main())
 
 
+@pytest.mark.long
 def test_a_nested_iterator_ends_at_the_outer_deadline(shared_cluster, serve):
     backend = Backend()
     with pc.connect(shared_cluster.address, timeout=10 * LONG) as cluster:

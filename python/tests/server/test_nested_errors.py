@@ -106,6 +106,7 @@ class Ring:
 
 
 @pytest.mark.parametrize("options", [{"replicated": True}, {"max_concurrency": 1}], ids=["replicated", "serial"])
+@pytest.mark.long
 def test_a_nested_call_that_times_out_mentions_cycles(shared_cluster, monkeypatch, options):
     bank, stock = (f"{name}-{uuid.uuid4().hex}" for name in ("bank", "stock"))
     with pc.connect(shared_cluster.address, timeout=60) as cluster:

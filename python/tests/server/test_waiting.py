@@ -134,12 +134,14 @@ def test_closing_the_server_ends_a_watched_call_and_the_watcher(served, kind):
 
 
 @pytest.mark.parametrize("shortage", ["files", "room"])
-def test_a_call_that_cannot_be_watched_polls(served, monkeypatch, shortage):
+def test_a_call_that_cannot_be_watched_polls(served, monkeypatch, request, shortage):
     if shortage == "files":
         monkeypatch.setattr(_watcher, "_Sockets", mock.Mock(side_effect=OSError("too many open files")))
     else:
         monkeypatch.setattr(_watcher, "_MAX_SOCKETS", 0)
-    monkeypatch.setattr(_connection, "WATCHER", Watcher())
+    watcher = Watcher()
+    request.addfinalizer(watcher._retire)  # Without any room, it never starts the thread that would close its sockets.
+    monkeypatch.setattr(_connection, "WATCHER", watcher)
     sock = served.begin("method")
     wait_until(lambda: served.wake_ups(sock, 0.2))
     sock.close()

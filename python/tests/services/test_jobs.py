@@ -259,6 +259,7 @@ def test_close_takes_back_an_attempt_that_was_counted_in_advance(cluster, topic,
 
 @blocking_only
 @pytest.mark.parametrize("stop", ["close", "exit"])
+@pytest.mark.long
 def test_a_signal_during_a_poll_costs_no_job(cluster, topic, stop):
     def handler(*_):
         if stop == "exit":

@@ -8,6 +8,8 @@ import pytest
 from pyro_cluster._server import _capacity, _dispatch
 from simulated_service import CONTRACTS, Call, World
 
+pytestmark = pytest.mark.long
+
 SEEDS = pytest.mark.parametrize("seed", range(int(os.environ.get("SEEDS", "6"))))
 SERVICE_TIMES = 0.001, 0.02, 0.3, 2, 7, 30
 ROUND_TRIPS = 0.02  # seconds for connecting, and for asking the members

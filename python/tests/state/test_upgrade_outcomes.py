@@ -10,6 +10,7 @@ from upgrade_outcomes import wrong_upgrades
 
 @pytest.mark.parametrize("mapping", ["dict", "table"])
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.long
 def test_upgrade_has_the_values_or_is_refused(kind, mapping):
     wrong = wrong_upgrades(first_state(kind, mapping), kind, mapping)
     assert not wrong, f"{len(wrong)} wrong upgrades:\n" + "\n".join(wrong)
@@ -17,6 +18,7 @@ def test_upgrade_has_the_values_or_is_refused(kind, mapping):
 
 @pytest.mark.parametrize("place", ["inline", "helper", "registry"])
 @pytest.mark.parametrize("kind", ["dataclass", "plain", "pydantic"])
+@pytest.mark.long
 def test_table_reads_like_a_dict_through_a_history_of_migrations(kind, place):
     version = class_histories.Version(kind, place=place)
     states = {mapping: class_histories.first_state(version, mapping) for mapping in ("dict", "table")}
