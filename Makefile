@@ -42,34 +42,45 @@ build: ## the program, as bin/pyro-cluster
 RACE = GOGC=400 CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 suppressions="$(CURDIR)/scripts/race-suppressions.txt"'
 RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
-QUICK = -m 'not faults and not install and not releases and not postgres'
+# pyproject.toml explains the markers.  The plain tests need neither faults nor anything that is not in .venv.
+PLAIN = not faults and not install and not releases and not postgres
 # The race detector makes these ten times slower, and they have no goroutines.
 UNRACED = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
-FAULTS = ./internal/e2e/chaos ./internal/e2e/agents ./internal/e2e/releases
+FAULTS = ./internal/e2e/chaos ./internal/e2e/agents
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
 TOOLS = ./deploy/k8s/story/... ./internal/testutil/powercut/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
 # These tools do one thing at a time, and need no race detector.
 SERIAL_TOOLS = ./deploy/k8s ./internal/release/...
 
 .PHONY: test quick-go quick-python
-test: ## unit tests, clusters in one process, and the Python package with real nodes and stock Pyro5, three minutes
-	@echo "Testing Go and Python side by side.  Each prints its results when it ends."
-	@$(MAKE) --no-print-directory --jobs=2 --keep-going --output-sync=target quick-go quick-python
-	@echo 'Passed.  The slower tests are in: make test-race test-long test-conformance test-faults test-tools'
+test: quick-go quick-python ## unit tests, clusters in one process, and the Python package with real nodes and stock Pyro5
+	@echo 'Passed.  CONTRIBUTING.md says which of the slower tests a change needs.'
 quick-go: build venv
 	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -v /internal/e2e)
 quick-python: build venv
-	scripts/in-memory.sh $(PYTEST) -n 3 $(QUICK)
+	scripts/in-memory.sh $(PYTEST) -n 3 -m '$(PLAIN) and not long'
+
+SOURCE_DIRS = $(filter-out bin/,$(wildcard */))
+
+.PHONY: format check-format
+format: ## format the Go and Python code
+	@gofmt -l -w $(SOURCE_DIRS)
+	scripts/ruff.sh format --no-cache
+check-format:
+	@files=$$(gofmt -l $(SOURCE_DIRS)) && [ -z "$$files" ] || { echo "run make format for: $$files"; exit 1; }
+	scripts/ruff.sh format --no-cache --check
 
 .PHONY: lint
-lint: venv ## formatting, vet, staticcheck; ruff, mypy
-	@files=$$(gofmt -l $$(git ls-files '*.go')); [ -z "$$files" ] || { echo "not formatted: $$files"; exit 1; }
+lint: check-format venv ## formatting, vet, staticcheck; ruff, mypy
 	$(GO) vet -tags conformance work
 	go tool staticcheck -tags conformance work
 	scripts/ruff.sh check --no-cache
-	scripts/ruff.sh format --no-cache --check python
 	.venv/bin/mypy
+
+.PHONY: coverage
+coverage: build venv ## how much of each Go package and Python file the quick tests run, with pages in bin/coverage
+	scripts/in-memory.sh scripts/coverage.sh -n 3 -m '$(PLAIN)'
 
 .PHONY: venv
 venv:
@@ -89,12 +100,20 @@ docs-serve: ## that site at http://localhost:8000/, rebuilt when a page changes
 clean: ## remove what the other targets made
 	rm -rf bin .venv .cache
 
-##@ Slower tests, which .ci/run has too, some of them in part
+##@ Slower tests: the stages of .ci/run and of "make before-release"
+
+STAGES = test-race test-long test-faults test-power test-conformance test-stopping api test-upgrade test-million \
+  test-general-way test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
+  test-localhost6 test-machines test-tools test-install test-deb test-helm test-alerts lint-workflows cross
+
+.PHONY: before-release
+before-release: ## all that .ci/run leaves out, one stage after the other (STAGES='test-faults api')
+	@.ci/run --keep-going $(STAGES)
 
 .PHONY: test-race race-core
 test-race: cc venv ## the Go tests of "make test" and the quick end-to-end suites, with the race detector
 	$(RACE) scripts/in-memory.sh go test -short $(RACEFLAGS) -p 4 \
-	  $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED) ./internal/e2e/simulation)")
+	  $$(go list ./... | grep -vxF "$$(go list $(FAULTS) $(UNRACED) ./internal/e2e/releases ./internal/e2e/simulation)")
 # This leaves out the tools, the examples, and what mostly computes.  The suite of agents in FAULTS has the race detector.
 race-core: UNRACED += ./cmd/... ./internal/cli/... ./loadtest/... ./examples/... ./agents/... ./fsm ./core/python/... ./internal/node/monitor/truth
 race-core: test-race
@@ -111,8 +130,8 @@ cross: ## check that the program and the tests compile for macOS and Windows
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
 BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
-.PHONY: test-long long-bulky long-unraced
-test-long: cc venv long-bulky ## the tests that "make test" shortens or leaves out, at their full size
+.PHONY: test-long long-bulky long-unraced long-python
+test-long: cc venv long-bulky long-python ## the tests that "make test" shortens or leaves out, at their full size
 	$(RACE) scripts/test-long.sh Long $(RACEFLAGS) -skip '$(BULKY)'
 	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test-race" has a tenth of them under the race detector
 	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
@@ -120,6 +139,8 @@ long-bulky: venv
 	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest ./loadtest/report
 long-unraced: venv
 	GOGC=400 scripts/in-memory.sh scripts/test-long.sh Long $(TESTFLAGS) -timeout 20m -skip '$(BULKY)'
+long-python: build venv
+	scripts/in-memory.sh $(PYTEST) -n 3 -m '$(PLAIN) and long'
 
 .PHONY: test-conformance
 test-conformance: build venv ## what every call can rely on, for each kind of server and client (CONFORMANCE='-run ... -v')
@@ -130,37 +151,34 @@ test-stopping: ## every way to stop with every kind of server, with and without 
 	$(MAKE) test-conformance CONFORMANCE='-conformance.full -run /rule3/^stop_by $(CONFORMANCE)'
 
 PYTHON_TESTS = --ignore python/tests/releases/test_signatures.py --ignore python/tests/replicate --ignore python/tests/postgres
-# These tests depend most on the versions of Python and of the libraries: on hints, pickles, tracebacks, asyncio and TLS.
-VERSION_TESTS = $(filter-out %_generated.py,$(wildcard python/tests/codec/test_typed*.py)) \
-  $(patsubst %,python/tests/codec/test_%.py,encoding exceptions wire) \
-  $(patsubst %,python/tests/state/test_%.py,record_migrations replicated state table) \
-  $(patsubst %,python/tests/%.py,client/test_proxy client/test_short_way package/test_tracebacks server/test_observe server/test_serve settings/test_config) \
-  python/tests/releases/test_recorded_calls.py python/tests/releases/test_saved_states.py
 
-.PHONY: test-pythons test-python-oldest test-python-newest pythons-core
+.PHONY: test-pythons test-python-oldest test-python-newest
 test-pythons: test-python-oldest test-python-newest ## the Python package on the oldest Python and dependencies, and on the newest (NEWEST_PYTHON=3.15)
 test-python-oldest test-python-newest: test-python-%: build
 	@scripts/python.sh $*
-	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q $(QUICK) $(PYTHON_TESTS)
-pythons-core: PYTHON_TESTS = $(VERSION_TESTS)
-pythons-core: test-pythons
+	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q -m '$(PLAIN)' $(PYTHON_TESTS)
 
 .PHONY: test-general-way
 test-general-way: build venv ## the tests of Python's proxies and its simulation again, without the short ways for usual calls
-	scripts/in-memory.sh $(PYTEST) $(QUICK) python/tests/client python/tests/simulation \
+	scripts/in-memory.sh $(PYTEST) -m '$(PLAIN)' python/tests/client python/tests/simulation \
 	  --general-way --ignore python/tests/client/test_short_way.py
 
+.PHONY: test-simulation
+test-simulation: ## whole clusters in simulated time: random faults from fixed seeds, outages and handovers
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -timeout 20m ./internal/e2e/simulation
+
+.PHONY: test-load
+test-load: build venv ## load tests in which servers and nodes are killed and paused: no call may be lost or run twice
+	scripts/in-memory.sh bin/pyro-cluster loadtest run --scenario loadtest/scenarios/ci.yaml
+	scripts/in-memory.sh bin/pyro-cluster loadtest run --python $(PCLUSTER_PYTHON) --scenario loadtest/scenarios/ci-python.yaml
+
 .PHONY: test-faults faults-go faults-simulation faults-python
-test-faults: faults-go ## nodes, servers and hosts of agents as real processes that are killed and paused
-	@$(MAKE) --no-print-directory -j2 faults-simulation faults-python
+test-faults: faults-go faults-simulation faults-python ## nodes, servers and hosts of agents that are killed and paused, with the race detector
 faults-go: build cc venv
-	$(RACE) go test $(RACEFLAGS) $(if $(SKIP_TEST),-skip '^$(SKIP_TEST)$$') $(FAULTS)
-# The first only computes, in simulated time, and the second mostly waits.
+	$(RACE) go test $(RACEFLAGS) $(FAULTS)
 # The outages simulate a quarter of an hour, which is too long for the race detector.
-# The simulation gets only the time that other programs leave, and has a watchdog of its own for a hang.
 faults-simulation: cc
-	$(RACE) nice -n 10 scripts/in-memory.sh go test $(RACEFLAGS) -timeout 45m -skip '^TestOutages$$' ./internal/e2e/simulation
-	nice -n 10 scripts/in-memory.sh go test -timeout 45m -run '^TestOutages$$' ./internal/e2e/simulation
+	$(RACE) scripts/in-memory.sh go test $(RACEFLAGS) -skip '^TestOutages$$' ./internal/e2e/simulation
 faults-python: build venv
 	scripts/in-memory.sh $(PYTEST) -m faults
 
@@ -173,14 +191,32 @@ test-tools: cc venv ## the release tools, the Kubernetes manifests and the bench
 test-install: venv ## the README's Python quick start in new venvs, installed from a wheel and from git
 	$(PYTEST) -m install
 
-# With RELEASES=recent, the tests that are repeated for each release leave these out.
-OLD_RELEASES = e8fa523|541cb90b|b8caa184
-ifeq ($(RELEASES),recent)
-GO_RELEASES = -skip '/^($(OLD_RELEASES))$$'
-PYTHON_RELEASES = -k 'not (test_mixed and ($(subst |, or ,$(OLD_RELEASES))))'
-else ifneq ($(RELEASES),all)
-$(error RELEASES is "$(RELEASES)": want all or recent)
+.PHONY: test-stored-data
+test-stored-data: venv ## what each release has stored opens whole: data directories, backups, states and jobs
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -timeout 20m ./internal/e2e/releases
+
+# With RELEASES=last, "api" and "test-upgrade" leave out what needs a build of an earlier release.
+# Go's subtests are named after the commit of a release, and Python's parameters after its version.
+ifeq ($(RELEASES),last)
+LAST_RELEASE := $(shell awk '/^[0-9]/ { print $$1 }' releases.txt | tail -n 1)
+EARLIER_COMMITS := $(shell awk '/^[0-9]/ { print $$2 }' releases.txt | sed '$$d' | paste -sd '|' -)
+GO_RELEASES = -skip '/^($(EARLIER_COMMITS))$$'
+PYTHON_RELEASES = -k '$(LAST_RELEASE)'
+UPGRADE_TESTS = TestUpgrade(Rolling|GoReplicas)
+else ifeq ($(RELEASES),all)
+UPGRADE_TESTS = TestUpgrade
+else
+$(error RELEASES is "$(RELEASES)": want all or last)
 endif
+
+.PHONY: test-last-release
+test-last-release: ## "api" and "test-upgrade" against the last release alone
+	@if [ "$$(git rev-parse --is-shallow-repository)" = false ]; then \
+	  $(MAKE) api test-upgrade RELEASES=last; \
+	else \
+	  echo 'NOT TESTED: the programs of the last release, since this clone lacks the history'; \
+	  $(MAKE) api-go; \
+	fi
 
 .PHONY: api api-go api-python
 api: api-go api-python ## programs of each release keep working: the Go and Python APIs, the releases' examples and clients, commands, flags, routes, JSON, metrics
@@ -227,7 +263,7 @@ test-million: ## a node loads a million names, is killed, and lists them in boun
 .PHONY: test-upgrade
 test-upgrade: ## clusters of the releases are upgraded while clients write, needs the history of git
 	go vet -tags upgrade ./internal/e2e/chaos
-	scripts/in-memory.sh go test -tags upgrade -count=1 -timeout 20m -v -run TestUpgrade $(GO_RELEASES) ./internal/e2e/chaos
+	scripts/in-memory.sh go test -tags upgrade -count=1 -timeout 20m -v -run '$(UPGRADE_TESTS)' $(GO_RELEASES) ./internal/e2e/chaos
 
 .PHONY: test-machines
 test-machines: venv ## what happens between machines with addresses and hosts files of their own, Linux with iproute2
@@ -269,11 +305,7 @@ test-suites: venv ## the test suites of Pyro5 and Pyro4 against a node, a Go ser
 	go vet -tags packages ./internal/e2e/packages
 	scripts/in-memory.sh go test -tags packages -count=1 -timeout 10m -run TestSuites ./internal/e2e/packages
 
-##@ Long runs, outside of CI
-
-.PHONY: before-release
-before-release: ## the whole of the targets that .ci/run runs in part
-	$(MAKE) --keep-going test-race test-long test-pythons api test-upgrade test-stopping test-general-way
+##@ Long runs, which are no stages
 
 # One core is fastest, since simulated time advances only when all goroutines wait.  Start several for more.
 .PHONY: simulate
@@ -344,6 +376,10 @@ bench-peers: build venv ## the tables of docs/performance.md, beside grpc-go, gr
 .PHONY: api-update
 api-update: ## record new commands, flags, variables, routes, JSON keys and metrics for "make api"
 	go test -tags api -count=1 -timeout 20m -run TestInventory ./internal/e2e/api -update
+
+.PHONY: pin-release
+pin-release: venv ## make a commit a release: record what it does and stores, and begin the next version (RELEASE=0.7 COMMIT=HEAD)
+	@$(PCLUSTER_PYTHON) scripts/pin_release.py $(RELEASE) $(COMMIT)
 
 .PHONY: screenshots
 screenshots: venv ## those of docs/console.md, five minutes

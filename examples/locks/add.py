@@ -1,4 +1,5 @@
 """Adds to a number in a file, one program at a time:  python examples/locks/add.py number.txt 100"""
+
 import sys
 from pathlib import Path
 
