@@ -92,26 +92,35 @@ func TestCutAtHalf(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			const begin = 50 // bytes that have passed before the cut waits
-			begun, got := make(chan struct{}), make(chan outcome, 1)
+
+			inner := message(0, 500) // is not cut: it is part of another
+			first, second := message(begin-headerBytes, len(inner)), message(tt.annotations, tt.payload)
+			copy(first[begin:], inner)
+			begun, hasFirst, got := make(chan struct{}), make(chan struct{}), make(chan outcome, 1)
 			p := listen(t, Options{Backend: backend(t, func(c *net.TCPConn) {
-				head := make([]byte, begin)
-				io.ReadFull(c, head)
+				var data bytes.Buffer
+				io.CopyN(&data, c, begin)
 				close(begun)
-				b, err := io.ReadAll(c)
-				got <- outcome{append(head, b...), err}
+				_, err := io.CopyN(&data, c, int64(len(inner)))
+				close(hasFirst)
+				if err == nil {
+					_, err = io.Copy(&data, c)
+				}
+				got <- outcome{data.Bytes(), err}
 			}), Frames: true})
 			if tt.slow {
 				p.Slow(time.Millisecond)
 			}
 			c := dial(t, p)
-			inner := message(0, 500) // is not cut: it is part of another
-			first, second := message(begin-headerBytes, len(inner)), message(tt.annotations, tt.payload)
-			copy(first[begin:], inner)
 			send(t, c, first[:begin])
 			receive(t, begun)
 			cut := armed(t, p, 1)
 			var err error
 			for rest := append(first[begin:], second...); len(rest) > 0 && err == nil; {
+				if len(rest) == len(second) {
+					// Hundreds of tiny segments can queue up before a slow reader, and the reset would overtake them.
+					receive(t, hasFirst)
+				}
 				n := min(tt.at, len(rest))
 				_, err = c.Write(rest[:n])
 				rest = rest[n:]
