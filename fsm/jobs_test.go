@@ -161,7 +161,6 @@ func describeJobs(v *View, name string) (text string) {
 
 // The state agrees with the model, also after a snapshot, and no entry changes what a reader has.
 func TestJobsAgainstModel(t *testing.T) {
-	tier.Long(t)
 	t.Parallel()
 	r, s := rand.New(rand.NewSource(*seed)), New()
 	apply(t, s, Command{Kind: KindSetFormat, Format: Format}, Command{Kind: KindPutTopic, Name: "t"}, Command{Kind: KindPutTopic, Name: "d"})

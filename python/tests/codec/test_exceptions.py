@@ -114,7 +114,8 @@ class Failing:
         raise Frozen(7)
 
     def fetch(self):
-        raise urllib.error.HTTPError("http://localhost/", 404, "Not Found", None, io.BytesIO())
+        with urllib.error.HTTPError("http://localhost/", 404, "Not Found", None, io.BytesIO()) as error:
+            raise error
 
     def request(self, built_in=False):
         cause = ValueError("nested")

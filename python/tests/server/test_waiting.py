@@ -193,7 +193,6 @@ def test_descriptors_are_reused_while_others_are_watched(monkeypatch, selector):
     wait_until(lambda: watcher._sockets is None)
 
 
-@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
 def test_a_forked_child_and_its_parent_watch_apart(served):
     sock = served.begin("method")
     wait_until(lambda: WATCHER._sockets)

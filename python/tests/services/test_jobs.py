@@ -119,7 +119,6 @@ def test_a_retry_that_comes_too_late_raises(cluster, topic):
 
 @blocking_only
 @pytest.mark.faults
-@pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
 def test_a_forked_child_leaves_the_outcome_of_a_block_to_its_parent(cluster, topic):
     publish(cluster, topic, "job")
     with worker(cluster, topic) as jobs, worker(cluster, topic) as other, jobs.get(BOUND) as job:
