@@ -172,7 +172,7 @@ func (f *fixture) compare(sections ...string) {
 	}
 }
 
-// decode reads a section that holds what a program in testdata has printed.
+// decode reads the first answer of a section.
 func (f *fixture) decode(section string, into any) {
 	f.Helper()
 	text, err := json.Marshal(f.answers[section][0].Output)

@@ -18,6 +18,7 @@ func TestDataDirectory(t *testing.T) {
 		if _, notes, code := f.try("fsck", "data"); code != 0 || notes != "" {
 			f.Errorf("fsck: exit code %d: %s", code, notes)
 		}
+		f.dropExpiredHistory()
 		node := f.startNode("data")
 		f.compare("names", "state", "directory")
 		f.run("ns", "register", "added", "PYRO:today@localhost:1")
