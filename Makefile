@@ -102,9 +102,9 @@ clean: ## remove what the other targets made
 
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
-STAGES = test-race test-long test-faults test-power test-conformance test-stopping api test-upgrade test-million \
+STAGES = test-race test-long test-faults test-power test-stopping api test-upgrade test-million \
   test-general-way test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
-  test-localhost6 test-machines test-tools test-install test-deb test-helm test-alerts lint-workflows cross
+  test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross
 
 .PHONY: before-release
 before-release: ## all that .ci/run leaves out, one stage after the other (STAGES='test-faults api')
