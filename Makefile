@@ -64,15 +64,15 @@ quick-python: build venv
 SOURCE_DIRS = $(filter-out bin/,$(wildcard */))
 
 .PHONY: format check-format
-format: ## format the Go and Python code
+format: venv ## format the Go and Python code
 	@gofmt -l -w $(SOURCE_DIRS)
 	scripts/ruff.sh format --no-cache
-check-format:
+check-format: venv
 	@files=$$(gofmt -l $(SOURCE_DIRS)) && [ -z "$$files" ] || { echo "run make format for: $$files"; exit 1; }
 	scripts/ruff.sh format --no-cache --check
 
 .PHONY: lint
-lint: check-format venv ## formatting, vet, staticcheck; ruff, mypy
+lint: check-format ## formatting, vet, staticcheck; ruff, mypy
 	$(GO) vet -tags conformance work
 	go tool staticcheck -tags conformance work
 	scripts/ruff.sh check --no-cache
