@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
 // stopTimeout bounds how long a program may take to end after SIGTERM.  It exceeds the time for
@@ -90,7 +90,7 @@ func (w *world) launch(ctx context.Context, c *programCopy) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command("sh", "-c", forCopy(c.program.command, c.number))
+	cmd := spawn.Shell(context.WithoutCancel(ctx), forCopy(c.program.command, c.number))
 	cmd.Stdout, cmd.Stderr = log, log
 	// Python buffers what it prints to a file, and a killed process would take those lines with it.
 	cmd.Env = slices.Concat(os.Environ(), w.programEnv(), []string{"PYTHONUNBUFFERED=1"})

@@ -192,9 +192,8 @@ func execute(ctx context.Context, command string, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %v (--fault-timeout)", timeout))
 	defer cancel()
 	var out tail
-	cmd := exec.CommandContext(ctx, "sh", "-c", command)
+	cmd := spawn.Shell(ctx, command) // Ctrl-C has faults undone, and must not end the command that does it
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, outputWait
-	cmd.SysProcAttr = spawn.OwnGroup() // Ctrl-C has faults undone, and must not end the command that does it
 	cmd.Cancel = func() error { return spawn.SignalGroup(cmd.Process.Pid, syscall.SIGKILL) }
 	err := cmd.Run()
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // it succeeded, and left something running

@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/proctree"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
 
@@ -186,7 +184,6 @@ func (p *program) checkReady() error {
 func (c *Config) canApplyWithoutTestServers(f fault.Spec) error {
 	isSet := slices.Contains([]string{targetReplica, targetReplicas, targetPrimary, fault.Any}, f.Target)
 	hitsProgram := isSet || c.isProgramTarget(f.Target) || (f.Target == targetAll && c.hasPrograms())
-	pauses := f.Kind == fault.Pause || f.Kind == fault.Random
 	switch {
 	case !hitsProgram:
 		return nil
@@ -194,10 +191,6 @@ func (c *Config) canApplyWithoutTestServers(f fault.Spec) error {
 		return fmt.Errorf("--fault %s: --spawn %s has no program: target leader, follower or nodes", f, c.Spawn)
 	case f.Kind.OnLink():
 		return fmt.Errorf("--fault %s: network faults cannot reach your programs, which choose their own addresses: use pause, or target leader, follower or nodes", f)
-	case pauses && runtime.GOOS == "windows":
-		return fmt.Errorf("--fault %s: Windows cannot pause a program: use kill", f)
-	case f.Target == targetPrimary && !proctree.KnowsListeners:
-		return fmt.Errorf("--fault %s: only on Linux can the load tester tell which of your processes is the primary: target the program by its name", f)
 	}
 	return nil
 }

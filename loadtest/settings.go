@@ -302,6 +302,7 @@ func (c *Config) canApplySpawned() error {
 			errs = append(errs, fmt.Errorf("--fault %s: there is no target %q: use one of %s", f, f.Target, c.targetWords()))
 			continue
 		}
+		errs = append(errs, c.checkPlatform(f))
 		if c.spawn != nil && !c.hasTestServers() {
 			errs = append(errs, c.canApplyWithoutTestServers(f))
 		}

@@ -1,0 +1,119 @@
+package loadtest
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/naming"
+)
+
+// judge compares what callers were told with what ran, and the run with its SLO.
+func (r *run) judge(ctx context.Context, rep *report.Report) {
+	r.removeNames(ctx)
+	if r.journal != nil || r.counter != nil {
+		r.stage("reading the ledgers")
+		rep.Ledger = r.judgeLedger(ctx, rep)
+		r.checkGuarantees(rep.Ledger)
+	}
+	if err := r.removeTopic(ctx); err != nil {
+		r.problem(false, "%v", err)
+	}
+	if r.world != nil {
+		r.stopPrograms(ctx)
+		if err := r.world.stopNodes(); err != nil {
+			r.problem(true, "a node did not shut down gracefully: %v", err)
+		}
+	}
+	rep.SLO = r.cfg.slo.Judge(rep)
+	rep.Problems = append(rep.Problems, r.problems...)
+	rep.OK = !r.fatal && !r.overloaded
+	for _, c := range rep.SLO {
+		rep.OK = rep.OK && c.OK
+	}
+}
+
+// checkGuarantees fails a run whose ledger shows what the contract rules out.  A condition of the SLO
+// on a count replaces the check of that count.
+func (r *run) checkGuarantees(l *report.Ledger) {
+	mayRepeat := r.counter == nil && (r.cfg.Contract == contractIdempotent || r.cfg.Contract == contractReadOnly)
+	for _, count := range []struct {
+		name, text string
+		calls      int64
+		excused    bool
+	}{
+		{"twice", "ran more than once", l.Twice, mayRepeat},
+		{"lost", "were acknowledged and never ran", l.Lost, !l.Complete},
+		{"phantom", "were reported as not executed, and ran", l.Phantom, false},
+	} {
+		limited := slices.ContainsFunc(r.cfg.slo, func(c report.Condition) bool { return c.Figure() == count.name })
+		if count.calls > 0 && !count.excused && !limited {
+			r.problem(true, "%d of %d calls %s (%s)", count.calls, l.Calls, count.text, count.name)
+		}
+	}
+}
+
+// judgeLedger returns the ledger's verdict.  For a topic it also sets rep.Delivery.
+func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledger {
+	if r.topic != nil {
+		received, delivery := r.topic.Drain(context.WithoutCancel(ctx))
+		rep.Delivery = delivery
+		verdict, err := r.journal.Judge(received)
+		if err != nil { // whatever the SLO, since the delivery latency omits the missing events
+			r.problem(true, "delivery is incomplete: %v", err)
+		}
+		return &report.Ledger{Verdict: verdict, Complete: err == nil}
+	}
+	if r.counter != nil {
+		return r.judgeCounter(context.WithoutCancel(ctx))
+	}
+	if r.world != nil {
+		// What the servers still run, oneway calls for instance, is in the ledgers when they have
+		// ended.
+		r.stopServers()
+		verdict, err := r.journal.Judge(r.world.ledgers()...)
+		return r.ledger(verdict, err)
+	}
+	_, _ = r.target.members(ctx) // those that joined meanwhile have a ledger, too; without an answer those that are known have to do
+	verdict, err := r.journal.Judge(r.target.ledgers.read(context.WithoutCancel(ctx)))
+	return r.ledger(verdict, err)
+}
+
+func (r *run) judgeCounter(ctx context.Context) *report.Ledger {
+	verdict := r.ledger(r.counter.Judge(ctx))
+	if r.world != nil {
+		r.stopServers()
+	} else if err := r.counter.Forget(ctx); err != nil {
+		r.problem(false, "this run's ledger could not be removed from the counter's state: %v", err)
+	}
+	return verdict
+}
+
+func (r *run) stopServers() {
+	if err := r.world.stopServers(); err != nil {
+		r.problem(true, "an object server did not shut down gracefully: %v", err)
+	}
+}
+
+func (r *run) ledger(v ledger.Verdict, err error) *report.Ledger {
+	if err != nil {
+		_, needed := r.cfg.slo.NeedsLedger()
+		r.problem(needed, "a ledger could not be read, so lost may be too high and twice too low: %v", err)
+	}
+	return &report.Ledger{Verdict: v, Complete: err == nil}
+}
+
+// removeNames takes away what the work register left in the name server.
+func (r *run) removeNames(ctx context.Context) {
+	for _, w := range r.cfg.works {
+		if w.Kind != workRegister {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.cfg.Timeout)
+		defer cancel()
+		if _, err := r.target.names.RemoveAll(ctx, naming.Query{Prefix: namePrefix(r.id)}); err != nil {
+			r.problem(false, "the names %s* could not be removed: %v", namePrefix(r.id), err)
+		}
+	}
+}
