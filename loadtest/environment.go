@@ -2,8 +2,6 @@ package loadtest
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
@@ -38,29 +36,6 @@ func cpuModel() string {
 func kernel() string {
 	b, _ := os.ReadFile("/proc/sys/kernel/osrelease")
 	return strings.TrimSpace(string(b))
-}
-
-// checkPython finds out whether the Python that is to be started has what it needs.
-func (c *Config) checkPython(ctx context.Context) error {
-	if !c.needsPython() {
-		return nil
-	}
-	imports, wanted := "import Pyro5, serpent", "Pyro5 (pip install Pyro5)"
-	if c.pythonClients() || c.spawn != nil && c.spawn.Package {
-		imports, wanted = "from pyro_cluster import connect", "the package pyro_cluster (see docs/python.md)"
-	}
-	if c.hasScript() {
-		imports, wanted = "from pyro_cluster import load", "the package pyro_cluster of version 0.6 or later (see docs/python.md)"
-	}
-	out, err := exec.CommandContext(ctx, c.Python, "-B", "-c", imports).CombinedOutput()
-	if err == nil {
-		return nil
-	}
-	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
-	if last := lines[len(lines)-1]; last != "" {
-		err = errors.New(last)
-	}
-	return fmt.Errorf("--python %s: %w: name a Python that has %s", c.Python, err, wanted)
 }
 
 func pythonVersion(ctx context.Context, python string) string {
