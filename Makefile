@@ -43,7 +43,7 @@ RACE = GOGC=400 CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 suppressions="$(CURDIR)/
 RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
 # pyproject.toml explains the markers.  The plain tests need neither faults nor anything that is not in .venv.
-PLAIN = not faults and not install and not releases and not postgres
+PLAIN = not faults and not install and not releases and not postgres and not windows
 # The race detector makes these ten times slower, and they have no goroutines.
 UNRACED = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
@@ -104,7 +104,7 @@ clean: ## remove what the other targets made
 
 STAGES = test-race test-long test-faults test-power test-stopping test-gray api released-guides test-upgrade test-million \
   test-general-way test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
-  test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross
+  test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-windows
 
 .PHONY: before-release
 before-release: ## all that .ci/run leaves out, one stage after the other (STAGES='test-faults api')
@@ -122,10 +122,23 @@ race-core: test-race
 UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
 
 .PHONY: cross
-cross: ## check that the program and the tests compile for macOS and Windows
+cross: venv ## check that the program and the tests compile for macOS and Windows, and the types of the Python code there
+	.venv/bin/mypy --platform darwin --cache-dir .cache/mypy-darwin
+	.venv/bin/mypy --platform win32 --cache-dir .cache/mypy-win32
 	GOOS=darwin $(GO) vet $$(go list ./... | grep -v /internal/e2e/chaos) # which mounts file systems
 	GOOS=windows $(GO) vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
 	GOOS=windows $(GO) build -o bin/cross/ ./cmd/pyro-cluster
+
+# The tests of core in which a server closes an idle connection.
+CLOSED_WHILE_IDLE = ^Test(RestartIsInvisible|MuxServerRestarted|SignOfLifeWhileIdle)$$
+WINE_GO_TEST = GOOS=windows $(GO) test -vet=off -count=1 -exec "'$(CURDIR)/scripts/wine.sh' wine"
+
+.PHONY: test-windows
+test-windows: build venv ## the README, the core of the Python package, Go's sockets and calls with Linux under Wine, which is installed if it is missing
+	scripts/wine-setup.sh
+	$(WINE_GO_TEST) ./internal/sockerr
+	$(WINE_GO_TEST) -run '$(CLOSED_WHILE_IDLE)' ./core
+	scripts/wine.sh $(PYTEST) -o faulthandler_timeout=0 python/tests/windows
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
 BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$

@@ -1,4 +1,5 @@
 import os
+import sys
 from pathlib import Path
 
 import hypothesis
@@ -26,6 +27,11 @@ hypothesis.settings.load_profile("repeatable")
 
 def pytest_addoption(parser):
     parser.addoption("--general-way", action="store_true", help="make and serve all calls without the short ways")
+
+
+def pytest_runtest_setup(item):
+    if sys.platform == "win32" and item.get_closest_marker("unix"):
+        pytest.skip("Windows has neither fork nor Unix signals")
 
 
 @pytest.fixture(autouse=True, scope="session")

@@ -1,0 +1,80 @@
+#!/bin/sh
+# Fills .cache/windows for scripts/wine.sh: a Python for Windows, Wine's prefix, and this checkout's program.
+# It needs micromamba and .venv.  On Debian as root it installs Wine and a linker if they are missing.
+set -eu
+cd "$(dirname "$0")/.."
+kit=$PWD/.cache/windows
+python=3.12
+
+fail() {
+    echo "wine-setup.sh: $*" >&2
+    exit 1
+}
+
+install_wine() {
+    packages="wine wine64 binutils-mingw-w64-x86-64"
+    if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
+        fail "install Debian's packages $packages, and run it again"
+    fi
+    apt-get update -q
+    # shellcheck disable=SC2086
+    DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends $packages
+}
+
+install_python() {
+    micromamba create --quiet --yes --root-prefix "$kit/mamba" --prefix "$kit/python" --platform win-64 \
+        --override-channels --channel conda-forge "python=$python"
+    # "lib" would hide "Lib".  Wine 8 crashes in _wmi, and the module platform does without it.
+    rm -rf "$kit/mamba" "$kit/python/lib" "$kit/python/bin" "$kit/python/DLLs/_wmi.pyd"
+    site=$kit/python/Lib/site-packages
+    # pip reads markers as on Linux, so it does not know that pytest needs colorama.
+    # shellcheck disable=SC2086
+    .venv/bin/pip install -q --disable-pip-version-check --no-compile --no-warn-conflicts --target "$site" \
+        --only-binary :all: --platform win_amd64 --python-version "$python" $requirements colorama
+    echo "Z:$PWD/python" >"$site/pyro_cluster.pth"
+}
+
+make_prefix() {
+    # shellcheck disable=SC2016
+    scripts/wine.sh sh -c '"$WINE" winecfg -v win10'
+    # Go and Rust need ProcessPrng, which Wine 8 has only under its older name.  This DLL forwards it.
+    dll=$kit/prefix/drive_c/windows/system32/bcryptprimitives.dll
+    if [ ! -e "$dll" ]; then
+        printf 'LIBRARY bcryptprimitives.dll\nEXPORTS\nProcessPrng = advapi32.SystemFunction036\n' >"$kit/random.def"
+        x86_64-w64-mingw32-as /dev/null -o "$kit/empty.o"
+        x86_64-w64-mingw32-ld --shared -e 0 -o "$dll" "$kit/empty.o" "$kit/random.def"
+    fi
+}
+
+# Go sets SIO_UDP_NETRESET on each UDP socket, which Wine 8 refuses, so "dev" could not start.
+# One changed byte makes this copy of the program set SIO_UDP_CONNRESET twice instead.
+build_program() {
+    GOOS=windows GOARCH=amd64 go build -buildvcs=false -o "$kit/built.exe" ./cmd/pyro-cluster
+    .venv/bin/python - "$kit/built.exe" "$kit/python/pyro-cluster.exe" <<'PYTHON'
+import sys
+from pathlib import Path
+
+program = Path(sys.argv[1]).read_bytes()
+load_netreset, load_connreset = bytes.fromhex("bb0f000098"), bytes.fromhex("bb0c000098")
+if program.count(load_netreset) != 1:
+    sys.exit("wine-setup.sh: this version of Go loads SIO_UDP_NETRESET with another instruction")
+Path(sys.argv[2]).write_bytes(program.replace(load_netreset, load_connreset))
+PYTHON
+}
+
+[ "$(uname -sm)" = "Linux x86_64" ] || fail "the tests under Wine need Linux on amd64"
+if [ ! -x /usr/lib/wine/wine64 ] || ! command -v x86_64-w64-mingw32-ld >/dev/null; then
+    install_wine
+fi
+
+# Both systems get the same versions.
+requirements=$(.venv/bin/pip freeze | grep -iE '^(Pyro5|serpent|msgpack|msgspec|prometheus.client|pydantic|pytest|hypothesis)==')
+want=$(echo "$PWD $requirements" | cat - scripts/wine-setup.sh | cksum)
+if [ "$(cat "$kit/made-from" 2>/dev/null || true)" != "$want" ]; then
+    command -v micromamba >/dev/null || fail "put micromamba on the PATH: it installs Python for Windows"
+    rm -rf "$kit"
+    install_python
+    make_prefix
+    echo "$want" >"$kit/made-from"
+fi
+build_program
