@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,7 +17,8 @@ import (
 )
 
 // Cluster is a cluster whose nodes are processes on loopback addresses of their own, 127.0.0.1 and
-// up, with the same ports on each, as on machines of a network.
+// up, with the same ports on each, as on machines of a network.  Where 127.0.0.1 is the only such
+// address, as on macOS, each node has ports of its own.
 type Cluster struct {
 	Program string // pyro-cluster
 	Dir     string // for the nodes' data directories
@@ -37,11 +37,9 @@ type Cluster struct {
 	// Command returns what runs a program on one of Machines.
 	Command func(machine string, args ...string) *exec.Cmd
 
-	port  int
-	claim io.Closer // reserves the ports; nil on Machines, and after Stop
-	hosts []string
-	front []front
-	nodes []*Process // nil while a node is down
+	layout layout
+	front  []front
+	nodes  []*Process // nil while a node is down
 }
 
 // front are the addresses that a node advertises.
@@ -51,17 +49,12 @@ type front struct{ clients, nodes string }
 func (c *Cluster) Start(ctx context.Context, size int) error {
 	var err error
 	if c.Machines != nil {
-		c.hosts, c.port = c.Machines[:size], 9090
-	} else {
-		for i := range size {
-			c.hosts = append(c.hosts, fmt.Sprintf("127.0.0.%d", i+1))
-		}
-		if c.port, c.claim, err = ports.Reserve(c.hosts, 1, 2, 3); err != nil {
-			return err
-		}
+		c.layout = onHosts(c.Machines[:size], 9090)
+	} else if c.layout, err = onLoopback(size); err != nil {
+		return err
 	}
-	for i, host := range c.hosts {
-		f := front{net.JoinHostPort(host, strconv.Itoa(c.port)), net.JoinHostPort(host, strconv.Itoa(c.port+2))}
+	for i, at := range c.layout.nodes {
+		f := at.front()
 		if c.Front != nil {
 			if f.clients, f.nodes, err = c.Front(i, f.clients, f.nodes); err != nil {
 				return err
@@ -89,7 +82,7 @@ func (c *Cluster) Launch(i int) error {
 	if c.NodeFlags != nil {
 		flags = c.NodeFlags(i)
 	}
-	p, err := c.launch(filepath.Base(c.DataDir(i)), c.DataDir(i), c.hosts[i], c.front[i], flags...)
+	p, err := c.launch(filepath.Base(c.DataDir(i)), c.DataDir(i), c.layout.nodes[i], c.front[i], flags...)
 	c.nodes[i] = p
 	return err
 }
@@ -105,14 +98,14 @@ func (c *Cluster) CopyData(i int, dir string) error {
 // LaunchCopy starts a process on a copy of a node's data directory, on a host of its own, as a
 // cloned machine would.  The caller ends it.
 func (c *Cluster) LaunchCopy(dir string) (*Process, error) {
-	host := "127.0.1.1"
+	at := place{"127.0.1.1", c.layout.nodes[0].port}
 	if c.Machines != nil {
-		host = c.Machines[len(c.hosts)]
+		at.host = c.Machines[c.Size()]
 	}
-	return c.launch("copy", dir, host, front{net.JoinHostPort(host, strconv.Itoa(c.port)), net.JoinHostPort(host, strconv.Itoa(c.port+2))})
+	return c.launch("copy", dir, at, at.front())
 }
 
-func (c *Cluster) launch(name, dir, host string, own front, flags ...string) (*Process, error) {
+func (c *Cluster) launch(name, dir string, at place, own front, flags ...string) (*Process, error) {
 	var peers []string
 	for _, f := range c.front {
 		peers = append(peers, f.nodes)
@@ -121,14 +114,14 @@ func (c *Cluster) launch(name, dir, host string, own front, flags ...string) (*P
 	if profile == "" {
 		profile = "lan"
 	}
-	args := []string{"server", "--data-dir", dir, "--host", host,
-		"--port", strconv.Itoa(c.port), "--udp-port", strconv.Itoa(c.port + 1), "--raft-port", strconv.Itoa(c.port + 2),
-		"--http-port", strconv.Itoa(c.port + 3), "--advertise", own.clients, "--raft-advertise", own.nodes,
-		"--expect", strconv.Itoa(len(c.hosts)), "--join", strings.Join(peers, ","), "--profile", profile}
+	args := []string{"server", "--data-dir", dir, "--host", at.host,
+		"--port", strconv.Itoa(at.port), "--udp-port", strconv.Itoa(at.port + udpOffset), "--raft-port", strconv.Itoa(at.port + raftOffset),
+		"--http-port", strconv.Itoa(at.port + httpOffset), "--advertise", own.clients, "--raft-advertise", own.nodes,
+		"--expect", strconv.Itoa(c.Size()), "--join", strings.Join(peers, ","), "--profile", profile}
 	args = slices.Concat([]string{c.Program}, args, c.Flags, flags)
 	cmd := exec.Command(args[0], args[1:]...)
 	if c.Machines != nil {
-		cmd = c.Command(host, args...)
+		cmd = c.Command(at.host, args...)
 	}
 	if c.Logs == "" {
 		return Start(name, cmd)
@@ -175,10 +168,7 @@ func (c *Cluster) Signal(i int, s syscall.Signal) error { return c.nodes[i].Sign
 func (c *Cluster) Stop(s syscall.Signal) error {
 	err := EndAll(s, c.nodes...)
 	clear(c.nodes)
-	if c.claim != nil {
-		c.claim.Close()
-		c.claim = nil
-	}
+	c.layout.release()
 	return err
 }
 
@@ -209,10 +199,10 @@ func (c *Cluster) Index(address string) int { return slices.Index(c.Addresses(),
 // addresses to ask by UDP (Pyro5 docs, "Name Server").
 func (c *Cluster) PyroEnv() []string {
 	return []string{
-		"PYRO_NS_HOST=" + c.hosts[0],
-		"PYRO_NS_PORT=" + strconv.Itoa(c.port),
-		"PYRO_NS_BCPORT=" + strconv.Itoa(c.port+1),
-		"PYRO_BROADCAST_ADDRS=" + strings.Join(c.hosts, ","),
+		"PYRO_NS_HOST=" + c.layout.nodes[0].host,
+		"PYRO_NS_PORT=" + strconv.Itoa(c.layout.nodes[0].port),
+		"PYRO_NS_BCPORT=" + strconv.Itoa(c.layout.lookupPort),
+		"PYRO_BROADCAST_ADDRS=" + strings.Join(c.layout.lookupHosts, ","),
 	}
 }
 

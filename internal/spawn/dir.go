@@ -5,10 +5,11 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 )
 
 // Dir is a temporary directory that is removed when this program ends, however it does: a small
-// process waits for EOF on a pipe, and then removes it.
+// process waits for EOF on a pipe, and then removes it.  On Windows only Remove does.
 type Dir struct {
 	Path  string
 	guard *exec.Cmd
@@ -25,6 +26,9 @@ func TempDir(prefix string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
+	if runtime.GOOS == "windows" {
+		return &Dir{Path: path}, nil
+	}
 	d := &Dir{Path: path, guard: exec.Command("sh", "-c", guardScript, "sh", path)}
 	d.guard.SysProcAttr = OwnGroup() // not among those that Ctrl-C ends
 	if d.pipe, err = d.guard.StdinPipe(); err == nil {
@@ -36,12 +40,12 @@ func TempDir(prefix string) (*Dir, error) {
 	return d, nil
 }
 
-// Remove removes the directory.  Calling it again does nothing.
+// Remove removes the directory.  It may be called again.
 func (d *Dir) Remove() error {
-	if d.pipe == nil {
-		return nil
-	}
 	err := os.RemoveAll(d.Path)
+	if d.pipe == nil {
+		return err
+	}
 	err = errors.Join(err, d.pipe.Close(), d.guard.Wait())
 	d.pipe = nil
 	return err

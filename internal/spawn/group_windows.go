@@ -2,6 +2,8 @@ package spawn
 
 import (
 	"os"
+	"os/exec"
+	"strconv"
 	"syscall"
 )
 
@@ -17,12 +19,15 @@ func OwnGroup() *syscall.SysProcAttr {
 
 func LeaveGroup(a *syscall.SysProcAttr) { a.CreationFlags = 0 }
 
-// SignalGroup ends the child alone.  Windows has no other signals.
+// SignalGroup kills a child that still runs, and its descendants.  Windows has no other signals.
 func SignalGroup(pid int, _ syscall.Signal) error {
 	p, err := os.FindProcess(pid)
 	if err != nil {
 		return err
 	}
 	defer p.Release()
+	if exec.Command("taskkill", "/f", "/t", "/pid", strconv.Itoa(pid)).Run() == nil {
+		return nil
+	}
 	return p.Kill()
 }

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -169,8 +170,12 @@ func (p *Process) Signal(s syscall.Signal) error {
 }
 
 // End sends a signal and waits for the child's end; one that takes more than 20 s is killed, which
-// is an error.  So is an exit code other than 0 after a SIGTERM.
+// is an error.  So is an exit code other than 0 after a SIGTERM.  Windows has no signals, so there
+// the child is killed at once.
 func (p *Process) End(s syscall.Signal) error {
+	if runtime.GOOS == "windows" {
+		s = syscall.SIGKILL
+	}
 	_ = p.cmd.Process.Signal(s) // one that has ended already is no error here
 	late := time.NewTimer(20 * time.Second)
 	defer late.Stop()
