@@ -10,12 +10,14 @@ import (
 
 // checkPlatform refuses a fault of spawned processes that this operating system cannot have.
 func (c *Config) checkPlatform(f fault.Spec) error {
-	pauses := f.Kind == fault.Pause || f.Kind == fault.Random
-	switch {
-	case pauses && runtime.GOOS == "windows":
-		return fmt.Errorf("--fault %s: Windows cannot pause a program: use kill", f)
-	case f.Target == targetPrimary && c.hasPrograms() && !proctree.KnowsListeners:
-		return fmt.Errorf("--fault %s: only on Linux can the load tester tell which of your processes is the primary: target the program by its name", f)
+	needsSignals := f.Kind != fault.Kill && !f.Kind.OnLink()
+	if needsSignals && runtime.GOOS == "windows" {
+		return fmt.Errorf("--fault %s: Windows cannot have the fault %s, since it has no signals that pause a program or stop it gracefully: use kill", f, f.Kind)
+	}
+	if f.Target == targetPrimary && c.hasPrograms() {
+		if err := proctree.CheckListens(); err != nil {
+			return fmt.Errorf("--fault %s: cannot tell which of your processes is the primary: %w: put it on the PATH, or target the program by its name", f, err)
+		}
 	}
 	return nil
 }

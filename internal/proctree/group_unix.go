@@ -3,7 +3,9 @@
 package proctree
 
 import (
+	"context"
 	"os/exec"
+	"strconv"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -19,7 +21,7 @@ type group struct {
 	killed   atomic.Bool
 }
 
-func startGroup(cmd *exec.Cmd, terminal bool) (tree, error) {
+func startGroup(cmd *exec.Cmd, terminal bool) (*group, error) {
 	cmd.SysProcAttr = spawn.NoOrphan()
 	cmd.SysProcAttr.Setpgid = !terminal
 	return &group{cmd: cmd, terminal: terminal}, cmd.Start()
@@ -41,6 +43,18 @@ func (g *group) signalAll(s syscall.Signal, butCommand bool) {
 	if s == syscall.SIGKILL {
 		g.killed.Store(true)
 	}
+}
+
+// lsofTimeout ends an lsof that hangs, as it does on a dead network file system.
+const lsofTimeout = 30 * time.Second
+
+func (g *group) listens(port int) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), lsofTimeout)
+	defer cancel()
+	inGroup, onPort := "-g"+strconv.Itoa(g.cmd.Process.Pid), "-iTCP:"+strconv.Itoa(port)
+	// lsof prints the ids (-t) of the processes that meet all conditions (-a), and fails if there is none.
+	pids, _ := exec.CommandContext(ctx, "lsof", "-nP", "-t", "-a", inGroup, onPort, "-sTCP:LISTEN").Output()
+	return len(pids) > 0
 }
 
 func (g *group) wait(exited chan<- int) {

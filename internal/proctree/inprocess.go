@@ -1,17 +1,21 @@
 package proctree
 
-import "os/exec"
+import (
+	"os/exec"
+	"sync/atomic"
+)
 
 // inProcess is a supervisor in the caller's own process.  It ends with the caller.
 type inProcess struct {
 	cmd      *exec.Cmd
 	settings settings
 	requests chan request
-	done     chan struct{} // closed when wait has returned
+	done     chan struct{}         // closed when wait has returned
+	group    atomic.Pointer[group] // nil until the command has started
 }
 
 func newInProcess(cmd *exec.Cmd, s settings) (supervisor, error) {
-	return &inProcess{cmd, s, make(chan request), make(chan struct{})}, nil
+	return &inProcess{cmd: cmd, settings: s, requests: make(chan request), done: make(chan struct{})}, nil
 }
 
 func (p *inProcess) send(r request) {
@@ -23,5 +27,19 @@ func (p *inProcess) send(r request) {
 
 func (p *inProcess) wait(leftover func()) (Result, error) {
 	defer close(p.done)
-	return supervise(func() (tree, error) { return startGroup(p.cmd, p.settings.Terminal) }, p.settings, p.requests, leftover)
+	return supervise(p.start, p.settings, p.requests, leftover)
+}
+
+func (p *inProcess) start() (tree, error) {
+	g, err := startGroup(p.cmd, p.settings.Terminal)
+	if err != nil {
+		return nil, err
+	}
+	p.group.Store(g)
+	return g, nil
+}
+
+func (p *inProcess) listens(port int) bool {
+	g := p.group.Load()
+	return g != nil && g.listens(port)
 }

@@ -7,18 +7,13 @@ import (
 	"strings"
 )
 
-// KnowsListeners reports whether [Tree.Listens] works on this system.
-const KnowsListeners = true
+// CheckListens returns an error if [Tree.Listens] cannot work on this machine.
+func CheckListens() error { return nil }
 
-// Listens reports whether one of the processes listens on a TCP port.
-func (t *Tree) Listens(port int) bool {
-	supervisor, ok := t.supervisor.(*subprocess)
-	if !ok {
-		return false
-	}
+func (p *subprocess) listens(port int) bool {
 	sockets := listeningSockets(port)
-	for _, p := range descendants(supervisor.cmd.Process.Pid, func(process) bool { return true }) {
-		descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", p.pid)) // the pattern is valid
+	for _, child := range descendants(p.cmd.Process.Pid, func(process) bool { return true }) {
+		descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", child.pid)) // the pattern is valid
 		for _, descriptor := range descriptors {
 			if target, err := os.Readlink(descriptor); err == nil && sockets[target] {
 				return true

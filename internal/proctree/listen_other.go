@@ -1,9 +1,11 @@
-//go:build !linux
+//go:build unix && !linux
 
 package proctree
 
-// KnowsListeners reports whether [Tree.Listens] works on this system.
-const KnowsListeners = false
+import "os/exec"
 
-// Listens reports whether one of the processes is known to listen on a TCP port.
-func (t *Tree) Listens(int) bool { return false }
+// CheckListens returns an error if [Tree.Listens] cannot work on this machine.
+func CheckListens() error {
+	_, err := exec.LookPath("lsof")
+	return err
+}

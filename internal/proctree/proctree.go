@@ -69,6 +69,8 @@ type supervisor interface {
 	// wait starts the command once the first request has told the lease's deadline, and returns when
 	// all processes are gone.
 	wait(leftover func()) (Result, error)
+	// listens reports whether one of the processes listens on a TCP port.
+	listens(port int) bool
 }
 
 func run(cmd *exec.Cmd, opts Options, start func(*exec.Cmd, settings) (supervisor, error)) (Result, error) {

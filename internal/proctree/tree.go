@@ -45,6 +45,9 @@ func (t *Tree) Signal(s syscall.Signal) { t.supervisor.send(request{Signal: s}) 
 // SignalAll signals every process.  SIGKILL is repeated until none is left.
 func (t *Tree) SignalAll(s syscall.Signal) { t.supervisor.send(request{Signal: s, All: true}) }
 
+// Listens reports whether one of the processes listens on a TCP port.  See [CheckListens].
+func (t *Tree) Listens(port int) bool { return t.supervisor.listens(port) }
+
 // Ended is closed within about a second of the command's end.  Other processes may still run.
 func (t *Tree) Ended() <-chan struct{} { return t.ended }
 
