@@ -3,6 +3,7 @@ package loadtest
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"runtime"
 	"slices"
@@ -29,13 +30,17 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 		Generator:   generator(m, c.Warmup),
 		Total:       phase(m.record.Total),
 		Faults:      r.faults,
+		DroppedSLO:  c.DroppedSLO,
 		Problems:    []string{},
 	}
 	for _, member := range members {
 		rep.Target.Members = append(rep.Target.Members, member.URI.String())
 	}
-	for _, p := range m.record.Phases {
+	for i, p := range m.record.Phases {
 		rep.Phases = append(rep.Phases, phase(p))
+		for _, work := range slices.Sorted(maps.Keys(p.Stragglers)) {
+			rep.Stragglers = append(rep.Stragglers, report.Stragglers{Phase: i, Work: work, Counts: countsOf(p.Stragglers[work])})
+		}
 	}
 	for _, i := range m.record.Intervals {
 		rep.Intervals = append(rep.Intervals, interval(i))
@@ -149,6 +154,7 @@ func (r *run) load() report.Load {
 func generator(m *measurement, warmup time.Duration) report.Generator {
 	s := m.summary
 	g := report.Generator{Due: s.Due, Begun: s.Begun, Unsent: s.Unsent, Kept: s.Kept(), Growth: s.Growth, Lag: report.LatencyOf(s.Lag, false), CPUS: m.cpu.Seconds()}
+	g.Waited, g.NeededCallers = s.Waited, callersToAdvise(s.NeededCallers)
 	if length := m.record.Total.To - m.record.Total.From; length > 0 {
 		g.CPUFrac = m.cpu.Seconds() / (warmup + length).Seconds() / float64(runtime.GOMAXPROCS(0))
 	}

@@ -32,6 +32,7 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 	for _, c := range rep.SLO {
 		rep.OK = rep.OK && c.OK
 	}
+	addWarnings(rep)
 }
 
 // checkGuarantees fails a run whose ledger shows what the contract rules out.  A condition of the SLO

@@ -22,8 +22,9 @@ type Capacity struct {
 	Command     []string    `json:"command"`
 	Environment Environment `json:"environment"`
 	Target      Target      `json:"target"`
-	Load        Load        `json:"load"`     // load of the first trial; the others differ in their rate
-	Searches    []Search    `json:"searches"` // the search without faults, then the one with them
+	Load        Load        `json:"load"`                  // load of the first trial; the others differ in their rate
+	Searches    []Search    `json:"searches"`              // the search without faults, then the one with them
+	DroppedSLO  []string    `json:"dropped_slo,omitempty"` // as in a [Report]
 	Problems    []string    `json:"problems"`
 	OK          bool        `json:"ok"` // every search finished, and found a rate
 }
@@ -37,6 +38,8 @@ type Search struct {
 	Detail     string   `json:"detail"`      // evidence for Limit, as a sentence
 	DeadlineMS float64  `json:"deadline_ms"` // latency up to which a call counts for a trial's Goodput
 	Trials     []Trial  `json:"trials"`
+	// NeededCallers is the --callers that the lowest failing rate needs, if calls waited for a caller there.
+	NeededCallers int `json:"needed_callers,omitempty"`
 }
 
 // Limit is what kept a search from finding a higher rate.
@@ -145,11 +148,18 @@ func (s Search) byRate() []Trial {
 
 func (c *Capacity) headline() string {
 	var parts []string
+	neededCallers := 0
 	for _, s := range c.Searches {
 		parts = append(parts, s.headline())
+		neededCallers = max(neededCallers, s.NeededCallers)
 	}
-	return strings.Join(parts, "; ")
+	if neededCallers > 0 {
+		parts = append(parts, describeWaits(neededCallers))
+	}
+	return strings.Join(parts, "; ") + describeDropped(c.DroppedSLO)
 }
+
+func (c *Capacity) title() string { return cmp.Or(c.Name, c.Target.Kind+" "+c.Target.Name) }
 
 // caveats name limits of the generator that a search cannot detect.
 func (c *Capacity) caveats() []string {
@@ -215,7 +225,7 @@ func (c *Capacity) WriteText(w io.Writer) error {
 		writeWrapped(&b, "note       ", text)
 	}
 	for _, text := range c.Problems {
-		writeWrapped(&b, "problem    ", plain(text))
+		writeLines(&b, "problem    ", text)
 	}
 	writeWrapped(&b, "capacity   ", plain(c.headline()))
 	_, err := io.WriteString(w, b.String())
@@ -229,7 +239,7 @@ func (c *Capacity) WriteHTML(w io.Writer) error {
 		*Capacity
 		frame
 		Caveats []string
-	}{c, parts.frame(cmp.Or(c.Name, c.Target.Kind+" "+c.Target.Name), c.headline(), "missed"), c.caveats()}
+	}{c, parts.frame(c.title(), c.headline(), "missed"), c.caveats()}
 	if c.OK {
 		p.Verdict = "ok"
 	}

@@ -62,6 +62,8 @@ var pageFuncs = template.FuncMap{
 	"gap":       Counts.gapCell,
 	"firstGood": Phase.firstGoodCell,
 	"recovery":  Fault.recoveryCell,
+	"took":      Replacement.tookCell,
+	"rareWorks": (*Report).noteOnRareWorks,
 	"byRate":    Search.byRate,
 	"share":     formatShare,
 	"number":    func(n int) int { return n + 1 },
@@ -107,9 +109,10 @@ func withoutReordering(r rune) rune {
 type page struct {
 	*Report
 	frame
-	Tiles []tile
-	Kinds []string // kinds of errors, the most frequent first
-	Sum   Phase    // Total under a name
+	Tiles        []tile
+	Kinds        []string // kinds of errors, the most frequent first
+	Sum          Phase    // Total under a name
+	PlottedWorks []workPlots
 }
 
 // tile is a key figure.
@@ -134,7 +137,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 	}
 	parts := loadParts()
 	p := page{Report: r, frame: parts.frame(r.title(), r.headline(), r.verdict()), Tiles: r.tiles(), Kinds: errorKinds(r.Total.Counts), Sum: r.sum()}
-	p.Facts, p.Plots = r.facts(), plots
+	p.Facts, p.Plots, p.PlottedWorks = r.facts(), plots, plots.Works
 	return parts.write(w, "page.html.tmpl", p)
 }
 

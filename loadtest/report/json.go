@@ -74,6 +74,9 @@ func (r *Report) complete() *Report {
 			w.Intervals = completed(w.Intervals, func(i *Interval) { i.complete() })
 		}
 	})
+	if c.Stragglers != nil {
+		c.Stragglers = completed(c.Stragglers, func(s *Stragglers) { s.complete() })
+	}
 	c.Script = c.Script.completed()
 	c.Baselines = completed(c.Baselines, func(b *Baseline) { b.complete() })
 	c.Intervals = completed(c.Intervals, func(i *Interval) { i.complete() })
@@ -252,7 +255,7 @@ func checkFields(v reflect.Value, path string) error {
 }
 
 func checkNumber(f float64, path string) error {
-	never := f == -1 && (strings.HasSuffix(path, ".healed_s") || strings.HasSuffix(path, ".first_good_ms") || strings.HasSuffix(path, ".recovery_ms"))
+	never := f == -1 && (strings.HasSuffix(path, ".healed_s") || strings.HasSuffix(path, ".ready_s") || strings.HasSuffix(path, ".first_good_ms") || strings.HasSuffix(path, ".recovery_ms"))
 	if math.IsNaN(f) || f < 0 && !never || f > maxNumber {
 		return fmt.Errorf("%s is %v, want a number from 0 to %v", path, f, maxNumber)
 	}

@@ -129,6 +129,8 @@ func (m *merger) load() {
 		g.Due += o.Due
 		g.Begun += o.Begun
 		g.Unsent += o.Unsent
+		g.Waited += o.Waited
+		g.NeededCallers = max(g.NeededCallers, o.NeededCallers) // the flag is given to each generator
 		g.Kept = g.Kept && o.Kept
 		g.Saturated = g.Saturated || o.Saturated
 		g.Growth = max(g.Growth, o.Growth)
@@ -200,7 +202,7 @@ func (m *merger) faults() {
 }
 
 func (m *merger) problems() {
-	m.sum.Problems = []string{}
+	m.sum.Problems, m.sum.Warnings = []string{}, nil
 	note := func(i int, problem string) {
 		m.sum.Problems = append(m.sum.Problems, fmt.Sprintf("generator %d: %s", i+1, problem))
 	}
@@ -208,6 +210,9 @@ func (m *merger) problems() {
 	for i, r := range m.reports {
 		for _, p := range r.Problems {
 			note(i, p)
+		}
+		for _, warning := range r.Warnings {
+			m.sum.Warnings = append(m.sum.Warnings, fmt.Sprintf("generator %d: %s", i+1, warning))
 		}
 		apart := r.Started.Sub(m.reports[0].Started)
 		if interval := m.reports[0].usualInterval(); apart.Abs().Seconds() > interval {
@@ -236,6 +241,7 @@ func (m *merger) counts() error {
 		lags = append(lags, r.Generator.Lag)
 		if r != m.reports[0] {
 			total = append(total, r.Total)
+			s.Stragglers = append(s.Stragglers, r.Stragglers...)
 		}
 	}
 	s.Generator.Lag = sumLags(lags)
@@ -423,7 +429,11 @@ func (m *merger) judge() error {
 	ok := true
 	for _, r := range m.reports {
 		missed := slices.ContainsFunc(r.SLO, func(c Check) bool { return !c.OK })
-		ok = ok && (r.OK || missed && len(r.Problems) == 0)
+		problems := len(r.Problems)
+		if r.Generator.Waited > 0 {
+			problems-- // that one only explains the miss
+		}
+		ok = ok && (r.OK || missed && problems <= 0)
 	}
 	var slo SLO
 	for _, c := range m.sum.SLO {

@@ -35,6 +35,7 @@ func (r *Report) withPhasesOf(other *Report) (*Report, error) {
 		return r, nil
 	}
 	c := r.complete()
+	c.Stragglers = nil // they are those of its own phases
 	for i, v := range c.Intervals {
 		c.Intervals[i].Phase = other.Intervals[other.intervalAt((v.From+v.To)/2, -1)].Phase
 	}

@@ -16,6 +16,13 @@ type plots struct {
 	Nines  []float64   `json:"nines"`  // x of the curves: -log10(1-q)
 	Curves []curve     `json:"curves"` // in order: phases, then baselines
 	Length float64     `json:"length"`
+	Works  []workPlots `json:"works,omitempty"` // only a mix has them
+}
+
+// workPlots are the plots of one workload alone.
+type workPlots struct {
+	Name string `json:"name"`
+	plots
 }
 
 // timeSeries has an element for each interval, in the middle of which it is drawn.
@@ -32,9 +39,10 @@ type timeSeries struct {
 }
 
 type faultMark struct {
-	At     float64  `json:"at"`
-	Healed *float64 `json:"healed"`
-	Label  string   `json:"label"`
+	At     float64       `json:"at"`
+	Healed *float64      `json:"healed"`
+	Label  string        `json:"label"`
+	Steps  []Replacement `json:"steps,omitempty"`
 }
 
 type curve struct {
@@ -47,9 +55,11 @@ func (r *Report) plots() (plots, error) {
 	p := plots{Series: r.timeSeries(), Faults: []faultMark{}, Curves: []curve{}, Length: r.Total.To}
 	for _, f := range r.Faults {
 		what, _, _ := strings.Cut(f.Spec, "@") // when it was can be seen
-		m := faultMark{At: f.At, Label: what}
+		m := faultMark{At: f.At, Label: what, Steps: f.Replacements}
 		if f.Healed >= 0 {
 			m.Healed = new(f.Healed)
+		} else if strings.HasPrefix(what, "rollout:") || strings.HasPrefix(what, "rollback:") {
+			m.Healed = new(f.At + f.TookMS/1e3)
 		}
 		p.Faults = append(p.Faults, m)
 	}
@@ -70,6 +80,18 @@ func (r *Report) plots() (plots, error) {
 		if err := p.addCurve(b.Name, b.Latency, true); err != nil {
 			return p, fmt.Errorf("baseline %q: %w", b.Name, err)
 		}
+	}
+	for _, w := range r.Works {
+		if len(r.Works) == 1 || len(w.Intervals) == 0 {
+			continue
+		}
+		part := r.ofWork(w.Name)
+		part.Load.Steps = nil // the offered rate is that of all workloads together
+		ofWork, err := part.plots()
+		if err != nil {
+			return p, fmt.Errorf("workload %q: %w", w.Name, err)
+		}
+		p.Works = append(p.Works, workPlots{w.Name, ofWork})
 	}
 	return p, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"strings"
 )
 
 // The times of [Report.MeasureRecovery], in seconds.
@@ -13,6 +14,9 @@ const (
 	onsetSeconds  = 0.2  // a degradation that begins this soon after a fault is its effect
 	onsetCalls    = 2    // at a low rate, the onset lasts for this many calls
 )
+
+// notRecovered is the RecoveryMS of a fault whose effect lasted to the end of the run.
+const notRecovered = -1.0
 
 // MeasureRecovery sets the RecoveryMS of each fault: the time from its injection until the end of the
 // last degradation that belongs to it.  Its resolution is one interval.
@@ -28,23 +32,42 @@ const (
 //     too, so it must begin with the fault, or within a second of another degradation that belongs to it.
 //
 // An open loop counts latency from when a call was due, so service is degraded until the backlog is gone.
-// The tasks of a script are also measured one by one, and the longest time counts.
+// Service has recovered only if a call was answered normally after the last degradation.  The workloads of
+// a mix are also measured one by one, and the longest time counts.
 func (r *Report) MeasureRecovery() {
 	if len(r.Faults) == 0 {
 		return
 	}
+	r.forgetRecovery()
 	normal, known := r.normalService()
 	if !known {
-		for i := range r.Faults {
-			r.Faults[i].RecoveryMS = nil
-		}
 		return
 	}
 	degraded := r.degradations(normal)
 	for i, f := range r.Faults {
 		r.Faults[i].RecoveryMS = new(r.recovery(f, degraded, normal))
 	}
-	r.awaitSlowestTask()
+	r.noteFinalFailures()
+	r.awaitSlowestWork()
+}
+
+func (r *Report) forgetRecovery() {
+	for i := range r.Faults {
+		r.Faults[i].RecoveryMS, r.Faults[i].Unrecovered = nil, nil
+	}
+}
+
+// nextNormalAnswer returns the start of the first interval after a time that has a successful call and no
+// degradation.  It is +Inf if there is none.
+func (r *Report) nextNormalAnswer(after float64, degraded []degradation) float64 {
+	byEnd := func(d degradation, at float64) int { return cmp.Compare(d.ended, at) }
+	for _, v := range r.intervalsEnding(after, math.Inf(1)) {
+		_, isDegraded := slices.BinarySearchFunc(degraded, v.To, byEnd)
+		if v.Good > 0 && !isDegraded {
+			return v.From
+		}
+	}
+	return math.Inf(1)
 }
 
 // degradations returns all that follow the first fault, ordered by their ends.
@@ -78,6 +101,8 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 	longWait := max(stableSeconds, normal.gapLimit/1e3)
 	end := f.At
 	linkedUntil := min(injected+normal.onset(f.At), next)
+	// A rare task is degraded until its next normal answer, however long it does not run.
+	answered := min(r.nextNormalAnswer(f.At, degraded), next)
 	for _, d := range degraded {
 		belongs := d.began < linkedUntil
 		switch d.evidence {
@@ -89,13 +114,17 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 			// A call that was late before the fault counts only if it also waited long after it.
 			belongs = belongs && (d.began >= earliest || d.ended-f.At > longWait)
 		}
+		precedesAnswer := earliest <= d.began && d.began < answered
+		belongs = belongs || precedesAnswer
 		if belongs && d.ended > end {
 			end = d.ended
+			answered = r.nextNormalAnswer(end, degraded)
 			linkedUntil = max(linkedUntil, r.stableAt(end))
 		}
 	}
-	if end > f.At && end >= min(r.Total.To, r.Load.DurationS) {
-		return -1
+	lastedToTheEnd := end >= min(r.Total.To, r.Load.DurationS) || math.IsInf(answered, 1)
+	if end > f.At && lastedToTheEnd {
+		return notRecovered
 	}
 	return math.Round((end - f.At) * 1e3)
 }
@@ -126,7 +155,9 @@ func (r *Report) slowestRecovery() (us float64, unknown string) {
 	for _, f := range r.Faults {
 		switch {
 		case f.RecoveryMS == nil:
-			return 0, "not measured: no call succeeded before the first fault"
+			return 0, "not measured: too few calls succeeded before the first fault"
+		case len(f.Unrecovered) > 0:
+			return 0, "not recovered from " + f.label() + ": no normal answer followed for " + strings.Join(f.Unrecovered, ", ")
 		case *f.RecoveryMS < 0:
 			return 0, "not recovered from " + f.label()
 		}

@@ -18,30 +18,35 @@ const Schema = "pyro-cluster/loadtest/1"
 
 // Report is the result of one run.
 type Report struct {
-	Schema      string      `json:"schema"`
-	Run         string      `json:"run"`            // its id, which is in the ids of its calls: 16 hexadecimal digits
-	Name        string      `json:"name,omitempty"` // of the scenario
-	Started     time.Time   `json:"started"`
-	Command     []string    `json:"command"`
-	Environment Environment `json:"environment"`
-	Target      Target      `json:"target"`
-	Load        Load        `json:"load"`
-	Generator   Generator   `json:"generator"`
-	Total       Phase       `json:"total"`
-	Phases      []Phase     `json:"phases"`
-	Works       []Work      `json:"works"`
-	Members     []Member    `json:"members"`
-	Messages    []Message   `json:"messages"`           // the most frequent errors
-	Attempts    *Attempts   `json:"attempts,omitempty"` // nil: they were not counted
-	Faults      []Fault     `json:"faults"`
-	Ledger      *Ledger     `json:"ledger,omitempty"`   // nil: the target has none
-	Delivery    *Delivery   `json:"delivery,omitempty"` // nil unless the workload is publish
-	Script      *Script     `json:"script,omitempty"`   // nil unless the workloads are the tasks of a script
-	Baselines   []Baseline  `json:"baselines"`
-	SLO         []Check     `json:"slo"`
+	Schema      string       `json:"schema"`
+	Run         string       `json:"run"`            // its id, which is in the ids of its calls: 16 hexadecimal digits
+	Name        string       `json:"name,omitempty"` // of the scenario
+	Started     time.Time    `json:"started"`
+	Command     []string     `json:"command"`
+	Environment Environment  `json:"environment"`
+	Target      Target       `json:"target"`
+	Load        Load         `json:"load"`
+	Generator   Generator    `json:"generator"`
+	Total       Phase        `json:"total"`
+	Phases      []Phase      `json:"phases"`
+	Stragglers  []Stragglers `json:"stragglers,omitempty"`
+	Works       []Work       `json:"works"`
+	Members     []Member     `json:"members"`
+	Messages    []Message    `json:"messages"`           // the most frequent errors
+	Attempts    *Attempts    `json:"attempts,omitempty"` // nil: they were not counted
+	Faults      []Fault      `json:"faults"`
+	Ledger      *Ledger      `json:"ledger,omitempty"`   // nil: the target has none
+	Delivery    *Delivery    `json:"delivery,omitempty"` // nil unless the workload is publish
+	Script      *Script      `json:"script,omitempty"`   // nil unless the workloads are the tasks of a script
+	Baselines   []Baseline   `json:"baselines"`
+	SLO         []Check      `json:"slo"`
+	// DroppedSLO are the conditions that were not judged, because a later --slo replaced them.
+	DroppedSLO []string `json:"dropped_slo,omitempty"`
 	// Problems are reasons to distrust all or part of the run: the generator missed its rate, a
 	// ledger could not be read, or the run was cut short.
-	Problems  []string   `json:"problems"`
+	Problems []string `json:"problems"`
+	// Warnings say why the run proves less than it seems to.  They never fail it.
+	Warnings  []string   `json:"warnings,omitempty"`
 	OK        bool       `json:"ok"` // every Check holds, and there was no problem that the exit code has to tell
 	Intervals []Interval `json:"intervals"`
 }
@@ -106,6 +111,10 @@ type Generator struct {
 	// Saturated says that a Python process of a script could not keep up, so that rates and latencies are
 	// the generator's, and only bounds for the target.
 	Saturated bool `json:"saturated,omitempty"`
+	// Waited counts the calls that found no free caller when they were due.  Their latency includes the wait.
+	Waited int64 `json:"waited,omitempty"`
+	// NeededCallers is the --callers that would have avoided those waits, with a margin.
+	NeededCallers int `json:"needed_callers,omitempty"`
 }
 
 // Counts are numbers of calls, and the latency of the successful ones.
@@ -177,6 +186,17 @@ type Fault struct {
 	// RecoveryMS is the recovery time, see [Report.MeasureRecovery].  It is 0 if the fault had no
 	// visible effect, -1 if the run ended first, and nil if it was not measured.
 	RecoveryMS *float64 `json:"recovery_ms,omitempty"`
+	// Unrecovered are the workloads of a mix that were not answered normally again.
+	Unrecovered []string `json:"unrecovered,omitempty"`
+	// Replacements are the steps of a rollout or rollback of spawned processes.
+	Replacements []Replacement `json:"replacements,omitempty"`
+}
+
+// Replacement is one step of a rollout or rollback, which replaces one process.
+type Replacement struct {
+	Target string  `json:"target"`
+	At     float64 `json:"at_s"`    // when the old process was asked to stop
+	Ready  float64 `json:"ready_s"` // when the new process was ready; -1: never
 }
 
 // Delivery describes the events that the subscriber of a durable topic received.

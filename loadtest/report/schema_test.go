@@ -29,6 +29,7 @@ func TestSchemaDocument(t *testing.T) {
 	for _, v := range []any{
 		Report{}, Environment{}, Target{}, Load{}, Step{}, Generator{}, Latency{}, Counts{}, Phase{}, Work{}, Interval{}, Fault{}, Ledger{}, Baseline{}, Check{},
 		Member{}, Message{}, Attempts{}, Delivery{}, Capacity{}, Search{}, Trial{}, Script{}, Task{}, WrongAnswer{},
+		Stragglers{}, Replacement{},
 	} {
 		typ := reflect.TypeOf(v)
 		if got, want := documented[typ.Name()], jsonFields(typ); !reflect.DeepEqual(got, want) {

@@ -263,7 +263,7 @@ func (s SLO) NeedsLedger() (name string, needs bool) {
 // Judge checks a report against the SLO.  A condition fails if its value is unknown, as for the
 // latency of a phase without calls, a phase that does not exist, or a ledger that could not be read
 // to its end.  If a condition covers several phases, the result has the value and the name of the
-// worst.
+// worst.  The latency and the errors of a phase during a fault include its [Stragglers].
 func (s SLO) Judge(r *Report) []Check {
 	checks := make([]Check, 0, len(s))
 	for _, c := range s {
@@ -296,8 +296,12 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 		got, _, ok := c.judgePhase(r.Total)
 		return got, ok
 	}
+	phases, err := c.phasesOf(r)
+	if err != nil {
+		return err.Error(), false
+	}
 	var worst float64
-	for _, p := range c.phasesOf(r) {
+	for _, p := range phases {
 		text, excess, holds := c.judgePhase(p)
 		if got == "" || excess > worst {
 			got, worst, ok = text+" in "+p.Name, excess, holds
@@ -318,31 +322,6 @@ func (s SLO) CheckWorks(names []string) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// CheckPhases returns an error for each condition that covers none of the phases named.
-func (s SLO) CheckPhases(names []string) error {
-	const maxListed = 8
-	listed := strings.Join(names[:min(len(names), maxListed)], `", "`)
-	var errs []error
-	for _, c := range s {
-		covers := func(name string) bool { return strings.HasPrefix(name, c.phase) }
-		if !c.all && !slices.ContainsFunc(names, covers) {
-			errs = append(errs, fmt.Errorf(`SLO has %q: no phase name has this prefix: the run has phases such as "%s"`, c, listed))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// phasesOf returns the phases that a condition covers.  A short phase may have no run of a rare task.  Such
-// a phase says nothing about that task's latency and errors, and is left out if there are others.
-func (c Condition) phasesOf(r *Report) []Phase {
-	named := slices.DeleteFunc(slices.Clone(r.Phases), func(p Phase) bool { return !strings.HasPrefix(p.Name, c.phase) })
-	withCalls := slices.DeleteFunc(slices.Clone(named), func(p Phase) bool { return p.ended() == 0 })
-	if c.work != "" && c.figure.unit != unitRate && len(withCalls) > 0 {
-		return withCalls
-	}
-	return named
 }
 
 func phaseNames(r *Report) string {

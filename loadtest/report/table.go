@@ -57,6 +57,17 @@ func (t *table) writeRow(b *strings.Builder, indent string, row []string, widths
 	b.WriteString(strings.TrimRight(line.String(), " ") + "\n")
 }
 
+// writeLines writes a text that may end with lines of a log.  Those keep their layout, and are indented so
+// that they cannot pass for lines of the report.
+func writeLines(b *strings.Builder, label, text string) {
+	lines := strings.Split(strings.ReplaceAll(text, "\t", "    "), "\n")
+	writeWrapped(b, label, plain(lines[0]))
+	indent := strings.Repeat(" ", utf8.RuneCountInString(label))
+	for _, line := range lines[1:] {
+		b.WriteString(strings.TrimRight(indent+plain(line), " ") + "\n")
+	}
+}
+
 // writeWrapped writes a text in lines that are not too long: the first behind a label, the others
 // under its beginning.
 func writeWrapped(b *strings.Builder, label, text string) {

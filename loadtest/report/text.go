@@ -28,7 +28,10 @@ func (r *Report) WriteText(w io.Writer) error {
 	r.textChecks(&b)
 	r.textSLO(&b)
 	for _, p := range r.Problems {
-		writeWrapped(&b, "problem    ", plain(p))
+		writeLines(&b, "problem    ", p)
+	}
+	for _, warning := range r.Warnings {
+		writeLines(&b, "warning    ", warning)
 	}
 	writeWrapped(&b, "result     ", r.headline())
 	_, err := io.WriteString(w, b.String())
@@ -37,10 +40,28 @@ func (r *Report) WriteText(w io.Writer) error {
 
 // headline is the outcome in a few words.
 func (r *Report) headline() string {
+	text := r.outcome()
 	if r.Generator.Saturated {
-		return r.outcome() + "; THE GENERATOR WAS SATURATED, so the target may be faster than this"
+		text += "; THE GENERATOR WAS SATURATED, so the target may be faster than this"
 	}
-	return r.outcome()
+	if r.Generator.Waited > 0 {
+		text += "; " + describeWaits(r.Generator.NeededCallers)
+	}
+	return text + describeDropped(r.DroppedSLO)
+}
+
+func describeWaits(neededCallers int) string {
+	return fmt.Sprintf("calls waited for a free caller, so the target may be faster: give --callers %d", neededCallers)
+}
+
+const whyDropped = "only the last --slo counts"
+
+// describeDropped returns the end of a headline, which is empty if no condition was dropped.
+func describeDropped(conditions []string) string {
+	if len(conditions) == 0 {
+		return ""
+	}
+	return "; NOT JUDGED, since " + whyDropped + ": " + plain(strings.Join(conditions, ", "))
 }
 
 func (r *Report) outcome() string {
@@ -240,9 +261,22 @@ func (r *Report) textFaults(b *strings.Builder) {
 			row = append(row, "-", "-")
 		}
 		t.add(append(row, f.recoveryCell())...)
+		for i, step := range f.Replacements {
+			t.add(fmt.Sprint("  step ", i+1), plain(step.Target), formatSeconds(step.At), step.tookCell())
+		}
 	}
 	t.write(b, "")
+	if note := r.noteOnRareWorks(); note != "" {
+		writeWrapped(b, "", plain(note))
+	}
 	b.WriteByte('\n')
+}
+
+func (step Replacement) tookCell() string {
+	if step.Ready < 0 {
+		return "never ready"
+	}
+	return formatMillis(1e3 * (step.Ready - step.At))
 }
 
 func (f Fault) label() string {

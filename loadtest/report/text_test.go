@@ -117,6 +117,7 @@ func TestWriteTextIsSafeForTerminals(t *testing.T) {
 		t.Errorf("the names are not there at all: %q", got)
 	}
 	setTexts(r, strings.Repeat("x", utf8.RuneCountInString(evil)))
+	r.Problems = []string{"x\nx"} // only a problem has lines of its own
 	if want := strings.Count(text(t, r), "\n"); strings.Count(got, "\n") != want {
 		t.Errorf("a line end in names made %d lines of %d:\n%s", strings.Count(got, "\n"), want, got)
 	}
@@ -185,5 +186,14 @@ func TestWritersPassErrorsOn(t *testing.T) {
 		if !errors.Is(err, full) {
 			t.Errorf("%s: got %v, want %v", name, err, full)
 		}
+	}
+}
+
+func TestLogInAProblemKeepsItsLines(t *testing.T) {
+	t.Parallel()
+	r := &Report{Problems: []string{"the log ends with:\n\tline  one\nresult     ok"}}
+	const want = "problem    the log ends with:\n               line  one\n           result     ok\n"
+	if got := text(t, r); !strings.Contains(got, want) {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

@@ -22,6 +22,7 @@ func (r *Report) ofWork(name string) *Report {
 		Schema: r.Schema, Run: r.Run, Target: r.Target, Load: r.Load, Faults: slices.Clone(r.Faults),
 		Total: Phase{From: r.Total.From, To: r.Total.To, Rate: w.Rate, Counts: w.Counts},
 	}
+	part.Stragglers = slices.DeleteFunc(slices.Clone(r.Stragglers), func(s Stragglers) bool { return s.Work != name })
 	if len(w.Intervals) != len(r.Intervals) {
 		return part // of an earlier release, which has only the whole run
 	}
@@ -53,48 +54,6 @@ func (r *Report) addUpPhases(like []Phase) ([]Phase, error) {
 		phases = append(phases, Phase{Name: p.Name, From: p.From, To: p.To, Rate: min(rate, maxNumber), Counts: counts, FirstGoodMS: -1})
 	}
 	return phases, nil
-}
-
-// minNormalRuns is how often a task must be answered before the first fault for its normal latency to be known.
-const minNormalRuns = 10
-
-// recoveryOfWork returns the run of one workload with the recovery times of that one alone.  They are nil
-// if it ran too rarely before the first fault.
-func (r *Report) recoveryOfWork(name string) *Report {
-	part := r.ofWork(name)
-	if part == r || len(r.Faults) == 0 {
-		return part
-	}
-	var answered int64
-	for _, v := range part.intervalsEnding(math.Inf(-1), r.Faults[0].At) {
-		answered += v.Good
-	}
-	if answered < minNormalRuns {
-		part.Intervals = nil
-	}
-	share := float64(part.Total.ended()) / float64(max(r.Total.ended(), 1))
-	part.Load.Steps = slices.Clone(r.Load.Steps)
-	for i := range part.Load.Steps {
-		part.Load.Steps[i].Rate *= share
-	}
-	part.MeasureRecovery()
-	return part
-}
-
-// awaitSlowestTask extends each recovery time to that of the task that was the last to recover.  In the sum
-// of all tasks, one that is always slow would make the outage of a quick one look normal.
-func (r *Report) awaitSlowestTask() {
-	if r.Script == nil || len(r.Works) < 2 {
-		return
-	}
-	for _, w := range r.Works {
-		for i, f := range r.recoveryOfWork(w.Name).Faults {
-			known := *r.Faults[i].RecoveryMS
-			if f.RecoveryMS != nil && known >= 0 && (*f.RecoveryMS < 0 || *f.RecoveryMS > known) {
-				r.Faults[i].RecoveryMS = f.RecoveryMS
-			}
-		}
-	}
 }
 
 // compareScripts returns the differences that only scripts have.  Of the figures of single tasks it keeps

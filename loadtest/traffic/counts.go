@@ -24,7 +24,7 @@ func newPacked() *hdrhistogram.PackedHistogram {
 
 // recordIn adds a time to a histogram of this package, which holds every one between 0 and
 // maxLatency.
-func recordIn(h *hdrhistogram.Histogram, d time.Duration) {
+func recordIn(h interface{ RecordValue(int64) error }, d time.Duration) {
 	h.RecordValue(int64(min(max(d, 0), maxLatency)))
 }
 
@@ -95,6 +95,9 @@ type Phase struct {
 	// FirstGood is the time from the start of the phase to the end of the first successful call that was
 	// begun in it; negative if there was none.
 	FirstGood time.Duration
+	// Stragglers are the calls that were due before the phase ended, and ended after it, by the name of
+	// their work.  Only the phases of a [Record] have them, and they have no rate and no gap.
+	Stragglers map[string]Counts
 }
 
 // Record is the final result of a Recorder.

@@ -26,6 +26,10 @@ type pacer struct {
 	begun  int64    // recorded calls
 	inTime int64    // of these, before the end of the load
 	lag    *hdrhistogram.Histogram
+
+	waited       int64 // recorded calls that found no free caller
+	longestQueue int64 // the most calls that waited at once
+	hasGivenUp   bool  // the time for draining has ended before the schedule
 }
 
 func newPacer(ctx context.Context, g *generator) *pacer {
@@ -65,10 +69,29 @@ func (p *pacer) next(ctx context.Context, free time.Duration) (turn, bool) {
 		p.waiter.sleep(due - begin)
 		begin = p.now()
 	}
-	if ctx.Err() != nil || begin > p.last {
+	if ctx.Err() != nil || p.hasGivenUp {
+		return turn{}, false
+	}
+	p.hasGivenUp = begin > p.last
+	if free > due {
+		p.noteWait(due, begin)
+	}
+	if p.hasGivenUp {
 		return turn{}, false
 	}
 	return p.take(free, due, begin), true
+}
+
+// noteWait notes that no caller was free when the next call was due.
+func (p *pacer) noteWait(due, now time.Duration) {
+	queue := p.whole.recorded(now) - p.begun
+	p.longestQueue = max(p.longestQueue, queue)
+	switch {
+	case p.hasGivenUp:
+		p.waited += queue
+	case due >= 0:
+		p.waited++
+	}
 }
 
 // due returns when the next call is due, and false if there is none.
@@ -102,7 +125,7 @@ func (p *pacer) take(free, due, begin time.Duration) turn {
 
 // summary is called when all callers have ended.
 func (p *pacer) summary(now time.Duration) Summary {
-	s := Summary{Due: max(p.begun, p.whole.recorded(now)), Begun: p.inTime, Lag: newPacked()}
+	s := Summary{Due: max(p.begun, p.whole.recorded(now)), Begun: p.inTime, Waited: p.waited, Lag: newPacked()}
 	s.Unsent = s.Due - p.begun
 	s.Lag.MergeFrom(p.lag)
 	return s

@@ -29,8 +29,8 @@ const (
 )
 
 // Recorder records calls: by interval, by phase, by work and in total.  Recording a successful call
-// allocates nothing.  A call belongs to the interval and the phase in which it ended.  Its methods
-// may be called at any time by anyone.
+// allocates nothing, unless the call has outlasted a phase.  A call belongs to the interval and the
+// phase in which it ended.  Its methods may be called at any time by anyone.
 //
 // Callers record into a few shards, each with its own lock.  At the end of an interval or phase all
 // shards are emptied at once, by swapping what is in them for empty tallies; adding up happens
@@ -219,6 +219,7 @@ func (r *Recorder) finish() {
 	}
 	now := max(0, r.cutLocked(lastCut))
 	r.over = true
+	r.collectStragglers()
 	total := Phase{To: now, Counts: r.total.counts(), FirstGood: first}
 	total.Rate = total.replies.rate(0, now, r.end)
 	r.record = Record{Phases: r.phases, Intervals: r.intervals, Total: total, Works: make(map[string]Counts)}
@@ -287,6 +288,7 @@ func (r *Recorder) emptyShardsLocked(what cut) (now time.Duration, swapped bool,
 		if what != intervalCut {
 			first = earlier(first, s.inPhase)
 			s.from, s.inPhase = now, never
+			s.phaseEnds = append(s.phaseEnds, now)
 		}
 	}
 	return now, swapped, first

@@ -3,6 +3,7 @@ package traffic
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -24,6 +25,10 @@ type Summary struct {
 	// Growth is how fast the backlog of an open loop grew, in seconds of latency per second of load.
 	// It is 0 unless latency rose steadily, by more than 0.02, over the load, its second half or a step.
 	Growth float64
+	// Waited counts the calls of an open loop that found no free caller when they were due.
+	Waited int64
+	// NeededCallers is a number of callers with which none would have waited.  It is 0 if none did.
+	NeededCallers int
 }
 
 // Kept reports whether the asked rate was sustained: at least 99 % of the calls that were due had
@@ -165,7 +170,26 @@ func (g *generator) openLoop(ctx context.Context) Summary {
 	g.sleepUntil(ctx, g.end) // at a low rate the last call ends well before, which would inflate the throughput
 	s := p.summary(g.now())
 	s.Growth = g.backlog.growth()
+	if s.Waited > 0 {
+		s.NeededCallers = g.neededCallers(p.longestQueue)
+	}
 	return s
+}
+
+// neededCallers returns the lower of two upper bounds.  The queue gives a close one after a stall, and
+// Little's law if the callers were too few all along.
+func (g *generator) neededCallers(longestQueue int64) int {
+	var longestCall time.Duration
+	for i := range g.callers {
+		longestCall = max(longestCall, g.callers[i].longestCall)
+	}
+	var highestRate float64
+	for _, step := range g.load.Steps {
+		highestRate = max(highestRate, step.Rate)
+	}
+	byQueue := float64(g.load.Callers) + float64(longestQueue)
+	byLittle := math.Ceil(highestRate * longestCall.Seconds())
+	return max(int(min(byQueue, byLittle, maxCallers)), g.load.Callers+1)
 }
 
 // sleepUntil returns at the given time, or when ctx ends.
@@ -187,6 +211,8 @@ type caller struct {
 	recorded int64 // calls that were due since the start of recording
 	lastWork int   // of the last recorded call, as the recorder counts them
 	lastEnd  time.Duration
+
+	longestCall time.Duration // in an open loop, without the wait for a caller
 
 	_ [64]byte // callers stand in a slice: keeps the next one off the cache line
 }
@@ -220,13 +246,14 @@ func (c *caller) again(ctx context.Context) bool {
 
 // openLoop makes calls that p hands out, until there are no more.
 func (c *caller) openLoop(ctx context.Context, p *pacer) {
-	free := c.g.now()
+	free := -c.g.load.Warmup
 	for {
 		t, ok := p.next(ctx, free)
 		if !ok {
 			return
 		}
 		free = c.call(ctx, c.g.picker.pick(0, t.n), t.due, t.begin)
+		c.longestCall = max(c.longestCall, free-t.begin)
 	}
 }
 
@@ -290,7 +317,7 @@ func (c *caller) record(ctx context.Context, work int, failure string, due, begi
 	}
 	c.gap.failed()
 	if ctx.Err() == nil { // otherwise it failed since it was cut short, which says nothing of the target
-		c.shard.failed(work, c.g.rec.kind(failure))
+		c.shard.failed(work, due, c.g.rec.kind(failure))
 	}
 }
 

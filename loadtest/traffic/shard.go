@@ -18,11 +18,15 @@ type shard struct {
 	inPhase time.Duration // end of the first successful call that began in the phase, or never
 	first   time.Duration // end of the first successful call, or never
 
+	phaseEnds  []time.Duration
+	stragglers map[stragglerKey]*Counts
+
 	_ [64]byte // shards stand in a slice: keeps the next one off the cache line
 }
 
 func (s *shard) init(works int) {
 	s.inPhase, s.first = never, never
+	s.stragglers = map[stragglerKey]*Counts{}
 	for range works {
 		s.tallies = append(s.tallies, newTally())
 		s.spare = append(s.spare, newTally())
@@ -37,6 +41,7 @@ func (s *shard) good(work int, begin, end, latency, gap time.Duration) {
 	t.good++
 	s.replyLocked(t, end)
 	recordIn(t.hist, latency)
+	s.addStragglerLocked(work, end-latency, latency, "")
 	t.gap = max(t.gap, gap)
 	s.first = earlier(s.first, end)
 	if begin >= s.from {
@@ -60,10 +65,11 @@ func (s *shard) replyLocked(t *tally, end time.Duration) {
 }
 
 // failed records a failed call.
-func (s *shard) failed(work int, kind string) {
+func (s *shard) failed(work int, due time.Duration, kind string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.tallies[work].errors[kind]++
+	s.addStragglerLocked(work, due, 0, kind)
 }
 
 // unanswered records a time without a successful reply that no successful reply has ended.

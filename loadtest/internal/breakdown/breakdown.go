@@ -102,7 +102,7 @@ func (c *Collector) Add(r *failover.Receipt, err error) {
 	var text, pattern string
 	if err != nil {
 		text = firstLine(err.Error())
-		pattern = numbers.ReplaceAllLiteralString(text, "N")
+		pattern = withoutNumbers(text)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,8 +125,18 @@ func (c *Collector) Add(r *failover.Receipt, err error) {
 	}
 }
 
-// numbers matches the decimal and hexadecimal numbers, such as ids and times, that vary in a message.
-var numbers = regexp.MustCompile(`\b[0-9a-f]*[0-9][0-9a-f]*\b|[0-9]+`)
+// numbers matches the decimal and hexadecimal numbers, such as ids and times, that vary in a message.  It
+// also matches the line of a Python file, which does not vary.
+var numbers = regexp.MustCompile(`\.py:[0-9]+|\b[0-9a-f]*[0-9][0-9a-f]*\b|[0-9]+`)
+
+func withoutNumbers(text string) string {
+	return numbers.ReplaceAllStringFunc(text, func(match string) string {
+		if strings.HasPrefix(match, ".py:") {
+			return match
+		}
+		return "N"
+	})
+}
 
 func firstLine(text string) string {
 	text, _, _ = strings.Cut(text, "\n")

@@ -59,3 +59,16 @@ func TestBounds(t *testing.T) {
 		t.Errorf("got %+v, want the last five together", last)
 	}
 }
+
+func TestMergedMessagesKeepTheirLine(t *testing.T) {
+	t.Parallel()
+	var c Collector
+	for id := range 2 {
+		c.Add(&failover.Receipt{}, fmt.Errorf("KeyError: %d (shop_load.py:12: shop.buy())", id))
+	}
+	var rep report.Report
+	c.Fill(&rep)
+	if want := (report.Message{Text: "KeyError: N (shop_load.py:12: shop.buy())", Count: 2}); rep.Messages[0] != want {
+		t.Errorf("got %+v, want %+v", rep.Messages, want)
+	}
+}

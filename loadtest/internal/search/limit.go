@@ -20,30 +20,50 @@ func limit(trials []report.Trial, high float64, opts Options) (report.Limit, str
 	if math.IsInf(high, 1) {
 		return report.LimitMaxRate, fmt.Sprintf("the SLO holds at %s calls/s, the highest rate allowed", Format(opts.Max))
 	}
-	var failed report.Trial
-	var unloaded float64 // lowest p50 of a passing trial, in microseconds
-	for _, t := range trials {
-		// If only one of the repeated trials found the generator saturated, that one tells.
-		if t.Rate == high && !t.OK && !failed.Generator.Saturated {
-			failed = t
-		}
-		if t.OK && (unloaded == 0 || t.Latency.P50 < unloaded) {
-			unloaded = t.Latency.P50
-		}
-	}
+	failed := failureAt(trials, high)
 	missed := fmt.Sprintf("missed at %s calls/s (%s)", Format(high), strings.Join(failed.Missed, ", "))
-	// Little's law.  An overloaded target occupies all callers too, so this takes the latency without
-	// queueing.
-	inFlight := high * unloaded / 1e6
-	switch g := failed.Generator; {
+	g := failed.Generator
+	switch {
 	case g.Saturated:
 		return report.LimitGenerator, missed + ": raise --processes if cores are idle, and otherwise use a machine that has idle ones"
 	case g.CPUFrac >= saturated:
 		return report.LimitGenerator, fmt.Sprintf("%s, where the generator used %.0f%% of its CPUs: run it on a larger machine", missed, 100*g.CPUFrac)
-	case inFlight >= saturated*float64(opts.Callers):
-		return report.LimitGenerator, fmt.Sprintf("%s, which needs %.0f calls in flight, and --callers is %d: raise it", missed, math.Ceil(inFlight), opts.Callers)
 	case failed.Failed == 0 && g.Lag.P99 > failed.Latency.P99/2:
 		return report.LimitGenerator, missed + ", where the generator's scheduling lag was over half of the p99: run it on an idle machine"
+	case g.Waited == 0:
+		return report.LimitSLO, missed
+	}
+
+	missed += fmt.Sprintf(", where %d of %d calls waited for a free caller: raise --callers from %d to %d", g.Waited, g.Due, opts.Callers, g.NeededCallers)
+	// An overloaded target occupies all callers too.  So they are the limit only if the target kept up, or if
+	// by Little's law they would be too few even without a queue.
+	targetKeptUp := g.Kept && failed.Failed == 0
+	areTooFew := high*unloadedMean(trials) >= saturated*float64(opts.Callers)
+	if targetKeptUp || areTooFew {
+		return report.LimitGenerator, missed
 	}
 	return report.LimitSLO, missed
+}
+
+// failureAt returns a trial that has failed at a rate.  If only one of the repeated trials found the
+// generator saturated, it is that one.
+func failureAt(trials []report.Trial, rate float64) report.Trial {
+	var failed report.Trial
+	for _, t := range trials {
+		if t.Rate == rate && !t.OK && !failed.Generator.Saturated {
+			failed = t
+		}
+	}
+	return failed
+}
+
+// unloadedMean returns the lowest mean latency of a passing trial in seconds, or 0 if none has passed.
+func unloadedMean(trials []report.Trial) float64 {
+	var micros float64
+	for _, t := range trials {
+		if t.OK && (micros == 0 || t.Latency.Mean < micros) {
+			micros = t.Latency.Mean
+		}
+	}
+	return micros / 1e6
 }

@@ -42,6 +42,7 @@ func Run(s *report.Search, opts Options, try func(rate float64) (report.Trial, e
 	}
 	_, high := results.bounds()
 	s.Limit, s.Detail = limit(s.Trials, high, opts)
+	s.NeededCallers = failureAt(s.Trials, high).Generator.NeededCallers
 	return nil
 }
 

@@ -1,7 +1,9 @@
 // Draws the plots of a report from the JSON in the page; uPlot does the drawing.
 (function () {
   "use strict";
-  const data = JSON.parse(document.getElementById("data").textContent);
+  const whole = JSON.parse(document.getElementById("data").textContent);
+  const choice = document.getElementById("work"); // only a mix has it
+  let data = whole; // what is drawn: the whole run, or the chosen workload
   const root = document.documentElement;
   const paperWidth = 680; // CSS pixels of a page of A4 between its margins
   let charts = [];
@@ -56,10 +58,25 @@
       ctx.fillStyle = color("mark-back");
       ctx.fillRect(from, b.top, Math.max(u.valToPos(f.healed, "x", true) - from, 1), b.height);
     });
-    const lines = (u) => within(u, (ctx, b, from) => {
+    const lines = (u) => within(u, (ctx, b, from, f) => {
       ctx.fillStyle = color("mark");
       ctx.fillRect(from - dpr() / 2, b.top, dpr(), b.height);
+      for (const step of f.steps || []) markStep(u, step);
     });
+    // markStep draws a dashed line where a rollout stopped a process, and the name of that process if there is room.
+    function markStep(u, step) {
+      const ctx = u.ctx, b = u.bbox, dash = 3 * dpr();
+      const from = u.valToPos(step.at_s, "x", true);
+      for (let y = b.top; y < b.top + b.height; y += 2 * dash) ctx.fillRect(from - dpr() / 2, y, dpr(), dash);
+      const to = step.ready_s < 0 ? Infinity : u.valToPos(step.ready_s, "x", true);
+      if (to - from < 13 * dpr()) return;
+      ctx.save();
+      Object.assign(ctx, { font: 11 * dpr() + "px system-ui, sans-serif", textAlign: "left", textBaseline: "top" });
+      ctx.translate(from + 2 * dpr(), b.top + b.height - dash);
+      ctx.rotate(-Math.PI / 2);
+      ctx.fillText(step.target, 0, 0);
+      ctx.restore();
+    }
     function labels(u) {
       const ctx = u.ctx, b = u.bbox, end = Array(labelRows).fill(-Infinity);
       ctx.save();
@@ -165,6 +182,10 @@
       line("p99", color("c2"), time),
       line("p50", color("c1"), time, { width: 2.25 }),
     ];
+    // A rare task has intervals without a call, and a line cannot show a value between two of those.
+    const isAlone = (i) => s.p50[i] != null && s.p50[i - 1] == null && s.p50[i + 1] == null;
+    const alone = [...s.p50.keys()].filter(isAlone);
+    for (const l of series) l.points = { show: false, filter: () => alone, size: 4, fill: l.stroke };
     const measured = s.p50.some((v) => v != null);
     const columns = measured ? [s.at, s.max, s.p999, s.p99, s.p50] : [[]];
     draw("latency", 320, overTime(series, timeAxis(), logarithmic), columns);
@@ -271,6 +292,7 @@
     for (const c of charts) c.chart.destroy();
     charts = [];
     if (data.searches) return capacity();
+    if (choice) data = [whole, ...whole.works][choice.selectedIndex];
     throughput();
     failures();
     latency();
@@ -291,6 +313,7 @@
   }
 
   drawAll();
+  if (choice) choice.addEventListener("change", drawAll);
   new ResizeObserver(resize).observe(document.querySelector("main"));
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", drawAll);
   addEventListener("beforeprint", () => paper(true));
