@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
@@ -109,7 +109,7 @@ func (d *faultDetector) refuses(ctx context.Context, p peer) bool {
 	if err == nil {
 		conn.Close()
 	}
-	return errors.Is(err, syscall.ECONNREFUSED)
+	return sockerr.IsRefused(err)
 }
 
 // watchSilence detects a silent leader, until ctx ends.  It checks when half of the allowed silence

@@ -11,12 +11,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // How long a node waits without progress before it says why it has no leader, and the longest pause
@@ -266,11 +266,11 @@ func explain(err error) string {
 		return "no such host"
 	case unresolved:
 		return "the name cannot be resolved: " + dns.Err
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case sockerr.IsRefused(err):
 		return "nobody listens there"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return "the machine is down, the node hangs, or a firewall is in between"
-	case notTLS, errors.Is(err, transport.ErrProtocol), errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
+	case notTLS, errors.Is(err, transport.ErrProtocol), errors.Is(err, io.EOF), sockerr.IsReset(err):
 		return textOtherService
 	}
 	return strings.TrimPrefix(err.Error(), errNotRun.Error()+": ")

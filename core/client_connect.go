@@ -7,12 +7,12 @@ import (
 	"io"
 	"net"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // annotationServerToken carries the result of [ProxyOptions].ServerToken in CONNECT.
@@ -144,7 +144,7 @@ func (d *connector) fallBack(ctx context.Context, uri python.URI) (*clientConn, 
 // hungUp reports whether the server closed during the handshake.
 func hungUp(err error) bool {
 	e, ok := errors.AsType[*TransportError](err)
-	return ok && e.Op == opHandshake && (errors.Is(e.Err, io.EOF) || errors.Is(e.Err, syscall.ECONNRESET))
+	return ok && e.Op == opHandshake && (errors.Is(e.Err, io.EOF) || sockerr.IsReset(e.Err))
 }
 
 func (d *connector) dialAndHandshake(ctx context.Context, uri python.URI, serializer string, version int) (*clientConn, error) {

@@ -97,7 +97,9 @@ func newMuxConn(c *clientConn) *muxConn {
 	m.keepalive.init(m)
 	m.room.L = &m.mu
 	m.slots.Store(new([]*slot))
-	if c.In.PollTime = c.proxy.opts.PollTime; c.In.PollTime <= 0 && m.scatters && c.quiet != nil {
+	c.In.PollTime = c.proxy.opts.PollTime
+	hasRawSocket := c.asker != nil
+	if c.In.PollTime <= 0 && hasRawSocket {
 		c.In.UseSocket()
 		m.in.send = m.in.push
 	}

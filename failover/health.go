@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
-	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // This file detects members that hang: the process is stopped, the machine swaps, or a firewall
@@ -130,11 +129,11 @@ func (p *Proxy) passesHealthCheck(err error) bool {
 
 // isSilence reports whether err means that nothing came back from the member.
 func isSilence(err error) bool {
-	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
+	if sockerr.IsTimeout(err) {
 		return true
 	}
 	return errors.Is(err, python.TimeoutError) || errors.Is(err, core.ErrSilent) ||
-		errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+		sockerr.IsUnreachable(err)
 }
 
 // overdue records a call that began at start and timed out.

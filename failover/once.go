@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // A call of an [expose.Once] method is never retried blindly.  After a lost reply, the proxy
@@ -111,7 +111,7 @@ func (c *call) askAround(ctx context.Context, r *replica, id core.CallID, timeou
 	}
 	// The outcome is lost for good if r does not know the call, because r restarted or the entry
 	// expired, or if r's process has ended and its cache was in memory.
-	gone := errors.Is(own, core.ErrUnknownCall) || !id.IsShared() && errors.Is(own, syscall.ECONNREFUSED)
+	gone := errors.Is(own, core.ErrUnknownCall) || !id.IsShared() && sockerr.IsRefused(own)
 	return own, gone
 }
 

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // Router is a server-side load balancer for clients that know nothing of groups, such as stock
@@ -185,7 +185,7 @@ func (s *session) ask(ctx context.Context, r *core.Forwarded) (unreachable error
 			return nil
 		case errors.Is(err, core.ErrUnknownCall) || clientError(err) == nil: // a stock server raises an exception
 			answered = true
-		case s.proxy != nil || !errors.Is(err, syscall.ECONNREFUSED):
+		case s.proxy != nil || !sockerr.IsRefused(err):
 			s.group.suspect(member)
 			unreachable = err
 		}

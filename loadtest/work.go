@@ -7,19 +7,18 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"net"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/arguments"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/breakdown"
@@ -387,21 +386,26 @@ func errorKind(err error) string {
 
 // causes tells the errors of connections apart.  The first match counts.
 var causes = []struct {
-	err  error
-	text string
+	matches func(error) bool
+	text    string
 }{
-	{failover.ErrNoMembers, "no members"},
-	{core.ErrClosed, "closed"},
-	{syscall.ECONNREFUSED, "connection refused"},
-	{syscall.ECONNRESET, "connection reset"},
-	{syscall.EPIPE, "connection reset"},
-	{syscall.EADDRNOTAVAIL, "no free local port"},
-	{syscall.EMFILE, "too many open files"},
-	{io.ErrUnexpectedEOF, "connection closed"},
-	{io.EOF, "connection closed"},
-	{context.DeadlineExceeded, "timed out"},
-	{os.ErrDeadlineExceeded, "timed out"},
-	{context.Canceled, "cancelled"},
+	{wraps(failover.ErrNoMembers), "no members"},
+	{wraps(core.ErrClosed), "closed"},
+	{sockerr.IsRefused, "connection refused"},
+	{sockerr.IsReset, "connection reset"},
+	{sockerr.IsBrokenPipe, "connection reset"},
+	{sockerr.IsAddrUnavailable, "no free local port"},
+	{sockerr.IsFileLimit, "too many open files"},
+	{wraps(io.ErrUnexpectedEOF), "connection closed"},
+	{wraps(io.EOF), "connection closed"},
+	{wraps(context.DeadlineExceeded), "timed out"},
+	{wraps(os.ErrDeadlineExceeded), "timed out"},
+	{wraps(context.Canceled), "cancelled"},
+}
+
+// wraps returns a function that reports whether an error is target, or wraps it.
+func wraps(target error) func(error) bool {
+	return func(err error) bool { return errors.Is(err, target) }
 }
 
 func cause(err error, raised *python.Exception) string {
@@ -409,11 +413,11 @@ func cause(err error, raised *python.Exception) string {
 		return e.Client + ": " + e.Kind
 	}
 	for _, c := range causes {
-		if errors.Is(err, c.err) {
+		if c.matches(err) {
 			return c.text
 		}
 	}
-	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
+	if sockerr.IsTimeout(err) {
 		return "timed out"
 	}
 	if raised != nil {

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"strconv"
 	"syscall"
 
-	"strconv"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // bindError adds the flag that selects the port to a failure to listen.  Other errors are unchanged.
@@ -21,11 +22,11 @@ func bindError(err error, flag string) error {
 		where = op.Addr.String()
 	}
 	switch {
-	case errors.Is(err, syscall.EADDRINUSE):
+	case sockerr.IsAddrInUse(err):
 		return &failure{exitFailed, fmt.Errorf("%s %s is in use", op.Net, where), fmt.Sprintf("stop its user, or choose another %s", flag)}
-	case errors.Is(err, syscall.EACCES):
+	case sockerr.IsDenied(err):
 		return &failure{exitFailed, fmt.Errorf("%s %s is not allowed for this user", op.Net, where), fmt.Sprintf("choose another %s", flag)}
-	case errors.Is(err, syscall.EADDRNOTAVAIL):
+	case sockerr.IsAddrUnavailable(err):
 		return &failure{exitFailed, fmt.Errorf("%s %s is no address of this machine", op.Net, where), "check --host, and use --advertise for addresses of others"}
 	}
 	if _, ok := errors.AsType[*net.DNSError](err); ok {

@@ -11,7 +11,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // freePortTries bounds how often TCP looks for a port that is free at all addresses of a name.
@@ -37,7 +38,7 @@ func TCP(ctx context.Context, address string) (net.Listener, error) {
 	}
 	for try := 1; ; try++ {
 		l, err := all(ctx, addresses, port)
-		if port != "0" || try == freePortTries || !errors.Is(err, syscall.EADDRINUSE) {
+		if port != "0" || try == freePortTries || !sockerr.IsAddrInUse(err) {
 			return l, err
 		}
 	}
@@ -63,12 +64,7 @@ func (l *Closing) IsClosed() bool { return l.closed.Load() }
 // IsTemporary reports whether a listener that has failed to accept a connection with err may work
 // again later.
 func IsTemporary(err error) bool {
-	for _, temporary := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED} {
-		if errors.Is(err, temporary) {
-			return true
-		}
-	}
-	return false
+	return sockerr.IsExhausted(err) || sockerr.IsAborted(err)
 }
 
 func listen(ctx context.Context, address string) (net.Listener, error) {
@@ -99,7 +95,7 @@ func all(ctx context.Context, addresses []netip.Addr, port string) (net.Listener
 		case err == nil:
 			open = append(open, l)
 			_, port, _ = net.SplitHostPort(l.Addr().String())
-		case errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EAFNOSUPPORT):
+		case sockerr.IsAddrUnavailable(err), sockerr.IsFamilyUnsupported(err):
 			elsewhere = err
 		default:
 			for _, l := range open {

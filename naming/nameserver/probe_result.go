@@ -3,10 +3,10 @@ package nameserver
 import (
 	"errors"
 	"net"
-	"syscall"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // probeResult classifies the outcome of a probe.
@@ -25,7 +25,7 @@ func classifyProbe(err error) probeResult {
 	switch {
 	case err == nil:
 		return probeAlive
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case sockerr.IsRefused(err):
 		return probeRefused
 	case isLocalError(err):
 		return probeInconclusive
@@ -46,10 +46,8 @@ func classifyProbe(err error) probeResult {
 // isLocalError reports whether an error is this node's fault: it is out of file descriptors or
 // memory, its DNS is down, or it has no usable certificate or secret.
 func isLocalError(err error) bool {
-	for _, code := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM} {
-		if errors.Is(err, code) {
-			return true
-		}
+	if sockerr.IsExhausted(err) {
+		return true
 	}
 	if e, ok := errors.AsType[*net.DNSError](err); ok {
 		return !e.IsNotFound

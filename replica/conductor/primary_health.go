@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"net"
-	"syscall"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // watch waits for the outcome of a batch.  It tells a slow call from a hung primary by a health
@@ -52,7 +53,7 @@ func (p *primary) checkHealth(ctx context.Context, m *primaryMember) health {
 	switch op, _ := errors.AsType[*net.OpError](err); {
 	case err == nil:
 		l.close()
-	case op != nil && op.Op == "dial" && op.Timeout(), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+	case op != nil && op.Op == "dial" && sockerr.IsTimeout(op), sockerr.IsUnreachable(err):
 		return unreachable
 	case errors.Is(err, context.DeadlineExceeded):
 		return silent

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 const (
@@ -123,7 +123,7 @@ func (m *primaryMember) disconnected(err error, abandoned bool) (wasInSync bool)
 	switch {
 	case abandoned:
 		p.orphans[m.uri.String()] = time.Now()
-	case errors.Is(err, syscall.ECONNREFUSED): // the process has gone, and its calls with it
+	case sockerr.IsRefused(err): // the process has gone, and its calls with it
 		delete(p.orphans, m.uri.String())
 	}
 	wasInSync = m.inSync

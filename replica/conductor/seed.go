@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // seedTimeout is how long members may take to return their initial states.
@@ -127,7 +127,7 @@ func (v *supervisor) seedFromFirst(ctx context.Context, d *Definition, members [
 		switch {
 		case inParts:
 			return v.seedFromParts(ctx, x)
-		case errors.Is(x.err, syscall.ECONNREFUSED): // a server that does not run has no state
+		case sockerr.IsRefused(x.err): // a server that does not run has no state
 			absent = append(absent, fmt.Errorf("member %s: %w", m.uri, x.err))
 		case x.err != nil:
 			return fmt.Errorf("the state of member %s is not known, and may be the one that counts: %w", m.uri, x.err)
@@ -178,7 +178,7 @@ func (s *Service) checkFirstStates(ctx context.Context, object string, d *Defini
 	var first *pipeline.Reply
 	for _, m := range d.endpointsIn(s.cluster.LocalView(), object) {
 		switch state, err := s.stateAt(ctx, m.uri, d.Get); {
-		case errors.Is(err, syscall.ECONNREFUSED):
+		case sockerr.IsRefused(err):
 		case err != nil:
 			return fmt.Errorf("the state of member %s is not known, and may be the one that counts: %w", m.uri, err)
 		case first == nil:

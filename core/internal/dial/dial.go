@@ -4,14 +4,14 @@ package dial
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
 // stagger is the delay before the next address of a name is tried in parallel (RFC 8305, section 5:
@@ -94,8 +94,8 @@ func first(ctx context.Context, dial dialFunc, addresses []string) (net.Conn, er
 			if o.err == nil {
 				return o.conn, nil
 			}
-			if failed == nil || errors.Is(failed, syscall.ECONNREFUSED) &&
-				(!errors.Is(o.err, syscall.ECONNREFUSED) || o.err.Error() < failed.Error()) {
+			if failed == nil || sockerr.IsRefused(failed) &&
+				(!sockerr.IsRefused(o.err) || o.err.Error() < failed.Error()) {
 				failed = o.err
 			}
 			if len(addresses) > 0 {

@@ -12,7 +12,3 @@ type Asker struct{}
 func NewAsker(net.Conn) *Asker { return nil }
 
 func (a *Asker) Ask(out, in []byte) (sent, got int, stale bool) { return 0, 0, false }
-
-// QuietCheck is not available: a connection that the server closed is noticed by the write that
-// fails.
-func QuietCheck(net.Conn) func() bool { return nil }
