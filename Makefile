@@ -43,7 +43,7 @@ RACE = GOGC=400 CGO_ENABLED=1 GORACE='atexit_sleep_ms=0 suppressions="$(CURDIR)/
 RACEFLAGS = $(TESTFLAGS) -race -gcflags=all=-dwarf=false -timeout 20m
 PYTEST = $(PCLUSTER_PYTHON) -m pytest -q
 # pyproject.toml explains the markers.  The plain tests need neither faults nor anything that is not in .venv.
-PLAIN = not faults and not install and not releases and not postgres and not windows
+PLAIN = not faults and not install and not releases and not postgres
 # The race detector makes these ten times slower, and they have no goroutines.
 UNRACED = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
@@ -255,9 +255,10 @@ api-python: build venv
 	scripts/in-memory.sh $(PYTEST) -n 3 -m releases $(PYTHON_RELEASES)
 
 .PHONY: test-applications
-test-applications: ## the applications of examples/README.md, while parts of them are killed, five minutes
+test-applications: ## the applications of examples/README.md, while parts of them are killed, seven minutes
 	@set -e; for run in examples/*/run.sh; do echo "== $$run"; scripts/in-memory.sh $$run; done
 	scripts/in-memory.sh examples/system/run.sh --scenario outages.yaml
+	scripts/in-memory.sh examples/system/run.sh --scenario rollout.yaml
 
 .PHONY: test-postgres
 test-postgres: build venv ## examples/postgres while its servers and database are killed, PostgreSQL is installed if it is missing

@@ -13,6 +13,9 @@ from ways import without_short_way
 
 ROOT = Path(__file__).parents[2]
 
+# These tests need Wine. They run only if their folder is named, as "make test-windows" does.
+collect_ignore = ["windows"]
+
 os.environ.setdefault("PCLUSTER_PROGRAM", str(ROOT / "bin" / "pyro-cluster"))
 # The programs that tests start get the same path as the tests, which have theirs from pyproject.toml.
 os.environ["PYTHONPATH"] = os.pathsep.join([str(ROOT / "python"), str(ROOT / "python" / "tests" / "helpers")])

@@ -6,8 +6,6 @@ import sys
 import pytest
 import wine
 
-pytestmark = pytest.mark.windows
-
 # Wine has no network here, so this leaves out the installation.
 QUICK_START = """
 import os, pathlib, sys, quick_start
