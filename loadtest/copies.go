@@ -26,11 +26,12 @@ const stopTimeout = 30 * time.Second
 
 // programCopy is one of the copies of a program.
 type programCopy struct {
-	program *program
-	number  int // from 1
-	name    string
-	logPath string
-	latest  atomic.Pointer[launch] // nil before the first start
+	program  *program
+	number   int // from 1
+	name     string
+	logPath  string
+	latest   atomic.Pointer[launch] // nil before the first start
+	runsNext atomic.Bool            // a rollout has given it the command of --next
 }
 
 // launch is the life of a copy from one start to its end.
@@ -90,7 +91,14 @@ func (w *world) launch(ctx context.Context, c *programCopy) error {
 	if err != nil {
 		return err
 	}
-	cmd := spawn.Shell(context.WithoutCancel(ctx), forCopy(c.program.command, c.number))
+	flag, command := "--command", c.program.command
+	if c.runsNext.Load() {
+		flag, command = "--next", c.program.next
+	}
+	if c.program.next != "" { // both versions write to the same log
+		fmt.Fprintf(log, "--- %s starts in the version of %s ---\n", c.name, flag)
+	}
+	cmd := spawn.Shell(context.WithoutCancel(ctx), forCopy(command, c.number))
 	cmd.Stdout, cmd.Stderr = log, log
 	// Python buffers what it prints to a file, and a killed process would take those lines with it.
 	cmd.Env = slices.Concat(os.Environ(), w.programEnv(), []string{"PYTHONUNBUFFERED=1"})

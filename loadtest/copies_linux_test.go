@@ -110,7 +110,7 @@ func TestFaultsOfPrograms(t *testing.T) {
 		s.Call, s.Spawn, s.Fault = "PYRONAME:bank pid", "nodes=1,bank=2,shop=2,worker=2", []string{"kill:primary@1s"}
 		s.Commands = []string{u.command("bank"), u.command("shop"), u.command("worker")}
 	}))
-	in := worldInjector{w}
+	in := worldInjector{world: w}
 	inject := func(kind fault.Kind, name, states string) (heal func()) {
 		t.Helper()
 		undo, err := in.Inject(t.Context(), fault.Spec{Kind: kind, Duration: time.Second}, name)
@@ -149,7 +149,7 @@ func TestFaultsOfPrograms(t *testing.T) {
 		// The nodes still know the killed process, which must not pass for its successor.
 		c := w.copyNamed(name)
 		c.latest.Store(&launch{at: time.Now()})
-		if _, err := w.checkCopies(t.Context(), c.program, w.copiesOf(c.program)); err == nil {
+		if _, err := w.checkCopies(t.Context(), c.program, w.copiesOf(c.program), nil); err == nil {
 			t.Errorf("%s counts as ready while it is dead", name)
 		}
 		heal()

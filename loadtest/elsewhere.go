@@ -1,6 +1,7 @@
 package loadtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,7 @@ func (c *Config) canApplyElsewhere() error {
 			errs = append(errs, fmt.Errorf("--fault %s: without --spawn, network faults affect only this generator's connections to object servers: target replica, replicas, or one by its name", f))
 		case f.Kind.OnLink():
 			continue
-		case ofNodes && c.ref.Protocol == "PYRO":
+		case ofNodes && c.ref.Protocol == "PYRO" && !f.Kind.IsRolling():
 			errs = append(errs, fmt.Errorf("--fault %s: %s has no name server that knows the nodes: call it by its name (PYRONAME:…)", f, c.ref))
 		default:
 			do, undo := actionsOf(f)
@@ -96,6 +97,9 @@ func one(target string) bool {
 // candidates returns the names of those that a fault may be applied to now: at least one, or an
 // error.
 func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, error) {
+	if s.Kind.IsRolling() {
+		return []string{s.Target}, nil // only the user's command knows what it stands for
+	}
 	var found []process
 	if !slices.Contains([]string{targetLeader, targetFollower, targetNodes}, s.Target) {
 		list := e.servers
@@ -184,10 +188,7 @@ func (e *elsewhere) noticeRestarts(ctx context.Context, found []process) {
 			continue
 		}
 		wg.Go(func() {
-			dialer := net.Dialer{Timeout: probeTimeout}
-			conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(p.host, strconv.Itoa(p.port)))
-			if err == nil {
-				conn.Close()
+			if askPort(ctx, net.JoinHostPort(p.host, strconv.Itoa(p.port))) == nil {
 				e.mark(p.name, false)
 			}
 		})
@@ -222,6 +223,9 @@ func (e *elsewhere) Inject(ctx context.Context, s fault.Spec, name string) (func
 		return breakLinks(ctx, s, []*link.Proxy{l}, func() []func() { return nil })
 	}
 	do, undo := actionsOf(s)
+	if s.Kind.IsRolling() {
+		return nil, e.act(ctx, do, name)
+	}
 	e.mark(name, do != actionRestart)
 	// A command that failed may have done its work all the same: what can be undone is undone.
 	err := e.act(ctx, do, name)
@@ -241,16 +245,25 @@ func (e *elsewhere) Inject(ctx context.Context, s fault.Spec, name string) (func
 }
 
 // act does something to a process, and returns when the command has ended.  The end of the run does
-// not break the command off, which could leave the process down; it has a time of its own.
+// not break the command off, which could leave the process down; it has a time of its own.  A rollout
+// or rollback may take minutes, however, so an abort ends it.
 func (e *elsewhere) act(ctx context.Context, a action, name string) error {
-	e.mu.Lock()
-	p := e.processes[name]
-	e.mu.Unlock()
+	p := e.process(name)
 	command, err := e.exec.fill(a, p)
 	if err != nil {
 		return err
 	}
-	return execute(context.WithoutCancel(ctx), command, e.timeout)
+	if !a.isRolling() {
+		ctx = context.WithoutCancel(ctx)
+	}
+	return execute(ctx, command, e.timeout)
+}
+
+// process returns what is known of a target.  That of a rollout has only its name.
+func (e *elsewhere) process(name string) process {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return cmp.Or(e.processes[name], process{name: name})
 }
 
 func (e *elsewhere) mark(name string, broken bool) {
@@ -317,9 +330,7 @@ func (e *elsewhere) stepsOf(f fault.Spec, name string) ([]Step, error) {
 	if f.Kind.OnLink() {
 		return []Step{step}, nil
 	}
-	e.mu.Lock()
-	p := e.processes[name]
-	e.mu.Unlock()
+	p := e.process(name)
 	do, undo := actionsOf(f)
 	var err error
 	if step.Command, err = e.exec.fill(do, p); err != nil || undo == "" {

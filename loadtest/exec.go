@@ -26,13 +26,19 @@ const (
 	actionRestart action = "restart"
 	actionPause   action = "pause"
 	actionResume  action = "resume"
+
+	// These two act on a whole deployment.
+	actionRollout  = action(fault.Rollout)
+	actionRollback = action(fault.Rollback)
 )
 
 // signals are the names of the signals by which an action can be done, as kill(1) and systemctl(1)
 // take them.  Starting needs more.
 var signals = map[action]string{actionKill: "KILL", actionStop: "TERM", actionPause: "STOP", actionResume: "CONT"}
 
-var actions = []action{actionKill, actionStop, actionStart, actionRestart, actionPause, actionResume}
+var actions = []action{actionKill, actionStop, actionStart, actionRestart, actionPause, actionResume, actionRollout, actionRollback}
+
+func (a action) isRolling() bool { return fault.Kind(a).IsRolling() }
 
 // actionsOf returns the action that applies a fault, and the one that undoes it; the latter is
 // empty if nothing does.
@@ -49,7 +55,7 @@ func actionsOf(f fault.Spec) (do, undo action) {
 }
 
 // commands are the shell commands of --fault-exec, with placeholders.  The one for "" does every
-// action that has none of its own.
+// action that has none of its own, except for a rollout or rollback.
 type commands map[action]string
 
 // process is what a command is aimed at.
@@ -88,7 +94,15 @@ func placeholderNames() string {
 
 // exampleCommands are flags by which systemd does some actions.
 func exampleCommands(needed []action) string {
-	flags := []string{"--fault-exec '" + exampleCommand + "'"}
+	var flags []string
+	if slices.ContainsFunc(needed, func(a action) bool { return a != "" && !a.isRolling() }) {
+		flags = append(flags, "--fault-exec '"+exampleCommand+"'")
+	}
+	for _, a := range actions {
+		if a.isRolling() && slices.Contains(needed, a) {
+			flags = append(flags, fmt.Sprintf("--fault-exec '%s=./%[1]s.sh {name}'", a))
+		}
+	}
 	for _, a := range []action{actionStart, actionRestart} {
 		if slices.Contains(needed, a) {
 			flags = append(flags, fmt.Sprintf("--fault-exec '%s=ssh {host} systemctl %s pyro'", a, a))
@@ -122,7 +136,11 @@ func parseCommands(entries []string) (commands, error) {
 			errs = append(errs, fmt.Errorf("--fault-exec has two commands for %s: leave out one of them", a))
 		}
 		for _, word := range placeholder.FindAllString(command, -1) {
-			if !strings.HasPrefix(word, "$") && !strings.Contains(placeholderNames(), word) {
+			switch {
+			case strings.HasPrefix(word, "$"):
+			case a.isRolling() && word != "{name}" && word != "{action}":
+				errs = append(errs, fmt.Errorf("--fault-exec %q runs once for the whole %s, so it has no %s: use {name}, which is the fault's target, or {action}", text, a, word))
+			case !strings.Contains(placeholderNames(), word):
 				errs = append(errs, fmt.Errorf("--fault-exec %q: there is no %s: use %s", text, word, placeholderNames()))
 			}
 		}
@@ -150,7 +168,8 @@ func (c commands) check(needed []action) error {
 
 // of returns the command for an action, with its placeholders.
 func (c commands) of(a action) (command string, ok bool) {
-	if command, ok = c[a]; !ok {
+	command, ok = c[a]
+	if !ok && !a.isRolling() {
 		command, ok = c[""]
 	}
 	return command, ok
@@ -187,14 +206,20 @@ const maxOutput = 2 << 10
 const outputWait = time.Second
 
 // execute runs a shell command in a process group of its own, all of which ends when the time is
-// over.
+// over.  If ctx ends first, the group gets SIGTERM, so that it can clean up.
 func execute(ctx context.Context, command string, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %v (--fault-timeout)", timeout))
+	timedOut := fmt.Errorf("timed out after %v (--fault-timeout)", timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, timedOut)
 	defer cancel()
 	var out tail
 	cmd := spawn.Shell(ctx, command) // Ctrl-C has faults undone, and must not end the command that does it
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, outputWait
-	cmd.Cancel = func() error { return spawn.SignalGroup(cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.Cancel = func() error {
+		if errors.Is(context.Cause(ctx), timedOut) {
+			return spawn.SignalGroup(cmd.Process.Pid, syscall.SIGKILL)
+		}
+		return spawn.SignalGroup(cmd.Process.Pid, syscall.SIGTERM)
+	}
 	err := cmd.Run()
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // it succeeded, and left something running
 		return nil

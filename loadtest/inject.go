@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
@@ -16,7 +17,10 @@ import (
 )
 
 // worldInjector breaks what the run started.
-type worldInjector struct{ *world }
+type worldInjector struct {
+	*world
+	loadEnded <-chan struct{}
+}
 
 var _ fault.Injector = worldInjector{}
 
@@ -30,14 +34,7 @@ func (w worldInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand
 			return oneOf(w.running(namesOf(w.copiesOf(p))), rng, "no copy of "+p.name+" runs")
 		}
 	}
-	var nodes []string
-	servers := namesOf(w.copies)
-	for _, srv := range w.servers {
-		servers = append(servers, srv.name)
-	}
-	for i := range w.nodes.Size() {
-		nodes = append(nodes, nodeName(i))
-	}
+	servers, nodes := w.cfg.processesOf(targetReplicas), w.cfg.processesOf(targetNodes)
 	switch s.Target {
 	case targetPrimary:
 		if w.cfg.hasPrograms() {
@@ -147,9 +144,26 @@ func (w worldInjector) start(ctx context.Context, name string) error {
 		if err := w.nodes.Launch(i - 1); err != nil {
 			return err
 		}
-		return w.nodes.AwaitReady(ctx, i-1)
+		return w.awaitNode(ctx, i-1)
 	}
 	return w.startServer(ctx, w.server(name))
+}
+
+// awaitNode waits until a node is ready.  Its time counts only from the end of the load, since other
+// faults may deny it a quorum until then.
+func (w worldInjector) awaitNode(ctx context.Context, i int) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		select {
+		case <-w.loadEnded:
+		case <-ctx.Done():
+		}
+		if deadline.Sleep(ctx, w.readyTimeout) {
+			cancel(fmt.Errorf("waited for %v after the load", w.readyTimeout))
+		}
+	}()
+	return w.nodes.AwaitReady(ctx, i)
 }
 
 // restart starts a copy of a program again, and waits until it serves.
@@ -189,7 +203,7 @@ func (w worldInjector) pause(name string) (func(context.Context) error, error) {
 		return nil, err
 	}
 	return func(context.Context) error {
-		w.mark(w.paused, name, false)
+		defer w.mark(w.paused, name, false)
 		return w.signal(name, spawn.Resume)
 	}, nil
 }

@@ -17,6 +17,7 @@ type program struct {
 	name    string
 	copies  int
 	command string // for the shell
+	next    string // the command that a rollout deploys; empty if that is the same
 	ready   string // a URL; empty if the nodes know when it serves
 }
 
@@ -47,10 +48,13 @@ func (c *Config) isProgramTarget(target string) bool {
 	return slices.ContainsFunc(c.programs, func(p *program) bool { return slices.Contains(p.targets(), target) })
 }
 
-// parseSpawn parses --spawn, --command and --ready.  If the load needs no test servers, or --spawn names
+// parseSpawn parses --spawn, --command, --next and --ready.  If the load needs no test servers, or --spawn names
 // programs, c.spawn has nodes alone.
 func (c *Config) parseSpawn(needsTestServers bool) error {
 	if c.Spawn == "" {
+		if len(c.Next) > 0 {
+			return errors.New("--next is for a program that --spawn starts: in your own deployment, give --fault-exec 'rollout=COMMAND'")
+		}
 		if len(c.Commands) > 0 || len(c.Ready) > 0 {
 			return errors.New("--command and --ready describe the programs that --spawn starts: add --spawn nodes=3,NAME=COPIES")
 		}
@@ -124,6 +128,7 @@ func isReserved(name string) bool {
 func (c *Config) describePrograms() error {
 	err := errors.Join(
 		c.assign("--command", "COMMAND", c.Commands, func(p *program) *string { return &p.command }),
+		c.assign("--next", "COMMAND", c.Next, func(p *program) *string { return &p.next }),
 		c.assign("--ready", "URL", c.Ready, func(p *program) *string { return &p.ready }),
 	)
 	if err != nil {
@@ -168,15 +173,26 @@ func (p *program) checkReady() error {
 		return nil
 	}
 	first := forCopy(p.ready, 1)
-	u, err := url.Parse(first)
-	if err != nil || u.Host == "" || !slices.Contains([]string{"http", "https"}, u.Scheme) {
-		return fmt.Errorf("--ready %s=%s: give a URL such as http://127.0.0.1:8000/health", p.name, p.ready)
+	if !isReadyURL(first) {
+		return fmt.Errorf("--ready %s=%s: give a URL such as http://127.0.0.1:8000/health, or tcp://127.0.0.1:8000 without a path", p.name, p.ready)
 	}
 	if p.copies > 1 && first == p.ready {
 		return fmt.Errorf("--ready %s=%s: each of the %d copies needs a URL of its own: write %s for its number, here and in --command, as in http://127.0.0.1:800%[4]s/",
 			p.name, p.ready, p.copies, copyPlaceholder)
 	}
 	return nil
+}
+
+// isReadyURL reports whether askURL can ask a URL.
+func isReadyURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" {
+		return false
+	}
+	if u.Scheme == "tcp" {
+		return u.Port() != "" && strings.TrimSuffix(text, "/") == tcpPrefix+u.Host
+	}
+	return u.Scheme == "http" || u.Scheme == "https"
 }
 
 // canApplyWithoutTestServers refuses a fault that nodes and the user's programs cannot have.  It

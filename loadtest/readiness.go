@@ -1,9 +1,11 @@
 package loadtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -36,18 +38,39 @@ func (w *world) awaitPrograms(ctx context.Context) error {
 }
 
 func (w *world) awaitProgram(ctx context.Context, p *program) error {
+	return w.awaitReady(ctx, p, func() (*programCopy, error) { return w.checkCopies(ctx, p, w.runningCopies(p), nil) })
+}
+
+// awaitCopy returns when one copy serves.  The servers of the other copies need not be ready.
+func (w *world) awaitCopy(ctx context.Context, c *programCopy, others []python.URI) error {
+	p := c.program
+	return w.awaitReady(ctx, p, func() (*programCopy, error) {
+		copies := []*programCopy{c}
+		if p.ready == "" { // the nodes do not know which copy a server is, so all are counted
+			copies = w.runningCopies(p)
+		}
+		_, err := w.checkCopies(ctx, p, copies, others)
+		return c, err
+	})
+}
+
+func (w *world) runningCopies(p *program) []*programCopy {
+	return slices.DeleteFunc(w.copiesOf(p), func(c *programCopy) bool { return len(w.running([]string{c.name})) == 0 })
+}
+
+// awaitReady repeats a check of a program until it passes.
+func (w *world) awaitReady(ctx context.Context, p *program, check func() (suspect *programCopy, err error)) error {
 	began := time.Now()
 	for {
 		if err := w.programExit(); err != nil {
 			return err
 		}
-		copies := slices.DeleteFunc(w.copiesOf(p), func(c *programCopy) bool { return len(w.running([]string{c.name})) == 0 })
-		suspect, err := w.checkCopies(ctx, p, copies)
+		suspect, err := check()
 		if err == nil {
 			return nil
 		}
 		if time.Since(began) > w.readyTimeout {
-			return fmt.Errorf("%s is not ready after %v: %w; %s", p.name, w.readyTimeout, err, suspect.logEnd())
+			return fmt.Errorf("%s is not ready after %v: %w%s; %s", p.name, w.readyTimeout, err, w.knownReasons(ctx, p.name), suspect.logEnd())
 		}
 		if !deadline.Sleep(ctx, readyPoll) {
 			return fmt.Errorf("%s is not ready: %w", p.name, context.Cause(ctx))
@@ -56,7 +79,8 @@ func (w *world) awaitProgram(ctx context.Context, p *program) error {
 }
 
 // checkCopies returns an error unless all the copies serve, and with it the copy whose log may say why.
-func (w *world) checkCopies(ctx context.Context, p *program, copies []*programCopy) (*programCopy, error) {
+// The excused servers count even if they are not ready.
+func (w *world) checkCopies(ctx context.Context, p *program, copies []*programCopy, excused []python.URI) (*programCopy, error) {
 	if p.ready != "" || len(copies) == 0 {
 		for _, c := range copies {
 			if err := askURL(ctx, c.readyURL()); err != nil {
@@ -67,7 +91,7 @@ func (w *world) checkCopies(ctx context.Context, p *program, copies []*programCo
 	}
 	slices.SortFunc(copies, func(a, b *programCopy) int { return b.latest.Load().at.Compare(a.latest.Load().at) })
 	service, err := w.service(ctx, p.name)
-	servers := countAnswering(ctx, service.members)
+	servers := countAnswering(ctx, service.members, excused)
 	if servers >= len(copies) {
 		return nil, nil
 	}
@@ -79,12 +103,83 @@ func (w *world) checkCopies(ctx context.Context, p *program, copies []*programCo
 	if err != nil {
 		found += fmt.Sprintf(" (%v)", err)
 	}
-	return copies[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s. "+
-		"Name the program after what it serves, or give --ready %[2]s=URL", len(copies), p.name, found)
+	isNameUnknown := err == nil && len(service.members) == 0 && workers == 0
+	if isNameUnknown {
+		found += fmt.Sprintf(". Name the program after what it serves, or give --ready %s=URL", p.name)
+	}
+	return copies[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", len(copies), p.name, found)
 }
 
-// askURL returns nil if a GET succeeds.  A redirect counts as success, as in a probe of Kubernetes.
+// knownReasons returns what the nodes know of why servers are not ready, as a part of an error text.
+func (w *world) knownReasons(ctx context.Context, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var text strings.Builder
+	add := func(server any, reason string) {
+		if reason != "" {
+			fmt.Fprintf(&text, "; the cluster says of %v: %s", server, reason)
+		}
+	}
+	status, err := w.askReplicator(ctx, "status", name)
+	if err == nil {
+		add(name, status.Trouble)
+		for _, m := range status.Members {
+			add(m.URI, m.Trouble)
+		}
+		name = cmp.Or(status.Group, name)
+	}
+	if text.Len() > 0 {
+		return text.String()
+	}
+	members, _ := w.names.Members(ctx, name) // a program need not be a group
+	for _, m := range members {
+		add(m.URI, m.Reason)
+	}
+	return text.String()
+}
+
+// listeningServers returns the servers of a program whose processes exist, even if they are paused or
+// not ready.  It returns none if the nodes do not answer.
+func (w *world) listeningServers(ctx context.Context, p *program) []python.URI {
+	if p.ready != "" {
+		return nil
+	}
+	var uris []python.URI
+	_ = poll(ctx, func(ctx context.Context) error {
+		s, err := w.service(ctx, p.name)
+		if err != nil {
+			return err
+		}
+		for _, m := range s.members {
+			_, address := m.URI.Address()
+			if askPort(ctx, address) == nil {
+				uris = append(uris, m.URI)
+			}
+		}
+		return nil
+	})
+	return uris
+}
+
+// askPort returns nil if a TCP address accepts a connection.
+func askPort(ctx context.Context, address string) error {
+	dialer := net.Dialer{Timeout: probeTimeout}
+	conn, err := dialer.DialContext(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+const tcpPrefix = "tcp://"
+
+// askURL returns nil if a GET succeeds, or for tcp:// a connection.  A redirect counts as success, as
+// in a probe of Kubernetes.
 func askURL(ctx context.Context, url string) error {
+	address, isTCP := strings.CutPrefix(url, tcpPrefix)
+	if isTCP {
+		return askPort(ctx, strings.TrimSuffix(address, "/"))
+	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
@@ -131,15 +226,15 @@ func (w *world) service(ctx context.Context, name string) (service, error) {
 	return service{group.Members, groups[name].Primary}, err
 }
 
-// countAnswering counts the members that accept a connection now.  The nodes still list a killed
-// member until its lease runs out.
-func countAnswering(ctx context.Context, members []failover.Member) int {
+// countAnswering counts the ready or excused members that accept a connection now.  The nodes still
+// list a killed member until its lease runs out.
+func countAnswering(ctx context.Context, members []failover.Member, excused []python.URI) int {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var answering atomic.Int32
 	var wg sync.WaitGroup
 	for _, m := range members {
-		if !m.Alive {
+		if !m.Alive && !slices.Contains(excused, m.URI) {
 			continue
 		}
 		wg.Go(func() {

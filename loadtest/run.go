@@ -71,8 +71,11 @@ func Run(ctx context.Context, cfg *Config, progress Progress) (*report.Report, e
 	return newRun(cfg, progress).execute(ctx)
 }
 
-// warn reports settings that are valid, but look like a typo.
+// warn reports settings that are valid, but look like a mistake.
 func (c *Config) warn(progress Progress) {
+	if c.spawn == nil && len(c.rollouts()) > 0 && c.FaultTimeout == Defaults().FaultTimeout {
+		progress.Stage(fmt.Sprintf("warning: the command of a rollout or rollback is killed after %v: if it may need longer, give --fault-timeout 5m", c.FaultTimeout))
+	}
 	if c.args == nil {
 		return
 	}
@@ -312,7 +315,7 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 		return nil, err
 	}
 	defer endControl()
-	go func() { faults <- r.breakThings(over, rec, cancel) }()
+	go func() { faults <- r.breakThings(ctx, over, rec, cancel) }()
 
 	m := &measurement{}
 	before := cpuTime()
@@ -323,8 +326,11 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 	}
 	r.phases.end()
 	stopFaults()
-	broken := <-faults
+	loadLength := min(rec.Elapsed(), c.Length())
+	broken := r.awaitFaults(faults)
 	switch {
+	case ctx.Err() != nil && errors.Is(broken, context.Cause(ctx)):
+		m.short = broken
 	case ctx.Err() != nil && broken != nil:
 		m.short = fmt.Errorf("%w; %w", context.Cause(ctx), broken)
 	case ctx.Err() != nil:
@@ -333,6 +339,9 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 		m.short = broken
 	case err != nil && !errors.Is(err, errStopped):
 		return nil, err
+	}
+	if m.short == nil {
+		r.doubtSchedule(loadLength)
 	}
 	m.summary, m.record = summary, rec.Record()
 	return m, nil
@@ -352,39 +361,6 @@ func (r *run) onInterval(i traffic.Interval) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.progress.Interval(interval(i), i.PhaseName)
-}
-
-// breakThings follows the schedule from the start of recording on, and tells the phases apart.  A
-// fault that cannot be applied ends the run.
-func (r *run) breakThings(ctx context.Context, rec *traffic.Recorder, cancel context.CancelCauseFunc) error {
-	select {
-	case <-rec.Started():
-	case <-ctx.Done():
-		return nil
-	}
-	var steps sync.WaitGroup
-	defer steps.Wait()
-	steps.Go(func() { r.followSteps(ctx) })
-	if len(r.cfg.faults) == 0 {
-		return nil
-	}
-	var in fault.Injector
-	if r.world != nil {
-		in = worldInjector{r.world}
-	} else {
-		in = newElsewhere(r.target)
-	}
-	in = &watched{Injector: in, rounds: map[fault.Spec]int{}, begins: func(s fault.Spec, round int, targets []string) {
-		r.phases.begins(label(s, round))
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.faults = append(r.faults, report.Fault{Spec: s.String(), Round: round, Targets: targets, At: rec.Elapsed().Seconds(), Healed: -1})
-	}}
-	err := fault.Run(ctx, r.cfg.faults, r.cfg.Length(), r.cfg.Seed, in, func(e fault.Event) { r.onFault(e, rec.Elapsed()) })
-	if err != nil {
-		cancel(err)
-	}
-	return err
 }
 
 // followSteps begins a phase with each step of the load.
@@ -410,22 +386,6 @@ func stepLabel(steps []traffic.Step, i int) string {
 		return ""
 	}
 	return fmt.Sprintf("%d: %g/s", i+1, steps[i].Rate)
-}
-
-func (r *run) onFault(e fault.Event, at time.Duration) {
-	r.phases.onFault(e)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.progress.Fault(e)
-	for i := range r.faults {
-		f := &r.faults[i]
-		switch same := f.Spec == e.Spec.String() && f.Round == e.Round && e.Err == nil; {
-		case same && e.Healed:
-			f.Healed, f.HealedMS = at.Seconds(), millis(e.Took)
-		case same:
-			f.TookMS = millis(e.Took)
-		}
-	}
 }
 
 func (r *run) close() error {

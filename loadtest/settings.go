@@ -31,6 +31,7 @@ type Settings struct {
 	Call         string        `yaml:"call"`
 	Spawn        string        `yaml:"spawn"`
 	Commands     []string      `yaml:"command"`
+	Next         []string      `yaml:"next"`
 	Ready        []string      `yaml:"ready"`
 	Replicated   bool          `yaml:"replicated"`
 	NS           []string      `yaml:"ns"`
@@ -287,7 +288,7 @@ func (c *Config) parseFaults() error {
 		return err
 	}
 	_, err := fault.Plan(c.faults, c.Length())
-	return err
+	return errors.Join(err, c.checkRollouts())
 }
 
 // canApplySpawned refuses faults that a target which the run starts itself cannot have.

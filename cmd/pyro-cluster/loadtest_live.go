@@ -122,6 +122,9 @@ func faultText(e fault.Event) string {
 	if e.Err != nil {
 		return e.Err.Error()
 	}
+	if e.Spec.Kind.IsRolling() {
+		return fmt.Sprintf("fault %s has replaced %s in %.1f s", e.Spec, strings.Join(e.Targets, ", "), e.Took.Seconds())
+	}
 	done := "injected into"
 	if e.Healed {
 		done = "healed on"

@@ -27,6 +27,8 @@ const (
 	Cut       Kind = "cut"       // a message to or from the target is truncated, and the connection reset
 	Partition Kind = "partition" // nothing reaches or leaves the target, for Duration
 	Random    Kind = "random"    // Kill or Pause, for up to Duration, and one at a time; see [Run]
+	Rollout   Kind = "rollout"   // one target after the other is stopped, and started in its next version
+	Rollback  Kind = "rollback"  // like Rollout, with the first version
 )
 
 // traits are what there is to know of a kind.
@@ -40,7 +42,7 @@ type traits struct {
 type need int
 
 const (
-	never  need = iota // it is instantaneous
+	never  need = iota // it is instantaneous, or takes as long as it needs
 	maybe              // without one it lasts for ever
 	always             // without one nothing would be left to measure
 )
@@ -57,6 +59,8 @@ var kinds = []traits{
 	{Cut, true, never},
 	{Partition, true, always},
 	{Random, false, always},
+	{Rollout, false, never},
+	{Rollback, false, never},
 }
 
 func (k Kind) traits() (traits, bool) {
@@ -73,6 +77,9 @@ func (k Kind) OnLink() bool {
 	t, _ := k.traits()
 	return t.onLink
 }
+
+// IsRolling reports whether this is a rollout or a rollback, which takes its targets one at a time.
+func (k Kind) IsRolling() bool { return k == Rollout || k == Rollback }
 
 // targetWords are the words for what faults are aimed at, and targetPrefixes those before a number.
 var (
@@ -115,7 +122,7 @@ func isName(target string) bool {
 
 // Injector injects faults.  Its methods, and the functions that Inject returns, are called
 // concurrently: faults overlap, and a fault with several targets is injected into all of them at
-// once.
+// once, unless it is a rollout or rollback.
 type Injector interface {
 	// Resolve returns the names of the current targets of a fault: at least one, or an error.  rng
 	// makes any random choice, and belongs to this call alone.

@@ -1,7 +1,6 @@
 package fault
 
 import (
-	"context"
 	"math/rand/v2"
 	"time"
 )
@@ -17,17 +16,17 @@ var (
 
 // applyRandom applies a round of a Random fault, unless an earlier one is still in flight: a
 // process may take longer to start than the schedule allows for.
-func (r *runner) applyRandom(running, undoing context.Context, f round) {
+func (r *runner) applyRandom(f round) {
 	busy := &r.busy[f.index]
 	if busy.Swap(true) {
 		return
 	}
 	rng := r.rng(f)
-	l := r.inject(running, f.draw(rng), rng)
+	l := r.inject(f.draw(rng), rng)
 	r.active.Go(func() {
 		defer busy.Store(false)
 		if len(l.undos) > 0 {
-			r.outlast(running, undoing, l)
+			r.outlast(l)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// undoTimeout bounds how long undoing may take after the run has ended.
+// undoTimeout bounds how long undoing may take after the run has been aborted.
 const undoTimeout = 15 * time.Second
 
 var errUndoTimeout = fmt.Errorf("not done %v after the end of the run", undoTimeout)
@@ -34,7 +34,17 @@ var errUndoTimeout = fmt.Errorf("not done %v after the end of the run", undoTime
 //
 // Each round of a [Random] fault becomes a one-time fault, which is what the injector and the
 // events see.  A round is skipped if the previous one has not been healed yet.
+//
+// Rollouts and rollbacks run one at a time, so one that comes due during another begins late.  No
+// other fault waits for them.
 func Run(ctx context.Context, specs []Spec, length time.Duration, seed uint64, in Injector, on func(Event)) error {
+	return RunDuring(ctx, ctx, specs, length, seed, in, on)
+}
+
+// RunDuring is like [Run], but tells the regular end of the load from an abort, which is the end of
+// ctx.  Once load has ended, no fault begins and the active ones are healed.  A fault of processes
+// that has begun is completed, for as long as the injector needs.
+func RunDuring(ctx, load context.Context, specs []Spec, length time.Duration, seed uint64, in Injector, on func(Event)) error {
 	rounds, err := plan(specs, length)
 	if err != nil {
 		return err
@@ -43,9 +53,25 @@ func Run(ctx context.Context, specs []Spec, length time.Duration, seed uint64, i
 	defer end(nil)
 	undoing, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer giveUp(nil)
-	r := &runner{in: in, on: on, seed: seed, end: end, busy: make([]atomic.Bool, len(specs))}
+	loaded, endLoad := context.WithCancelCause(running)
+	defer endLoad(nil)
+	stop := context.AfterFunc(load, func() { endLoad(context.Cause(load)) })
+	defer stop()
+	r := &runner{
+		in: in, on: on, seed: seed, start: time.Now(), end: end, busy: make([]atomic.Bool, len(specs)),
+		loaded: loaded, running: running, undoing: undoing,
+	}
+	var rolling, others []round
+	for _, f := range rounds {
+		if f.spec.Kind.IsRolling() {
+			rolling = append(rolling, f)
+		} else {
+			others = append(others, f)
+		}
+	}
+	r.active.Go(func() { r.follow(others) })
+	r.active.Go(func() { r.followInTurn(rolling) })
 	done := make(chan struct{})
-	r.active.Go(func() { r.follow(running, undoing, rounds) })
 	go func() {
 		r.active.Wait()
 		close(done)
@@ -64,9 +90,14 @@ func Run(ctx context.Context, specs []Spec, length time.Duration, seed uint64, i
 type runner struct {
 	in     Injector
 	seed   uint64
+	start  time.Time
 	end    context.CancelCauseFunc // of the run
 	active sync.WaitGroup          // faults, and what begins them
 	busy   []atomic.Bool           // by the index of a Random spec: one of its rounds is in flight
+
+	loaded  context.Context // ends with the load, or with running
+	running context.Context // ends when the run is aborted, or a fault has failed
+	undoing context.Context // ends undoTimeout after running
 
 	mu  sync.Mutex // held while on is called, so that it gets one event at a time
 	on  func(Event)
@@ -74,32 +105,46 @@ type runner struct {
 }
 
 // follow begins faults when they are due.
-func (r *runner) follow(running, undoing context.Context, rounds []round) {
-	start := time.Now()
+func (r *runner) follow(rounds []round) {
 	for len(rounds) > 0 {
 		n := 1 // how many are due at the same instant
 		for n < len(rounds) && rounds[n].at == rounds[0].at {
 			n++
 		}
-		if !deadline.Sleep(running, time.Until(start.Add(rounds[0].at))) {
+		if !r.awaitDue(rounds[0]) {
 			return
 		}
 		due := rounds[:n]
-		r.active.Go(func() { r.apply(running, undoing, due) })
+		r.active.Go(func() { r.apply(due) })
 		rounds = rounds[n:]
 	}
 }
 
+// followInTurn begins each fault when it is due and the previous one has been applied.
+func (r *runner) followInTurn(rounds []round) {
+	for _, f := range rounds {
+		if !r.awaitDue(f) {
+			return
+		}
+		r.apply([]round{f})
+	}
+}
+
+// awaitDue reports whether the load still runs when a fault is due.
+func (r *runner) awaitDue(f round) bool {
+	return deadline.Sleep(r.loaded, time.Until(r.start.Add(f.at)))
+}
+
 // apply applies the faults of an instant.
-func (r *runner) apply(running, undoing context.Context, due []round) {
+func (r *runner) apply(due []round) {
 	for _, f := range due {
-		if running.Err() != nil {
+		if r.loaded.Err() != nil {
 			return
 		}
 		if f.spec.Kind == Random {
-			r.applyRandom(running, undoing, f)
-		} else if l := r.inject(running, f, r.rng(f)); len(l.undos) > 0 {
-			r.active.Go(func() { r.outlast(running, undoing, l) })
+			r.applyRandom(f)
+		} else if l := r.inject(f, r.rng(f)); len(l.undos) > 0 {
+			r.active.Go(func() { r.outlast(l) })
 		}
 	}
 }
@@ -112,7 +157,15 @@ type life struct {
 }
 
 // inject applies a fault to all its targets.
-func (r *runner) inject(ctx context.Context, f round, rng *rand.Rand) life {
+func (r *runner) inject(f round, rng *rand.Rand) life {
+	ctx := r.running
+	if f.spec.Kind.OnLink() {
+		ctx = r.loaded // a network fault may wait for a message, and none comes after the load
+	}
+	forAll, verb := each, "inject into"
+	if f.spec.Kind.IsRolling() {
+		forAll, verb = inTurn, "replace"
+	}
 	start := time.Now()
 	l := life{round: f}
 	targets, err := r.in.Resolve(ctx, f.spec, rng)
@@ -124,9 +177,9 @@ func (r *runner) inject(ctx context.Context, f round, rng *rand.Rand) life {
 		return l
 	}
 	undos := make([]func(context.Context) error, len(targets))
-	err = each(targets, func(i int, target string) (err error) {
+	err = forAll(targets, func(i int, target string) (err error) {
 		if undos[i], err = r.in.Inject(ctx, f.spec, target); err != nil {
-			return fmt.Errorf("fault %s: inject into %s: %w", f.spec, target, err)
+			return fmt.Errorf("fault %s: %s %s: %w", f.spec, verb, target, err)
 		}
 		return nil
 	})
@@ -145,16 +198,16 @@ func (r *runner) rng(f round) *rand.Rand {
 }
 
 // outlast waits until a fault is over, and undoes it.
-func (r *runner) outlast(running, undoing context.Context, l life) {
+func (r *runner) outlast(l life) {
 	if l.spec.Duration > 0 {
-		deadline.Sleep(running, l.spec.Duration)
+		deadline.Sleep(r.loaded, l.spec.Duration)
 	} else {
-		<-running.Done()
+		<-r.loaded.Done()
 	}
 	start := time.Now()
 	err := each(l.targets, func(i int, target string) error {
-		err := l.undos[i](undoing)
-		if cause := context.Cause(undoing); err != nil && cause != nil {
+		err := l.undos[i](r.undoing)
+		if cause := context.Cause(r.undoing); err != nil && cause != nil {
 			err = fmt.Errorf("%w: %w", cause, err)
 		}
 		if err != nil {
@@ -175,6 +228,16 @@ func each(targets []string, f func(i int, target string) error) error {
 	wg.Wait()
 	for _, err := range errs {
 		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inTurn calls f for one target after the other, up to the first error.
+func inTurn(targets []string, f func(i int, target string) error) error {
+	for i, target := range targets {
+		if err := f(i, target); err != nil {
 			return err
 		}
 	}

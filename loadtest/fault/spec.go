@@ -109,6 +109,8 @@ func (s Spec) check() error {
 		return fmt.Errorf("there is no target %q: use one of %s", s.Target, Words())
 	case s.At < 0 || s.Duration < 0 || s.Every < 0 || s.Delay < 0:
 		return errors.New("a time is negative")
+	case s.Kind.IsRolling() && s.Duration > 0:
+		return fmt.Errorf("a %s lasts until its last process is ready: leave out +%v", s.Kind, s.Duration)
 	case t.length == never && s.Duration > 0:
 		return fmt.Errorf("%s is instantaneous: leave out +%v", s.Kind, s.Duration)
 	case t.length == always && s.Duration == 0:

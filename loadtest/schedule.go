@@ -1,0 +1,113 @@
+package loadtest
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
+)
+
+// breakThings follows the schedule from the start of recording on, and tells the phases apart.  A
+// fault that cannot be applied ends the run.  Faults begin until load ends, and only the end of ctx
+// cuts one short.
+func (r *run) breakThings(ctx, load context.Context, rec *traffic.Recorder, cancel context.CancelCauseFunc) error {
+	select {
+	case <-rec.Started():
+	case <-load.Done():
+		return nil
+	}
+	var steps sync.WaitGroup
+	defer steps.Wait()
+	steps.Go(func() { r.followSteps(load) })
+	if len(r.cfg.faults) == 0 {
+		return nil
+	}
+	var in fault.Injector
+	if r.world != nil {
+		onReplace := func(s fault.Spec, name string) func() { return r.onReplace(s, name, rec.Elapsed) }
+		in = newDeployer(worldInjector{world: r.world, loadEnded: load.Done()}, onReplace)
+	} else {
+		in = newElsewhere(r.target)
+	}
+	in = &watched{Injector: in, rounds: map[fault.Spec]int{}, begins: func(s fault.Spec, round int, targets []string) {
+		r.phases.begins(label(s, round))
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.faults = append(r.faults, report.Fault{Spec: s.String(), Round: round, Targets: targets, At: rec.Elapsed().Seconds(), Healed: -1})
+	}}
+	err := fault.RunDuring(ctx, load, r.cfg.faults, r.cfg.Length(), r.cfg.Seed, in, func(e fault.Event) { r.onFault(e, rec.Elapsed()) })
+	if err != nil {
+		cancel(err)
+	}
+	return err
+}
+
+func (r *run) onFault(e fault.Event, at time.Duration) {
+	r.phases.onFault(e)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.progress.Fault(e)
+	for i := range r.faults {
+		f := &r.faults[i]
+		switch same := f.Spec == e.Spec.String() && f.Round == e.Round && e.Err == nil; {
+		case same && e.Healed:
+			f.Healed, f.HealedMS = at.Seconds(), millis(e.Took)
+		case same:
+			f.TookMS = millis(e.Took)
+		}
+	}
+}
+
+// onReplace adds a step to the rollout or rollback that runs.  The caller calls onReady when the step
+// has succeeded.
+func (r *run) onReplace(s fault.Spec, name string, elapsed func() time.Duration) (onReady func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	latest := len(r.faults) - 1
+	for r.faults[latest].Spec != s.String() {
+		latest--
+	}
+	steps := append(r.faults[latest].Replacements, report.Replacement{Target: name, At: elapsed().Seconds(), Ready: -1})
+	r.faults[latest].Replacements = steps
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		steps[len(steps)-1].Ready = elapsed().Seconds()
+	}
+}
+
+// awaitFaults returns the result of the schedule after the load, and explains a noticeable wait.
+func (r *run) awaitFaults(result <-chan error) error {
+	select {
+	case err := <-result:
+		return err
+	case <-time.After(time.Second):
+		r.stage("the load has ended: waiting for the faults that have begun")
+		return <-result
+	}
+}
+
+// doubtSchedule notes the faults that the load has not tested, or only in part.
+func (r *run) doubtSchedule(loadLength time.Duration) {
+	for _, s := range r.cfg.faults {
+		if s.Kind == fault.Random {
+			continue // its rounds are reported as the faults that they turn out to be
+		}
+		rounds := slices.DeleteFunc(slices.Clone(r.faults), func(f report.Fault) bool { return f.Spec != s.String() })
+		if len(rounds) == 0 {
+			// A run must not vouch for a version or a way back that it has not tried.
+			isFatal := s.Kind.IsRolling()
+			r.problem(isFatal, "the fault %s never began, because the load ended before its turn: run for longer", s)
+			continue
+		}
+		last := rounds[len(rounds)-1]
+		unloaded := last.At + last.TookMS/1e3 - max(loadLength.Seconds(), last.At)
+		if s.Kind.IsRolling() && unloaded > 0 {
+			r.problem(false, "the fault %s outlasted the load, so its last %.1f s ran without load: run for longer", s, unloaded)
+		}
+	}
+}
