@@ -1,6 +1,7 @@
 """The accounts: a replicated object, which commits a job with each transfer."""
 
 import logging
+from dataclasses import dataclass
 from decimal import Decimal
 
 import pyro_cluster as pc
@@ -12,21 +13,27 @@ class NoFunds(Exception):
     """The payer has too little money."""
 
 
+@dataclass
+class Account:
+    balance: Decimal = Decimal(0)
+
+
 @pc.atomic
 @pc.typed
 class Bank:
     def __init__(self) -> None:
-        self.accounts: pc.Table[str, Decimal] = pc.Table()
+        self.accounts: pc.Table[str, Account] = pc.Table()
         self.transfers = 0
         self.without_receipt: pc.Table[int, str] = pc.Table()
 
     def deposit(self, name: str, amount: Decimal) -> None:
-        self.accounts[name] = self.balance(name) + amount
+        account = self.accounts.setdefault(name, Account())
+        account.balance += amount
 
     def transfer(self, payer: str, payee: str, amount: Decimal, fee: Decimal) -> int:
         if self.balance(payer) < amount + fee:
             raise NoFunds(f"{payer} cannot pay {amount}")
-        self.accounts[payer] -= amount + fee
+        self.accounts[payer].balance -= amount + fee
         self.deposit(payee, amount)
         self.deposit(HOUSE, fee)
         self.transfers += 1
@@ -39,11 +46,11 @@ class Bank:
 
     @pc.read_only
     def balance(self, name: str) -> Decimal:
-        return self.accounts.get(name, Decimal(0))
+        return self.accounts.get(name, Account()).balance
 
     @pc.read_only
     def total(self) -> Decimal:
-        return sum(self.accounts.values(), Decimal(0))
+        return sum((account.balance for account in self.accounts.values()), Decimal(0))
 
     @pc.read_only
     def count_transfers(self) -> int:

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Load-tests the whole system for a minute under random faults, or with "--scenario outages.yaml" through outages of
-# the nodes.  All arguments go to the load tester.
+# the nodes, or with "--scenario rollout.yaml" through a deployment.  All arguments go to the load tester.
 set -eu
 cd "$(dirname "$0")"
 make -s -C ../.. build venv

@@ -1,10 +1,16 @@
 #!/bin/sh
 # One pod of the Job.  It prints its progress, and then its report after a line of dashes.
 set -eu
-set -- bank_load.py PYRONAME:bank --rate 20 --callers 256 --duration 40s --timeout 30s --seed $((START_AT + JOB_COMPLETION_INDEX))
+duration=40s
+[ -z "${NEXT_IMAGE:-}" ] || duration=3m
+set -- bank_load.py PYRONAME:bank --rate 20 --callers 256 --duration $duration --timeout 30s --seed $((START_AT + JOB_COMPLETION_INDEX))
 
 # The first pod injects the faults.  Its phases and its SLO then apply to the merged report.
-if [ "$JOB_COMPLETION_INDEX" = 0 ]; then
+if [ "$JOB_COMPLETION_INDEX" = 0 ] && [ -n "${NEXT_IMAGE:-}" ]; then
+    set -- "$@" --fault rollout:bank@6s --fault rollback:bank@90s --fault-timeout 3m --slo errors=0 \
+        --fault-exec "rollout=kubectl set image deployment/bank bank=$NEXT_IMAGE && kubectl rollout status deployment/bank" \
+        --fault-exec 'rollback=kubectl rollout undo deployment/bank && kubectl rollout status deployment/bank'
+elif [ "$JOB_COMPLETION_INDEX" = 0 ]; then
     set -- "$@" --fault kill:primary@6s+1s --fault pause:leader@20s+3s --fault-timeout 2m --slo 'errors<0.1%' \
         --fault-exec 'sh pod-fault.sh {action} {host}'
 fi

@@ -22,7 +22,7 @@ spec:
         image: localhost/bank-load:1
         imagePullPolicy: IfNotPresent
         envFrom:
-        - configMapRef: {name: loadtest} # START_AT and ACCOUNT, from run.sh
+        - configMapRef: {name: loadtest} # START_AT, ACCOUNT and NEXT_IMAGE, from run.sh
         env:
         - {name: PCLUSTER_NS, value: "broker-0.broker-nodes:9090,broker-1.broker-nodes:9090,broker-2.broker-nodes:9090,broker:9090"}
         resources:
@@ -32,7 +32,7 @@ spec:
           allowPrivilegeEscalation: false
           capabilities: {drop: [ALL]}
 ---
-# What pod-fault.sh needs.  It lets the Job run commands in every pod of the namespace.
+# What pod-fault.sh and "kubectl rollout" need.  It lets the Job run commands in every pod of the namespace.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -45,6 +45,8 @@ metadata:
 rules:
 - {apiGroups: [""], resources: [pods], verbs: [get, list, watch, delete]}
 - {apiGroups: [""], resources: [pods/exec], verbs: [get, create]}
+- {apiGroups: [apps], resources: [deployments, replicasets], verbs: [get, list, watch]}
+- {apiGroups: [apps], resources: [deployments], resourceNames: [bank], verbs: [patch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs the Job in a namespace, merges the reports of its pods in a new folder, and makes the final check.
 # Usage: run.sh NAMESPACE.  The pods get WAIT seconds to be scheduled, 30 by default.
+# With NEXT_IMAGE, the faults are a rollout of the bank to that image, and a rollback.
 set -eu
 here=$(dirname "$0")
 namespace=${1:?usage: run.sh NAMESPACE}
@@ -14,7 +15,13 @@ clean_up() {
     k delete --ignore-not-found configmap loadtest
 }
 
-k create configmap loadtest --from-literal "START_AT=$start_at" --from-literal "ACCOUNT=$account"
+# The same image would make no new revision, and the rollback would then go to an older one.
+if [ -n "${NEXT_IMAGE:-}" ] && [ "$NEXT_IMAGE" = "$(k get deployment/bank -o 'jsonpath={.spec.template.spec.containers[0].image}')" ]; then
+    echo "the bank already runs $NEXT_IMAGE: give another NEXT_IMAGE"
+    exit 1
+fi
+
+k create configmap loadtest --from-literal "START_AT=$start_at" --from-literal "ACCOUNT=$account" --from-literal "NEXT_IMAGE=${NEXT_IMAGE:-}"
 trap clean_up EXIT
 trap 'exit 130' INT TERM
 k create -f "$here/job.yaml"
