@@ -155,7 +155,7 @@ func (r *Report) verdict() string {
 	switch {
 	case !r.OK:
 		return "missed"
-	case len(r.SLO) == 0, r.Generator.Saturated:
+	case len(r.SLO) == 0, r.Generator.Saturated, len(r.DroppedSLO) > 0:
 		return "plain"
 	}
 	return "ok"

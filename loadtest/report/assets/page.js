@@ -71,8 +71,8 @@
       const to = step.ready_s < 0 ? Infinity : u.valToPos(step.ready_s, "x", true);
       if (to - from < 13 * dpr()) return;
       ctx.save();
-      Object.assign(ctx, { font: 11 * dpr() + "px system-ui, sans-serif", textAlign: "left", textBaseline: "top" });
-      ctx.translate(from + 2 * dpr(), b.top + b.height - dash);
+      Object.assign(ctx, { font: 11 * dpr() + "px system-ui, sans-serif", textAlign: "right", textBaseline: "top" });
+      ctx.translate(from + 2 * dpr(), b.top + dash);
       ctx.rotate(-Math.PI / 2);
       ctx.fillText(step.target, 0, 0);
       ctx.restore();
