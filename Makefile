@@ -120,11 +120,13 @@ race-core: test-race
 
 # What these test needs Linux, or a Python installation as Unix has it.
 UNIX_ONLY = /internal/e2e/(agents|chaos|interop|pyro5examples|releases)$$
+# The tutorial and most scripts need Unix.
+PYTHON_FOR_WINDOWS = python/pyro_cluster python/hatch_build.py loadtest/internal/script/runner.py examples/guides scripts/quick_start.py
 
 .PHONY: cross
 cross: venv ## check that the program and the tests compile for macOS and Windows, and the types of the Python code there
 	.venv/bin/mypy --platform darwin --cache-dir .cache/mypy-darwin
-	.venv/bin/mypy --platform win32 --cache-dir .cache/mypy-win32
+	.venv/bin/mypy --platform win32 --cache-dir .cache/mypy-win32 $(PYTHON_FOR_WINDOWS)
 	GOOS=darwin $(GO) vet $$(go list ./... | grep -v /internal/e2e/chaos) # which mounts file systems
 	GOOS=windows $(GO) vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
 	GOOS=windows $(GO) build -o bin/cross/ ./cmd/pyro-cluster
