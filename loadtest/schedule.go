@@ -53,11 +53,12 @@ func (r *run) onFault(e fault.Event, at time.Duration) {
 	r.progress.Fault(e)
 	for i := range r.faults {
 		f := &r.faults[i]
-		switch same := f.Spec == e.Spec.String() && f.Round == e.Round && e.Err == nil; {
-		case same && e.Healed:
+		switch same := f.Spec == e.Spec.String() && f.Round == e.Round; {
+		case same && e.Healed && e.Err == nil:
 			f.Healed, f.HealedMS = at.Seconds(), millis(e.Took)
-		case same:
-			f.TookMS = millis(e.Took)
+		case same && !e.Healed:
+			// The event's own time includes the wait for a target, which came before f.At.
+			f.TookMS = 1e3 * (at.Seconds() - f.At)
 		}
 	}
 }

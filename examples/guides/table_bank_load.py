@@ -1,6 +1,6 @@
 """A load test of the bank of table_bank.py, which must keep its money."""
 
-from collections.abc import Iterator
+from collections.abc import Generator
 from decimal import Decimal
 from random import Random
 
@@ -26,7 +26,7 @@ def audit(rng: Random) -> None:
 
 
 @load.around
-def no_money_is_lost() -> Iterator[None]:
+def no_money_is_lost() -> Generator[None, object, None]:
     bank.open_accounts(dict.fromkeys(NAMES, OPENING))
     yield
     total = bank.total()
