@@ -67,6 +67,7 @@ func (o CapacityOptions) Check(c *Config) error {
 	refuse(!(opts.Precision >= 0.01 && opts.Precision <= 1), "--precision is %.3g%%: give 1%% to 100%%", 100*opts.Precision)
 	refuse(o.Overload != 0 && !(o.Overload > 1 && o.Overload <= maxOverload), "--overload is %v: give a multiple of the capacity above 1, and at most %d", o.Overload, maxOverload)
 	refuse(len(c.Baseline) > 0, "a capacity search measures no baseline: remove that setting")
+	refuse(len(c.Next) > 0, `a capacity search measures one version: leave out --next, or test the deployment with "loadtest run"`)
 	refuse(c.Control != "", "a capacity search has no control object: remove that setting")
 	for _, f := range c.faults {
 		refuse(isPermanent(f) && c.spawn == nil, "--fault %s would take down one more process in each trial: add +DURATION to restart it", f)
@@ -121,7 +122,7 @@ type capacitySearch struct {
 }
 
 func (c *capacitySearch) find(opts CapacityOptions) (*report.Capacity, error) {
-	c.result = &report.Capacity{Schema: report.CapacitySchema, Name: c.cfg.Name, Command: c.cfg.Command, Problems: []string{}}
+	c.result = &report.Capacity{Schema: report.CapacitySchema, Name: c.cfg.Name, Command: c.cfg.Command, DroppedSLO: c.cfg.DroppedSLO, Problems: []string{}}
 	bounds := opts.search(c.cfg)
 	err := c.search(nil, bounds)
 	found := err == nil

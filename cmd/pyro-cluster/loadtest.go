@@ -34,10 +34,10 @@ See docs/loadtest.md.`,
 // runFlags are the flags of a run.
 type runFlags struct {
 	loadtest.Settings
-	scenario        string
-	allText         bool
-	dryRun          bool
-	json, csv, html string
+	scenario               string
+	allText                bool
+	dryRun                 bool
+	json, csv, html, junit string
 }
 
 func newLoadtestRun(g *globals) *cobra.Command {
@@ -73,6 +73,8 @@ and give --replicated here. The counter's workloads are add and read.
 Faults: KIND:TARGET@WHEN[+DURATION][,every=INTERVAL][,delay=TIME]
   kill, stop       SIGKILL or SIGTERM; with +DURATION the process is restarted
   restart          SIGTERM, and an immediate restart
+  rollout          replaces the copies of a program one by one with the command of --next; without that, a rolling restart, also of nodes
+  rollback         the same, back to the command of --command
   pause            SIGSTOP for DURATION
   slow             delays each message by delay
   half-open        drops data on existing connections for DURATION
@@ -85,7 +87,8 @@ the id of your member or node.
 In your own deployment, network faults affect only the generator's connections, and process faults run your shell commands:
 --fault-exec 'ssh {host} systemctl kill -s {signal} pyro'. Placeholders are {host}, {port}, {name}, {kind} (node or server), {signal} (KILL,
 TERM, STOP, CONT) and {action} (kill, stop, start, restart, pause, resume). Actions without a signal need their own command:
-'start=ssh {host} systemctl start pyro'. A fault with a duration is healed even if the run ends early. --dry-run prints the commands.
+'start=ssh {host} systemctl start pyro'. So do rollout and rollback, whose command replaces all copies. A fault with a duration is healed
+even if the run ends early. --dry-run prints the commands.
 
 SLO: p50 p90 p95 p99 p99.9 p99.99 max gap errors rate, for the whole run, for phases (p99[before]<1ms) or for a task (p95{pay}<50ms); and twice
 lost phantom recovery delivery-p50 delivery-p99 delivery-max. Each takes < <= = >= or >. The exit code is 1 if a condition fails, if the rate is not
@@ -94,9 +97,11 @@ sustained, or if the ledger shows lost or duplicated calls that neither --contra
 --control localhost:9094 serves PYRO:loadtest.control@localhost:9094, without authentication. Its method phase(NAME) starts a phase and returns
 the results of the previous one, and stop() ends the load.
 
-A scenario file has the flags' names as keys; fault, command, ready and baseline are lists, and script names a script. Flags override it.
+A scenario file has the flags' names as keys; fault, command, next, ready and baseline are lists, and script names a script. Flags override it.
 It has no keys for the files of reports, nor for the flags that only "loadtest capacity" has.`,
 		Example: `  pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python bank.py' --rate 200 --fault kill:bank@3s+2s --slo 'p95{pay}<50ms'
+  pyro-cluster loadtest run bank_load.py --spawn nodes=3,bank=3 --command 'bank=python v1/bank.py' --next 'bank=python v2/bank.py' \
+      --fault rollout:bank@5s --fault rollback:bank@25s --rate 100 --duration 45s --slo errors=0
   pyro-cluster loadtest run --spawn nodes=3,replicas=3 --fault kill:replica@3s --fault kill:leader@6s --slo twice=0,lost=0
   pyro-cluster loadtest run PYRONAME:loadtest --rate 1000:10s,5000:10s --work add=3,echo:1KiB --html report.html
   pyro-cluster loadtest run --call 'PYRONAME:bank balance irmen' --callers 16 --contract read-only --slo 'p99<5ms,errors<0.01%'
@@ -146,7 +151,8 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.allText, "string", false, "send all arguments of --call as text")
 	flags.StringVar(&f.Spawn, "spawn", "", "processes to start, as `NAME=COUNT,...`.  Besides nodes=3, name your programs (bank=3,worker=2), test servers in Go (replicas=3) or stock Pyro5 (python=1), or a counter (replicated=3, replicated-python=3)")
 	flags.StringArrayVar(&f.Commands, "command", nil, "`NAME=COMMAND`: the shell command of a program that --spawn names; may be repeated")
-	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL` that answers once a program is ready, if the nodes cannot tell; may be repeated")
+	flags.StringArrayVar(&f.Next, "next", nil, "`NAME=COMMAND`: the shell command of a program's next version, which the fault rollout deploys; may be repeated")
+	flags.StringArrayVar(&f.Ready, "ready", nil, "`NAME=URL`, with http, https or tcp, that answers once a program is ready, if the nodes cannot tell; may be repeated")
 	flags.BoolVar(&f.Replicated, "replicated", false, "TARGET is the replicated counter, whose state holds the ledger")
 	flags.StringVar(&f.Work, "work", f.Work, "`workload`: add, echo:SIZE, oneway, read, publish[:SIZE], lookup, register, or a mix")
 	flags.StringSliceVar(&f.Client, "client", nil, "`libraries` that make the calls, in turn: go, python-threads, python-asyncio (default: go)")
@@ -173,6 +179,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.StringVar(&f.Logs, "logs", "", "keep the output of a script and of the processes that --spawn starts in this `directory`")
 	flags.StringVar(&f.json, "json", "", "write the report to this `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
+	flags.StringVar(&f.junit, "junit", "", "write the verdicts as JUnit test cases to this `file`")
 	recordSingleFlags(flags)
 }
 
@@ -307,6 +314,7 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 		return nil, &failure{exitFailed, err, ""}
 	}
 	cfg.Command, cfg.Version = append([]string{"pyro-cluster"}, os.Args[1:]...), programVersion()
+	cfg.DroppedSLO = droppedConditions(cmd.Flags())
 	return cfg, nil
 }
 
@@ -472,5 +480,6 @@ latencies merged exactly. If only one generator has injected faults, its phases 
 	flags.StringVar(&f.json, "json", "", "write the merged report to this `file`")
 	flags.StringVar(&f.csv, "csv", "", "write its intervals to this `file`")
 	flags.StringVar(&f.html, "html", "", "write an HTML report with plots to this `file`")
+	flags.StringVar(&f.junit, "junit", "", "write the verdicts as JUnit test cases to this `file`")
 	return without(cmd, append(securityFlags, "ns", "output", "timeout")...)
 }

@@ -29,6 +29,7 @@ func (f *runFlags) outputs() (outputs[*report.Report], error) {
 		{flag: "--json", path: f.json, write: (*report.Report).Write},
 		{flag: "--csv", path: f.csv, write: (*report.Report).WriteCSV},
 		{flag: "--html", path: f.html, write: (*report.Report).WriteHTML},
+		{flag: "--junit", path: f.junit, write: (*report.Report).WriteJUnit},
 	})
 }
 

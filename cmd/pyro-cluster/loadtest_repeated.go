@@ -3,10 +3,13 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
 // singleFlags are the flags of a load test that look as if they could be repeated, as --fault can.
@@ -46,4 +49,32 @@ func warnOfRepeatedFlags(w io.Writer, flags *pflag.FlagSet) {
 		}
 		fmt.Fprintf(w, "warning: only the last --%s counts; ignored: %s\n", name, strings.Join(ignored, ", "))
 	}
+}
+
+// droppedConditions returns the conditions of the earlier --slo flags that the last one lacks.
+func droppedConditions(flags *pflag.FlagSet) []string {
+	slo := flags.Lookup("slo").Value.(*recordingValue)
+	kept := conditionsOf(slo.String())
+	var dropped []string
+	for _, text := range slo.given {
+		for _, condition := range conditionsOf(text) {
+			if condition != "" && !slices.Contains(kept, condition) && !slices.Contains(dropped, condition) {
+				dropped = append(dropped, condition)
+			}
+		}
+	}
+	return dropped
+}
+
+// conditionsOf splits an SLO.  One that was replaced need not be valid, and then stays whole.
+func conditionsOf(text string) []string {
+	slo, err := report.ParseSLO(text)
+	if err != nil {
+		return []string{text}
+	}
+	var conditions []string
+	for _, condition := range slo {
+		conditions = append(conditions, condition.String())
+	}
+	return conditions
 }

@@ -28,4 +28,4 @@ def each_deposit_counts_once() -> Generator[None, Any, None]:
     before = sum(map(bank.balance, NAMES))
     run = yield
     gain = sum(map(bank.balance, NAMES)) - before
-    assert run["deposit"].ok <= gain <= run["deposit"].ok + run["deposit"].unknown
+    assert 0 < run["deposit"].ok <= gain <= run["deposit"].ok + run["deposit"].unknown

@@ -33,7 +33,7 @@ from typing import Any, TypeVar, overload
 
 __all__ = ["around", "task"]
 
-_TaskFunction = TypeVar("_TaskFunction", bound=Callable[[random.Random], object])
+_TaskFunction = TypeVar("_TaskFunction", bound=Callable[[random.Random], object] | Callable[[], object])
 _CheckFunction = TypeVar("_CheckFunction", bound=Callable[[], Generator[None, Any, None]])
 
 _MAX_WEIGHT = 1_000_000  # as in loadtest/traffic
@@ -67,9 +67,9 @@ def task(
 ) -> _TaskFunction | Callable[[_TaskFunction], _TaskFunction]:
     """Declare a function as a task, which the load tester runs again and again, on several threads at once.
 
-    The function gets a `random.Random` that follows `--seed`. If it returns, the task is *ok*. If an `assert` in it
-    fails, the service has given a wrong answer, which fails the run. Any other exception is an error, unless it is
-    expected. The report and the SLO know the task by the name of the function.
+    If the function has a parameter, it gets a `random.Random` that follows `--seed`. If it returns, the task is *ok*.
+    If an `assert` in it fails, the service has given a wrong answer, which fails the run. Any other exception is an
+    error, unless it is expected. The report and the SLO know the task by the name of the function.
 
     Args:
         function: The function, if the decorator is used without parentheses.
@@ -81,7 +81,7 @@ def task(
         The function itself, so that tests and other tasks can call it.
 
     Raises:
-        TypeError: The function is async or a generator, or does not take one argument, or `expected` is not a list of
+        TypeError: The function is async or a generator, or needs further arguments, or `expected` is not a list of
             exception classes.
         ValueError: The weight is not a whole number from 1 to 1,000,000, or another task has the same name.
 
@@ -100,7 +100,7 @@ def task(
         name = _name_of_task(function)
         if name in _tasks:
             raise ValueError(f"two tasks are called {name}: give each function a name of its own")
-        _tasks[name] = _Task(function, weight, classes)
+        _tasks[name] = _Task(_taking_rng(function, name), weight, classes)
         return function
 
     return declare if function is None else declare(function)
@@ -161,8 +161,21 @@ def _name_of_task(function: Callable[..., object]) -> str:
         raise TypeError(f"the task {name} is async, and tasks run on threads: use a plain def, and pc.connect()")
     if inspect.isgeneratorfunction(function):
         raise TypeError(f"the task {name} has a yield, so a call would run nothing: remove it, or use @load.around")
-    try:
-        inspect.signature(function, follow_wrapped=False).bind(None)
-    except TypeError:
-        raise TypeError(f"the task {name} must take one argument, a random.Random: write def {name}(rng)") from None
     return name
+
+
+def _taking_rng(function: Callable[..., object], name: str) -> Callable[[random.Random], object]:
+    """Return the task in the form in which the load tester calls it."""
+    if _accepts(function, None):
+        return function
+    if _accepts(function):
+        return lambda _: function()
+    raise TypeError(f"the task {name} can take one argument at most, a random.Random: write def {name}(rng)")
+
+
+def _accepts(function: Callable[..., object], *args: object) -> bool:
+    try:
+        inspect.signature(function, follow_wrapped=False).bind(*args)
+    except TypeError:
+        return False
+    return True

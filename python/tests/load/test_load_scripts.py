@@ -13,6 +13,7 @@ import textwrap
 import time
 import uuid
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pyro_cluster as pc
 import pytest
@@ -113,6 +114,27 @@ def test_a_check_sees_every_task_of_every_process_by_its_outcome(tester, shared_
     assert done.report["script"]["checks"] == [{"want": "records", "got": "passed", "ok": True}]
     printed = (tester.directory / "logs/my_load.py.log").read_text()
     assert printed.count("a task may print") == len(service.calls)
+
+
+def test_the_verdict_says_what_it_has_not_proved(tester):
+    script = """
+        @load.task(expected=[LookupError])
+        def buy():
+            raise LookupError("sold out")
+
+        @load.around
+        def books_balance():
+            yield
+    """
+    junit = tester.directory / "junit.xml"
+    done = tester.run(script, *BRIEF, "--slo", "p99<1ns,errors=0", "--slo", "errors=0", "--junit", str(junit))
+    assert done.returncode == 0, done.stderr
+    assert done.report["dropped_slo"] == ["p99<1ns"]
+    assert done.report["warnings"][0].startswith("buy never returned normally")
+    cases = {case.get("name"): case for case in ElementTree.parse(junit).iter("testcase")}
+    assert list(cases) == ["SLO errors=0", "SLO p99<1ns", "check books_balance", "asserts of buy", "result"]
+    assert cases["SLO p99<1ns"].find("skipped") is not None
+    assert "NOT JUDGED, since only the last --slo counts: p99<1ns" in cases["result"].findtext("system-out")
 
 
 def test_a_wrong_answer_fails_the_run_and_its_seed_repeats_it(tester):
@@ -232,7 +254,7 @@ def test_mistakes_are_refused_before_any_load(tester, script, flags, error):
     ("script", "error"),
     [
         ("@load.task\ndef look(rng): yield", "the task look has a yield"),
-        ("@load.task\ndef look(): pass", "write def look(rng)"),
+        ("@load.task\ndef look(rng, bank): pass", "write def look(rng)"),
         ("@load.task(3)\ndef look(rng): pass", "3 cannot be a task"),
         ("@load.task(weight=0.5)\ndef look(rng): pass", "weight is 0.5"),
         ("@load.task(expected=KeyError)\ndef look(rng): pass", "want a list of exception classes"),
