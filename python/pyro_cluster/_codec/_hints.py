@@ -19,6 +19,7 @@ from ._shapes._containers import Row
 from ._shapes._leaves import Leaf, is_duration
 from ._shapes._markers import Marked
 from ._shapes._one_pass import OnePass
+from ._shapes._paths import WindowsPaths
 from ._shapes._records import Record
 from ._shapes._resolve import shape_of
 from ._shapes._shape import MAX_FAULTS, Mismatch, Reading, Shape, Writing, unwrapped
@@ -67,28 +68,31 @@ class Hint:
         """Return the plain data of a result, of an argument, or else of an event. ``subject`` begins its warnings."""
         if type(value) in SCALARS and self.sends_scalars_as_they_are:
             return value
+        paths = WindowsPaths() if self._shape.has_paths else None
         try:
             data = self._one_pass.dump(value, is_result) if self._one_pass else None
             if data is None:
-                data = self._dump_by_shape(value, serializer_id, is_result)
+                data = self._dump_by_shape(value, serializer_id, is_result, paths)
             data = self._for_serializer(data, serializer_id)
             reads_back = self._read_back is not None and self._read_back.wants_next()
             if reads_back or self._may_arrive_as_another_class(data, serializer_id):
                 reading = Reading(is_argument=is_argument, is_result=is_result, is_trial=True)
                 self._validate_on_trial(value, data, serializer_id, reading, subject + self._name if reads_back else "")
+            if paths:  # The trial comes first, since it would take the slashes for a change of the value.
+                data = paths.with_slashes(self._shape, data)
         except Mismatch as error:
             raise self._explain(error) from None
         except RecursionError:
             raise self._explain(Mismatch("the value contains itself, or is nested too deeply")) from None
         return data
 
-    def _dump_by_shape(self, value: object, serializer_id: int, is_result: bool) -> Any:
+    def _dump_by_shape(self, value: object, serializer_id: int, is_result: bool, paths: WindowsPaths | None) -> Any:
         # A validator may expect the text of a Decimal, which it has always got.
         converts_numbers = is_result and not self._shape.has_code
         writing = Writing(for_json=serializer_id == JSON, cuts=is_result, converts_numbers=converts_numbers)
         token = _pydantic.FOR_HTTP.set(self._for_http)
         try:
-            return self._shape.dump(value, writing)
+            return paths.dump(self._shape, value, writing) if paths else self._shape.dump(value, writing)
         finally:
             _pydantic.FOR_HTTP.reset(token)
 

@@ -6,8 +6,9 @@ Ends with this package add the UTC offset of each such instant in an annotation,
 from __future__ import annotations
 
 import struct
+import sys
 from collections.abc import MutableMapping
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
 from typing import Any
 
 import msgpack
@@ -18,6 +19,8 @@ from ._subclasses import writer_for
 
 _PYRO = writer_for(serializers.serializers["msgpack"])
 _DATETIME = 0x32
+_DATE = 0x33
+_DATE_SIZES = (4, 8)  # Pyro5 writes a C long, which has 4 bytes on Windows, and reads only that of its own system.
 _SECONDS = struct.Struct("<d")
 _OFFSET = struct.Struct("<8sq")  # the data of the extension, and microseconds
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
@@ -46,6 +49,8 @@ def parse(payload: bytes, offsets: bytes = b"", *, classes: bool, aware: bool = 
     pending = list(_OFFSET.iter_unpack(offsets))[::-1]
 
     def extension(code: int, data: bytes) -> object:
+        if code == _DATE and len(data) in _DATE_SIZES:
+            return date.fromordinal(int.from_bytes(data, sys.byteorder))
         if code != _DATETIME:
             return _PYRO.ext_hook(code, data)
         elapsed = _since_epoch(data)

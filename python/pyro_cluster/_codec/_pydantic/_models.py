@@ -10,6 +10,7 @@ import sys
 from collections.abc import Collection, Iterator
 from typing import Any, get_origin
 
+from .._shapes._paths import dump_with_slashes
 from .._shapes._plain import SCALARS, is_record_class
 from .._shapes._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
 from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
@@ -67,6 +68,13 @@ class ModelField(Field):
         except Mismatch:
             return MISSING
 
+    @functools.cached_property
+    def _default_forms(self) -> list[Any]:
+        """The data that stands for the default. Releases up to 0.6 send a Windows path with its backslashes."""
+        if self._default_data is MISSING or not self.shape.has_paths:
+            return [self._default_data]
+        return [self._default_data, dump_with_slashes(self.shape, self._stable_default, Writing())]
+
     def has_default_in(self, model: object) -> bool:
         with contextlib.suppress(ValueError):  # numpy's arrays have no plain equality
             return bool(getattr(model, self.name, None) == self._stable_default)
@@ -74,8 +82,11 @@ class ModelField(Field):
 
     def is_default(self, data: object) -> bool:
         """Report whether plain data is the default, so that pydantic would make the same value without it."""
-        is_equal = type(data) is type(self._default_data) and bool(data == self._default_data)
-        return is_equal and (type(data) in SCALARS or repr(data) == repr(self._default_data))  # [True] equals [1]
+        for default in self._default_forms:
+            is_equal = type(data) is type(default) and bool(data == default)
+            if is_equal and (type(data) in SCALARS or repr(data) == repr(default)):  # [True] equals [1]
+                return True
+        return False
 
     def load_unvalidated(self, data: object, reading: Reading) -> Any:
         """Give plain data its class, without the validators and constraints of the field."""

@@ -349,10 +349,17 @@ def _in_order_of(values: Any, item: Shape, data: Any) -> Any:
     for fields in ([each for each in flat if not each.factory], [each for each in flat if each.is_required]):
         by_fields = collections.defaultdict(list)
         for each in reversed(data):
-            by_fields[repr([each.get(field.key) if isinstance(each, dict) else None for field in fields])].append(each)
+            given = each if isinstance(each, dict) else {}
+            by_fields[tuple(_likeness(field, given.get(field.key)) for field in fields)].append(each)
         with contextlib.suppress(IndexError, Mismatch):  # a validator has changed those fields
-            return [by_fields[repr([_dump_of(field, each) for field in fields])].pop() for each in values]
+            keys = (tuple(_likeness(field, _dump_of(field, each)) for field in fields) for each in values)
+            return [by_fields[key].pop() for key in keys]
     return data
+
+
+def _likeness(field: Field, data: object) -> str:
+    """Return a text by which to pair the data of a field. A Windows path may have come with either separator."""
+    return repr(data).replace(r"\\", "/") if field.shape.has_paths else repr(data)
 
 
 def _dump_of(field: Field, record: object) -> Any:

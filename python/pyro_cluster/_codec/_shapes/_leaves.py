@@ -9,6 +9,7 @@ import enum
 import sys
 import typing
 from collections.abc import Collection, Iterable
+from pathlib import PurePath, PureWindowsPath
 from typing import Any
 
 import msgspec
@@ -103,6 +104,10 @@ def _wire_types(cls: type) -> tuple[type, ...]:
 
 class Text(Leaf):
     """A class whose constructor takes the text that travels."""
+
+    def __init__(self, cls: type) -> None:
+        super().__init__(cls)
+        self.is_path = issubclass(cls, PurePath) and not issubclass(cls, PureWindowsPath)
 
     def _convert(self, data: Any) -> Any:
         is_number = self.cls is complex and type(data) in (int, float, complex)

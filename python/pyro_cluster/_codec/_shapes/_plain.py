@@ -14,6 +14,7 @@ import typing
 import uuid
 from collections import abc
 from collections.abc import Callable
+from contextvars import ContextVar
 from decimal import Decimal
 from typing import Any
 
@@ -39,6 +40,9 @@ FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedel
 
 ARRAY_KINDS = "biufcmMSU"
 """Those of numpy's dtypes that can travel: not objects, whose buffer has pointers, and not records."""
+
+WINDOWS_PATHS: ContextVar[dict[int, str] | None] = ContextVar("windows_paths", default=None)
+"""Collects the texts that a dump makes of relative Windows paths, by their identities. See _paths.py."""
 
 _EXACT_SECONDS = 2**33  # 272 years, below which a float tells microseconds apart
 KEPT = (*BYTES, datetime.timedelta)  # their forms depend on the serializer
@@ -108,6 +112,15 @@ def _date_text(value: datetime.date) -> str:
     return value.isoformat()
 
 
+def _windows_path_text(path: pathlib.PureWindowsPath) -> str:
+    texts = WINDOWS_PATHS.get()
+    if texts is None or path.drive:
+        return str(path)
+    text = "".join(str(path))  # This copies, because a path caches its text, and the value may have that text too.
+    texts[id(text)] = text
+    return text
+
+
 _CONVERSIONS: list[tuple[Any, Callable[[Any], object]]] = [
     (str, str.__str__),
     (int, int),
@@ -116,6 +129,7 @@ _CONVERSIONS: list[tuple[Any, Callable[[Any], object]]] = [
     (datetime.date, _date_text),
     (datetime.timedelta, lambda value: datetime.timedelta(value.days, value.seconds, value.microseconds)),
     (complex, lambda value: repr(complex(value)).strip("()")),
+    (pathlib.PureWindowsPath, _windows_path_text),
     (TEXTS, str),
     (abc.Mapping, dict),
     ((abc.Sequence, abc.Set, abc.ValuesView), list),

@@ -102,6 +102,8 @@ class Shape:
     """Whether it is a table of SQLModel, which is not validated as a part of another value."""
     is_root = False
     """Whether it is a RootModel."""
+    is_path = False
+    """Whether it is a path that a receiver may split only at slashes."""
     reads_input = False
     """Whether a custom validator gets its data before pydantic does."""
     is_opaque = False
@@ -217,6 +219,10 @@ class Shape:
     @functools.cached_property
     def has_records(self) -> bool:
         return any(shape.is_record for shape in self.reachable)
+
+    @functools.cached_property
+    def has_paths(self) -> bool:
+        return any(shape.is_path for shape in self.reachable)
 
     @functools.cached_property
     def has_any(self) -> bool:
