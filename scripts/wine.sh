@@ -15,7 +15,7 @@ mkdir -p "$WINEPREFIX"
 # shellcheck disable=SC2016
 exec flock --close "$kit/lock" unshare --map-root-user --net bash -ec '
     ip link set lo up
-    "$WINESERVER" --persistent=300
+    "$WINESERVER" --persistent=300 2>"$WINEPREFIX/server.log"
     trap "\$WINESERVER --kill && \$WINESERVER --wait" EXIT
     if ! "$WINE" cmd /c exit </dev/null >"$WINEPREFIX/start.log" 2>&1; then
         echo "wine.sh: Wine does not start: see $WINEPREFIX/start.log" >&2

@@ -8,6 +8,7 @@ import contextvars
 import math
 import os
 import socket
+import sys
 import time
 from collections.abc import Callable, Coroutine
 from typing import Any, cast
@@ -16,7 +17,7 @@ from .._errors import Closed
 from ._dns import HostResolver, Lookup
 from ._keepalive import keep_alive
 from ._process import notice_fork, reset_after_fork
-from ._runtime import Address, T, poller, report
+from ._runtime import NO_UNIX_SOCKETS, Address, T, poller, report
 
 _TIMER_SLACK = 0.005  # seconds by which a timeout may be late, so that many share one scan
 
@@ -73,6 +74,8 @@ class AsyncioRuntime:
         loop, stream = self.loop(), _Stream(self)
         try:
             if isinstance(address, str):
+                if sys.platform == "win32":
+                    raise OSError(NO_UNIX_SOCKETS)
                 await self._until(deadline, loop.create_unix_connection(lambda: stream, address))
             else:
                 await self._until(deadline, loop.create_connection(lambda: stream, *address))

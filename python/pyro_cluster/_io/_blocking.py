@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import socket
+import sys
 import threading
 import time
 from collections.abc import Coroutine
@@ -14,7 +15,7 @@ from ._dns import HostResolver, Lookup
 from ._hosts import check_thread_may_start, is_uwsgi_parent
 from ._keepalive import keep_alive
 from ._process import PerProcess, notice_fork, reset_after_fork
-from ._runtime import Address, log, poller, report, run, time_left
+from ._runtime import NO_UNIX_SOCKETS, Address, log, poller, report, run, time_left
 
 _JOIN_TIMEOUT = 0.25  # a thread that is connecting cannot be woken
 _LEASE_JOIN_TIMEOUT = 10.0  # longer than a renewal that gets no answer
@@ -117,6 +118,8 @@ class BlockingRuntime:
 def _connect(address: Address, deadline: float) -> socket.socket:
     with contextlib.ExitStack() as on_error:
         if isinstance(address, str):
+            if sys.platform == "win32":
+                raise OSError(NO_UNIX_SOCKETS)
             sock = on_error.enter_context(socket.socket(socket.AF_UNIX))
             sock.settimeout(time_left(deadline))
             sock.connect(address)

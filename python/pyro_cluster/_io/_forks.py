@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+import sys
 import threading
 
 # The hook of this module must run after that of _process, in which pc.serve removes its own handler.
@@ -43,7 +44,7 @@ def unguard_forks(owner: object) -> None:
 def _before() -> None:
     """Block SIGTERM, because Python discards the signals that a child catches before the fork has returned."""
     guards = _guards.copy()
-    if not guards:
+    if sys.platform == "win32" or not guards:
         return
     _fork.keeps_handler = all(guards.values())
     _fork.was_blocked = signal.SIGTERM in signal.pthread_sigmask(signal.SIG_BLOCK, [])
@@ -53,7 +54,7 @@ def _before() -> None:
 
 def _unblock() -> None:
     is_guarded, _fork.is_guarded = _fork.is_guarded, False
-    if is_guarded and not _fork.was_blocked:
+    if sys.platform != "win32" and is_guarded and not _fork.was_blocked:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
 
 
@@ -77,7 +78,7 @@ def _is_handler_useless() -> bool:
     is_asyncios = getattr(handler, "__module__", None) == "asyncio.unix_events"
     is_uvloops = isinstance(getattr(handler, "__self__", None), asyncio.AbstractEventLoop)
     # A signal that has come already would run the handler within this hook, where Python ignores a SystemExit.
-    is_pending = signal.SIGTERM in signal.sigpending()
+    is_pending = sys.platform != "win32" and signal.SIGTERM in signal.sigpending()
     return is_asyncios or is_uvloops or is_pending
 
 

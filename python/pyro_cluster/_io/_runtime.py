@@ -12,6 +12,7 @@ from __future__ import annotations
 import logging
 import math
 import select
+import sys
 import time
 from collections.abc import Callable, Coroutine
 from datetime import timedelta
@@ -23,6 +24,8 @@ T = TypeVar("T")
 
 Address = tuple[str, int] | str
 """IP address and port, or the path of a Unix socket."""
+
+NO_UNIX_SOCKETS = "Python has no Unix sockets on Windows"
 
 log = logging.getLogger("pyro_cluster")
 
@@ -150,7 +153,7 @@ def is_deadline(error: BaseException) -> bool:
 
 def poller(fd: int) -> Callable[[float | None], object]:
     """Return a function that waits some milliseconds for a socket, and returns a true value if it is readable."""
-    if not hasattr(select, "poll"):  # Windows, where select() takes descriptors of any size
+    if sys.platform == "win32" or not hasattr(select, "poll"):  # eventlet removes poll()
         return lambda ms: select.select([fd], [], [], ms and ms / 1000)[0]
     poll = select.poll()
     poll.register(fd, select.POLLIN)

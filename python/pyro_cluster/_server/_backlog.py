@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import select
 import socket
+import sys
 import time
 from typing import Any, NamedTuple
 
@@ -66,7 +67,7 @@ def _has_hung_up(sock: socket.socket) -> bool:
     """Only Linux tells of an end that is behind unread bytes, and only by a poll that no library has replaced."""
     hang_up = getattr(select, "POLLRDHUP", 0)
     is_system_poll = getattr(getattr(select, "poll", None), "__module__", "") == "select"
-    if not hang_up or not is_system_poll:
+    if sys.platform == "win32" or not hang_up or not is_system_poll:
         return False
     poll = select.poll()
     poll.register(sock, hang_up)

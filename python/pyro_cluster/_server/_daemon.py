@@ -19,7 +19,7 @@ from Pyro5 import config, errors, protocol, serializers, socketutil
 from .._codec import _annotations
 from .._codec._wire import MAX_HANDSHAKE_BYTES, Message
 from .._io._keepalive import keep_alive
-from .._io._open_files import max_open_files
+from .._io._open_files import max_open_files, raise_file_limit
 from .._io._process import reset_after_fork
 from ._backlog import Backlog
 from ._capacity import ShuttingDown
@@ -30,9 +30,6 @@ from ._guard import GREETING
 from ._reactor import REACTOR
 from ._short_way import ShortWay, is_possible
 from ._stats import NOT_EXECUTED, STATS, UNKNOWN
-
-if sys.platform != "win32":
-    import resource
 
 log = logging.getLogger("pyro_cluster.serve")
 
@@ -68,9 +65,9 @@ class Daemon:
         max_request_bytes: int | None = None,
         max_handshake_bytes: int = MAX_HANDSHAKE_BYTES,
     ) -> None:
-        self._listener: socket.socket = socketutil.create_socket(
-            bind=(host, port), reuseaddr=config.SOCK_REUSE, noinherit=True
-        )
+        # On Windows, SO_REUSEADDR would let two servers share the port, and a restart does not need it.
+        reuses = config.SOCK_REUSE and sys.platform != "win32"
+        self._listener: socket.socket = socketutil.create_socket(bind=(host, port), reuseaddr=reuses, noinherit=True)
         self.port: int = self._listener.getsockname()[1]
         self._dispatcher = dispatcher
         self._activity, self._iterators = dispatcher.activity, dispatcher.iterators
@@ -166,7 +163,7 @@ class Daemon:
     def _make_room(self, error: OSError | RuntimeError) -> None:
         """Deal with a lack of files or threads."""
         out_of_files = isinstance(error, OSError) and error.errno == errno.EMFILE
-        if self._activity.is_draining or (out_of_files and _raise_file_limit()):
+        if self._activity.is_draining or (out_of_files and raise_file_limit()):
             return
         self._accept_fails = True
         log.warning("cannot accept a connection: %s", error)
@@ -180,7 +177,7 @@ class Daemon:
 
     def _keep_files_free(self, newest: int) -> None:
         """Leave the application some files."""
-        if not self._is_short_of_files() or _raise_file_limit():
+        if not self._is_short_of_files() or raise_file_limit():
             return
         most = _usable_files()
         try:
@@ -360,16 +357,3 @@ def _usable_files() -> int:
     if sys.platform == "win32":
         return 0
     return max_open_files() - _SPARE_FILES
-
-
-def _raise_file_limit() -> bool:
-    """Double the soft limit on open files, within the hard one. Report whether it grew."""
-    if sys.platform == "win32":
-        return False
-    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = 2 * soft if hard == resource.RLIM_INFINITY else min(2 * soft, hard)
-    try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
-    except (OSError, ValueError):
-        return False
-    return wanted > soft

@@ -6,6 +6,7 @@ import contextlib
 import logging
 import select
 import socket
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -117,7 +118,7 @@ class Reactor:
 
 def _readable(sockets: list[socket.socket], timeout: float) -> list[socket.socket]:
     by_fd = {fd: sock for sock in sockets if (fd := sock.fileno()) >= 0}
-    if not hasattr(select, "poll"):  # Windows, and eventlet
+    if sys.platform == "win32" or not hasattr(select, "poll"):  # eventlet removes poll()
         with contextlib.suppress(OSError, ValueError):  # one was closed meanwhile
             return [by_fd[fd] for fd in select.select(list(by_fd), [], [], timeout)[0]]
         return []

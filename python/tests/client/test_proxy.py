@@ -175,6 +175,7 @@ def test_close_ends_calls(cluster, thing, uri):
 
 
 @blocking_only
+@pytest.mark.unix
 def test_interrupted_call_leaves_no_reply_behind(cluster, thing, uri):
     proxy, main = cluster.proxy(uri), threading.get_ident()
     previous = signal.signal(signal.SIGUSR1, signal.default_int_handler)
@@ -187,6 +188,7 @@ def test_interrupted_call_leaves_no_reply_behind(cluster, thing, uri):
 
 
 @blocking_only
+@pytest.mark.unix
 def test_forked_child_has_its_own_connections_and_keys(shared_cluster, cluster, thing):
     with daemon_of(thing, b"change=4\n") as uri:
         proxy = cluster.proxy(group_of(shared_cluster, uri))
@@ -290,3 +292,8 @@ def test_secret_goes_to_nodes_only(connect, tmp_path, thing, uri):
             cluster.proxy("Pyro.NameServer").register("thing", uri)
             assert cluster.proxy("thing").echo(1) == 1
     assert set(handshakes) == {"hello"}
+
+
+def test_a_unix_socket_that_cannot_be_reached_leaves_the_call_not_executed(cluster):
+    with pytest.raises(pc.NotExecuted):
+        cluster.proxy("PYRO:thing@./u:no-such-socket", timeout=0.2).echo(1)

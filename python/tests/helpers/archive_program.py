@@ -90,7 +90,7 @@ def call(address: str, name: str) -> None:
 
 
 async def call_with_asyncio(address: str, name: str) -> None:
-    async with pc.aio.connect(address, timeout=TIMEOUT) as cluster:
+    async with await pc.aio.connect(address, timeout=TIMEOUT) as cluster:
         archive = cluster.proxy(name, Archive)
         assert await archive.echo(FILE, Sample(FILE), RUN) == (FILE, Sample(FILE), RUN)
 

@@ -444,6 +444,7 @@ def forked_child():
         os.waitpid(child, 0)
 
 
+@pytest.mark.unix
 def test_a_forked_child_does_not_hide_a_hang_up(shared_cluster, serve):
     backend = Backend()
     name = serve(backend, cancel_abandoned=True).name

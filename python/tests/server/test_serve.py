@@ -13,10 +13,12 @@ import threading
 import types
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from unittest import mock
 
 import pydantic
 import Pyro5.api
 import Pyro5.errors
+import Pyro5.socketutil
 import pyro_cluster as pc
 import pytest
 from pyro_cluster._server import _probes
@@ -247,7 +249,21 @@ def test_rejoins_when_removed(shared_cluster):
         assert server.ready.wait(60)
 
 
+@pytest.mark.filterwarnings("ignore::ResourceWarning")  # Pyro5 does not close a socket that it cannot bind.
+def test_two_servers_cannot_share_a_port(shared_cluster, monkeypatch):
+    create_socket = mock.Mock(wraps=Pyro5.socketutil.create_socket)
+    monkeypatch.setattr(Pyro5.socketutil, "create_socket", create_socket)
+    options = {"cluster": shared_cluster.address, "host": "127.0.0.1", "drain_timeout": 0}
+    with pc.Server("serve.port", Shop(), **options) as first:
+        with pytest.raises(OSError), pc.Server("serve.port", Shop(), port=Pyro5.api.URI(first.uri).port, **options):
+            pass
+        # Wine refuses the second server even with the option by which Windows would allow it.
+        reuses = {call.kwargs["reuseaddr"] for call in create_socket.call_args_list if "bind" in call.kwargs}
+        assert reuses == {sys.platform != "win32"}
+
+
 @pytest.mark.faults
+@pytest.mark.unix
 def test_example_survives_its_servers(shared_cluster):
     env = os.environ | {"PCLUSTER_NS": shared_cluster.address}
     servers = []
@@ -279,6 +295,7 @@ def test_example_survives_its_servers(shared_cluster):
 
 
 @pytest.mark.faults
+@pytest.mark.unix
 def test_forked_child_does_not_stop_the_server(shared_cluster):
     with pc.Server("serve.fork", Shop(), cluster=shared_cluster.address, drain_timeout=0) as server:
         if (child := os.fork()) == 0:
@@ -336,6 +353,7 @@ def forking_server(shared_cluster, name, port=0):
 
 
 @pytest.mark.faults
+@pytest.mark.unix
 def test_forked_child_keeps_no_sockets_of_a_dead_server(shared_cluster, port):
     with forking_server(shared_cluster, "serve.orphan", port) as (server, proxy, _):
         server.kill()
@@ -347,6 +365,7 @@ def test_forked_child_keeps_no_sockets_of_a_dead_server(shared_cluster, port):
 
 
 @pytest.mark.faults
+@pytest.mark.unix
 def test_forked_child_has_the_usual_sigterm(shared_cluster):
     with forking_server(shared_cluster, "serve.sigterm") as (_, proxy, child):
         assert proxy.end(child) == -signal.SIGTERM

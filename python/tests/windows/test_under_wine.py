@@ -36,7 +36,7 @@ def test_the_quick_start(tmp_path):
 
 def test_the_core_of_the_client_and_the_server():
     files = [f"python/tests/{name}" for name in CORE_TESTS]
-    wine.run(wine.python("-m", "pytest", "-q", "-p", "no:cacheprovider", "-m", "not long and not faults", *files))
+    wine.run(wine.python("-m", "pytest", "-q", "--tb=short", "-m", "not faults", *files))
 
 
 def linux_python(*args):
