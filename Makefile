@@ -131,15 +131,9 @@ cross: venv ## check that the program and the tests compile for macOS and Window
 	GOOS=windows $(GO) vet $$(go list ./... | grep -vE '$(UNIX_ONLY)')
 	GOOS=windows $(GO) build -o bin/cross/ ./cmd/pyro-cluster
 
-# The tests of core in which a server closes an idle connection.
-CLOSED_WHILE_IDLE = ^Test(RestartIsInvisible|MuxServerRestarted|SignOfLifeWhileIdle)$$
-WINE_GO_TEST = GOOS=windows $(GO) test -vet=off -count=1 -exec "'$(CURDIR)/scripts/wine.sh' wine"
-
 .PHONY: test-windows
 test-windows: build venv ## the README, the core of the Python package, Go's sockets and calls with Linux under Wine, which is installed if it is missing
 	scripts/wine-setup.sh
-	$(WINE_GO_TEST) ./internal/sockerr
-	$(WINE_GO_TEST) -run '$(CLOSED_WHILE_IDLE)' ./core
 	scripts/wine.sh $(PYTEST) -o faulthandler_timeout=0 python/tests/windows
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Fills .cache/windows for scripts/wine.sh: a Python for Windows, Wine's prefix, and this checkout's program.
+# Fills .cache/windows for scripts/wine.sh: a Python for Windows, Wine's prefix, and this checkout's Go programs.
 # It needs micromamba and .venv.  On Debian as root it installs Wine and a linker if they are missing.
 set -eu
 cd "$(dirname "$0")/.."
@@ -46,20 +46,12 @@ make_prefix() {
     fi
 }
 
-# Go sets SIO_UDP_NETRESET on each UDP socket, which Wine 8 refuses, so "dev" could not start.
-# One changed byte makes this copy of the program set SIO_UDP_CONNRESET twice instead.
-build_program() {
-    GOOS=windows GOARCH=amd64 go build -buildvcs=false -o "$kit/built.exe" ./cmd/pyro-cluster
-    .venv/bin/python - "$kit/built.exe" "$kit/python/pyro-cluster.exe" <<'PYTHON'
-import sys
-from pathlib import Path
-
-program = Path(sys.argv[1]).read_bytes()
-load_netreset, load_connreset = bytes.fromhex("bb0f000098"), bytes.fromhex("bb0c000098")
-if program.count(load_netreset) != 1:
-    sys.exit("wine-setup.sh: this version of Go loads SIO_UDP_NETRESET with another instruction")
-Path(sys.argv[2]).write_bytes(program.replace(load_netreset, load_connreset))
-PYTHON
+# build NAME PACKAGE GO-COMMAND... puts NAME.exe beside Python, which is on the PATH under Wine.
+build() {
+    name=$1 package=$2
+    shift 2
+    GOOS=windows GOARCH=amd64 go "$@" -buildvcs=false -o "$kit/$name.exe" "$package"
+    .venv/bin/python scripts/wine_patch.py "$kit/$name.exe" "$kit/python/$name.exe"
 }
 
 [ "$(uname -sm)" = "Linux x86_64" ] || fail "the tests under Wine need Linux on amd64"
@@ -77,4 +69,6 @@ if [ "$(cat "$kit/made-from" 2>/dev/null || true)" != "$want" ]; then
     make_prefix
     echo "$want" >"$kit/made-from"
 fi
-build_program
+build pyro-cluster ./cmd/pyro-cluster build
+build core-test ./core test -c -vet=off
+build sockerr-test ./internal/sockerr test -c -vet=off

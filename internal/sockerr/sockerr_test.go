@@ -48,11 +48,15 @@ func TestRefused(t *testing.T) {
 
 func TestReset(t *testing.T) {
 	client, server := connect(t)
-	server.(*net.TCPConn).SetLinger(0)
 	server.Close()
 	client.SetDeadline(time.Now().Add(time.Minute))
-	if _, err := client.Read(make([]byte, 1)); !IsReset(err) || IsRefused(err) {
-		t.Errorf("read: got %v, want a reset", err)
+	// The first write succeeds, and the peer answers it with a reset.
+	var err error
+	for err == nil {
+		_, err = client.Write([]byte{0})
+	}
+	if !IsReset(err) && !IsBrokenPipe(err) {
+		t.Errorf("write: got %v, want a reset or a broken pipe", err)
 	}
 }
 

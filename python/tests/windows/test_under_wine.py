@@ -1,5 +1,6 @@
 """The package and the program as Windows programs. These tests run on Linux, and start them under Wine."""
 
+import os
 import subprocess
 import sys
 
@@ -37,6 +38,16 @@ def test_the_quick_start(tmp_path):
 def test_the_core_of_the_client_and_the_server():
     files = [f"python/tests/{name}" for name in CORE_TESTS]
     wine.run(wine.python("-m", "pytest", "-q", "--tb=short", "-m", "not faults", *files))
+
+
+def test_go_recognises_the_errors_of_winsock():
+    wine.run([os.environ["WINE"], "sockerr-test.exe"])
+
+
+@pytest.mark.parametrize("test", ["TestRestartIsInvisible", "TestMuxServerRestarted", "TestSignOfLifeWhileIdle"])
+def test_go_notices_what_happens_on_an_idle_connection(test):
+    output = wine.run([os.environ["WINE"], "core-test.exe", "-test.v", f"-test.run=^{test}$"])
+    assert f"--- PASS: {test}" in output
 
 
 def linux_python(*args):

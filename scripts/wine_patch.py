@@ -1,0 +1,16 @@
+"""Makes a copy of a Go program that can use UDP under Wine 8: python wine_patch.py PROGRAM COPY
+
+Go sets SIO_UDP_NETRESET on each UDP socket, which Wine 8 refuses. The copy sets SIO_UDP_CONNRESET twice instead.
+"""
+
+import sys
+from pathlib import Path
+
+# The instructions of amd64 that load these constants.
+LOAD_NETRESET = bytes.fromhex("bb0f000098")
+LOAD_CONNRESET = bytes.fromhex("bb0c000098")
+
+program = Path(sys.argv[1]).read_bytes()
+if program.count(LOAD_NETRESET) != 1:
+    sys.exit("wine_patch.py: this version of Go loads SIO_UDP_NETRESET with another instruction")
+Path(sys.argv[2]).write_bytes(program.replace(LOAD_NETRESET, LOAD_CONNRESET))
