@@ -289,6 +289,7 @@ func TestDiskAtStart(t *testing.T) {
 		return o
 	}
 	t.Run("full", func(t *testing.T) {
+		tier.Linux(t, "its device that is always full")
 		t.Parallel()
 		simulate(t, func(t *testing.T) {
 			dir := t.TempDir()
@@ -325,6 +326,7 @@ func TestDiskAtStart(t *testing.T) {
 		})
 	})
 	t.Run("not writable", func(t *testing.T) {
+		tier.Linux(t, "/proc")
 		t.Parallel()
 		simulate(t, func(t *testing.T) {
 			if _, err := Open(t.Context(), options(t, "/proc/self/pyro-cluster")); err == nil || errors.Is(err, ErrDamaged) {

@@ -1,8 +1,11 @@
 // Package tier divides tests between "make test", which passes -short, and "make test-long".  The
-// latter runs, at their full size, the tests whose own function calls this package.
+// latter runs, at their full size, the tests whose own function calls [Long] or [Samples].
 package tier
 
-import "testing"
+import (
+	"runtime"
+	"testing"
+)
 
 // Long leaves a test to "make test-long".  It is for tests that fill a real limit, kill processes, wait for a
 // real timeout, or simulate many runs.
@@ -10,6 +13,15 @@ func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("make test-long runs this test")
+	}
+}
+
+// Linux leaves a test out on other systems, which lack what it needs.  There "make test" ends with a list
+// of the tests whose own function calls Linux.
+func Linux(t testing.TB, needs string) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skipf("this test needs Linux for %s", needs)
 	}
 }
 

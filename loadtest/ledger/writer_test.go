@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"testing/iotest"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // collect returns what a ledger yields, and the error that ended it.
@@ -199,6 +201,7 @@ func TestCreateErrors(t *testing.T) {
 }
 
 func TestAppendToAFullDisk(t *testing.T) {
+	tier.Linux(t, "its device that is always full")
 	t.Parallel()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 func TestBadInput(t *testing.T) {
@@ -54,6 +56,9 @@ func TestBadInput(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
+			if row.name == "a process that is not there" {
+				tier.Linux(t, "the CPU time of another process")
+			}
 			args := strings.Fields(row.args)
 			for i, arg := range args {
 				if arg == "SERVER" {

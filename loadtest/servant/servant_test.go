@@ -25,6 +25,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
@@ -259,6 +260,7 @@ func TestWithoutALedger(t *testing.T) {
 
 // A servant whose disk is full runs nothing.
 func TestLedgerThatCannotBeWritten(t *testing.T) {
+	tier.Linux(t, "its device that is always full")
 	t.Parallel()
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
