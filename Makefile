@@ -55,6 +55,7 @@ SERIAL_TOOLS = ./deploy/k8s ./internal/release/...
 
 .PHONY: test quick-go quick-python
 test: quick-go quick-python ## unit tests, clusters in one process, and the Python package with real nodes and stock Pyro5
+	@[ "$$(uname)" = Linux ] || scripts/linux-tests.sh
 	@echo 'Passed.  CONTRIBUTING.md says which of the slower tests a change needs.'
 quick-go: build venv
 	scripts/in-memory.sh env $(GO) test -short $(TESTFLAGS) -p 4 $$(go list ./... | grep -v /internal/e2e)
@@ -104,7 +105,7 @@ clean: ## remove what the other targets made
 
 STAGES = test-race test-long test-faults test-power test-stopping test-gray api released-guides test-upgrade test-million \
   test-general-way test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
-  test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-windows
+  test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
 .PHONY: before-release
 before-release: ## all that .ci/run leaves out, one stage after the other (STAGES='test-faults api')
@@ -135,6 +136,14 @@ cross: venv ## check that the program and the tests compile for macOS and Window
 test-windows: build venv ## the README, the core of the Python package, Go's sockets and calls with Linux under Wine, which is installed if it is missing
 	scripts/wine-setup.sh
 	scripts/wine.sh $(PYTEST) -o faulthandler_timeout=0 python/tests/windows
+
+.PHONY: test-macos first-day-on-macos
+test-macos: venv ## the demo, the README and the tutorial with a Mac's one address, 256 open files and Go code, Linux with iproute2 and lsof
+	@command -v lsof >/dev/null || { apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends lsof; }
+	scripts/in-memory.sh $(PCLUSTER_PYTHON) scripts/like_macos.py make first-day-on-macos
+first-day-on-macos: demo
+	$(GO) test $(TESTFLAGS) ./internal/spawn ./internal/proctree
+	$(PYTEST) -o faulthandler_timeout=0 python/tests/guides/first_day_on_macos.py
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
 BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
