@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 )
 
@@ -43,10 +44,26 @@ func TempDir(prefix string) (*Dir, error) {
 // Remove removes the directory.  It may be called again.
 func (d *Dir) Remove() error {
 	err := os.RemoveAll(d.Path)
+	if err != nil && runtime.GOOS == "windows" {
+		err = removeEach(d.Path)
+	}
 	if d.pipe == nil {
 		return err
 	}
 	err = errors.Join(err, d.pipe.Close(), d.guard.Wait())
 	d.pipe = nil
 	return err
+}
+
+// removeEach removes a tree with os.Remove, since Wine 8 lacks the system call that os.RemoveAll uses.
+func removeEach(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		remove := os.Remove
+		if entry.IsDir() {
+			remove = removeEach
+		}
+		err = errors.Join(err, remove(filepath.Join(dir, entry.Name())))
+	}
+	return errors.Join(err, os.Remove(dir))
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"strconv"
 
@@ -52,6 +53,10 @@ func onHosts(hosts []string, port int) layout {
 // onLoopback gives each node a loopback address of its own if the machine has enough of them.  The
 // caller calls release.
 func onLoopback(size int) (layout, error) {
+	if runtime.GOOS == "windows" {
+		// Wine, under which Windows is tested, accepts any loopback address and binds 127.0.0.1 instead.
+		return onOneAddress(size)
+	}
 	var hosts []string
 	for i := range size {
 		host := fmt.Sprintf("127.0.0.%d", i+1)

@@ -6,7 +6,6 @@ It prints "serving URI" when calls can come.  On SIGTERM it removes its name, fi
 """
 import argparse
 import contextlib
-import fcntl
 import os
 import signal
 import socket
@@ -18,6 +17,11 @@ import time
 import Pyro5.api
 import Pyro5.errors
 
+if sys.platform == "win32":
+    import msvcrt
+else:
+    import fcntl
+
 HEADER = b"pyro-ledger v1\n\0"
 RECORD = 16
 MAX_PART = 1 << 20
@@ -25,20 +29,31 @@ JOIN_SECONDS = 10
 GOODBYE_SECONDS = 5
 
 
+def lock(fd):
+    """Raise OSError if another process has locked the file."""
+    if sys.platform == "win32":
+        # Nobody else can read a locked byte there, so this one lies far beyond the records.
+        os.lseek(fd, 1 << 40, os.SEEK_SET)
+        msvcrt.locking(fd, msvcrt.LK_NBLCK, 1)
+    else:
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+
+
 class Ledger:
     """A file to which the ids of calls are appended, each by one write(2): what is in it survives kill -9."""
 
     def __init__(self, path):
         self.torn = None  # set when a part of a record was written: no more may follow it
-        self.fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o644)
+        self.path = path
+        self.fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND | getattr(os, "O_BINARY", 0), 0o644)
         try:
-            fcntl.flock(self.fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            lock(self.fd)
         except OSError as x:
             raise OSError(f"ledger: {path}: that of another servant ({x}): give each one of its own") from None
         info = os.fstat(self.fd)
         if not stat.S_ISREG(info.st_mode):
             raise OSError(f"ledger: {path}: not a regular file: name one")
-        begin = os.pread(self.fd, RECORD, 0)
+        begin = self.part(0, RECORD)
         if not HEADER.startswith(begin):
             raise OSError(f"ledger: {path}: begins with {begin!r}, a ledger with {HEADER!r}: name another file")
         if info.st_size % RECORD:
@@ -61,7 +76,11 @@ class Ledger:
             raise OSError(f"only {written} of {len(record)} bytes were written")
 
     def part(self, offset, size):
-        return os.pread(self.fd, size, offset)
+        if sys.platform != "win32":
+            return os.pread(self.fd, size, offset)
+        with open(self.path, "rb") as file:
+            file.seek(offset)
+            return file.read(size)
 
 
 class Loadtest:
