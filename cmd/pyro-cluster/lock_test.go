@@ -10,6 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/tier"
 )
 
 // A command runs while the lock is held, is told the fence, and hands on its exit code.
@@ -87,6 +88,7 @@ func TestLostLock(t *testing.T) {
 
 // Signals reach the command.  It does not outlive the program that renews its lock.
 func TestLockAndSignals(t *testing.T) {
+	tier.Linux(t, "the supervisor, which ends the command of a killed program")
 	t.Parallel()
 	ns, program := startAlone(t), e2e.Program(t)
 	lock := func(script string) *spawn.Process {
