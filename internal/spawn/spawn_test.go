@@ -58,8 +58,8 @@ func TestEnd(t *testing.T) {
 		signal       syscall.Signal
 		want         string // in the error; empty: none
 	}{
-		{"asked and done", "trap 'exit 0' TERM; echo up; while :; do read x; done", syscall.SIGTERM, ""},
-		{"asked and failed", "trap 'echo sorry; exit 3' TERM; echo up; while :; do read x; done", syscall.SIGTERM, "exit status 3"},
+		{"asked and done", "trap 'exit 0' TERM; echo up; while :; do sleep 0.01; done", syscall.SIGTERM, ""},
+		{"asked and failed", "trap 'echo sorry; exit 3' TERM; echo up; while :; do sleep 0.01; done", syscall.SIGTERM, "exit status 3"},
 		{"killed", "echo up; exec cat", syscall.SIGKILL, ""},
 		{"ended before", "echo up", syscall.SIGKILL, ""},
 	} {
