@@ -146,7 +146,7 @@ first-day-on-macos: demo
 	$(PYTEST) -o faulthandler_timeout=0 python/tests/guides/first_day_on_macos.py
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
-BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
+BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|Calibrate.*Mixes.*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
 .PHONY: test-long long-bulky long-unraced long-python
 test-long: cc venv long-bulky long-python ## the tests that "make test" shortens or leaves out, at their full size

@@ -49,6 +49,7 @@ type mixTask struct {
 	name    string
 	weight  int
 	service time.Duration
+	growth  float64 // seconds by which its latency grows in each second
 }
 
 // mix is a load and its service.  The fault hits the first task.
@@ -93,7 +94,7 @@ type taskRun struct {
 // serve returns how a task ends if it begins at the given time.
 func (m mix) serve(task mixTask, begin time.Duration) taskRun {
 	jitter := 0.8 + 0.4*rand.New(rand.NewPCG(m.seed, uint64(begin))).Float64()
-	service := time.Duration(jitter * float64(task.service))
+	service := time.Duration(jitter*float64(task.service) + task.growth*float64(max(begin, 0)))
 	run := taskRun{task: task.name, begin: begin, end: begin + service}
 	isOver := begin >= mixHealedAt && (!m.forGood || m.effect == pauses)
 	run.hit = task == m.tasks[0] && m.effect != harmless && run.end > mixFaultAt && !isOver
@@ -371,4 +372,27 @@ func TestCalibrateMixesInAClosedLoop(t *testing.T) {
 	if falseAlarms > tasks/20 {
 		t.Errorf("a harmless fault has a recovery time in %d of %d mixes", falseAlarms, mixes)
 	}
+}
+
+// Workers have a queue of their own, which only the rare task that waits for its job can see.
+func TestCapacityOfJobs(t *testing.T) {
+	t.Parallel()
+	const capacity = 20
+	m := mix{seed: 1, rate: capacity, callers: 500, effect: harmless, tasks: []mixTask{
+		{name: "order", weight: 19, service: 200 * time.Millisecond},
+		{name: "until_shipped", weight: 1, service: 100 * time.Millisecond},
+	}}
+	cfg := m.config(t)
+	cfg.Interval = time.Hour
+	cfg.slo, _ = report.ParseSLO("p95{until_shipped}<30s")
+	search := &capacitySearch{cfg: &cfg, progress: withoutStages{}, execute: func(cfg *Config) (*run, *report.Report, error) {
+		m.tasks[1].growth = max(0, cfg.steps[0].Rate/capacity-1)
+		r, rep, _ := m.run(t, *cfg)
+		return r, rep, nil
+	}}
+	result, err := search.find(CapacityOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	within(t, "capacity", result.Searches[0].Rate, capacity, 0.05)
 }

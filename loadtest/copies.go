@@ -20,9 +20,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
-// stopTimeout bounds how long a program may take to end after SIGTERM.  It exceeds the time for
-// which pc.serve drains by default.
-const stopTimeout = 30 * time.Second
+// minStopTimeout is how long a program may take to end after SIGTERM, unless --fault-timeout is longer.
+// It exceeds the time for which pc.serve drains by default.
+const minStopTimeout = 30 * time.Second
 
 // programCopy is one of the copies of a program.
 type programCopy struct {
@@ -37,9 +37,10 @@ type programCopy struct {
 // launch is the life of a copy from one start to its end.
 type launch struct {
 	*proctree.Tree
-	at     time.Time
-	ending atomic.Bool   // the run has asked it to end
-	judged chan struct{} // closed when it is gone, and the world knows whether that was a failure
+	at          time.Time
+	stopTimeout time.Duration
+	ending      atomic.Bool   // the run has asked it to end
+	judged      chan struct{} // closed when it is gone, and the world knows whether that was a failure
 }
 
 // programEnv returns the variables that lead a program to the spawned nodes.  The empty ones override
@@ -102,8 +103,8 @@ func (w *world) launch(ctx context.Context, c *programCopy) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	// Python buffers what it prints to a file, and a killed process would take those lines with it.
 	cmd.Env = slices.Concat(os.Environ(), w.programEnv(), []string{"PYTHONUNBUFFERED=1"})
-	l := &launch{at: time.Now(), judged: make(chan struct{})}
-	if l.Tree, err = proctree.Start(cmd, stopTimeout); err != nil {
+	l := &launch{at: time.Now(), stopTimeout: max(minStopTimeout, w.cfg.FaultTimeout), judged: make(chan struct{})}
+	if l.Tree, err = proctree.Start(cmd, l.stopTimeout); err != nil {
 		return errors.Join(fmt.Errorf("start %s: %w", c.name, err), log.Close())
 	}
 	c.latest.Store(l)
@@ -159,8 +160,8 @@ func (c *programCopy) end(ctx context.Context, sig syscall.Signal) error {
 		select {
 		case <-l.Gone():
 		case <-ctx.Done():
-		case <-time.After(stopTimeout):
-			err = fmt.Errorf("%s did not end within %v of SIGTERM, and was killed; %s", c.name, stopTimeout, c.logEnd())
+		case <-time.After(l.stopTimeout):
+			err = fmt.Errorf("%s did not end within %v of SIGTERM, and was killed: raise --fault-timeout if it needs longer; %s", c.name, l.stopTimeout, c.logEnd())
 		}
 	}
 	l.SignalAll(syscall.SIGKILL)

@@ -85,7 +85,7 @@ func (r *rest) await(ctx context.Context, w Work, call func(context.Context, led
 		}
 		if time.Now().After(deadline) {
 			if err == nil {
-				err = fmt.Errorf("a call took %v, and %v before the first trial", took.Round(time.Millisecond), unloaded.Round(time.Millisecond))
+				err = fmt.Errorf("a call took %v, and %v without load", took.Round(time.Millisecond), unloaded.Round(time.Millisecond))
 			}
 			return fmt.Errorf("the target did not recover from the load within %v: %w; "+
 				"if it gets slower as its data grows, let --spawn start it afresh, or reset its data in @load.around", r.patience, err)

@@ -155,6 +155,7 @@ func generator(m *measurement, warmup time.Duration) report.Generator {
 	s := m.summary
 	g := report.Generator{Due: s.Due, Begun: s.Begun, Unsent: s.Unsent, Kept: s.Kept(), Growth: s.Growth, Lag: report.LatencyOf(s.Lag, false), CPUS: m.cpu.Seconds()}
 	g.Waited, g.NeededCallers = s.Waited, callersToAdvise(s.NeededCallers)
+	g.GrowingWork = s.GrowingWork
 	if length := m.record.Total.To - m.record.Total.From; length > 0 {
 		g.CPUFrac = m.cpu.Seconds() / (warmup + length).Seconds() / float64(runtime.GOMAXPROCS(0))
 	}

@@ -35,6 +35,7 @@ func (r *run) breakThings(ctx, load context.Context, rec *traffic.Recorder, canc
 	}
 	in = &watched{Injector: in, rounds: map[fault.Spec]int{}, begins: func(s fault.Spec, round int, targets []string) {
 		r.phases.begins(label(s, round))
+		r.script.beforeDeployment(s)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.faults = append(r.faults, report.Fault{Spec: s.String(), Round: round, Targets: targets, At: rec.Elapsed().Seconds(), Healed: -1})
@@ -48,6 +49,7 @@ func (r *run) breakThings(ctx, load context.Context, rec *traffic.Recorder, canc
 
 func (r *run) onFault(e fault.Event, at time.Duration) {
 	r.phases.onFault(e)
+	r.script.afterDeployment(e)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.progress.Fault(e)
@@ -107,7 +109,7 @@ func (r *run) doubtSchedule(loadLength time.Duration) {
 		}
 		last := rounds[len(rounds)-1]
 		unloaded := last.At + last.TookMS/1e3 - max(loadLength.Seconds(), last.At)
-		if s.Kind.IsRolling() && unloaded > 0 {
+		if s.Kind.IsRolling() && unloaded >= 0.1 {
 			r.problem(false, "the fault %s outlasted the load, so its last %.1f s ran without load: run for longer", s, unloaded)
 		}
 	}

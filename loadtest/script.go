@@ -36,6 +36,7 @@ type scriptRun struct {
 	rest     *rest                    // nil if nothing follows the load
 	servers  int                      // of an external TARGET, before the load
 	checks   []report.Check           // that have finished
+	coverage versionCoverage          // needs no lock, since rollouts run one at a time
 
 	isAbandoned bool // the other checks have cleaned up
 }
@@ -126,7 +127,8 @@ func (r *run) prepareScript(ctx context.Context) error {
 		}
 	}
 	s.rest = r.rest
-	if s.rest == nil && len(s.Checks) > 0 {
+	hasWorkAfterLoad := len(s.Checks) > 0 || len(c.rollouts()) > 0
+	if s.rest == nil && hasWorkAfterLoad {
 		s.rest = newFinalRest(c, r.progress)
 	}
 	for _, w := range c.works {
@@ -219,10 +221,11 @@ func (r *run) awaitQuiet(ctx context.Context) error {
 			return err
 		}
 		if err != nil {
-			r.problem(false, "the checks were finished although %s was still slow or failed: %v", w, err)
+			r.problem(false, "the run was finished although %s was still slow or failed: %v", w, err)
 			break
 		}
 	}
+	r.tryLastVersion(ctx)
 	waiting, cancel := context.WithTimeout(ctx, s.rest.patience)
 	defer cancel()
 	if running := s.AwaitTasks(waiting); running > 0 {
@@ -274,6 +277,8 @@ func (s *scriptRun) describeCounts() string {
 func (r *run) reportScript(rep *report.Report, usage script.Usage) {
 	c, s := r.cfg, r.script
 	rep.Script = &report.Script{Path: c.Script, Processes: max(c.Processes, 1), WrongAnswers: s.WrongAnswers(), Checks: s.checks}
+	rep.Script.UnfinishedChecks = s.Checks[:len(s.Checks)-len(s.checks)] // the last one finishes first
+	rep.Warnings = append(rep.Warnings, s.coverage.warnings...)
 	counts := s.Counts()
 	for i, task := range s.Tasks {
 		n := counts[task.Name]

@@ -21,6 +21,7 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 		r.problem(false, "%v", err)
 	}
 	if r.world != nil {
+		r.warnOfIdleCanaries(ctx, rep)
 		r.stopPrograms(ctx)
 		if err := r.world.stopNodes(); err != nil {
 			r.problem(true, "a node did not shut down gracefully: %v", err)

@@ -13,6 +13,10 @@ import (
 // addWarnings says in a judged report why the run proves less than it seems to.  None of that fails it.
 func addWarnings(rep *report.Report) {
 	warnOfWaits(rep)
+	if rep.Generator.GrowingWork != "" {
+		rep.Warnings = append(rep.Warnings, "the latency of "+rep.Generator.GrowingWork+
+			" kept growing, so a longer run would do worse: lower --rate, or speed up what it waits for")
+	}
 	if rep.Script != nil {
 		warnOfTasksThatNeverReturned(rep)
 		warnOfIdleKills(rep)

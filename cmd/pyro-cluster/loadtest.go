@@ -171,7 +171,7 @@ func (f *runFlags) addShared(flags *pflag.FlagSet) {
 	flags.Var(&enum{&f.Serializer, []string{"serpent", "marshal", "json", "msgpack"}}, "serializer", "wire format (default: msgpack, or serpent with servers that lack it)")
 	flags.StringArrayVar(&f.Fault, "fault", nil, "`fault` to inject, such as kill:replica@5s+2s; may be repeated")
 	flags.StringArrayVar(&f.FaultExec, "fault-exec", nil, "`[ACTION=]COMMAND` that injects faults into external processes, such as 'ssh {host} systemctl kill -s {signal} pyro'; may be repeated")
-	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout of each --fault-exec command")
+	flags.DurationVar(&f.FaultTimeout, "fault-timeout", f.FaultTimeout, "timeout of each --fault-exec command; above 30s, also the time that a spawned program gets after SIGTERM")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "print what the faults would do to an external target, and exit")
 	flags.DurationVar(&f.Settle, "settle", f.Settle, "time after a fault's end that still belongs to its phase")
 	flags.StringVar(&f.SLO, "slo", "", "`conditions` that must hold: p99<5ms,errors<0.01%,twice=0,lost=0")

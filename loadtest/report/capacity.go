@@ -81,6 +81,11 @@ func (r *Report) Trial(rate float64) Trial {
 	if !r.Generator.Kept {
 		t.Missed = append(t.Missed, "rate not sustained")
 	}
+	if r.Generator.GrowingWork != "" {
+		// The run has met its SLO only because it was short.
+		t.OK = false
+		t.Missed = append(t.Missed, "the backlog of "+r.Generator.GrowingWork+" grew")
+	}
 	if !r.OK && r.Generator.Saturated {
 		t.Missed = append(t.Missed, "the generator was saturated")
 	}

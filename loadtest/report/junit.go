@@ -73,16 +73,23 @@ func (s *junitSuite) add(name string, ok bool, text string) {
 	s.Cases = append(s.Cases, c)
 }
 
+func (s *junitSuite) skip(name, why string) {
+	s.Cases = append(s.Cases, junitCase{Class: s.Name, Name: name, Skipped: &junitReason{Message: why}})
+	s.Skipped++
+}
+
 func (s *junitSuite) addDropped(conditions []string) {
 	for _, text := range conditions {
-		s.Cases = append(s.Cases, junitCase{Class: s.Name, Name: "SLO " + text, Skipped: &junitReason{Message: whyDropped}})
-		s.Skipped++
+		s.skip("SLO "+text, whyDropped)
 	}
 }
 
 func (s *junitSuite) addScript(script *Script) {
 	for _, c := range script.Checks {
 		s.add("check "+c.Want, c.OK, c.Got)
+	}
+	for _, name := range script.UnfinishedChecks {
+		s.skip("check "+name, "the run was cut short")
 	}
 	for _, task := range script.Tasks {
 		var failed []string

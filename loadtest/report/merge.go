@@ -131,6 +131,7 @@ func (m *merger) load() {
 		g.Unsent += o.Unsent
 		g.Waited += o.Waited
 		g.NeededCallers = max(g.NeededCallers, o.NeededCallers) // the flag is given to each generator
+		g.GrowingWork = cmp.Or(g.GrowingWork, o.GrowingWork)
 		g.Kept = g.Kept && o.Kept
 		g.Saturated = g.Saturated || o.Saturated
 		g.Growth = max(g.Growth, o.Growth)

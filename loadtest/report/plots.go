@@ -58,7 +58,7 @@ func (r *Report) plots() (plots, error) {
 		m := faultMark{At: f.At, Label: what, Steps: f.Replacements}
 		if f.Healed >= 0 {
 			m.Healed = new(f.Healed)
-		} else if strings.HasPrefix(what, "rollout:") || strings.HasPrefix(what, "rollback:") {
+		} else if f.isRolling() {
 			m.Healed = new(f.At + f.TookMS/1e3)
 		}
 		p.Faults = append(p.Faults, m)

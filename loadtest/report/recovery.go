@@ -33,7 +33,8 @@ const notRecovered = -1.0
 //
 // An open loop counts latency from when a call was due, so service is degraded until the backlog is gone.
 // Service has recovered only if a call was answered normally after the last degradation.  The workloads of
-// a mix are also measured one by one, and the longest time counts.
+// a mix are also measured one by one, and the longest time counts.  For a rollout or rollback, the time is
+// that of its longest degradation.
 func (r *Report) MeasureRecovery() {
 	if len(r.Faults) == 0 {
 		return
@@ -99,7 +100,8 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 	settled := min(over+max(r.Load.SettleS, stableSeconds), next)
 	earliest := f.At - inFlight - normal.latency.P90/1e6 // when the calls began that were still on time
 	longWait := max(stableSeconds, normal.gapLimit/1e3)
-	end := f.At
+	start, end := f.At, f.At
+	var longest float64
 	linkedUntil := min(injected+normal.onset(f.At), next)
 	// A rare task is degraded until its next normal answer, however long it does not run.
 	answered := min(r.nextNormalAnswer(f.At, degraded), next)
@@ -117,7 +119,13 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 		precedesAnswer := earliest <= d.began && d.began < answered
 		belongs = belongs || precedesAnswer
 		if belongs && d.ended > end {
+			// A rollout hits again with each step, so the normal time between its degradations does not count.
+			followsNormalService := d.began >= answered && (end == f.At || d.began >= end+stableSeconds)
+			if f.isRolling() && followsNormalService && end < injected {
+				start = max(f.At, min(d.began, injected))
+			}
 			end = d.ended
+			longest = max(longest, end-start)
 			answered = r.nextNormalAnswer(end, degraded)
 			linkedUntil = max(linkedUntil, r.stableAt(end))
 		}
@@ -126,7 +134,11 @@ func (r *Report) recovery(f Fault, degraded []degradation, normal normalService)
 	if end > f.At && lastedToTheEnd {
 		return notRecovered
 	}
-	return math.Round((end - f.At) * 1e3)
+	return math.Round(longest * 1e3)
+}
+
+func (f Fault) isRolling() bool {
+	return strings.HasPrefix(f.Spec, "rollout:") || strings.HasPrefix(f.Spec, "rollback:")
 }
 
 // onset returns how soon after a fault a call must begin for its delay to be the fault's effect.

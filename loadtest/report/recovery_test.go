@@ -90,3 +90,32 @@ func TestRecoveryOfASlowMethod(t *testing.T) {
 		}
 	}
 }
+
+// The time that a rollout needs is no time without service.
+func TestRecoveryFromARollout(t *testing.T) {
+	t.Parallel()
+	// One character for each 500 ms, as above.  The rollout lasts from 1 s to 7 s.
+	for timeline, want := range map[string]float64{
+		"....................": 0,
+		"............e.......": 500,
+		"...eee......e.......": 1500,
+		"...e.....e.e........": 1500,
+		"............eeeee...": 2500,
+		"...e.............e..": 2000, // counted from the end of the rollout
+		"............eeeeeeee": -1,
+	} {
+		rollout := Fault{Spec: "rollout:bank@1s", At: 1, TookMS: 6000, Healed: -1}
+		r := &Report{Load: Load{DurationS: 10}, Total: Phase{To: 10}, Faults: []Fault{rollout}}
+		for i, c := range timeline {
+			v := Interval{From: float64(i) / 2, To: float64(i+1) / 2, Counts: Counts{Good: 100}}
+			if c == 'e' {
+				v.Errors = map[string]int64{"failed": 1}
+			}
+			r.Intervals = append(r.Intervals, v)
+		}
+		r.MeasureRecovery()
+		if got := *r.Faults[0].RecoveryMS; got != want {
+			t.Errorf("%s: got %v ms, want %v", timeline, got, want)
+		}
+	}
+}

@@ -115,6 +115,8 @@ type Generator struct {
 	Waited int64 `json:"waited,omitempty"`
 	// NeededCallers is the --callers that would have avoided those waits, with a margin.
 	NeededCallers int `json:"needed_callers,omitempty"`
+	// GrowingWork names a workload whose latency grew steadily although that of the whole mix did not.
+	GrowingWork string `json:"growing_work,omitempty"`
 }
 
 // Counts are numbers of calls, and the latency of the successful ones.

@@ -14,6 +14,8 @@ type Script struct {
 	WrongAnswers []WrongAnswer `json:"wrong_answers"`
 	// Checks are the functions that surround the load.  Want is the name of one, and Got why it failed.
 	Checks []Check `json:"checks"`
+	// UnfinishedChecks are the names of those that have no result, because the run was cut short.
+	UnfinishedChecks []string `json:"unfinished_checks,omitempty"`
 }
 
 // Task counts every run of a task, as the checks of the script see them.  Unlike a [Work], it includes

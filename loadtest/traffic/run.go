@@ -25,6 +25,9 @@ type Summary struct {
 	// Growth is how fast the backlog of an open loop grew, in seconds of latency per second of load.
 	// It is 0 unless latency rose steadily, by more than 0.02, over the load, its second half or a step.
 	Growth float64
+	// GrowingWork names a work of a mix whose latency grew in that way although Growth is 0.  That happens
+	// if only a rare work waits for a queue of the target.
+	GrowingWork string
 	// Waited counts the calls of an open loop that found no free caller when they were due.
 	Waited int64
 	// NeededCallers is a number of callers with which none would have waited.  It is 0 if none did.
@@ -86,17 +89,18 @@ func validate(load Load, works []Work, rec *Recorder) error {
 
 // generator is one Run.  All times are since the start of recording.
 type generator struct {
-	load    Load
-	start   time.Time     // of recording
-	end     time.Duration // of the load
-	works   []Work
-	picker  picker
-	rec     *Recorder
-	names   []int // for each work the index of its name in the recorder
-	journal *ledger.Journal
-	run     uint64 // of the ids
-	callers []caller
-	backlog *backlogs // nil in a closed loop
+	load         Load
+	start        time.Time     // of recording
+	end          time.Duration // of the load
+	works        []Work
+	picker       picker
+	rec          *Recorder
+	names        []int // for each work the index of its name in the recorder
+	journal      *ledger.Journal
+	run          uint64 // of the ids
+	callers      []caller
+	backlog      *backlogs   // nil in a closed loop
+	workBacklogs []*backlogs // by work; nil unless an open loop has several
 }
 
 func newGenerator(load Load, works []Work, rec *Recorder, journal *ledger.Journal) *generator {
@@ -165,11 +169,21 @@ func (g *generator) openLoop(ctx context.Context) Summary {
 	p := newPacer(ctx, g)
 	defer p.close()
 	g.backlog = newBacklogs(g.load)
+	if len(g.works) > 1 {
+		for range g.works {
+			g.workBacklogs = append(g.workBacklogs, newBacklogs(g.load))
+		}
+	}
 	g.begin()
 	g.each(func(c *caller) { c.openLoop(ctx, p) })
 	g.sleepUntil(ctx, g.end) // at a low rate the last call ends well before, which would inflate the throughput
 	s := p.summary(g.now())
 	s.Growth = g.backlog.growth()
+	for work, backlog := range g.workBacklogs {
+		if s.Growth == 0 && backlog.growth() > 0 {
+			s.GrowingWork = g.works[work].Name
+		}
+	}
 	if s.Waited > 0 {
 		s.NeededCallers = g.neededCallers(p.longestQueue)
 	}
@@ -280,6 +294,9 @@ func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) t
 	}
 	if c.g.backlog != nil && ctx.Err() == nil {
 		c.g.backlog.add(due, end)
+		if c.g.workBacklogs != nil {
+			c.g.workBacklogs[work].add(due, end)
+		}
 	}
 	c.recorded++
 	if c.shard != nil {

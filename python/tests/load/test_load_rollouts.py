@@ -71,3 +71,35 @@ def test_a_version_that_cannot_load_the_state_fails_with_the_reason(tmp_path):
     _, _, reason = " ".join(report["problems"]).partition("the cluster says")
     assert "this version has funds instead" in reason.partition("the log of accounts1")[0], report["problems"]
     assert [step["ready_s"] for step in report["faults"][0]["replacements"]] == [-1]
+    assert report["script"]["unfinished_checks"] == ["no_money_is_lost"]
+
+
+def roll_out_shop(directory, next_version, *flags):
+    """Deploy a shop whose method runs the given statement."""
+    source = "import pyro_cluster as pc\nclass Shop:\n    def buy(self): {}\npc.serve('shop', Shop(), replicated=True)"
+    (directory / "v1.py").write_text(source.format("pass"))
+    (directory / "v2.py").write_text(source.format(next_version))
+    (directory / "shop_load.py").write_text(
+        "import pyro_cluster as pc\nfrom pyro_cluster import load\nshop = pc.connect().proxy('shop')\n"
+        "@load.task(expected=[LookupError])\ndef buy(): shop.buy()"
+    )
+    versions = [f"--command=shop={sys.executable} v1.py", f"--next=shop={sys.executable} v2.py"]
+    return load_test(directory, "shop_load.py", "--spawn", "nodes=1,shop=2", *versions, *flags)
+
+
+def test_a_broken_version_fails_the_run_although_the_load_has_ended_first(tmp_path):
+    report = roll_out_shop(tmp_path, "1 / 0", "--fault", "rollout:shop@1.7s", "--duration", "2s")
+    assert not report["ok"]
+    assert "buy does not work after rollout:shop@1.7s" in " ".join(report["problems"])
+
+
+def test_a_version_that_refuses_everything_gets_a_warning(tmp_path):
+    faults = ["--fault", "rollout:shop@1s", "--fault", "rollback:shop@8s"]
+    report = roll_out_shop(tmp_path, "raise LookupError", *faults, "--duration", "15s")
+    (warning,) = report["warnings"]
+    assert warning.startswith("buy never returned normally in the version that rollout:shop@1s deployed")
+
+
+def test_a_canary_that_is_a_standby_gets_a_warning(tmp_path):
+    report = roll_out_shop(tmp_path, "1 / 0", "--fault", "rollout:shop1@1s", "--duration", "5s")
+    assert "the next version of shop may have run no call" in " ".join(report["warnings"])

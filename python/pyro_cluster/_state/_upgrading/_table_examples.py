@@ -77,7 +77,8 @@ class Examples:
             raise UnpicklingError(
                 f"this version reads older entries with {classes} otherwise than the previous version does "
                 f"({difference}): let its __setstate__ and defaults give the first of these values, also if that came "
-                "from a clock, or first let a method of the previous version, not a read_only one, touch all entries"
+                "from a clock, or first let a method of the previous version, not a read_only one, touch all entries. "
+                "If the first value is wrong, do neither: then a version converts wrongly, and needs to be corrected"
             )
 
     def record(self) -> None:
