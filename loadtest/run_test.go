@@ -255,6 +255,7 @@ func TestPython(t *testing.T) {
 
 // TestNothingIsLeft: however a run ends, its processes and its data go with it.
 func TestNothingIsLeft(t *testing.T) {
+	tier.Linux(t, "/proc, and the signal that ends the children of a killed program")
 	t.Parallel()
 	for _, test := range []struct {
 		name string

@@ -1,4 +1,5 @@
 import socket
+import sys
 import threading
 import time
 from typing import Any
@@ -9,6 +10,7 @@ from pyro_cluster._io._endpoint import Endpoint
 from pyro_cluster._io._runtime import run
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux for the address 127.0.0.2")
 def test_a_slow_lookup_ends_at_the_deadline_and_serves_the_retry(monkeypatch: pytest.MonkeyPatch) -> None:
     answer, lookups, real = threading.Event(), [], socket.getaddrinfo
 

@@ -5,6 +5,7 @@ import contextlib
 import math
 import random
 import socket
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -81,6 +82,7 @@ def test_ignores_an_address_that_leads_to_another_cluster(connect, nodes):
             cluster.revision()
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux for the address 127.0.0.2")
 def test_each_address_of_a_name_is_a_server(connect, nodes, monkeypatch):
     real, port = socket.getaddrinfo, nodes[0].daemon.sock.getsockname()[1]
 

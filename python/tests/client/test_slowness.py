@@ -3,6 +3,7 @@
 import asyncio
 import random
 import socket
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -149,6 +150,7 @@ def test_a_method_of_only_some_members(cluster, shared_cluster, monkeypatch):
             proxy.typo()
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux for the address 127.0.0.2")
 def test_each_address_of_a_registered_host_is_a_member(cluster, shared_cluster, monkeypatch):
     real, hosts = socket.getaddrinfo, {"localhost": ["127.0.0.2", "127.0.0.1"]}
     monkeypatch.setattr(
