@@ -78,6 +78,18 @@ func (h *cellHistory) read(ctx context.Context, t *testing.T, client int, n *Nod
 	h.reads[n]++
 }
 
+// withoutUnseenWrites leaves out the writes of unknown outcome whose value nobody has read.  They can
+// always be placed last, so the verdict is the same, but each would double the orders that the checker tries.
+func (h *cellHistory) withoutUnseenWrites() []porcupine.Operation {
+	wasRead := map[any]bool{}
+	for _, op := range h.ops {
+		wasRead[op.Output] = true
+	}
+	return slices.DeleteFunc(slices.Clone(h.ops), func(op porcupine.Operation) bool {
+		return op.Return == math.MaxInt64 && !wasRead[op.Input]
+	})
+}
+
 // Clients write and read by lease while leaders are cut off, depose each other without a reason and
 // hand over.  The others elect as early as they can, so that the leases alone keep the old
 // leader's reads from being stale.
@@ -137,7 +149,9 @@ func TestLeaseHistory(t *testing.T) {
 		}
 	})
 	// The timeout of the checker needs real time.
-	if result, _ := porcupine.CheckOperationsVerbose(cell, h.ops, time.Minute); result != porcupine.Ok {
+	ops := h.withoutUnseenWrites()
+	t.Logf("checking %d of %d operations", len(ops), len(h.ops))
+	if result := porcupine.CheckOperationsTimeout(cell, ops, time.Minute); result != porcupine.Ok {
 		t.Errorf("%d reads and writes: %s, want a linearizable history", len(h.ops), result)
 	}
 }
