@@ -66,9 +66,13 @@ func TestDialer(t *testing.T) {
 					if address == ip {
 						a = tc.old
 					}
+					answersAt := time.Now().Add(a.after)
 					select {
 					case <-time.After(a.after):
 					case <-ctx.Done():
+					}
+					// The clock decides, since select picks at random if both come in the same instant.
+					if time.Now().Before(answersAt) {
 						return nil, ctx.Err()
 					}
 					if a.err != nil {
