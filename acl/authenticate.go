@@ -61,7 +61,8 @@ func (g *Guard) Authenticate(ctx context.Context, self func(id string) python.UR
 		}
 		c := client{token: verdict.Verified, certificate: verdict.Forwarded || info.PeerCertificate() != nil}
 		c.Caller, _ = CallerFrom(ctx)
-		if c.Name = cmp.Or(verdict.Name, c.Name); verdict.Forwarded {
+		c.Name = cmp.Or(verdict.Name, c.Name)
+		if verdict.Forwarded {
 			c.Caller = Caller{Name: verdict.Name, Address: c.Address, Local: verdict.Local}
 		}
 		core.SetPrincipal(ctx, c.Name)
@@ -76,7 +77,8 @@ func (g *Guard) Authenticate(ctx context.Context, self func(id string) python.UR
 // refresh fetches what the nodes require of clients.
 func (a *authenticator) refresh(ctx context.Context) error {
 	secret, certificate, err := a.nodes.RequiredCredentials(ctx)
-	if a.outage.Store(err != nil); err == nil {
+	a.outage.Store(err != nil)
+	if err == nil {
 		a.needsSecret.Store(secret)
 		a.needsCertificate.Store(certificate)
 	}
@@ -107,7 +109,8 @@ func (a *authenticator) verify(ctx context.Context, self python.URI) (naming.Aut
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if delete(a.verified, key); verdict.Refusal != "" {
+	delete(a.verified, key)
+	if verdict.Refusal != "" {
 		return verdict, fmt.Errorf("%w: %s", &auth.Denied{Reason: verdict.Refusal}, verdict.Refusal)
 	}
 	for random := range a.verified {

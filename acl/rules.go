@@ -105,7 +105,8 @@ func Parse(text string) (*Rules, error) {
 // fits reports whether a document has at most left values.  Aliases count with their expansion,
 // since a short text could otherwise exhaust memory.
 func fits(n *yaml.Node, left *int) bool {
-	if *left--; *left < 0 {
+	*left--
+	if *left < 0 {
 		return false
 	}
 	if n.Kind == yaml.AliasNode {

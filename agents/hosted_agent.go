@@ -83,7 +83,8 @@ func (t *leaseTerm) runAgent(ctx, visits context.Context, r *hostedAgent) {
 		var asked *request
 		if r.Status == Waiting {
 			var w *withdrawal
-			if asked, w = r.await(ctx, t.refreshAfter()); w != nil {
+			asked, w = r.await(ctx, t.refreshAfter())
+			if w != nil {
 				w.state = r.state
 				t.withdraw(ctx, r, w)
 				return
@@ -102,7 +103,8 @@ func (t *leaseTerm) runAgent(ctx, visits context.Context, r *hostedAgent) {
 		outcome, err := t.visit(visits, r, asked)
 		select {
 		case w := <-r.withdrawn:
-			if w.state = r.state; err == nil {
+			w.state = r.state
+			if err == nil {
 				w.state = outcome.State
 			}
 			asked.finish(nil, errWithdrawn)
@@ -363,9 +365,11 @@ func (t *leaseTerm) withdraw(ctx context.Context, r *hostedAgent, w *withdrawal)
 	defer close(w.done)
 	next := r.record
 	next.Status, next.Wake = Ended, 0
-	if w.err = t.commit(ctx, r, next, w.state); w.err == nil && w.forget {
+	w.err = t.commit(ctx, r, next, w.state)
+	if w.err == nil && w.forget {
 		var revision uint64
-		if revision, w.err = t.forget(ctx, r.id, r.revision); w.err == nil {
+		revision, w.err = t.forget(ctx, r.id, r.revision)
+		if w.err == nil {
 			r.revision = revision
 		}
 	}

@@ -327,7 +327,8 @@ func (t *leaseTerm) adoptOne(ctx context.Context, id, from string) error {
 		if t.opts.Signers[r.Signer] == nil {
 			return nil
 		}
-		if r.Tries++; r.Tries > maxTries {
+		r.Tries++
+		if r.Tries > maxTries {
 			r.Status, r.Reason = Failed, fmt.Sprintf("%d hosts died while they ran it from the same state", maxTries)
 		}
 	}

@@ -196,7 +196,8 @@ func (h *Host) find(ctx context.Context, arg any) (r *hostedAgent, ended naming.
 	if known.Status.isFinal() {
 		return nil, e, nil
 	}
-	if r = t.hostedAgent(id); r == nil {
+	r = t.hostedAgent(id)
+	if r == nil {
 		return nil, ended, errMoved(id)
 	}
 	return r, ended, nil

@@ -123,7 +123,8 @@ func store(ctx context.Context, c *events.Client, topic string, data []byte) (bl
 		if err != nil {
 			return nil, fmt.Errorf("agents: write to the topic %s: %w", topic, err)
 		}
-		if b = append(b, n); len(data) == 0 {
+		b = append(b, n)
+		if len(data) == 0 {
 			return b, nil
 		}
 	}

@@ -80,7 +80,8 @@ func (r *coalescer) try() (uint64, bool) {
 	defer func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.running = r.next != nil; r.running {
+		r.running = r.next != nil
+		if r.running {
 			r.wg.Go(r.loop)
 		}
 		r.wg.Done()

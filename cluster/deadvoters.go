@@ -39,7 +39,8 @@ func (v *deadVoters) Hear(voters []raft.Server, answers map[string]bool) {
 		if answers[string(s.ID)] {
 			continue
 		}
-		if missing[s.ID] = v.now(); !v.since[s.ID].IsZero() {
+		missing[s.ID] = v.now()
+		if !v.since[s.ID].IsZero() {
 			missing[s.ID] = v.since[s.ID]
 		}
 	}

@@ -42,7 +42,8 @@ func (n *Node) ReadEvents(ctx context.Context, topic string, from uint64, maxByt
 		if borrowed {
 			return events, nil
 		}
-		if events, damage = read(); damage == nil { // other events of the segment may be lost
+		events, damage = read()
+		if damage == nil { // other events of the segment may be lost
 			return events, nil
 		}
 		if errors.Is(err, ErrEventsLost) {

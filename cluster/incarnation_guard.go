@@ -105,7 +105,8 @@ func (a *incarnationGuard) recognize(p process) (transport.Status, string) {
 	}
 	m := knownProcess{process: p}
 	if p.history.Follows(old) {
-		if m.durable = before.durable; p.last < m.durable {
+		m.durable = before.durable
+		if p.last < m.durable {
 			return transport.StatusRolledBack, fmt.Sprintf("ends with entry %d, after node %s had acknowledged entry %d",
 				p.last, p.id, m.durable)
 		}
@@ -180,7 +181,8 @@ func (a *incarnationGuard) introduce(ctx context.Context, members raft.Configura
 		mu.Lock()
 		defer mu.Unlock()
 		if silent[l.Peer.ID] {
-			if delete(silent, l.Peer.ID); len(silent) == 0 {
+			delete(silent, l.Peer.ID)
+			if len(silent) == 0 {
 				cancel() // all have answered, though perhaps elsewhere than where they were
 			}
 		}

@@ -117,7 +117,8 @@ func (l *leadership) firstEntry(ctx context.Context) (uint64, error) {
 	c := fsm.Command{Kind: fsm.KindNoop} // without a time: nobody has checked this node's clock yet
 	if id := l.dir.Identity(); id.Cluster == "" {
 		c.Kind = fsm.KindInit
-		if c.ClusterID = storage.NewClusterID(); id.Promise != nil {
+		c.ClusterID = storage.NewClusterID()
+		if id.Promise != nil {
 			c.ClusterID = id.Promise.Cluster
 		}
 	}

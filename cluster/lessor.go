@@ -114,7 +114,8 @@ func (l *lessor) learn(v *fsm.View, now time.Time) {
 			l.terms[lease.ID] = newLeaseTerm(&lease, now)
 		}
 	}
-	if l.seen = v; count != len(l.terms) { // leases may also end by the will of their owners
+	l.seen = v
+	if count != len(l.terms) { // leases may also end by the will of their owners
 		maps.DeleteFunc(l.terms, func(id string, _ *leaseTerm) bool { _, ok := v.Lease(id); return !ok })
 	}
 }

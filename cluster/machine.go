@@ -88,7 +88,8 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 		m.applying.Begin()
 		a := applied{term: l.Term, err: failed}
 		if failed == nil && l.Type == raft.LogCommand {
-			if a.results, a.err = m.state.Apply(l.Index, l.Data); a.err == nil {
+			a.results, a.err = m.state.Apply(l.Index, l.Data)
+			if a.err == nil {
 				a.err = m.stored
 			}
 			a.err = explainUnknown(a.err)

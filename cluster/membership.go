@@ -67,7 +67,8 @@ func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 		ready[id] = 0
 		return nil
 	}
-	if ready[id]++; ready[id] < promoteAfter {
+	ready[id]++
+	if ready[id] < promoteAfter {
 		return nil
 	}
 	t.opts.Logger.Info("cluster: node has caught up; promoting it to voter", "member", id)
@@ -201,7 +202,8 @@ func (t *term) checkQuorumWithout(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
-	if answer += len(t.members.statuses(ctx, others)); answer <= voters/2 {
+	answer += len(t.members.statuses(ctx, others))
+	if answer <= voters/2 {
 		return fmt.Errorf("cluster: without node %s only %d of %d voters are reachable: no quorum",
 			id, answer, voters)
 	}

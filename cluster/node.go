@@ -405,7 +405,8 @@ func (n *Node) supervise() {
 		defer close(released)
 		n.releaseAll()
 	}()
-	if n.abandoned = n.leadership.config.awaitRelease(released); n.abandoned != nil {
+	n.abandoned = n.leadership.config.awaitRelease(released)
+	if n.abandoned != nil {
 		n.port.Close()
 	}
 	if err := context.Cause(n.ctx); err != errClosed {

@@ -348,7 +348,8 @@ func (c *readIndexer) send(v *voter) {
 		question = binary.AppendUvarint(question, uint64(c.timing.leaderLease().Milliseconds()))
 	}
 	c.mu.Unlock()
-	if v.pending, v.sent = number, time.Now(); v.line == nil || v.line.Send(byte(requestTerm), question) != nil {
+	v.pending, v.sent = number, time.Now()
+	if v.line == nil || v.line.Send(byte(requestTerm), question) != nil {
 		v.hangUp()
 	}
 }

@@ -70,7 +70,8 @@ func readDir(d *storage.Dir, events *segments.Files) (*Stopped, error) {
 		return nil, identified // the other files cannot be judged
 	}
 	if errors.Is(identified, fs.ErrNotExist) {
-		if identified = d.CheckFresh(); identified == nil {
+		identified = d.CheckFresh()
+		if identified == nil {
 			return nil, fmt.Errorf("%w in %s", ErrNoNode, d.Path)
 		}
 	}
@@ -119,7 +120,8 @@ func readDir(d *storage.Dir, events *segments.Files) (*Stopped, error) {
 func (s *Stopped) readLog(log *storage.Log, m *machine, apply bool) error {
 	end := storage.Position{Index: s.Snapshot, Term: s.Term}
 	// The file cannot be written, so a repair fails.  Only whether it is needed matters here.
-	if s.Diverged, _ = log.Repair(end); s.Diverged {
+	s.Diverged, _ = log.Repair(end)
+	if s.Diverged {
 		return log.VerifyValues()
 	}
 	if err := log.Verify(s.Snapshot); err != nil {

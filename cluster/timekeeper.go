@@ -62,7 +62,8 @@ func (k *timekeeper) Begin(ctx context.Context, hasCommands bool) {
 		for attempt := 1; attempt < beginAttempts && len(readings) < quorum; attempt++ {
 			readings, quorum = k.poll(ctx, true)
 		}
-		if gap, confirmed = quorumOffset(readings, quorum); !confirmed {
+		gap, confirmed = quorumOffset(readings, quorum)
+		if !confirmed {
 			gap = leastGap(readings)
 		}
 	}

@@ -104,7 +104,8 @@ func planRemoveNode(n Node, now *clusterState, gone *member) *plan {
 	voters, alive := 0, 0
 	for i := range now.nodes {
 		if m := &now.nodes[i]; m.Role != "nonvoter" && m.ID != gone.ID {
-			if voters++; m.Alive {
+			voters++
+			if m.Alive {
 				alive++
 			}
 		}

@@ -50,7 +50,8 @@ func (l *list[Row]) add(name string, row Row) {
 func (l *list[Row]) With(key, value string) string {
 	query := l.url.Query()
 	query.Del("after")
-	if query.Del(key); value != "" {
+	query.Del(key)
+	if value != "" {
 		query.Set(key, value)
 	}
 	return (&url.URL{Path: l.url.Path, RawQuery: query.Encode()}).String()

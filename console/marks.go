@@ -106,7 +106,8 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 	for i := range changes {
 		if c := &changes[i]; c.Kind == fsm.ChangeMemberHealth {
 			of := verdict{c.Name, c.Member.Health}
-			if counts[of]++; counts[of] == 1 {
+			counts[of]++
+			if counts[of] == 1 {
 				order = append(order, of)
 			}
 		}

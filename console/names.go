@@ -117,7 +117,8 @@ func (t *tree) with(key string, values ...string) string {
 		q[k] = v
 	}
 	delete(q, "note")
-	if delete(q, key); len(values) > 0 {
+	delete(q, key)
+	if len(values) > 0 {
 		q[key] = values
 	}
 	if len(q) == 0 {
@@ -136,7 +137,8 @@ func (t *tree) items(items []item, depth int) []treeItem {
 			continue
 		}
 		i.URL = "/names?" + url.Values{"under": {x.Name}}.Encode()
-		if i.Open = slices.Contains(t.open, x.Name) && depth < maxOpen; i.Open {
+		i.Open = slices.Contains(t.open, x.Name) && depth < maxOpen
+		if i.Open {
 			below := t.children(x.Name, "")
 			i.Items, i.More = t.items(below.items, depth+1), below.more
 			i.Toggle = t.with("open", slices.DeleteFunc(slices.Clone(t.open), func(s string) bool { return s == x.Name })...)

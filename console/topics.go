@@ -139,7 +139,8 @@ func (p *Page) showTopic(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), topicsWait)
 	defer cancel()
 	topic, durable := n.LocalView().Topic(name)
-	if t.Durable = durable; durable {
+	t.Durable = durable
+	if durable {
 		t.Row = rowOfTopic(n.LocalView(), topic)
 		for c := range topic.Cursors() {
 			if len(t.Subscriptions) == maxItems {

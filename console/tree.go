@@ -135,7 +135,8 @@ func gather[T any](all iter.Seq[T], nameOf func(*T) string, itemOf func(*T) item
 			branch = name[:len(under)+len(label)]
 			name = branch
 		}
-		if counting = name > after && len(items) < limit; !counting {
+		counting = name > after && len(items) < limit
+		if !counting {
 			continue
 		}
 		i := item{Name: name, Names: 1}
@@ -186,7 +187,8 @@ func search(v *fsm.View, text, after string, limit int, allowed func(name string
 		if allowed != nil && !allowed(x.Name) {
 			return
 		}
-		if count++; x.Name > after && len(*to) <= limit {
+		count++
+		if x.Name > after && len(*to) <= limit {
 			x.Label = x.Name
 			*to = append(*to, x)
 		}

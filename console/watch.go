@@ -93,7 +93,8 @@ func (m *moment) isRecently() bool { return time.Since(time.Unix(0, m.nanosecond
 // once.
 func (w *watch) markActive(m *moment) {
 	wasIdle := !m.isRecently()
-	if m.isNow(); wasIdle {
+	m.isNow()
+	if wasIdle {
 		select {
 		case w.sooner <- struct{}{}:
 		default:
@@ -167,7 +168,8 @@ func (p *Page) poll(ctx context.Context, before *clusterState) *clusterState {
 				}
 			})
 		default:
-			if now.lost[h.ID] = time.Now(); before != nil {
+			now.lost[h.ID] = time.Now()
+			if before != nil {
 				now.lost[h.ID] = orNow(before.lost[h.ID])
 			}
 		}

@@ -85,7 +85,8 @@ func (v *callMeta) around(id string) (before, after []byte) {
 		if string(other) > id {
 			break
 		}
-		if after = rest; string(other) < id {
+		after = rest
+		if string(other) < id {
 			before = v.annotations[:len(v.annotations)-len(rest)]
 		}
 	}
@@ -96,7 +97,8 @@ func (v *callMeta) around(id string) (before, after []byte) {
 func (v *callMeta) setTrace(t TraceContext) {
 	v.remove(annotationTraceParent)
 	v.remove(annotationTraceState)
-	if t = t.Sendable(); t.Parent != "" {
+	t = t.Sendable()
+	if t.Parent != "" {
 		v.annotate(annotationTraceParent, []byte(t.Parent))
 	}
 	if t.State != "" {

@@ -166,7 +166,8 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 		return err
 	}
 	var contracts []byte
-	if contracts, c.native = m.Annotation(wire.AnnotationContracts); c.native {
+	contracts, c.native = m.Annotation(wire.AnnotationContracts)
+	if c.native {
 		c.members.declare(expose.ParseContracts(contracts))
 		c.members.handsBack = m.HasAnnotation(wire.AnnotationHandBack)
 		c.readCacheSession(m)

@@ -41,10 +41,12 @@ func (r *readInterrupter) begin(ctx context.Context) {
 	done := ctx.Done()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.limited = !at.IsZero(); r.limited {
+	r.limited = !at.IsZero()
+	if r.limited {
 		r.conn.SetReadDeadline(at)
 	}
-	if r.stays = done == r.done && !r.closed; !r.stays {
+	r.stays = done == r.done && !r.closed
+	if !r.stays {
 		r.stopLocked()
 	}
 	r.done, r.reading = done, true
@@ -62,7 +64,8 @@ func (r *readInterrupter) end() {
 	if r.cut || r.limited {
 		r.conn.SetReadDeadline(time.Time{})
 	}
-	if r.reading, r.cut = false, false; !r.stays {
+	r.reading, r.cut = false, false
+	if !r.stays {
 		r.stopLocked()
 	}
 }
@@ -71,7 +74,8 @@ func (r *readInterrupter) end() {
 func (r *readInterrupter) close() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.closed, r.stays = true, false; !r.reading {
+	r.closed, r.stays = true, false
+	if !r.reading {
 		r.stopLocked()
 	}
 }

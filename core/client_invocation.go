@@ -255,7 +255,8 @@ func (v *Invocation) setResult(s python.Serializer, payload []byte) error {
 		return fmt.Errorf("core: msgpack: offset %d: %w", check.Pos, limits.ErrTrailing)
 	}
 	v.Result.B = payload
-	if v.large = len(payload) >= wire.LargeBytes; v.large {
+	v.large = len(payload) >= wire.LargeBytes
+	if v.large {
 		v.Result.Memory = v.reply
 	}
 	return nil

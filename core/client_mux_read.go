@@ -92,7 +92,8 @@ func (r *replyReader) push() {
 		m.mu.Unlock()
 		n := m.c.Push(out)
 		m.mu.Lock()
-		if m.written += uint64(n); n < len(out) {
+		m.written += uint64(n)
+		if n < len(out) {
 			m.putBackLocked(out[n:])
 		}
 		m.wroteLocked(out, nil)
@@ -162,7 +163,8 @@ func (r *replyReader) read() {
 				m.fail(err)
 				return
 			}
-			if lonely++; n > 1 {
+			lonely++
+			if n > 1 {
 				lonely = 0
 			}
 			if m.inflight.Load() > 0 || lonely < lonelyReads && n > 0 && r.expectsMore() {

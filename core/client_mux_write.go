@@ -41,7 +41,8 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 		if m.inflight.Load() >= maxSlots {
 			return nil, false, errFull
 		}
-		if s = m.takeSlot(); s == nil {
+		s = m.takeSlot()
+		if s == nil {
 			return nil, false, errFull
 		}
 		seq, s.isCall = s.seq, r.v != nil
@@ -206,7 +207,8 @@ func (m *muxConn) putBackLocked(left ...[]byte) {
 // wroteLocked recycles the buffer of a finished write, and closes the connection if the write
 // failed.
 func (m *muxConn) wroteLocked(out []byte, err error) {
-	if m.spare = out[:0]; cap(out) > keepSharedBytes {
+	m.spare = out[:0]
+	if cap(out) > keepSharedBytes {
 		m.spare = bufpool.KeepLarge(out)
 	}
 	if err != nil {

@@ -32,7 +32,8 @@ func (q *spareQuota) take(c *clientConn) bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if c.counted = q.taken[c.endpoint] < maxSpares; c.counted {
+	c.counted = q.taken[c.endpoint] < maxSpares
+	if c.counted {
 		q.taken[c.endpoint]++
 	}
 	return c.counted
@@ -46,7 +47,8 @@ func (q *spareQuota) give(c *clientConn) {
 	c.counted = false
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.taken[c.endpoint]--; q.taken[c.endpoint] == 0 {
+	q.taken[c.endpoint]--
+	if q.taken[c.endpoint] == 0 {
 		delete(q.taken, c.endpoint)
 	}
 }
@@ -75,14 +77,16 @@ func (p *pool) sweep() {
 	p.mu.Lock()
 	n := 0 // the oldest come first
 	for i, c := range p.idle {
-		if c.sweeps++; i >= len(p.idle)-p.minIdle {
+		c.sweeps++
+		if i >= len(p.idle)-p.minIdle {
 			spares.give(c)
 		} else if c.sweeps >= spareSweeps {
 			n++
 		}
 	}
 	expired := slices.Clone(p.idle[:n])
-	if p.idle = slices.Delete(p.idle, 0, n); len(p.idle) > p.minIdle {
+	p.idle = slices.Delete(p.idle, 0, n)
+	if len(p.idle) > p.minIdle {
 		p.sweeper.Reset(sweepEvery)
 	} else {
 		p.sweeper = nil

@@ -117,7 +117,8 @@ func (c *servedCall) beginStream() {
 // the method returns no stream.
 func (c *servedCall) takeCancel() context.CancelFunc {
 	cancel := c.cancel
-	if c.cancel = nil; cancel == nil {
+	c.cancel = nil
+	if cancel == nil {
 		return func() {}
 	}
 	return cancel

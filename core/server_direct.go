@@ -251,7 +251,8 @@ func (dp *dispatcher) finishSpecial(call *directCall, r *incoming, start int, a 
 		dp.out = out[:start]
 		return dp.failDirect(call, r, err, nil)
 	}
-	if dp.out = out; dp.conn.daemon.opts.Compress {
+	dp.out = out
+	if dp.conn.daemon.opts.Compress {
 		dp.out = wire.CompressMessage(dp.out, start)
 	}
 	return true

@@ -96,7 +96,8 @@ func (dp *dispatcher) answerNext() (goesOn bool) {
 		goesOn = true
 	default:
 		r := incoming{Message: m}
-		if dp.find(&r); r.Flags&wire.FlagOneway != 0 {
+		dp.find(&r)
+		if r.Flags&wire.FlagOneway != 0 {
 			r.direct = false // it runs on a worker
 		}
 		dp.lendMemory(dp.conn.MemoryOf(m.Payload))

@@ -38,7 +38,8 @@ const (
 // PING may be queued behind seconds of them.
 func (s *muxServer) readOneway(r *incoming) {
 	run := &s.oneways
-	if run.work += onewayCallWork + len(r.Payload); run.work < onewayClockWork && s.async.Load() == 0 {
+	run.work += onewayCallWork + len(r.Payload)
+	if run.work < onewayClockWork && s.async.Load() == 0 {
 		return
 	}
 	run.work = 0

@@ -231,7 +231,8 @@ func (l *muxLeader) flush() leadState {
 	s, c, dp, served := l.s, l.s.conn, l.dp, l.served
 	l.served = 0
 	c.In.Calls += served
-	if s.next.Requests += served; s.next.Requests >= aloneCalls {
+	s.next.Requests += served
+	if s.next.Requests >= aloneCalls {
 		s.next = wire.PollNext{Busy: true, Alone: c.isAlone(), InRow: s.next.InRow}
 	}
 	if len(dp.out) == 0 {
@@ -240,7 +241,8 @@ func (l *muxLeader) flush() leadState {
 	if s.out.Send(dp.out, dp.large, dp.cut) != nil {
 		return connEnded
 	}
-	if dp.out = dp.out[:0]; cap(dp.out) > keepReplies {
+	dp.out = dp.out[:0]
+	if cap(dp.out) > keepReplies {
 		dp.out = bufpool.KeepLarge(dp.out)
 	}
 	dp.large, dp.pack, s.oneways = nil, wire.Packer{}, onewayRun{}
@@ -254,7 +256,8 @@ func (l *muxLeader) flush() leadState {
 // that call.
 func (s *muxServer) nextPacked(dp *dispatcher, r *incoming) error {
 	number, rest, err := wire.CutCall(s.packed, &r.Message)
-	if s.packed = rest; err != nil {
+	s.packed = rest
+	if err != nil {
 		return err
 	}
 	if s.methods == nil {
@@ -270,7 +273,8 @@ func (s *muxServer) nextPacked(dp *dispatcher, r *incoming) error {
 	if known.version != s.conn.daemon.version.Load() || known.method == nil {
 		known.lookup(s.conn.daemon, known.target)
 	}
-	if dp.accept(r, known, r.Payload); !r.direct { // the general path needs an unpacked request
+	dp.accept(r, known, r.Payload)
+	if !r.direct { // the general path needs an unpacked request
 		dp.request = append(append(dp.request[:0], known.target...), r.Payload...)
 		r.Payload = dp.request
 	}

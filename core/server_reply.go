@@ -127,7 +127,8 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 		a = own
 	}
 	if call.timedOut(err) {
-		if a = maps.Clone(a); a == nil {
+		a = maps.Clone(a)
+		if a == nil {
 			a = make(Annotations, 1)
 		}
 		a[wire.AnnotationDeadline] = nil // the method gave up because its caller's time was over

@@ -107,7 +107,8 @@ func (w *watchdog) watch() {
 	timer := time.NewTimer(watchInterval)
 	defer timer.Stop()
 	for {
-		if <-timer.C; w.stop() {
+		<-timer.C
+		if w.stop() {
 			return
 		}
 		if calls, crowded := w.check(); calls || crowded {
@@ -133,7 +134,8 @@ func (w *watchdog) check() (calls, crowded bool) {
 			// A leader that sets running from now on either sees that it is not watched, or is seen
 			// here.
 			l.watched.Store(false)
-			if number = l.running.Load(); number == 0 {
+			number = l.running.Load()
+			if number == 0 {
 				return true
 			}
 			l.watched.Store(true)

@@ -37,7 +37,8 @@ func (w *workerPool) start(f func()) {
 func (w *workerPool) work(f func()) {
 	next := make(chan func(), 1)
 	for ; f != nil; f = <-next {
-		if f(); !w.park(next) {
+		f()
+		if !w.park(next) {
 			return
 		}
 	}
@@ -50,7 +51,8 @@ func (w *workerPool) park(next chan func()) bool {
 	if w.closed {
 		return false
 	}
-	if w.idle = append(w.idle, next); w.timer == nil {
+	w.idle = append(w.idle, next)
+	if w.timer == nil {
 		w.timer = time.AfterFunc(workerIdleTime, w.stopIdle)
 	}
 	return true

@@ -36,7 +36,8 @@ type prefetch struct {
 
 // want records that the buffer ran empty, elapsed after the last batch arrived.
 func (p *prefetch) want(elapsed time.Duration) {
-	if p.wanted = true; p.batch > 0 {
+	p.wanted = true
+	if p.batch > 0 {
 		p.window = min(prefetchGrowth*p.batch, int(time.Duration(p.batch)*prefetchTime/max(elapsed, time.Millisecond)))
 		p.batch = 0
 	}

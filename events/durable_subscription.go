@@ -105,7 +105,8 @@ func (c *Client) SubscribeDurable(ctx context.Context, topic, name string, o Dur
 	}
 	holdsBodies := o.AckWait == 0
 	o.AckWait = min(max(cmp.Or(o.AckWait, defaultAckWait), protocol.MinAckWait), protocol.MaxAckWait)
-	if o.Pending = cmp.Or(o.Pending, defaultPending); o.Pending < 0 || o.Pending > defaultPending || o.Tries < 0 {
+	o.Pending = cmp.Or(o.Pending, defaultPending)
+	if o.Pending < 0 || o.Pending > defaultPending || o.Tries < 0 {
 		return nil, &core.LocalError{Err: fmt.Errorf("events: Pending is %d, Tries %d: want at most %d, and none below zero", o.Pending, o.Tries, defaultPending)}
 	}
 	if err := checkRetryDelay("Backoff", o.Backoff); err != nil {

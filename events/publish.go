@@ -69,7 +69,8 @@ func (b *outgoingBatch) record(results []protocol.AppendResult) {
 		if b.results == nil {
 			b.results = map[string]error{}
 		}
-		if b.results[k.Topic] = clientError(k.Topic, k.Err()); k.Unsure {
+		b.results[k.Topic] = clientError(k.Topic, k.Err())
+		if k.Unsure {
 			b.results[k.Topic] = errNoQuorum
 		}
 	}

@@ -317,7 +317,8 @@ func (s *Subscription) fromBatch() (e Event, ok bool, err error) {
 	b := &s.current.batch
 	if b.Lost > 0 || b.Reason != "" && b.Status == protocol.StreamOpen {
 		lost := &LostError{Count: b.Lost, Reason: b.Reason}
-		if b.Lost, b.Reason = 0, ""; lost.Reason == "" {
+		b.Lost, b.Reason = 0, ""
+		if lost.Reason == "" {
 			lost.Reason = "queue full"
 		}
 		return Event{}, false, lost

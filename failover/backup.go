@@ -53,7 +53,8 @@ func (h *race) launch(b *backup) {
 	h.open = append(h.open, r)
 	r.inflight.Add(1)
 	go func() {
-		if b.err = h.send(b); isAnswered(b.err) {
+		b.err = h.send(b)
+		if isAnswered(b.err) {
 			h.cancel(nil)
 		} else if h.ctx.Err() != context.Canceled {
 			p.attemptLost(h.ctx, r, b.start, b.err)

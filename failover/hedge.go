@@ -44,7 +44,8 @@ func (c *latencyP95) observe(took int64) {
 	default:
 		next -= old / 100
 	}
-	if next = max(next, int64(minHedgeDelay)); next != old {
+	next = max(next, int64(minHedgeDelay))
+	if next != old {
 		c.Store(next)
 	}
 }

@@ -73,7 +73,8 @@ func (r *replica) scoreSuccess(start int64) (back bool) {
 	s := &r.failures
 	s.add(0)
 	s.lastSuccess = r.answered
-	if back = r.outlier.Load() != 0 && start > s.ejectedAt; back {
+	back = r.outlier.Load() != 0 && start > s.ejectedAt
+	if back {
 		r.outlier.Store(0)
 		s.rate /= 2
 	}
@@ -116,7 +117,8 @@ func (r *replica) ejectOutlier(start, now int64) (first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := &r.failures
-	if first = r.outlier.Load() == 0; first || start >= s.ejectedAt+int64(s.ejectedFor) {
+	first = r.outlier.Load() == 0
+	if first || start >= s.ejectedAt+int64(s.ejectedFor) {
 		s.ejectedAt, s.ejectedFor = now, min(max(2*s.ejectedFor, outlierBase), outlierMax)
 		r.outlier.Store(now + int64(s.ejectedFor))
 	}

@@ -54,7 +54,8 @@ func (p *Proxy) pick(v *view, tried []*replica, now int64, key keyHash) *replica
 		} else {
 			draw = key.draw(c.hash)
 		}
-		switch draw /= float64(c.weight); {
+		draw /= float64(c.weight)
+		switch {
 		case first == nil || draw < firstDraw:
 			first, second, firstDraw, secondDraw = c, first, draw, firstDraw
 		case second == nil || draw < secondDraw:

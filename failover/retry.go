@@ -199,7 +199,8 @@ func (c *call) pick(v *view, now int64) *replica {
 func (c *call) begin(ctx context.Context, now int64) error {
 	p := c.p
 	c.begun = now
-	if c.deadline, c.bounded = ctx.Deadline(); !c.bounded && p.opts.CallTimeout > 0 {
+	c.deadline, c.bounded = ctx.Deadline()
+	if !c.bounded && p.opts.CallTimeout > 0 {
 		c.deadline = p.epoch.Add(time.Duration(now) + c.defaultTimeout())
 	}
 	p.budget.deposit()
@@ -315,7 +316,8 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	}
 	p.refetch(p.now())
 	if isDisconnect(err) {
-		if c.disconnects++; c.disconnects >= freeDisconnects {
+		c.disconnects++
+		if c.disconnects >= freeDisconnects {
 			c.wait(ctx, backoffMax<<min(c.disconnects-freeDisconnects+1, 7))
 		}
 	}
@@ -455,7 +457,8 @@ func (c *call) identify(ctx context.Context, contract expose.Contract) context.C
 // setNumber gives the call its idempotency key, unless it has one: the key in ctx, or else a new
 // one.
 func (c *call) setNumber(ctx context.Context) (isNew bool) {
-	if isNew = c.endNumber == nil; !isNew {
+	isNew = c.endNumber == nil
+	if !isNew {
 		return false
 	}
 	if n, chosen := ctx.Value(numberKey{}).(Number); chosen {

@@ -97,7 +97,8 @@ func (t *txn) setClaims(old Lock, claims []Claim) {
 	if len(claims) == 0 {
 		t.locks = t.locks.remove(old.Name)
 	} else {
-		if now = &claims[0]; now.Fence == 0 {
+		now = &claims[0]
+		if now.Fence == 0 {
 			now.Fence, now.Since = t.revision, t.time
 			t.touch(Subject{Kind: AboutClaim, Name: old.Name, Lease: now.Lease})
 		}

@@ -52,7 +52,8 @@ func (t *txn) registerEntry(c *Command, tags, groups []string) {
 	t.forgetExpired(c.Name)
 	e := &Entry{Name: c.Name, URI: c.URI, Tags: t.tags.share(tags), Created: t.revision, Modified: t.revision, Lease: t.lease}
 	var old *Entry
-	if t.entries, old = t.entries.swap(c.Name, e); old != nil {
+	t.entries, old = t.entries.swap(c.Name, e)
+	if old != nil {
 		e.Created = old.Created
 		t.keep(entryOf(c.Name), old.Lease, t.lease)
 		t.leaveAll(c.Name, missing(groupsOf(old.Tags), groups))

@@ -56,7 +56,8 @@ func (t *txn) unsubscribe(uri string, patterns []string, ifModified uint64) int 
 		return 0
 	}
 	s := *old
-	if s.Patterns = nil; len(patterns) > 0 {
+	s.Patterns = nil
+	if len(patterns) > 0 {
 		s.Patterns = missing(old.Patterns, normalTags(patterns))
 	}
 	n := len(old.Patterns) - len(s.Patterns)

@@ -25,7 +25,8 @@ func (t *txn) moveExpiry(move func(at int64) int64) {
 		topic := *old
 		for first, s := range old.segments.all() {
 			moved := *s
-			if moved.Begun, moved.Ended = move(s.Begun), move(s.Ended); topic.Limits.Age == 0 && moved.Ended > s.Ended {
+			moved.Begun, moved.Ended = move(s.Begun), move(s.Ended)
+			if topic.Limits.Age == 0 && moved.Ended > s.Ended {
 				continue // it does not expire, and lag is measured by these times
 			}
 			topic.segments = topic.segments.put(first, &moved)

@@ -57,7 +57,8 @@ func EntrySize(commands []Command) (int, error) {
 	s.fields(len(commands))
 	for i := range commands {
 		s.fail(checkCommand(&commands[i]))
-		if codeCommand(s, &commands[i]); s.err != nil {
+		codeCommand(s, &commands[i])
+		if s.err != nil {
 			return 0, fmt.Errorf("fsm: encode log entry: command %d: %w", i, s.err)
 		}
 	}
@@ -107,7 +108,8 @@ func decodeEntry(room []Command, entry []byte) ([]Command, error) {
 			return nil, fmt.Errorf("fsm: log entry: command %d: %w", len(commands)-1, d.err)
 		}
 	}
-	if d.finish(); d.err != nil {
+	d.finish()
+	if d.err != nil {
 		return nil, fmt.Errorf("fsm: log entry: %w", d.err)
 	}
 	if len(commands) == 0 {
@@ -373,7 +375,8 @@ func codeAddresses(c coder, n *Node) {
 }
 
 func codeHealth(c coder, h *Health) {
-	if c.byte((*uint8)(h)); *h > Suspect {
+	c.byte((*uint8)(h))
+	if *h > Suspect {
 		c.fail(fmt.Errorf("health %d: %w", *h, ErrUnknownCommand))
 	}
 }

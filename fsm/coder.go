@@ -31,7 +31,8 @@ type coder interface {
 // share the values.
 func codeInt(c coder, n *int) {
 	v := int64(*n)
-	if c.int(&v); int(v) != *n {
+	c.int(&v)
+	if int(v) != *n {
 		*n = int(v)
 	}
 }
@@ -113,7 +114,8 @@ func (s *sizer) fail(err error) {
 // head counts the shortest form of a number or a length.  One below small fits into the byte that
 // tells the type.  Others follow that byte, in 1, 2, 4 or 8 bytes.
 func (s *sizer) head(n, small uint64) {
-	switch s.size++; {
+	s.size++
+	switch {
 	case n < small:
 	case n <= math.MaxUint8:
 		s.size++
@@ -267,7 +269,8 @@ func (d *decoder) bool(b *bool)   { decodeTo(d, b, d.dec.DecodeBool) }
 
 func (d *decoder) byte(b *uint8) {
 	var n uint64
-	if d.uint(&n); n > math.MaxUint8 {
+	d.uint(&n)
+	if n > math.MaxUint8 {
 		d.fail(fmt.Errorf("number %d, want at most %d: %w", n, math.MaxUint8, ErrUnknownCommand))
 		return
 	}
@@ -292,7 +295,8 @@ func codeOptional[T any](c coder, p **T, code func(coder, *T)) {
 	if *p != nil {
 		n = 1
 	}
-	if n = c.list(n, 1); n == 0 {
+	n = c.list(n, 1)
+	if n == 0 {
 		return
 	}
 	if *p == nil {

@@ -84,7 +84,8 @@ func EventSize(b []byte) int {
 // ParseEvent returns the first event in b, and its size.  If the event is truncated, n is 0.  The
 // error wraps [ErrCorrupt].  The event's Data aliases b.
 func ParseEvent(b []byte) (e Event, n int, err error) {
-	if n = EventSize(b); n == 0 || n > len(b) {
+	n = EventSize(b)
+	if n == 0 || n > len(b) {
 		return Event{}, 0, nil
 	}
 	body := b[eventFrame:n:n]

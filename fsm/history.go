@@ -102,7 +102,8 @@ func (v *View) putMember(c *Change, id string) {
 	if found {
 		i++
 	}
-	if g.Members = append(members, g.Members[i:]...); len(g.Members) == 0 {
+	g.Members = append(members, g.Members[i:]...)
+	if len(g.Members) == 0 {
 		v.groups = v.groups.remove(c.Name)
 		return
 	}

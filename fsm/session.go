@@ -120,7 +120,8 @@ func (s *sessions) lookup(id string) session {
 // if there are too many sessions or results.
 func (s *sessions) put(id string, p session, now int64) {
 	var old *session
-	if s.byID, old = s.byID.swap(id, &p); old != nil {
+	s.byID, old = s.byID.swap(id, &p)
+	if old != nil {
 		s.results -= old.results.len()
 	}
 	if old == nil || now-p.used >= sessionRenew {
@@ -160,7 +161,8 @@ func (s *sessions) dropFirst() {
 
 // remember adds a result, and forgets the oldest one if there are too many.
 func (p *session) remember(sequence uint64, r Result) {
-	if p.results.add(sequence, r); p.results.len() > maxSessionResults {
+	p.results.add(sequence, r)
+	if p.results.len() > maxSessionResults {
 		p.raise(p.results.oldest() + 1)
 	}
 }

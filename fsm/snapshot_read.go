@@ -113,7 +113,8 @@ func (sr *snapshotReader) group() (string, *Group) {
 	get(sr, codeGroup, &g)
 	for range g.members {
 		var m Member
-		if get(sr, sr.codeMember, &m); sr.err != nil {
+		get(sr, sr.codeMember, &m)
+		if sr.err != nil {
 			break
 		}
 		if n := len(g.Members); n > 0 && g.Members[n-1].ID >= m.ID {
@@ -151,7 +152,8 @@ func (sr *snapshotReader) incarnation() (string, uint64) {
 func (sr *snapshotReader) extras(v *View) {
 	var x extras
 	get(sr, codeExtras, &x)
-	if v.format = x.format; v.format > Format {
+	v.format = x.format
+	if v.format > Format {
 		sr.corrupt("format %d, want at most %d", v.format, Format) // a newer format would have a newer snapshot version
 	}
 	v.leases = readTree(sr, x.leases, func() (string, *Lease) {
@@ -161,7 +163,8 @@ func (sr *snapshotReader) extras(v *View) {
 	})
 	v.locks = readTree(sr, x.locks, func() (string, *Lock) {
 		var l Lock
-		if get(sr, codeLock, &l); sr.err == nil && len(l.Claims) == 0 {
+		get(sr, codeLock, &l)
+		if sr.err == nil && len(l.Claims) == 0 {
 			sr.corrupt("lock %q has no claim", l.Name)
 		}
 		return l.Name, &l
@@ -173,7 +176,8 @@ func (sr *snapshotReader) extras(v *View) {
 	var c Change
 	for range h.count {
 		c = Change{Actor: c.Actor, Reason: c.Reason} // which many changes in a row share
-		if get(sr, codeChange, &c); sr.err != nil {
+		get(sr, codeChange, &c)
+		if sr.err != nil {
 			return
 		}
 		if now, ok := v.entries.get(c.Name); ok && c.Entry != nil && now.equals(c.Entry) {
@@ -292,7 +296,8 @@ func get[T any](sr *snapshotReader, code func(coder, *T), record *T) {
 		return
 	}
 	code(sr.dec, record)
-	if sr.dec.finish(); sr.dec.err != nil {
+	sr.dec.finish()
+	if sr.dec.err != nil {
 		// Until the checksum at the end is verified, anything unexpected counts as corruption.
 		sr.corrupt("record of %d bytes: %v", len(sr.dec.data), sr.dec.err)
 	}

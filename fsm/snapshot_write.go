@@ -128,7 +128,8 @@ func put[T any](sw *snapshotWriter, code func(coder, *T), record *T) {
 	}
 	sw.enc.buf.Reset()
 	code(sw.enc, record)
-	if sw.err = sw.enc.err; sw.err == nil {
+	sw.err = sw.enc.err
+	if sw.err == nil {
 		sw.write(binary.AppendUvarint(sw.w.AvailableBuffer(), uint64(sw.enc.buf.Len())))
 		sw.write(sw.enc.buf.Bytes())
 	}

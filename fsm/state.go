@@ -123,7 +123,8 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 // ends.  So the entry must be quick enough for readers to wait for.
 func (s *State) begin(isQuick bool) (inPlace bool) {
 	if isQuick && s.unread >= leastUnread {
-		if s.mu.Lock(); s.lent.Load() == nil {
+		s.mu.Lock()
+		if s.lent.Load() == nil {
 			return true
 		}
 		s.mu.Unlock()
@@ -133,7 +134,8 @@ func (s *State) begin(isQuick bool) (inPlace bool) {
 }
 
 func (s *State) publishLocked(v *View) {
-	if s.unread++; s.lent.Swap(nil) != nil {
+	s.unread++
+	if s.lent.Swap(nil) != nil {
 		s.unread = 0
 	}
 	s.latest = v

@@ -105,7 +105,8 @@ func (g *Gateway) enter() error {
 func (g *Gateway) leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.inflight--; g.inflight == 0 && g.stopping {
+	g.inflight--
+	if g.inflight == 0 && g.stopping {
 		close(g.drained)
 	}
 }

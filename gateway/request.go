@@ -62,7 +62,8 @@ func (c *request) readOwn(name, text string) (err error) {
 		return c.readTimeout(name, text)
 	case "$format":
 		var known bool
-		if c.format, known = formatNamed(text); !known {
+		c.format, known = formatNamed(text)
+		if !known {
 			return badRequest("$format is %q, want %s", text, formatNames())
 		}
 	case "$args", "$kwargs":

@@ -109,7 +109,8 @@ func splitTop(text string, sep byte) (parts []string) {
 	for more := true; more; {
 		var part string
 		part, text, more = cutTop(text, sep)
-		if part = strings.TrimSpace(part); part != "" {
+		part = strings.TrimSpace(part)
+		if part != "" {
 			parts = append(parts, part)
 		}
 	}

@@ -122,7 +122,8 @@ func collect(ctx context.Context, c *request, s *core.Stream, limit int) (any, e
 		if err != nil {
 			return nil, err
 		}
-		if size += len(text); size > limit {
+		size += len(text)
+		if size > limit {
 			return nil, python.ValueError.New("the stream has more than %d bytes: ask for ndjson, which comes item by item", limit)
 		}
 		value, err := fromJSON(text)

@@ -236,7 +236,8 @@ func (c *capacitySearch) measure(cfg Config, rate float64) (report.Trial, error)
 	if err != nil {
 		return report.Trial{}, err
 	}
-	if c.trials++; c.trials == 1 {
+	c.trials++
+	if c.trials == 1 {
 		c.result.Started, c.result.Environment, c.result.Target, c.result.Load = rep.Started, rep.Environment, rep.Target, rep.Load
 	}
 	if r.fatal {

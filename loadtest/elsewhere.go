@@ -311,7 +311,8 @@ func (e *elsewhere) steps(ctx context.Context) ([]Step, error) {
 				break
 			}
 			for _, step := range s {
-				if step.OneOf = 1; one(f.Target) {
+				step.OneOf = 1
+				if one(f.Target) {
 					step.OneOf = len(names)
 				}
 				steps = append(steps, step)

@@ -79,7 +79,8 @@ func (l *remoteLedgers) read(ctx context.Context) iter.Seq2[ledger.ID, error] {
 				continue
 			}
 			if err, ok := tried[m.uri]; ok {
-				if missing[i] = err; err == nil && m.marked {
+				missing[i] = err
+				if err == nil && m.marked {
 					missing[i] = errors.New("its successor has another ledger: restart a server with the same --ledger")
 				}
 				continue

@@ -48,7 +48,8 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 	for _, w := range c.works {
 		rep.Works = append(rep.Works, work(w.String(), m.record))
 	}
-	if r.target.breakdown.Fill(rep); rep.Attempts == nil && c.pythonClients() {
+	r.target.breakdown.Fill(rep)
+	if rep.Attempts == nil && c.pythonClients() {
 		r.problem(false, "the Python package did not report its attempts, so members and retries are left out: install that of this version")
 	}
 	rep.MeasureRecovery()

@@ -57,7 +57,8 @@ func (s *Settings) set(e yamlfile.Entry) error {
 		if !ok && !yamlfile.IsNull(e.Value) {
 			return fmt.Errorf("%s: want a value, or a list of values", e.Key)
 		}
-		if *list = items; list == &s.NS || list == &s.Baseline || list == &s.Client { // faults have commas of their own
+		*list = items
+		if list == &s.NS || list == &s.Baseline || list == &s.Client { // faults have commas of their own
 			*list = parse.List(strings.Join(items, ","))
 		}
 		return nil

@@ -83,7 +83,8 @@ func (k *spawnKeys) set(name, value string) (err error) {
 		return err
 	case "state":
 		size, err := parse.Size(value)
-		if k.state = int64(size); err != nil || k.state < 1 || k.state > maxStateBytes {
+		k.state = int64(size)
+		if err != nil || k.state < 1 || k.state > maxStateBytes {
 			return fmt.Errorf("a size is 1B to %dMiB", maxStateBytes>>20)
 		}
 		return nil

@@ -210,7 +210,8 @@ func (t *target) hasLedger(ctx context.Context, members []failover.Member) error
 		if err != nil {
 			continue // a member that is down now has to be there when its ledger is read
 		}
-		if asked++; !slices.Contains(meta.Methods, "ledger") {
+		asked++
+		if !slices.Contains(meta.Methods, "ledger") {
 			return fmt.Errorf("%s keeps no ledger; the servers of \"pyro-cluster loadtest serve --ledger FILE\" do", m.URI)
 		}
 	}

@@ -280,7 +280,8 @@ func (w Work) traffic(on endpoints) traffic.Work {
 	bare := kind.make(w, on)
 	call := func(ctx context.Context, id ledger.ID) error {
 		if kind.ledger && on.counter == nil {
-			if ctx = core.WithCorrelationID(ctx, id); on.python {
+			ctx = core.WithCorrelationID(ctx, id)
+			if on.python {
 				ctx = pyclient.WithCorrelationID(ctx, id)
 			}
 		}
@@ -320,7 +321,8 @@ func withBreakdown(call func(context.Context, ledger.ID) error, b *breakdown.Col
 		b.Start()
 		t := pool.Get().(*traced)
 		defer pool.Put(t)
-		if t.receipt = (failover.Receipt{}); t.parent != ctx {
+		t.receipt = (failover.Receipt{})
+		if t.parent != ctx {
 			t.parent, t.ctx = ctx, failover.WithReceipt(ctx, &t.receipt)
 		}
 		err := call(t.ctx, id)

@@ -88,7 +88,8 @@ func (c *Client) LeaveDead(ctx context.Context, group string) (int, error) {
 		if total > 0 && errors.Is(err, ErrUnknownName) {
 			return total, nil // the last one has left
 		}
-		if total += n; err != nil || n == 0 {
+		total += n
+		if err != nil || n == 0 {
 			return total, err
 		}
 	}

@@ -73,7 +73,8 @@ func readEnvironment(get func(string) string) (environment, error) {
 	env.port, err1 = portVariable(get, "PYRO_NS_PORT", python.DefaultPort)
 	env.broadcastPort, err2 = portVariable(get, "PYRO_NS_BCPORT", python.DefaultPort+1)
 	for address := range strings.SplitSeq(cmp.Or(get("PYRO_BROADCAST_ADDRS"), "<broadcast>,0.0.0.0"), ",") {
-		switch address = strings.TrimSpace(address); address {
+		address = strings.TrimSpace(address)
+		switch address {
 		case "":
 		case "<broadcast>":
 			env.broadcast = append(env.broadcast, net.IPv4bcast.String())

@@ -126,7 +126,8 @@ func entryOf(name string, answer any) (Entry, error) {
 
 // newEntry returns an entry.  The tags must be sorted.
 func newEntry(name, uri string, tags []string) (e Entry, err error) {
-	if e.Name = name; len(tags) > 0 {
+	e.Name = name
+	if len(tags) > 0 {
 		e.Tags = tags
 	}
 	if e.URI, err = python.ParseURI(uri); err != nil {

@@ -92,7 +92,8 @@ func (r *readiness) run(ctx context.Context, result chan<- string) {
 	if err == nil {
 		err = context.Cause(ctx)
 	}
-	if problem = ""; err != nil {
+	problem = ""
+	if err != nil {
 		problem = cmp.Or(err.Error(), "the health check fails")
 	}
 }

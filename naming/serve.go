@@ -138,7 +138,8 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	}
 	err = errors.Join(err, cutOff, <-served)
 	giveUp()
-	if <-withdrawn; errors.Is(left, context.Canceled) {
+	<-withdrawn
+	if errors.Is(left, context.Canceled) {
 		opts.logger().Warn("no node answers: the members stay listed until they expire", slog.Any("error", left))
 		return err
 	}

@@ -63,7 +63,8 @@ func nameCalledObjects(options map[string]expose.Options) {
 // only returns the entries whose keys pass, or nil if none does.
 func only[V any](entries map[string]V, passes func(string) bool) map[string]V {
 	kept := maps.Clone(entries)
-	if maps.DeleteFunc(kept, func(key string, _ V) bool { return !passes(key) }); len(kept) == 0 {
+	maps.DeleteFunc(kept, func(key string, _ V) bool { return !passes(key) })
+	if len(kept) == 0 {
 		return nil
 	}
 	return kept

@@ -42,7 +42,8 @@ func (g *gate) enter(ctx context.Context, method string) (*admission.Ticket, err
 	if err == nil {
 		return t, nil
 	}
-	if t.Done(admission.NotRun); err == admission.ErrOverloaded {
+	t.Done(admission.NotRun)
+	if err == admission.ErrOverloaded {
 		err = errOverloaded
 	}
 	return nil, err
@@ -96,7 +97,8 @@ func (g *gate) knows(k callKey) bool {
 func (g *gate) count(k callKey, n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.passed[k] += n; g.passed[k] == 0 {
+	g.passed[k] += n
+	if g.passed[k] == 0 {
 		delete(g.passed, k)
 	}
 }

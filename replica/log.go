@@ -41,7 +41,8 @@ func scan(ctx context.Context, log eventLog, from uint64, more func(event) bool)
 			return err
 		}
 		for _, e := range events {
-			if from = e.number + 1; !more(e) {
+			from = e.number + 1
+			if !more(e) {
 				return nil
 			}
 		}

@@ -70,7 +70,8 @@ func (m *member) replay(ctx context.Context) error {
 				return
 			}
 			from = events[len(events)-1].number + 1
-			if m.offer(events); room.Acquire(ctx, weightOf(events)) != nil {
+			m.offer(events)
+			if room.Acquire(ctx, weightOf(events)) != nil {
 				return
 			}
 			select {
@@ -117,7 +118,8 @@ func (m *member) apply(e event) error {
 		return m.runCalls(r)
 	case kindJoin:
 		id := readMember(r)
-		if m.state.votes.members[id] = m.state.votes.mark; id == m.id {
+		m.state.votes.members[id] = m.state.votes.mark
+		if id == m.id {
 			m.joined.Store(e.number)
 		}
 	case kindLeave:

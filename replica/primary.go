@@ -175,7 +175,8 @@ func (p *primary) observe(number uint64, data []byte) error {
 		if place == 0 {
 			p.observed.parts = nil
 		}
-		if p.observed.parts = append(p.observed.parts, r.Rest()...); place == parts-1 {
+		p.observed.parts = append(p.observed.parts, r.Rest()...)
+		if place == parts-1 {
 			p.observed.state.add(p.observed.parts)
 			p.observed.parts = nil
 		}
@@ -216,7 +217,8 @@ func (p *primary) work(ctx context.Context) error {
 		if err := p.enter(ctx); err != nil {
 			return err
 		}
-		if p.runQueue(ctx); late && p.isActive() {
+		p.runQueue(ctx)
+		if late && p.isActive() {
 			if err := p.save(ctx); err != nil {
 				p.logger.Error("acknowledged changes were lost", slog.Any("error", err))
 			}

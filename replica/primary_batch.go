@@ -73,7 +73,8 @@ func (p *primary) runAndSave(ctx context.Context, next func() *pending) error {
 	despiteGoexit(func() {
 		for ; c != nil; i, c = i+1, next() {
 			c.outcome, c.took = p.state.run(&c.call, seedOf(seed, i))
-			if p.dirty = true; p.saveEvery > 0 {
+			p.dirty = true
+			if p.saveEvery > 0 {
 				p.unsaved = append(p.unsaved, acknowledged{&c.call, seedOf(seed, i)})
 			}
 		}

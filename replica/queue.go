@@ -88,7 +88,8 @@ func (q *queue) wait(ctx context.Context, p *pending) (outcome, error) {
 func (q *queue) leave() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.left++; 2*q.left > len(q.calls) {
+	q.left++
+	if 2*q.left > len(q.calls) {
 		q.calls = slices.DeleteFunc(q.calls, func(p *pending) bool { return p.taken.Load() })
 		q.left = 0
 	}
@@ -144,7 +145,8 @@ func (q *queue) take(member memberID, batch uint64) (event []byte, calls []*pend
 		event = p.call.append(event)
 		calls = append(calls, p)
 	}
-	if q.calls = q.calls[taken:]; len(q.calls) == 0 {
+	q.calls = q.calls[taken:]
+	if len(q.calls) == 0 {
 		q.calls = nil
 	}
 	return event, calls

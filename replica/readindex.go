@@ -68,7 +68,8 @@ func (a *readIndexer) send() {
 	for {
 		a.mu.Lock()
 		q := a.next
-		if a.next = nil; q == nil {
+		a.next = nil
+		if q == nil {
 			a.busy--
 			a.mu.Unlock()
 			return

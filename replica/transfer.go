@@ -58,7 +58,8 @@ func (m *member) freshSnapshot(ctx context.Context) error {
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		err := m.requestSnapshot(attempt)
 		timedOut := attempt.Err() != nil && ctx.Err() == nil
-		if cancel(); err == nil || !timedOut {
+		cancel()
+		if err == nil || !timedOut {
 			return err
 		}
 		m.logger.Warn("still waiting for a snapshot of another replica")

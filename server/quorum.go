@@ -43,7 +43,8 @@ func (n *Node) awaitQuorum(ctx context.Context) {
 			break
 		}
 		if !needed() {
-			if n.setStage(stageStopping); !needed() {
+			n.setStage(stageStopping)
+			if !needed() {
 				n.log.Info("the shutdown continues")
 				return
 			}

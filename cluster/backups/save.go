@@ -120,7 +120,8 @@ func (t *tap) Write(b []byte) (int, error) {
 	n, err := t.w.Write(b)
 	t.size += int64(n)
 	t.head = append(t.head, b[:min(n, backupHeader-len(t.head))]...)
-	if t.tail = append(t.tail, b[:n]...); len(t.tail) > 2*tailBytes {
+	t.tail = append(t.tail, b[:n]...)
+	if len(t.tail) > 2*tailBytes {
 		cut := len(t.tail) - tailBytes
 		t.sum.Write(t.tail[:cut])
 		t.tail = append(t.tail[:0], t.tail[cut:]...)

@@ -97,7 +97,8 @@ func (g *globals) watch(cmd *cobra.Command, opts naming.WatchOptions, count int)
 		} else {
 			r.print(w)
 		}
-		if count--; count == 0 {
+		count--
+		if count == 0 {
 			return nil
 		}
 	}

@@ -39,7 +39,8 @@ The variable ` + fenceVariable + ` has the fencing token, a number that grows wi
   pyro-cluster lock nightly-report --wait 0s --ttl 10s -- ./report.sh`,
 		Args: lockArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if opts.Wait = wait; cmd.Flags().Changed("wait") && wait == 0 {
+			opts.Wait = wait
+			if cmd.Flags().Changed("wait") && wait == 0 {
 				opts.Wait = -1
 			}
 			return g.withLocks(cmd, &opts, func(c *naming.Client, stops <-chan os.Signal) error {

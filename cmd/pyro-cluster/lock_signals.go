@@ -39,7 +39,8 @@ func forwardedSignals(ctx context.Context, stops <-chan os.Signal, onTerminal bo
 			case s = <-stops:
 			case s = <-passed:
 			case <-canceled:
-				if canceled = nil; context.Cause(ctx) != context.Canceled {
+				canceled = nil
+				if context.Cause(ctx) != context.Canceled {
 					continue // by a signal, which arrives by itself
 				}
 				s = syscall.SIGTERM

@@ -104,7 +104,8 @@ func (im importer) registerLines(ctx context.Context, c *naming.Client, in io.Re
 		more := scanner.Scan()
 		l := &fromLine{number: scanner.Line(), done: make(chan struct{})}
 		if !more {
-			if l.err = scanner.Err(); l.err == nil {
+			l.err = scanner.Err()
+			if l.err == nil {
 				return
 			}
 			l.last = true

@@ -64,7 +64,8 @@ func printEntries[R interface{ cells() []any }](g *globals, w io.Writer, entries
 			return err
 		}
 		row(t, rowOf(e).cells()...)
-		if n++; n%alignedRows == 0 {
+		n++
+		if n%alignedRows == 0 {
 			if err := flush(); err != nil {
 				return err
 			}

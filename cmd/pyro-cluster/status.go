@@ -32,7 +32,8 @@ writes nor linearizable reads work.`,
 				s := diagnosis.Judge(rows)
 				if noQuorum == nil {
 					groups, err := c.Groups(ctx, "")
-					if s.AddGroups(groups); err != nil {
+					s.AddGroups(groups)
+					if err != nil {
 						s.AddUnchecked("Object groups", err)
 					}
 					s.Notes = append(s.Notes, diagnosis.Unenforced(ctx, c, "")...)

@@ -119,7 +119,8 @@ Given the directories of several nodes, it takes the one with the latest log ent
 			if err != nil {
 				return fileError(err)
 			}
-			if r.DryRun = dryRun; !dryRun {
+			r.DryRun = dryRun
+			if !dryRun {
 				id, old, err := cluster.Recover(r.Chosen)
 				if err != nil {
 					return fileError(err)

@@ -140,7 +140,8 @@ func ParseContracts(text []byte) map[string]Contract {
 		if c.Repeat() != Idempotent {
 			c &^= hedgeBit
 		}
-		if cs[name] = c; c == Plain {
+		cs[name] = c
+		if c == Plain {
 			delete(cs, name)
 		}
 	}

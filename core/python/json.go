@@ -169,7 +169,8 @@ func readJSON(data []byte, ordered, keepsDigits bool) (any, error) {
 	defer r.free()
 	v, err := r.value(0)
 	if err == nil {
-		if r.blanks(); r.pos != len(data) {
+		r.blanks()
+		if r.pos != len(data) {
 			err = limits.ErrTrailing
 		}
 	}
@@ -223,7 +224,8 @@ func (r jsonReader) array(depth int) (any, error) {
 		return nil, limits.ErrTooDeep
 	}
 	r.pos++
-	if r.blanks(); r.accept(']') {
+	r.blanks()
+	if r.accept(']') {
 		return emptyList, nil
 	}
 	start := len(r.list)
@@ -233,7 +235,8 @@ func (r jsonReader) array(depth int) (any, error) {
 			return nil, err
 		}
 		r.list = append(r.list, v)
-		if r.blanks(); r.accept(']') {
+		r.blanks()
+		if r.accept(']') {
 			return r.takeList(start), nil
 		}
 		if !r.accept(',') {
@@ -247,7 +250,8 @@ func (r jsonReader) object(depth int) (any, error) {
 		return nil, limits.ErrTooDeep
 	}
 	r.pos++
-	if r.blanks(); r.accept('}') {
+	r.blanks()
+	if r.accept('}') {
 		return map[string]any{}, nil
 	}
 	start := len(r.items)
@@ -255,7 +259,8 @@ func (r jsonReader) object(depth int) (any, error) {
 		if err := r.item(depth); err != nil {
 			return nil, err
 		}
-		if r.blanks(); r.accept('}') {
+		r.blanks()
+		if r.accept('}') {
 			return r.items.take(start, r.ordered)
 		}
 		if !r.accept(',') {
@@ -265,14 +270,16 @@ func (r jsonReader) object(depth int) (any, error) {
 }
 
 func (r jsonReader) item(depth int) error {
-	if r.blanks(); r.at(0) != '"' {
+	r.blanks()
+	if r.at(0) != '"' {
 		return r.unexpected()
 	}
 	name, err := r.string()
 	if err != nil {
 		return err
 	}
-	if r.blanks(); !r.accept(':') {
+	r.blanks()
+	if !r.accept(':') {
 		return r.unexpected()
 	}
 	v, err := r.value(depth + 1)
@@ -371,7 +378,8 @@ func (r jsonReader) unescape() error {
 		if err != nil {
 			return err
 		}
-		if v = utf16.DecodeRune(v, low); v == utf8.RuneError {
+		v = utf16.DecodeRune(v, low)
+		if v == utf8.RuneError {
 			return errSurrogate
 		}
 	}

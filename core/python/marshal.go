@@ -230,7 +230,8 @@ func parseMarshal(data []byte, ordered bool) (any, error) {
 
 // grow counts a value of n units.
 func (r *marshalReader) grow(n int) error {
-	if r.size += n; r.size > r.sizeLimit {
+	r.size += n
+	if r.size > r.sizeLimit {
 		return fmt.Errorf("references to more than %d values and bytes", r.sizeLimit)
 	}
 	return nil
@@ -516,7 +517,8 @@ func (r *marshalReader) members(c container, n uint32, err error, depth int) (an
 
 // reserve takes room for n members.
 func (r *marshalReader) reserve(n int) error {
-	if r.room -= n; r.room >= 0 {
+	r.room -= n
+	if r.room >= 0 {
 		return nil
 	}
 	if len(r.data) > limits.Values {

@@ -273,7 +273,8 @@ func (r *pickleReader) do(op byte) error {
 
 // one counts a value.
 func (r *pickleReader) one() error {
-	if r.count++; r.count > maxPickledValues {
+	r.count++
+	if r.count > maxPickledValues {
 		return fmt.Errorf("more than %d values", maxPickledValues)
 	}
 	return nil
@@ -552,7 +553,8 @@ func (r *pickleReader) call() error {
 			}
 			n.items = slices.Clone(list.items) // which is complete, as it is an argument
 		}
-		if r.count += len(n.items); r.count > maxPickledValues {
+		r.count += len(n.items)
+		if r.count > maxPickledValues {
 			return r.one()
 		}
 	case pickledBytes, pickledComplex:
@@ -584,7 +586,8 @@ func (r *pickleReader) build() error {
 
 // grow counts values and bytes, references written out.
 func (r *pickleReader) grow(n int) error {
-	if r.size += n; r.size > r.sizeLimit {
+	r.size += n
+	if r.size > r.sizeLimit {
 		return fmt.Errorf("references to more than %d values and bytes", r.sizeLimit)
 	}
 	return nil

@@ -379,7 +379,8 @@ func (r *typeRegistry) exception(err, whole error) (e *Exception, done bool) {
 
 func (c *errorCodec) exception(v reflect.Value, whole error) *Exception {
 	e := &Exception{Class: c.class}
-	if v = reflect.Indirect(v); !v.IsValid() {
+	v = reflect.Indirect(v)
+	if !v.IsValid() {
 		return c.class.New("%s", whole.Error())
 	}
 	hasArgs := false

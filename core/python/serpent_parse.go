@@ -24,7 +24,8 @@ func parseSerpent(data []byte, ordered bool) (any, error) {
 	defer r.free()
 	v, err := r.value(0)
 	if err == nil {
-		if r.blanks(); r.pos != len(data) {
+		r.blanks()
+		if r.pos != len(data) {
 			err = limits.ErrTrailing
 		}
 	}
@@ -169,7 +170,8 @@ func (r serpentReader) bracket(c byte, depth int) (any, error) {
 // many commas there were.
 func (r serpentReader) elements(end byte, depth int) (commas int, err error) {
 	for {
-		if r.blanks(); r.accept(end) {
+		r.blanks()
+		if r.accept(end) {
 			return commas, nil
 		}
 		v, err := r.value(depth)
@@ -177,7 +179,8 @@ func (r serpentReader) elements(end byte, depth int) (commas int, err error) {
 			return 0, err
 		}
 		r.list = append(r.list, v)
-		if r.blanks(); r.accept(end) {
+		r.blanks()
+		if r.accept(end) {
 			return commas, nil
 		}
 		if !r.accept(',') {
@@ -204,14 +207,16 @@ func (r serpentReader) parenthesis(depth int) (any, error) {
 
 // brace reads a dict or a set.
 func (r serpentReader) brace(depth int) (any, error) {
-	if r.blanks(); r.accept('}') {
+	r.blanks()
+	if r.accept('}') {
 		return map[string]any{}, nil
 	}
 	first, err := r.hashable(depth)
 	if err != nil {
 		return nil, err
 	}
-	if r.blanks(); r.accept(':') {
+	r.blanks()
+	if r.accept(':') {
 		return r.dict(first, depth)
 	}
 	return r.set(first, depth)
@@ -245,7 +250,8 @@ func (r serpentReader) dict(key any, depth int) (any, error) {
 		if key, err = r.hashable(depth); err != nil {
 			return nil, err
 		}
-		if r.blanks(); !r.accept(':') {
+		r.blanks()
+		if !r.accept(':') {
 			return nil, r.unexpected()
 		}
 	}
@@ -271,7 +277,8 @@ func (r serpentReader) set(v any, depth int) (any, error) {
 
 // next reads what comes after an item: the end, perhaps after a comma, or a comma.
 func (r serpentReader) next(end byte) (done bool, err error) {
-	if r.blanks(); r.accept(end) {
+	r.blanks()
+	if r.accept(end) {
 		return true, nil
 	}
 	if !r.accept(',') {
@@ -330,7 +337,8 @@ func (r serpentReader) name() (any, error) {
 
 func (r serpentReader) emptySet() (any, error) {
 	for _, c := range []byte("()") {
-		if r.blanks(); !r.accept(c) {
+		r.blanks()
+		if !r.accept(c) {
 			return nil, r.unexpected()
 		}
 	}

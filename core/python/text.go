@@ -63,7 +63,8 @@ func (r *textReader) accept(c byte) bool {
 
 // one counts a value.
 func (r *textReader) one() error {
-	if r.count++; r.count > limits.Values {
+	r.count++
+	if r.count > limits.Values {
 		return limits.ErrTooMany
 	}
 	return nil

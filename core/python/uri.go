@@ -61,7 +61,8 @@ func splitUsual(s string) (object, host string, port int) {
 	if !ok || at < 1 || colon <= at+1 || s[colon] != ':' || port > math.MaxUint16 || !limits.IsGraphicASCII(s) {
 		return "", "", 0
 	}
-	if host = s[at+1 : colon]; host[0] == '[' || host[0] == '.' || strings.IndexByte(host, ':') >= 0 {
+	host = s[at+1 : colon]
+	if host[0] == '[' || host[0] == '.' || strings.IndexByte(host, ':') >= 0 {
 		return "", "", 0
 	}
 	return s[:at], host, port
@@ -82,7 +83,8 @@ func parseAny(s string) (URI, error) {
 		}
 		defaultPort = -1
 	case protocolMeta:
-		if u.Object = sortTags(object); u.Object == "" {
+		u.Object = sortTags(object)
+		if u.Object == "" {
 			return URI{}, PyroError.New("invalid uri")
 		}
 	case protocolName:
@@ -135,7 +137,8 @@ func notLetter(r rune) bool { return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z'
 func sortTags(s string) string {
 	var tags []string
 	for tag := range strings.SplitSeq(s, ",") {
-		if tag = strings.TrimSpace(tag); tag != "" {
+		tag = strings.TrimSpace(tag)
+		if tag != "" {
 			tags = append(tags, tag)
 		}
 	}
@@ -317,7 +320,8 @@ func newReference(protocol, object, locations string) (Reference, error) {
 		if err := u.parseLocation(strings.TrimSpace(location), defaultPort); err != nil {
 			return Reference{}, err
 		}
-		if location = u.Location(); !slices.Contains(r.Locations, location) {
+		location = u.Location()
+		if !slices.Contains(r.Locations, location) {
 			r.Locations = append(r.Locations, location)
 		}
 	}

@@ -229,7 +229,8 @@ func isXMLBlank(token xml.Token) bool {
 
 // value reads an element that began, and is inside of depth containers.
 func (r *xmlReader) value(start xml.StartElement, depth int) (any, error) {
-	if r.count++; r.count > limits.Values {
+	r.count++
+	if r.count > limits.Values {
 		return nil, limits.ErrTooMany
 	}
 	encoded := len(start.Attr) == 1 && start.Name.Local == "str" && start.Attr[0] == xml.Attr{Name: xml.Name{Local: xmlEncoding}, Value: xmlBase64}

@@ -65,7 +65,8 @@ func subscriberOf(v any) (fsm.Subscriber, error) {
 	if _, ok := python.SerializerByName(sub.Serializer); !ok {
 		sub.Serializer = "" // unknown here; every Python client also supports others
 	}
-	if sub.URI = uri.String(); len(sub.URI) > maxURIBytes {
+	sub.URI = uri.String()
+	if len(sub.URI) > maxURIBytes {
 		return sub, python.ValueError.New("subscriber's URI has %d bytes: want at most %d", len(sub.URI), maxURIBytes)
 	}
 	return sub, nil

@@ -325,7 +325,8 @@ func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Durati
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
-		if c.addIdle(-1); done || err != nil {
+		c.addIdle(-1)
+		if done || err != nil {
 			return nil, err
 		}
 	}

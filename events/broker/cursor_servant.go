@@ -210,7 +210,8 @@ func settingsOf(options map[string]any) (want deliverySettings, ackWait time.Dur
 	}
 	want.Tries = int(tries)
 	want.again, _ = options["again"].(bool)
-	if want.Dead, _ = options["dead"].(string); want.Dead != "" {
+	want.Dead, _ = options["dead"].(string)
+	if want.Dead != "" {
 		if want.Dead, err = topicOf(want.Dead); err != nil {
 			return want, 0, err
 		}

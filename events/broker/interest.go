@@ -36,7 +36,8 @@ func (i *interest) change(p topic.Pattern, blocking bool, by int) {
 	if blocking {
 		n.blocking += by
 	}
-	if i.patterns[key] = n; n.all == 0 {
+	i.patterns[key] = n
+	if n.all == 0 {
 		delete(i.patterns, key)
 	}
 	i.version++
@@ -84,7 +85,8 @@ type remoteInterest struct {
 }
 
 func (i *remoteInterest) parse(r *varint.Reader) error {
-	switch i.kind = interestKind(r.Byte()); i.kind {
+	i.kind = interestKind(r.Byte())
+	switch i.kind {
 	case interestSame:
 		return r.Err()
 	case interestAll:

@@ -152,7 +152,8 @@ func (l *link) pack() (b linkBatch) {
 		before := p.sent
 		b.body = p.appendNext(b.body)
 		items++
-		if b.events += p.sent - before; p.sent > before {
+		b.events += p.sent - before
+		if p.sent > before {
 			b.upTo = p.number - uint64(p.event.count-p.sent)
 		}
 		if p.isSent() {

@@ -64,7 +64,8 @@ func (m *memory) read(v *fsm.View, topic string, from uint64, maxBytes int) (eve
 				continue
 			}
 			events = append(events, e)
-			if maxBytes -= n; maxBytes <= 0 {
+			maxBytes -= n
+			if maxBytes <= 0 {
 				return events, nil
 			}
 		}

@@ -123,7 +123,8 @@ func (p *outboundRun) appendNext(b []byte) []byte {
 	e.Sequence += uint64(p.sent)
 	message, end := protocol.CutMessage(p.event.messages, p.at)
 	e.Payload = message
-	if p.targetsSent += len(targets); p.targetsSent == len(p.targets) {
+	p.targetsSent += len(targets)
+	if p.targetsSent == len(p.targets) {
 		p.targetsSent, p.at = 0, end
 		p.sent++
 	}

@@ -209,7 +209,8 @@ func (c *cursor) examine(now time.Time) (h health, pending bool, deadTopic strin
 	if !pending {
 		c.health.read, c.health.deadLetter = failure{}, failure{}
 	}
-	if h = c.health; now.Sub(h.loggedAt) < lossLogPeriod {
+	h = c.health
+	if now.Sub(h.loggedAt) < lossLogPeriod {
 		h.unlogged = 0
 	} else if h.unlogged > 0 {
 		c.health.unlogged, c.health.loggedAt = 0, now

@@ -84,7 +84,8 @@ func (c *pushConsumer) work(ctx, life context.Context) {
 		if err == nil {
 			err = c.deliverNext(ctx, life)
 		}
-		switch reached = err == nil; {
+		reached = err == nil
+		switch {
 		case reached:
 			retry.Reset()
 			continue

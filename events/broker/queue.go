@@ -320,7 +320,8 @@ func (q *queue) fullLocked() bool {
 func (q *queue) setUnreachable(absent bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.unreachable = absent; absent {
+	q.unreachable = absent
+	if absent {
 		q.room.Wake()
 	}
 }

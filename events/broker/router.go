@@ -86,7 +86,8 @@ func (r *router) publish(ctx context.Context, id protocol.PublisherID, first uin
 		if gap {
 			r.missLocked(loss{gap: publisherMoved})
 		}
-		if r.drop(dropLate, late); late == e.count {
+		r.drop(dropLate, late)
+		if late == e.count {
 			continue
 		}
 		e = e.from(late)

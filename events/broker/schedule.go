@@ -97,7 +97,8 @@ func (h *pendingSet) nextDue(now time.Time) (number uint64, later time.Time) {
 			return 0, at
 		}
 		if isBehindBacklog := number > backlog && !h.isCrowded(); isBehindBacklog {
-			if passedOver++; passedOver == maxPassedOver {
+			passedOver++
+			if passedOver == maxPassedOver {
 				break
 			}
 			continue

@@ -72,7 +72,8 @@ func (x *Index[T]) Remove(p Pattern, v T) bool {
 	if _, ok := x.patternsOf[v][key]; !ok {
 		return false
 	}
-	if delete(x.patternsOf[v], key); len(x.patternsOf[v]) == 0 {
+	delete(x.patternsOf[v], key)
+	if len(x.patternsOf[v]) == 0 {
 		delete(x.patternsOf, v)
 	}
 	set := x.sets[key]

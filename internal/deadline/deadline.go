@@ -44,7 +44,8 @@ func Parts(ctx context.Context) (parent context.Context, deadline time.Time) {
 func (c *lazyContext) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.canceled = true; c.cancel != nil {
+	c.canceled = true
+	if c.cancel != nil {
 		c.cancel()
 	}
 }
@@ -54,7 +55,8 @@ func (c *lazyContext) started() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.timed == nil {
-		if c.timed, c.cancel = context.WithDeadline(c.Context, c.deadline); c.canceled {
+		c.timed, c.cancel = context.WithDeadline(c.Context, c.deadline)
+		if c.canceled {
 			c.cancel()
 		}
 	}

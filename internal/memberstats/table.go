@@ -75,7 +75,8 @@ func (t *Table) Put(group, uri string, r *Report) (Growth, error) {
 	}
 	isNew := h == nil || r.Uptime < h.latest.Uptime || r.Calls < h.latest.Calls // it may have restarted
 	if isNew {
-		if h = (&history{samples: []counts{now}}); r.Uptime <= window {
+		h = (&history{samples: []counts{now}})
+		if r.Uptime <= window {
 			h.samples[0] = counts{}
 		}
 		if t.members == nil {
@@ -139,7 +140,8 @@ func (t *Table) Expire() {
 // recent returns the counts of the latest window, extended as far as it takes to have that many calls.
 func (h *history) recent(calls float64) (c counts) {
 	for _, sample := range slices.Backward(h.samples) {
-		if c = countsOf(&h.latest).since(sample); c.uptime >= window && c.attempts() >= calls {
+		c = countsOf(&h.latest).since(sample)
+		if c.uptime >= window && c.attempts() >= calls {
 			break
 		}
 	}

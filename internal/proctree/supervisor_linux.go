@@ -126,7 +126,8 @@ func (p *subprocess) wait(leftover func()) (Result, error) {
 		case r.Leftover:
 			leftover()
 		case r.Done:
-			if p.reap(); r.Error != "" {
+			p.reap()
+			if r.Error != "" {
 				return r.Result, errors.New(r.Error)
 			}
 			return r.Result, nil

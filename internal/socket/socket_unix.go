@@ -93,7 +93,8 @@ func (r *Reader) ReadAfter(send func(), b []byte) (int, error) {
 // sendOnce calls send if that is still to be done, and reports whether it was.
 func (r *Reader) sendOnce() bool {
 	send := r.send
-	if r.send = nil; send != nil {
+	r.send = nil
+	if send != nil {
 		send()
 	}
 	return send != nil

@@ -36,7 +36,8 @@ func (s *Scanner) Scan() bool {
 		}
 		s.number++
 		s.err = s.readLine()
-		if s.line = trimMarks(s.line); s.err != nil && (s.err != io.EOF || len(s.line) == 0) {
+		s.line = trimMarks(s.line)
+		if s.err != nil && (s.err != io.EOF || len(s.line) == 0) {
 			return false
 		}
 	}
@@ -65,7 +66,8 @@ func (s *Scanner) readLine() error {
 		if !complete {
 			end = len(chunk)
 		}
-		if s.line = append(s.line, chunk[:end]...); len(s.line) > s.limit {
+		s.line = append(s.line, chunk[:end]...)
+		if len(s.line) > s.limit {
 			return fmt.Errorf("line %d: longer than %d bytes", s.number, s.limit)
 		}
 		if complete {

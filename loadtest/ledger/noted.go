@@ -119,7 +119,8 @@ func find(path string, name uint64) (result []byte, ran bool, err error) {
 	chunk := make([]byte, 1<<20)
 	for offset := int64(0); !s.ended; {
 		n, err := f.ReadAt(chunk, offset)
-		if n -= n % int(recordBytes); n == 0 {
+		n -= n % int(recordBytes)
+		if n == 0 {
 			return nil, false, fmt.Errorf("ledger: %s: search a call: %w", path, err)
 		}
 		s.read(chunk[:n])

@@ -116,7 +116,8 @@ func (w *Writer) Close() error {
 		return nil
 	}
 	err := w.file.Close()
-	if w.file = nil; w.refusals != nil {
+	w.file = nil
+	if w.refusals != nil {
 		err = errors.Join(err, w.refusals.close())
 	}
 	return err

@@ -103,7 +103,8 @@ func (d *direction) passUntilCut(ctx context.Context, b []byte) bool {
 		if d.cut == nil {
 			continue
 		}
-		if d.left -= int64(n); d.left == 0 && d.c.p.perform(d.cut) {
+		d.left -= int64(n)
+		if d.left == 0 && d.c.p.perform(d.cut) {
 			d.send(ctx, nil, d.c.reset)
 			return false
 		} else if d.left == 0 {
@@ -126,7 +127,8 @@ func (d *direction) choose(b []byte) bool {
 	if isRecord(b[0]) && b[0] != recordData {
 		return true // a handshake or an alert: no call is in it
 	}
-	if d.cut = d.c.p.takeCut(); d.cut != nil {
+	d.cut = d.c.p.takeCut()
+	if d.cut != nil {
 		d.left = size / 2
 	}
 	return true

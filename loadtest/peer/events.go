@@ -220,7 +220,8 @@ func (f *fanOut) firstEvent(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if f.settle(ctx); f.slowest() == 0 {
+	f.settle(ctx)
+	if f.slowest() == 0 {
 		return errors.New("not all subscribers received it")
 	}
 	return nil

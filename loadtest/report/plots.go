@@ -165,7 +165,8 @@ func perSecond(n int64, seconds float64) float64 {
 func (l Load) asked(at float64) *float64 {
 	var end float64
 	for _, s := range l.Steps {
-		if end += s.ForS; at < end {
+		end += s.ForS
+		if at < end {
 			return new(s.Rate)
 		}
 	}

@@ -171,7 +171,8 @@ func parseCondition(text string) (Condition, error) {
 	if phase, found := strings.CutPrefix(rest, "["); found {
 		c.all = false
 		var closed bool
-		if c.phase, rest, closed = strings.Cut(phase, "]"); !closed || c.phase == "" {
+		c.phase, rest, closed = strings.Cut(phase, "]")
+		if !closed || c.phase == "" {
 			return c, errors.New("write a prefix of the phase's name in brackets, such as p99[before]<1ms")
 		}
 		if c.figure.phase == nil {
@@ -276,7 +277,8 @@ func (s SLO) Judge(r *Report) []Check {
 func (c Condition) judge(r *Report) (got string, ok bool) {
 	if c.work != "" {
 		whole := r
-		if r = whole.ofWork(c.work); r == nil {
+		r = whole.ofWork(c.work)
+		if r == nil {
 			return "there is no such task or workload", false
 		}
 		if c.figure.name == figureRecovery {

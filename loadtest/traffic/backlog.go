@@ -56,7 +56,8 @@ func (b *backlog) trend(first int) float64 {
 		p := point{float64(b.start(i).Microseconds()) + float64(bin.dueMicros.Load())/calls, float64(bin.latencyMicros.Load()) / calls}
 		for _, earlier := range points {
 			slope := (p.latency - earlier.latency) / max(p.due-earlier.due, 1)
-			if slopes = append(slopes, slope); slope > minGrowth {
+			slopes = append(slopes, slope)
+			if slope > minGrowth {
 				rising++
 			}
 		}

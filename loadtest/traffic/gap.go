@@ -25,7 +25,8 @@ func (g *gap) begin(due time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.begun = max(g.begun, due)
-	if g.inFlight++; !g.waiting {
+	g.inFlight++
+	if !g.waiting {
 		g.waiting, g.since = true, max(g.since, due)
 	}
 }

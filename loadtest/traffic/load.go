@@ -62,7 +62,8 @@ func (l Load) validateSteps() error {
 		if err := validateTime(fmt.Sprintf("time of step %d", i+1), s.For); err != nil {
 			return err
 		}
-		if sum += s.For; sum > maxTime {
+		sum += s.For
+		if sum > maxTime {
 			return fmt.Errorf("traffic: steps: got more than %v: give less", maxTime)
 		}
 	}

@@ -59,7 +59,8 @@ func (s *shard) warm(work int, end, gap time.Duration) {
 }
 
 func (s *shard) replyLocked(t *tally, end time.Duration) {
-	if t.replies.all++; end > s.end {
+	t.replies.all++
+	if end > s.end {
 		t.replies.drained++
 	}
 }

@@ -68,7 +68,8 @@ var errClientGone = io.ErrClosedPipe
 
 // Write implements io.Writer.
 func (c *chunkWriter) Write(b []byte) (int, error) {
-	if c.part = append(c.part, b...); len(c.part) >= backupChunk || time.Since(c.sent) > backupFlushInterval {
+	c.part = append(c.part, b...)
+	if len(c.part) >= backupChunk || time.Since(c.sent) > backupFlushInterval {
 		return len(b), c.flush()
 	}
 	return len(b), nil

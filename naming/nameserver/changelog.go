@@ -133,7 +133,8 @@ func caller(ctx context.Context) (attrs []slog.Attr, host string) {
 	}
 	if info.Peer != nil {
 		attrs = append(attrs, slog.String("client", info.Peer.String()))
-		if host, _, _ = net.SplitHostPort(info.Peer.String()); host == "" {
+		host, _, _ = net.SplitHostPort(info.Peer.String())
+		if host == "" {
 			host = info.Peer.String()
 		}
 	}

@@ -59,7 +59,8 @@ func joinWithContract(v *fsm.View, join fsm.Command, contract map[string]string,
 	if lines := differences(contract, all); len(lines) > 0 && !renew {
 		return join, errcode.ContractMismatch.New("%s (the new member's, and the group's): %s", join.Name, strings.Join(lines, "; "))
 	}
-	if maps.Copy(all, contract); maps.Equal(all, known) {
+	maps.Copy(all, contract)
+	if maps.Equal(all, known) {
 		return join, nil // the usual case; unconditional, so concurrent joins do not conflict
 	}
 	return fsm.Command{

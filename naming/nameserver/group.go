@@ -258,7 +258,8 @@ func pick(g *fsm.Group) fsm.Member {
 			if !eligible(m) {
 				continue
 			}
-			if n -= weight(m); n < 0 {
+			n -= weight(m)
+			if n < 0 {
 				return m
 			}
 		}

@@ -77,7 +77,8 @@ func leasesArg(args *expose.Decoder) (ids []string, err error) {
 	if args.IsList() {
 		ids = make([]string, args.List())
 		for i := range ids {
-			if ids[i] = args.String(); args.Err() == nil && err == nil {
+			ids[i] = args.String()
+			if args.Err() == nil && err == nil {
 				err = checkLeaseID(ids[i])
 			}
 		}

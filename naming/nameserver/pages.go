@@ -95,7 +95,8 @@ func (s filter) paginate(names iter.Seq[found], pageBytes int, yield func(page [
 		} else if !ok {
 			continue
 		}
-		if w.Add(f.name, f.uri, f.tags); w.Len() >= pageBytes {
+		w.Add(f.name, f.uri, f.tags)
+		if w.Len() >= pageBytes {
 			if !yield(w.End()) {
 				return nil, nil
 			}

@@ -41,7 +41,8 @@ func (p pattern) filter(names []string) ([]string, error) {
 func (p pattern) timed() func(name string) (bool, error) {
 	deadline, calls := time.Now().Add(maxMatchTime), 0
 	return func(name string) (bool, error) {
-		if calls++; calls%256 == 0 && time.Now().After(deadline) {
+		calls++
+		if calls%256 == 0 && time.Now().After(deadline) {
 			return false, python.NamingError.New("invalid regex: matching takes more than %v", maxMatchTime)
 		}
 		return p.Match(name), nil

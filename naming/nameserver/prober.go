@@ -226,7 +226,8 @@ func (r *proberRun) refresh(ctx context.Context) error {
 			address := protocol.Location(uri)
 			s := servers[address]
 			if s == nil {
-				if s = r.servers[address]; s == nil {
+				s = r.servers[address]
+				if s == nil {
 					s = &target{uri: python.URI{Protocol: "PYRO", Object: daemonID, Host: uri.Host, Port: uri.Port}}
 				}
 				s.members, s.down, s.since = nil, true, time.Time{}

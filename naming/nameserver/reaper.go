@@ -158,7 +158,8 @@ func inParallel[T any](items []T, f func(i int, item T)) {
 func fitInCommand(verdicts []fsm.Verdict) []fsm.Verdict {
 	n, bytes := 0, 0
 	for ; n < min(len(verdicts), maxReaped); n++ {
-		if bytes += len(verdicts[n].Group) + len(verdicts[n].Member) + 32; bytes > protocol.MaxCommandBytes {
+		bytes += len(verdicts[n].Group) + len(verdicts[n].Member) + 32
+		if bytes > protocol.MaxCommandBytes {
 			break
 		}
 	}

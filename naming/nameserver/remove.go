@@ -114,7 +114,8 @@ func planRemoval(v *fsm.View, names []string, spareEntries bool) removal {
 		case slices.ContainsFunc(g.Members, isAlive):
 			p.spared = append(p.spared, name)
 			for _, m := range removableMembers(&g) {
-				if bytes += len(name) + len(m.ID) + 16; bytes < protocol.MaxCommandBytes/2 { // the reaper takes the rest
+				bytes += len(name) + len(m.ID) + 16
+				if bytes < protocol.MaxCommandBytes/2 { // the reaper takes the rest
 					p.command.Steps = append(p.command.Steps, fsm.Command{Kind: fsm.KindLeave, Name: name, Member: fsm.Member{ID: m.ID}})
 				}
 			}
@@ -123,7 +124,8 @@ func planRemoval(v *fsm.View, names []string, spareEntries bool) removal {
 		}
 		p.command.Conditions = append(p.command.Conditions, unchanged(v, name))
 	}
-	if p.removed = len(gone); p.removed > 0 {
+	p.removed = len(gone)
+	if p.removed > 0 {
 		p.command.Steps = append(p.command.Steps, fsm.Command{Kind: fsm.KindRemove, Names: gone})
 	}
 	return p

@@ -40,7 +40,8 @@ func (s *Server) report(ctx context.Context, args []any) (any, error) {
 	// Only a change of readiness is committed, since the text may differ each time.  Whether a member
 	// is dead is for the prober to say.
 	if checked && !m.IsDead() && !m.IsDrained() && m.IsUnready() != (problem != "") {
-		if m.Health, m.Reason = fsm.Alive, ""; problem != "" {
+		m.Health, m.Reason = fsm.Alive, ""
+		if problem != "" {
 			m.Health, m.Reason = fsm.Suspect, fmt.Sprintf("%.*s", maxReason, fsm.UnreadyPrefix+problem)
 		}
 		verdict := fsm.Verdict{Group: group, Member: id, Joined: m.Joined, Health: m.Health, Reason: m.Reason}

@@ -83,7 +83,8 @@ func (c *active) admitLocked(next *activeCall) {
 		return
 	}
 	next.skipped = true
-	if next.original = c.awaited[next.id()]; next.original == nil {
+	next.original = c.awaited[next.id()]
+	if next.original == nil {
 		next.err = errKeyExpired
 		c.recallLocked(next)
 	}
@@ -157,7 +158,8 @@ func (c *active) answerTo(ctx context.Context, number uint64) ([]byte, error) {
 	var asked *activeCall
 	if err := c.await(ctx, func() bool {
 		if i, ok := c.findLocked(number); ok {
-			if asked = c.calls[i]; asked.original != nil {
+			asked = c.calls[i]
+			if asked.original != nil {
 				asked = asked.original
 			}
 		}

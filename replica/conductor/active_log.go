@@ -143,7 +143,8 @@ func (c *active) adoptLocked(state *savedState) {
 		}
 	}
 	n, _ := c.findLocked(obsolete + 1)
-	if n = min(n, len(c.calls)-minCachedCalls); n <= 0 {
+	n = min(n, len(c.calls)-minCachedCalls)
+	if n <= 0 {
 		return
 	}
 	for _, old := range c.calls[:n] {

@@ -209,7 +209,8 @@ func (s *activeSaver) collect(ctx context.Context, atLeast uint64, all bool, lim
 				timeout.Reset(max(saveRetry, 2*time.Since(start)))
 			}
 		case <-timeout.C:
-			if waiting = 0; first {
+			waiting = 0
+			if first {
 				err = errStateLate
 			}
 		case <-ctx.Done():
@@ -251,7 +252,8 @@ func (s *activeSaver) store(ctx context.Context, reply *pipeline.Reply, through 
 	}
 	_, _, err := s.saveState(ctx, s.object, state)
 	s.active.mu.Lock()
-	if s.writing = 0; err == nil {
+	s.writing = 0
+	if err == nil {
 		s.adoptLocked(state)
 	}
 	s.active.mu.Unlock()

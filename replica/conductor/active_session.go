@@ -198,7 +198,8 @@ func (s *activeSession) accept(c *activeCall, r *pipeline.Reply) bool {
 		s.rejectLocked(c, r)
 		return false
 	}
-	if s.last = c.number; !raised {
+	s.last = c.number
+	if !raised {
 		s.survived = max(s.survived, c.number)
 	}
 	return true
@@ -305,7 +306,8 @@ func (s *activeSession) getState() stateReply {
 	if err == nil {
 		d.reply, err = ask(get)
 	}
-	if d.err = err; err == nil {
+	d.err = err
+	if err == nil {
 		d.err = checkState(d.reply, s.definition.Get, ask)
 	}
 	return d

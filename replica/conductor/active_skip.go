@@ -67,7 +67,8 @@ func (m *activeMember) countLeaseLossLocked() {
 }
 
 func (c *active) countCrashLocked(to *activeCall, request *pipeline.Request) {
-	if to.failures++; to.failures > len(c.members) && !to.settled {
+	to.failures++
+	if to.failures > len(c.members) && !to.settled {
 		c.refuseLocked(to, request, errPoison)
 	}
 }
@@ -75,7 +76,8 @@ func (c *active) countCrashLocked(to *activeCall, request *pipeline.Request) {
 // rejectLocked records that a member has answered a call with an exception and closed the
 // connection.  No member could replay that call and then the later ones, so it is skipped.
 func (c *active) rejectLocked(to *activeCall, reply *pipeline.Reply) {
-	if to.failures++; to.failures >= len(c.members) {
+	to.failures++
+	if to.failures >= len(c.members) {
 		c.dropLocked(to, reply)
 	}
 }

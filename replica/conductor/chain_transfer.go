@@ -115,7 +115,8 @@ func (s *Service) callWritePart(ctx context.Context, args []any) (any, error) {
 		if u.Last, err = s.append(ctx, name, partRecord(recordChunk, u.ID, part)); err != nil {
 			return nil, asException(err)
 		}
-		if u.Size += len(part); u.First == 0 {
+		u.Size += len(part)
+		if u.First == 0 {
 			u.First = u.Last
 		}
 	}

@@ -42,7 +42,8 @@ func (s *savedState) records() iter.Seq[[]byte] {
 			head := numbersRecord(kind, id, s.through, part, parts)
 			record := append(head, make([]byte, min(left, maxRecordBytes))...)
 			n, _ := pieces.Read(record[len(head):]) // its only error is io.EOF, with the last part
-			if left -= n; !yield(record) {
+			left -= n
+			if !yield(record) {
 				return
 			}
 		}
@@ -105,7 +106,8 @@ func (r *stateReader) add(record []byte, atLeast uint64) (*savedState, error) {
 		return nil, nil
 	}
 	partial.data = append(partial.data, p.data...)
-	if partial.next++; partial.next < p.parts {
+	partial.next++
+	if partial.next < p.parts {
 		if r.partial == nil {
 			r.partial = make(map[uint64]*partialState)
 		}

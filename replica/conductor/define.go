@@ -159,7 +159,8 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 		}
 		works, all := false, true
 		for _, m := range last.Members {
-			if works = works || m.InStep; !m.InStep {
+			works = works || m.InStep
+			if !m.InStep {
 				all = all && (d == nil || slices.Contains(absent, m.URI))
 				problems = append(problems, m.URI+": "+cmp.Or(m.Trouble, "not in sync"))
 			}

@@ -40,8 +40,10 @@ func (s *Service) HandOver(ctx context.Context) (resume func(), err error) {
 	resume = sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if h.users--; h.users == 0 {
-			if h.resume(); s.handover == h {
+		h.users--
+		if h.users == 0 {
+			h.resume()
+			if s.handover == h {
 				s.handover = nil
 			}
 		}

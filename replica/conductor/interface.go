@@ -69,7 +69,8 @@ func (s *Service) unwatchInterface(c *client) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if w := s.watches[c.object]; w != nil {
-		if delete(w.clients, c); len(w.clients) == 0 {
+		delete(w.clients, c)
+		if len(w.clients) == 0 {
 			w.stop()
 			delete(s.watches, c.object)
 		}

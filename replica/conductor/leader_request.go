@@ -76,7 +76,8 @@ func (q *leaderRequest) append(b []byte) []byte {
 	b = varint.AppendBytes(b, q.object)
 	number := q.number
 	if q.isCall() {
-		if number = flagCurrent; q.oneway {
+		number = flagCurrent
+		if q.oneway {
 			number |= flagOneway
 		}
 		if !q.deadline.IsZero() {

@@ -52,7 +52,8 @@ func (s *Service) callLoad(ctx context.Context, args []any) (any, error) {
 // parseStateFile splits a file of two marshal values: the state, and the list of calls that it lacks.
 func parseStateFile(file []byte) (state []byte, calls int, err error) {
 	s := scanner{data: file}
-	if s.value(); s.err != nil {
+	s.value()
+	if s.err != nil {
 		return nil, 0, s.err
 	}
 	rest, err := python.Marshal{}.ParseValue(file[s.pos:])

@@ -272,7 +272,8 @@ func (l *memberConn) receive() {
 			close(l.ended)
 			break
 		}
-		if previous = nil; len(reply.Message) <= maxErrorBytes {
+		previous = nil
+		if len(reply.Message) <= maxErrorBytes {
 			previous = reply
 		}
 		j.done(reply, l.answered())

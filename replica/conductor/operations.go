@@ -255,7 +255,8 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 	if d.isOnlyMode() {
 		next = old
 	}
-	if next.Mode = old.Mode; want != "" && !hasState {
+	next.Mode = old.Mode
+	if want != "" && !hasState {
 		next.Mode = want
 	}
 	switch {
@@ -279,7 +280,8 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 	if !hasState {
 		v.halt() // so that a start that was refused is tried again
 	}
-	if v.reconcile(); next.NextMode == "" {
+	v.reconcile()
+	if next.NextMode == "" {
 		return nil
 	}
 	return v.switchMode(ctx)

@@ -108,7 +108,8 @@ func (r *relay) step(ctx context.Context, view *fsm.View, t *fsm.Topic) (progres
 	if last < next {
 		return false, blocked
 	}
-	if progressed, blocked = r.apply(ctx, r.forwarding(ready, fsm.Range{First: next, Last: last})); progressed {
+	progressed, blocked = r.apply(ctx, r.forwarding(ready, fsm.Range{First: next, Last: last}))
+	if progressed {
 		r.purge(ctx, t, last)
 	}
 	return progressed, blocked

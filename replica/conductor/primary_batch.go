@@ -92,7 +92,8 @@ func (p *primary) runBatches(m *primaryMember) {
 		go func() {
 			defer close(c.done)
 			began := time.Now()
-			if c.ok = p.commitBatch(b.calls, o.replies, o.change, o.events); c.ok {
+			c.ok = p.commitBatch(b.calls, o.replies, o.change, o.events)
+			if c.ok {
 				p.measure(&o, time.Since(began))
 			}
 		}()
@@ -108,7 +109,8 @@ func (p *primary) measure(o *outcome, commit time.Duration) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.pace.tail.add(tail); o.change != nil {
+	p.pace.tail.add(tail)
+	if o.change != nil {
 		p.pace.overhead.add(o.took - o.times[0] - tail + commit)
 	}
 }
@@ -159,7 +161,8 @@ func (p *primary) execute(m *primaryMember, b *batch) (o outcome) {
 	for i, took := range o.times {
 		b.calls[i].ticket.Done(took)
 	}
-	if p.running = nil; b.skipped != nil {
+	p.running = nil
+	if b.skipped != nil {
 		o.err = errSkipped
 	}
 	return o
@@ -308,7 +311,8 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, ch
 			if err != nil {
 				return err
 			}
-			if answer(); compacted {
+			answer()
+			if compacted {
 				p.purgeLogLocked()
 			}
 			return nil

@@ -57,7 +57,8 @@ func (p *primary) appendChunksLogLocked(s *span, data []byte, valid func() error
 		if err := p.addLogLocked(partRecord(recordChunk, s.id, part), valid); err != nil {
 			return err
 		}
-		if s.last = p.next - 1; s.first == 0 {
+		s.last = p.next - 1
+		if s.first == 0 {
 			s.first = s.last
 		}
 	}

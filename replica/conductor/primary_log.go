@@ -61,7 +61,8 @@ func (p *primary) catchUpLogLocked() error {
 		if !ok {
 			return unknownObject(p.object)
 		}
-		if p.next = max(p.next, t.First); t.Last < p.next {
+		p.next = max(p.next, t.First)
+		if t.Last < p.next {
 			return nil
 		}
 		events, err := p.cluster.ReadEvents(p.ctx, t.Name, p.next, readBytes)

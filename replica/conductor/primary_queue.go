@@ -147,7 +147,8 @@ func (p *primary) enqueueLocked(c *queuedCall, deadline time.Time) *queuedCall {
 			return c
 		}
 		p.pending[c.id()] = c
-		if c.failures, c.exempt = p.abandoned[c.id()]; c.exempt {
+		c.failures, c.exempt = p.abandoned[c.id()]
+		if c.exempt {
 			c.isolated, deadline = true, time.Time{}
 			delete(p.abandoned, c.id())
 		}
@@ -191,7 +192,8 @@ func (p *primary) dequeueLocked(c *queuedCall) bool {
 func (p *primary) leave(c *queuedCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.waiters--; c.waiters == 0 && p.dequeueLocked(c) {
+	c.waiters--
+	if c.waiters == 0 && p.dequeueLocked(c) {
 		p.abandonLocked(c)
 	}
 }
@@ -217,7 +219,8 @@ func (p *primary) takeLocked() (calls []*queuedCall) {
 		if len(calls) > 0 && (unbatched || c.isolated || calls[0].isolated || len(calls) == maxBatchCalls || size > maxBatchBytes || work+cost >= limit) {
 			break
 		}
-		switch taken++; {
+		taken++
+		switch {
 		case p.recallLocked(c):
 		case c.waiters == 0:
 			p.abandonLocked(c)

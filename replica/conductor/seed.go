@@ -32,7 +32,8 @@ type inspection struct {
 // inspect connects to a member and reads its state.  The caller closes the result.
 func (f *fence) inspect(ctx context.Context, m endpoint, term uint64, get string, args ...any) *inspection {
 	x := &inspection{endpoint: m}
-	if x.conn, x.err = f.dial(ctx, m, term); x.err == nil {
+	x.conn, x.err = f.dial(ctx, m, term)
+	if x.err == nil {
 		x.state, x.err = x.invoke(get, args...)
 	}
 	return x

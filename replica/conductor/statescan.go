@@ -109,7 +109,8 @@ func (s *scanner) value() scanned {
 	offset := uint32(s.pos)
 	code := byte(s.number(1))
 	flagged := code&marshalRefFlag != 0
-	switch code &^= marshalRefFlag; code {
+	code &^= marshalRefFlag
+	switch code {
 	case 'N', 'T', 'F', '.': // None, True, False and Ellipsis never get a number
 		return scanned{hash: mix(uint64(code), 0), offset: offset}
 	case 'r':

@@ -95,7 +95,8 @@ func (s *Service) eventsOf(ctx context.Context, object string, from uint64) iter
 				return
 			}
 			for _, e := range events {
-				if from = e.Number + 1; !yield(e, nil) {
+				from = e.Number + 1
+				if !yield(e, nil) {
 					return
 				}
 			}

@@ -35,7 +35,8 @@ func prune(dir string, maxBytes int64) {
 	}
 	slices.SortFunc(files, func(a, b file) int { return b.ModTime().Compare(a.ModTime()) })
 	for _, f := range files {
-		if maxBytes -= f.Size(); maxBytes < 0 {
+		maxBytes -= f.Size()
+		if maxBytes < 0 {
 			_ = os.Remove(f.path)
 		}
 	}

@@ -82,7 +82,8 @@ var errNoMemory = errors.New("no memory to begin with")
 // Reallocate implements [experimental.LinearMemory].  It panics with errNoMemory.
 func (m *linearMemory) Reallocate(size uint64) []byte {
 	if size > uint64(len(m.bytes)) {
-		if m.wanted = int(size); !m.begun {
+		m.wanted = int(size)
+		if !m.begun {
 			panic(errNoMemory)
 		}
 		return nil

@@ -114,7 +114,8 @@ func (s *Sandbox) compile(ctx context.Context, hash [32]byte, load func(context.
 	s.mu.Unlock()
 	if isNew {
 		var code []byte
-		if code, m.err = load(ctx); m.err == nil {
+		code, m.err = load(ctx)
+		if m.err == nil {
 			m.compiled, m.err = s.translate(context.WithoutCancel(ctx), code)
 		}
 		close(m.ready)
@@ -357,7 +358,8 @@ func (w *lineWriter) Write(p []byte) (int, error) {
 	for rest := p; len(rest) > 0; {
 		text, after, ended := bytes.Cut(rest, []byte("\n"))
 		w.line = append(w.line, text[:min(len(text), maxLine-len(w.line))]...)
-		if rest = after; ended {
+		rest = after
+		if ended {
 			w.end()
 		}
 	}
@@ -371,7 +373,8 @@ func (w *lineWriter) end() {
 	}
 	line := strings.ToValidUTF8(string(w.line), "?")
 	w.line = w.line[:0]
-	if w.lines++; w.lines <= maxLines {
+	w.lines++
+	if w.lines <= maxLines {
 		w.log(line)
 	}
 	if !w.panics {

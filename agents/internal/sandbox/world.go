@@ -86,7 +86,8 @@ var errEnds = errors.New("the visit ends")
 
 // ask calls the World with the module's meter paused.
 func (v *visit) ask(f func() ([]byte, error)) ([]byte, error) {
-	if v.calls++; v.calls > v.Limits.Calls {
+	v.calls++
+	if v.calls > v.Limits.Calls {
 		return nil, stopf("it made more than %d calls in one visit", v.Limits.Calls)
 	}
 	v.meter.pause()

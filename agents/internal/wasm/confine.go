@@ -228,16 +228,19 @@ func (r *rewriter) code() {
 		f := *r
 		f.copier, f.cost = copier{in: body, out: room[:0]}, uint64(len(body))
 		var locals uint64
-		if f.vector(0, func() { locals += f.number(); f.valueType() }); locals > maxLocals {
+		f.vector(0, func() { locals += f.number(); f.valueType() })
+		if locals > maxLocals {
 			f.fail(fmt.Errorf("it has a function with %d locals, and may have %d", locals, maxLocals))
 		}
 		f.charge()
 		for len(f.in) > 0 {
-			if f.instruction(); len(r.out)+len(f.out) > maxCodeBytes {
+			f.instruction()
+			if len(r.out)+len(f.out) > maxCodeBytes {
 				f.fail(errors.New("it has too much code"))
 			}
 		}
-		if room = f.out; f.err != nil {
+		room = f.out
+		if f.err != nil {
 			r.fail(f.err)
 		}
 		r.putNumber(uint64(len(room)))

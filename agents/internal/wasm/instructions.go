@@ -62,7 +62,8 @@ func (r *rewriter) instruction() {
 	case opUnreachable, opNop, opElse, opReturn, opDrop, opSelect, opRefIsNull:
 	case opBlock, opIf, opLoop:
 		r.depth++
-		if r.blockType(); op == opLoop {
+		r.blockType()
+		if op == opLoop {
 			r.charge()
 		}
 	case opEnd:

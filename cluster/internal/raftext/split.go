@@ -35,7 +35,8 @@ func split(req *raft.AppendEntriesRequest) iter.Seq[*raft.AppendEntriesRequest] 
 func fitting(entries []*raft.Log) int {
 	bytes := 0
 	for i, l := range entries {
-		if bytes += len(l.Data); bytes > maxAppendBytes && i > 0 {
+		bytes += len(l.Data)
+		if bytes > maxAppendBytes && i > 0 {
 			return i
 		}
 	}

@@ -23,7 +23,8 @@ func (f *Files) Check(id ID, s *fsm.Segment) (ok bool, err error) {
 	} else if err == nil {
 		b := make([]byte, s.Bytes)
 		_, err = f.readAt(id, b, 0)
-		if gaps = findGaps(b, s); len(gaps) == 0 {
+		gaps = findGaps(b, s)
+		if len(gaps) == 0 {
 			gaps = []gap{{Span{0, s.Bytes}, s.First, s.Last + 1}}
 		}
 	}
@@ -80,7 +81,8 @@ func (f *Files) readAt(id ID, b []byte, offset uint64) (read int, err error) {
 	defer file.Close()
 	for at := 0; at < len(b); {
 		n, err := file.ReadAt(b[at:], int64(offset)+int64(at))
-		if at, read = at+n, read+n; err == nil || err == io.EOF {
+		at, read = at+n, read+n
+		if err == nil || err == io.EOF {
 			break
 		}
 		at += sectorBytes - int((offset+uint64(at))%sectorBytes)
@@ -133,10 +135,12 @@ const (
 // eventAt returns the number and the size of the event at an offset.  The size is 0 unless there is
 // a sound event with a number from least to most.
 func eventAt(b []byte, at int, least, most uint64) (number uint64, size int) {
-	if b = b[at:]; len(b) < numberAt+8 {
+	b = b[at:]
+	if len(b) < numberAt+8 {
 		return 0, 0
 	}
-	if number = binary.BigEndian.Uint64(b[numberAt:]) &^ letterBit; number < least || number > most {
+	number = binary.BigEndian.Uint64(b[numberAt:]) &^ letterBit
+	if number < least || number > most {
 		return 0, 0 // which is cheaper to tell than a wrong checksum
 	}
 	if _, size, err := fsm.ParseEvent(b); err == nil {

@@ -92,7 +92,8 @@ func (h *Held) Write(ctx context.Context, w io.Writer, v *fsm.View) (lost []Lost
 					"topic", t.Name, "first", s.First, "last", s.Last, "err", err)
 				lost = append(lost, Lost{t.Name, max(s.First, t.First), s.Last})
 			}
-			if b[0] = 1; !full {
+			b[0] = 1
+			if !full {
 				b[0], b = 0, b[:1]
 			}
 			if _, err := w.Write(b); err != nil {

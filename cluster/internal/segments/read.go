@@ -48,7 +48,8 @@ func (f *Files) Read(t *fsm.Topic, from uint64, maxBytes int) (events []fsm.Even
 		if err != nil {
 			return nil, &Damage{id, err}
 		}
-		if maxBytes -= n; maxBytes <= 0 {
+		maxBytes -= n
+		if maxBytes <= 0 {
 			break
 		}
 	}

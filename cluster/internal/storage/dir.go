@@ -89,7 +89,8 @@ func (id Identity) Kind() Kind {
 }
 
 func (id *Identity) setKind(kind Kind) {
-	if id.Log = boltLogName; kind == WAL {
+	id.Log = boltLogName
+	if kind == WAL {
 		id.Log = walLogName
 	}
 }

@@ -157,7 +157,8 @@ func OpenLogToRead(d *Dir) (*Log, error) {
 		if err != nil {
 			return err
 		}
-		if s.backend = (sealedStore{Backend: bolt, Check: fsm.CheckEntry}); s.Kind == BoltDB {
+		s.backend = (sealedStore{Backend: bolt, Check: fsm.CheckEntry})
+		if s.Kind == BoltDB {
 			return checkLastIndex(d, s.backend)
 		}
 		log, err := wal.OpenToRead(s.Path, s.backend)

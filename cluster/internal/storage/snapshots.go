@@ -178,7 +178,8 @@ func (s *Sink) Close() error {
 		return nil // raft closes an own snapshot again after Persist has succeeded
 	}
 	s.store.closing <- struct{}{}
-	if s.holds = true; !s.Own {
+	s.holds = true
+	if !s.Own {
 		defer s.Release()
 	}
 	if s.end.Index < s.store.End().Index {

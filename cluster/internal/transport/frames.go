@@ -80,7 +80,8 @@ func (w *frameWriter) Write(number uint64, kind byte, parts ...[]byte) error {
 	for _, p := range parts {
 		b = append(b, p...)
 	}
-	if w.buf = b; cap(b) > 64<<10 {
+	w.buf = b
+	if cap(b) > 64<<10 {
 		w.buf = nil
 	}
 	if err := w.Conn.SetWriteDeadline(time.Now().Add(w.Timeout)); err != nil {

@@ -122,7 +122,8 @@ func (l *mux) roundTrip(ctx context.Context, giveUp <-chan struct{}, kind byte, 
 func (l *mux) expect() (number, heard uint64, answer chan frame) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.number++; !l.closed {
+	l.number++
+	if !l.closed {
 		answer = make(chan frame, 1)
 		l.pending[l.number] = answer
 	}
@@ -153,7 +154,8 @@ func (l *mux) watch() {
 			silent, seen = 0, heard
 			continue
 		}
-		if silent++; silent == 1 && !l.sendPing() || silent == 3 {
+		silent++
+		if silent == 1 && !l.sendPing() || silent == 3 {
 			l.conn.Close()
 			return
 		}

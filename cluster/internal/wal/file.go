@@ -158,7 +158,8 @@ func (f *file) scan() (first uint64, places []location, err error) {
 		if skip < 0 {
 			break
 		}
-		if at += int64(skip); f.record(b, at) != nil {
+		at += int64(skip)
+		if f.record(b, at) != nil {
 			return 0, nil, fmt.Errorf("%w: %s: record at %d", ErrDamaged, f.Name(), f.end)
 		}
 	}
@@ -186,7 +187,8 @@ func (f *file) read(places ...location) ([]*raft.Log, error) {
 	entries := make([]*raft.Log, len(places))
 	for i, p := range places {
 		entry := b[p.at-start:][:p.size]
-		if entries[i], _ = parseEntry(entry); entries[i] == nil || f.locationOf(entry, int64(p.at), p.before) != p {
+		entries[i], _ = parseEntry(entry)
+		if entries[i] == nil || f.locationOf(entry, int64(p.at), p.before) != p {
 			return nil, fmt.Errorf("%w: %s: entry at %d", ErrDamaged, f.Name(), p.at)
 		}
 	}
@@ -274,7 +276,8 @@ func (f *file) append(record []byte) error {
 	if _, err := host.WriteAt(f.File, record, f.end); err != nil {
 		return err
 	}
-	if f.end += int64(len(record)); f.end > f.length {
+	f.end += int64(len(record))
+	if f.end > f.length {
 		f.length = f.end
 		if len(record) < growBytes/8 { // else the zeros cost more than they save
 			if err := f.grow(); err != nil {
@@ -293,7 +296,8 @@ var zeros [64 << 10]byte
 func (f *file) grow() error {
 	for f.length%growBytes != 0 {
 		n, err := host.WriteAt(f.File, zeros[f.length%int64(len(zeros)):], f.length)
-		if f.length += int64(n); err != nil {
+		f.length += int64(n)
+		if err != nil {
 			return err
 		}
 	}
@@ -328,13 +332,15 @@ func parseEntry(b []byte) (*raft.Log, []byte) {
 		l.AppendedAt = time.Unix(0, at)
 	}
 	data, extensions := uint64(binary.LittleEndian.Uint32(b[24:])), uint64(binary.LittleEndian.Uint32(b[28:]))
-	if b = b[entryHeader:]; data+extensions > uint64(len(b)) {
+	b = b[entryHeader:]
+	if data+extensions > uint64(len(b)) {
 		return nil, nil
 	}
 	if data > 0 {
 		l.Data = b[:data:data]
 	}
-	if b = b[data:]; extensions > 0 {
+	b = b[data:]
+	if extensions > 0 {
 		l.Extensions = b[:extensions:extensions]
 	}
 	return l, b[extensions:]

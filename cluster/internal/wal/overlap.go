@@ -45,7 +45,8 @@ func (w *Overlap) Begin(entries []*raft.Log, store func([]*raft.Log) error) erro
 	w.pending.Store(p)
 	go func() {
 		defer close(p.done)
-		if p.err = store(entries); p.err == nil {
+		p.err = store(entries)
+		if p.err == nil {
 			w.pending.Store(nil)
 		}
 	}()

@@ -215,10 +215,12 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		}
 	}
 	record, places := l.active.encode(l.record[:0], entries)
-	if l.record = record; cap(record) > maxKeptRecord {
+	l.record = record
+	if cap(record) > maxKeptRecord {
 		l.record = nil
 	}
-	if l.unwritten = l.active.append(record); l.unwritten != nil {
+	l.unwritten = l.active.append(record)
+	if l.unwritten != nil {
 		return l.unwritten
 	}
 	l.remember(entries[0].Index, places, entries)
@@ -390,7 +392,8 @@ func (l *Log) deleteFrom(low uint64) error {
 		} else {
 			f.finished, l.spare = true, append(l.spare, f)
 		}
-		if l.unwritten = f.saveHeader(); l.unwritten != nil {
+		l.unwritten = f.saveHeader()
+		if l.unwritten != nil {
 			return l.unwritten
 		}
 		l.keep(kept)

@@ -80,7 +80,8 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if d.Members = args[1:]; len(state) == 2 {
+			d.Members = args[1:]
+			if len(state) == 2 {
 				d.Get, d.Set = state[0], state[1]
 			}
 			definition, err := json.Marshal(d)

@@ -95,7 +95,8 @@ func (l *trimmedList) Set(s string) error {
 	if strings.Contains(s, `"`) {
 		return l.Value.Set(s)
 	}
-	if s = textfile.Trim(s); strings.ContainsAny(s, "\r\n") { // pflag would drop all lines but the first
+	s = textfile.Trim(s)
+	if strings.ContainsAny(s, "\r\n") { // pflag would drop all lines but the first
 		return errors.New("want items separated by commas, not by line breaks")
 	}
 	return l.Value.Set(strings.Join(parse.List(s), ","))

@@ -214,7 +214,8 @@ func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
 		s := diagnosis.Judge(nodes)
 		if s.MayFail >= 0 {
 			groups, err := names.Groups(ctx, "")
-			if s.AddGroups(groups); err != nil {
+			s.AddGroups(groups)
+			if err != nil {
 				s.AddUnchecked("Object groups", err)
 			}
 		}

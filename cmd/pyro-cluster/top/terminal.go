@@ -59,7 +59,8 @@ func (s *screen) raw() error {
 	var failed error
 	err = c.Control(func(fd uintptr) {
 		var before *term.State
-		if before, failed = term.MakeRaw(int(fd)); failed == nil {
+		before, failed = term.MakeRaw(int(fd))
+		if failed == nil {
 			s.restore = func() { c.Control(func(fd uintptr) { term.Restore(int(fd), before) }) }
 		}
 	})

@@ -112,7 +112,8 @@ func (t *top) run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		if l.authenticated = newAuthenticated(opts); l.authenticated != nil {
+		l.authenticated = newAuthenticated(opts)
+		if l.authenticated != nil {
 			defer l.authenticated.CloseIdleConnections()
 		}
 	}

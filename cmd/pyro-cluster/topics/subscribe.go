@@ -112,7 +112,8 @@ func (f *subFlags) run(cmd *cobra.Command, patterns []string) error {
 			if err := f.printEvent(cmd.OutOrStdout(), &e); err != nil {
 				return err
 			}
-			if seen++; seen == f.count {
+			seen++
+			if seen == f.count {
 				return nil
 			}
 		}

@@ -42,7 +42,8 @@ const keepSmallBytes = 2 << 10
 // KeepSmall is KeepLarge for owners that exist by the thousand, such as calls that wait for an
 // event.  It returns nil for any buffer that has grown.
 func KeepSmall(b []byte) []byte {
-	if b = KeepLarge(b); cap(b) > keepSmallBytes {
+	b = KeepLarge(b)
+	if cap(b) > keepSmallBytes {
 		return nil
 	}
 	return b

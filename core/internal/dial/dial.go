@@ -81,7 +81,8 @@ func first(ctx context.Context, dial dialFunc, addresses []string) (net.Conn, er
 		select {
 		case <-next.C:
 			address := addresses[0]
-			if addresses = addresses[1:]; len(addresses) > 0 {
+			addresses = addresses[1:]
+			if len(addresses) > 0 {
 				next.Reset(stagger)
 			}
 			underWay++

@@ -25,7 +25,8 @@ func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
 		return Call{t, at}, true
 	}
 	w := &waiter{ready: make(chan struct{})}
-	if at.starting = append(at.starting, w); len(at.starting) == 1 {
+	at.starting = append(at.starting, w)
+	if len(at.starting) == 1 {
 		t.starting = append(t.starting, at)
 	}
 	t.mu.Unlock()
@@ -68,7 +69,8 @@ func (c Call) End() {
 		if !w.begun && !t.mayBeginLocked(at) {
 			return
 		}
-		if at.starting = at.starting[1:]; len(at.starting) == 0 {
+		at.starting = at.starting[1:]
+		if len(at.starting) == 0 {
 			last := len(t.starting) - 1
 			t.starting[least], t.starting[last] = t.starting[last], nil
 			t.starting = t.starting[:last]

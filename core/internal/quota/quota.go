@@ -224,7 +224,8 @@ func (t *Table) addLocked(c *Conn, name string) {
 	}
 	c.client, c.usage = at, at.usage
 	t.conns++
-	if at.conns++; at.conns == quantum+1 {
+	at.conns++
+	if at.conns == quantum+1 {
 		t.large++
 	}
 	t.crowded.Store(t.large > 0 && len(t.clients) > 1)
@@ -234,7 +235,8 @@ func (t *Table) removeLocked(c *Conn) {
 	at := c.client
 	c.client = nil
 	t.conns--
-	if at.conns--; at.conns == quantum {
+	at.conns--
+	if at.conns == quantum {
 		t.large--
 	}
 	t.forgetLocked(at)
@@ -317,7 +319,8 @@ func (c *Conn) takeTurn() {
 	if c.turn == nil {
 		c.turn = make(chan bool, 1)
 	}
-	if at.waiting = append(at.waiting, c); len(at.waiting) == 1 {
+	at.waiting = append(at.waiting, c)
+	if len(at.waiting) == 1 {
 		t.queue = append(t.queue, at)
 	}
 	leads := !t.leading
@@ -351,13 +354,15 @@ func (t *Table) endRound() {
 			c.turn <- true // does not block
 		}
 		at.round, at.turns = t.round, n
-		if at.waiting = append(at.waiting[:0], at.waiting[n:]...); len(at.waiting) > 0 {
+		at.waiting = append(at.waiting[:0], at.waiting[n:]...)
+		if len(at.waiting) > 0 {
 			still = append(still, at)
 		}
 	}
 	clear(t.queue[len(still):])
 	t.queue = still
-	if t.leading = len(still) > 0; t.leading {
+	t.leading = len(still) > 0
+	if t.leading {
 		still[0].waiting[0].turn <- false
 	}
 }

@@ -92,7 +92,8 @@ func serpentTarget(b []byte) (t target, ok bool) {
 		return string(b[at+1 : at+1+n]), at + n + 2
 	}
 	t.start = start
-	if t.object, t.end = text(start); t.end == 0 || t.end >= len(b) || b[t.end] != ',' {
+	t.object, t.end = text(start)
+	if t.end == 0 || t.end >= len(b) || b[t.end] != ',' {
 		return t, false
 	}
 	var end int
@@ -140,11 +141,13 @@ func marshalTarget(b []byte) (t target, ok bool) {
 		}
 		return text, at + head + n
 	}
-	if t.object, t.end = text(t.start); t.end == 0 {
+	t.object, t.end = text(t.start)
+	if t.end == 0 {
 		return t, false
 	}
 	var end int
-	if t.method, end = text(t.end); end == 0 {
+	t.method, end = text(t.end)
+	if end == 0 {
 		return t, false
 	}
 	reference := binary.LittleEndian.AppendUint32([]byte{'r'}, number)
@@ -175,7 +178,8 @@ func jsonTarget(b []byte) (t target, ok bool) {
 		}
 		return start, start + n + 1, text
 	}
-	if t.start, t.end, t.object = text(0, `{"object":`); t.end == 0 || t.end+2 > len(b) || b[t.end] != ',' {
+	t.start, t.end, t.object = text(0, `{"object":`)
+	if t.end == 0 || t.end+2 > len(b) || b[t.end] != ',' {
 		return t, false
 	}
 	next := t.end + 1
@@ -183,7 +187,8 @@ func jsonTarget(b []byte) (t target, ok bool) {
 		next++
 	}
 	var end int
-	if _, end, t.method = text(next, `"method":`); end == 0 {
+	_, end, t.method = text(next, `"method":`)
+	if end == 0 {
 		return t, false
 	}
 	for _, again := range []string{`"object"`, `"method"`, `\u006`, `\u007`} { // of two equal keys the last one counts

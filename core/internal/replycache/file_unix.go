@@ -190,7 +190,8 @@ func (t *file) look(id ID) Answer {
 	}
 	a := t.read(r, number)
 	if a.State == Running && t.isDead() {
-		if a = t.read(r, number); a.State == Running { // or else it has ended in between
+		a = t.read(r, number)
+		if a.State == Running { // or else it has ended in between
 			a.State = Interrupted
 		}
 	}

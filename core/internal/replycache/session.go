@@ -48,7 +48,8 @@ func (s *Session) Begin(call uint64) (Call, error) {
 	block, i := blockOf(slot)
 	first := s.blocks[block].Load()
 	if first == nil {
-		if first = s.grow(block); first == nil {
+		first = s.grow(block)
+		if first == nil {
 			return Call{}, ErrFull
 		}
 	}
@@ -76,7 +77,8 @@ type Call struct {
 func (c Call) Answer(a, b, d []byte) {
 	n, state, to := len(a)+len(b)+len(d), uint64(stateSmall), c.r.small[:]
 	if n > len(to) {
-		if to, state = c.s.room(c.r, n), stateLarge; to == nil {
+		to, state = c.s.room(c.r, n), stateLarge
+		if to == nil {
 			state = stateLost
 		}
 	}
@@ -161,7 +163,8 @@ func (s *Session) askLocked(call uint64) Answer {
 		if !s.until.IsZero() {
 			return Answer{State: NeverRuns}
 		}
-		if first = s.growLocked(block); first == nil {
+		first = s.growLocked(block)
+		if first == nil {
 			return Answer{State: Running} // there may be room when the client asks again
 		}
 	}

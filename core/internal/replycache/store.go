@@ -80,7 +80,8 @@ func (s *Store) Open(keep time.Duration) (*Session, error) {
 	}
 	t := s.current
 	if len(t.freeEntries) == 0 && t.fresh == maxSessions {
-		if s.sweepLocked(true); len(t.freeEntries) == 0 {
+		s.sweepLocked(true)
+		if len(t.freeEntries) == 0 {
 			return nil, ErrFull
 		}
 	}

@@ -96,7 +96,8 @@ func (m *memory) block(first, n uint32) []byte {
 
 // blockOf returns in which block of a session a slot is, and where in it.
 func blockOf(slot uint) (block int, i uint) {
-	if block = bits.Len(slot / firstSlots); block > 0 {
+	block = bits.Len(slot / firstSlots)
+	if block > 0 {
 		i = firstSlots << (block - 1)
 	}
 	return block, slot - i

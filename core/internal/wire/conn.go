@@ -267,7 +267,8 @@ func (w *Conn) Write(b []byte) (n int, err error) {
 			return n, err
 		}
 		if n == 0 {
-			if n = w.Push(b); n == len(b) {
+			n = w.Push(b)
+			if n == len(b) {
 				return n, nil
 			}
 		}

@@ -96,7 +96,8 @@ func (p *poller) wait(b []byte, d time.Duration) int {
 		p.gap = min(p.gap+1, maxPollGap)
 		p.slow, p.skip = 0, 1<<p.gap
 	}
-	if p.hits++; p.hits == muteAfter && p.tcp && p.n > 0 {
+	p.hits++
+	if p.hits == muteAfter && p.tcp && p.n > 0 {
 		p.muted = p.setLowWater(mutedBytes) == nil
 		// This thread may be the one that has waited for the network, and it will not do so for a
 		// while.  Yielding makes the runtime wake another one, or else the other connections would
@@ -108,7 +109,8 @@ func (p *poller) wait(b []byte, d time.Duration) int {
 
 // unmute is called before a read that may wait.
 func (p *poller) unmute() {
-	if p.hits = 0; p.muted {
+	p.hits = 0
+	if p.muted {
 		p.muted = p.setLowWater(1) != nil // it fails if the socket is closed, and so will the read
 	}
 }
@@ -125,7 +127,8 @@ func (p *poller) setLowWater(bytes int) (err error) {
 // many are busy, their goroutines need the processor that polling would take.
 func (p *poller) isAmongFew() bool {
 	now := waits.Add(1)
-	switch p.crowd = max(p.crowd-1, 0); {
+	p.crowd = max(p.crowd-1, 0)
+	switch {
 	case p.last == 0:
 		p.crowd = 1 // nothing is known at the first wait, and many connections have no second one
 	case now-p.last > fewWaits:

@@ -147,7 +147,8 @@ func (p *Pyro4) parseHeader(b []byte, limit int) (Header, error) {
 		Flags:          flagsFrom48(flags),
 	}
 	var known bool
-	switch h.Serializer, known = serializerFrom48(serializer); {
+	h.Serializer, known = serializerFrom48(serializer)
+	switch {
 	case typ > 0xff:
 		return Header{}, Errorf("invalid msg type %d received", typ)
 	case !known:

@@ -105,7 +105,8 @@ func (r *ReplyReader) deliverAll() (n, next int, err error) {
 		switch size := HeaderBytes + int(h.BodyLen()); {
 		case len(b) >= size:
 			delivered, err := r.deliver(&h, b[HeaderBytes:size])
-			if n += delivered; err != nil {
+			n += delivered
+			if err != nil {
 				return n, 0, err
 			}
 			in.Discard(size)
@@ -182,7 +183,8 @@ func (r *ReplyReader) stepLarge() (int, error) {
 		b = append(make([]byte, 0, NextStep(size, cap(b))), b...)
 	}
 	n, err := r.conn.In.Read(b[len(b):min(cap(b), size)])
-	if r.large.Body = b[:len(b)+n]; len(r.large.Body) < size {
+	r.large.Body = b[:len(b)+n]
+	if len(r.large.Body) < size {
 		return 0, Torn(err)
 	}
 	r.endLarge()
@@ -208,7 +210,8 @@ func (r *ReplyReader) stepSkip() (int, error) {
 	}
 	n := min(r.skip, int64(in.Buffered()))
 	in.Discard(int(n))
-	if r.skip -= n; r.skip > 0 {
+	r.skip -= n
+	if r.skip > 0 {
 		return 0, nil
 	}
 	r.endLarge()

@@ -58,7 +58,8 @@ func (a *Asker) next(fd uintptr) bool {
 		return err != syscall.EAGAIN // other errors are found again by who reads on
 	}
 	a.looked = true
-	if a.stale = !isQuiet(fd); a.stale {
+	a.stale = !isQuiet(fd)
+	if a.stale {
 		return true
 	}
 	n, err := socket.WriteNow(fd, a.out)

@@ -44,7 +44,8 @@ func (s *story) chooseWatch(ctx context.Context, res *result) error {
 		return err
 	}
 	nodes = slices.DeleteFunc(nodes, func(n kubeNode) bool { return !n.takesPods() })
-	if res.Nodes = len(nodes); len(nodes) < wantNodes {
+	res.Nodes = len(nodes)
+	if len(nodes) < wantNodes {
 		return fmt.Errorf("%d nodes of Kubernetes take pods, want %d: add some, or uncordon them", len(nodes), wantNodes)
 	}
 	var dns list[pod]

@@ -26,7 +26,8 @@ func AppendNewEvent(b []byte, id, key string, s python.Serializer, message any) 
 
 // CheckAppend returns an error if events, encoded in size bytes, exceed [MaxAppendBytes].
 func CheckAppend[T any](events []T, size int) error {
-	if size += EventOverhead * len(events); size > MaxAppendBytes {
+	size += EventOverhead * len(events)
+	if size > MaxAppendBytes {
 		return fmt.Errorf("%d events of %d bytes: want at most %d together", len(events), size, MaxAppendBytes)
 	}
 	return nil

@@ -81,7 +81,8 @@ func (b *Batch) Next() (e Event, err error) {
 		}
 	}
 	e = b.Head
-	if e.Payload = b.NextMessage(); e.Payload == nil {
+	e.Payload = b.NextMessage()
+	if e.Payload == nil {
 		return Event{}, b.malformed()
 	}
 	return e, nil

@@ -326,7 +326,8 @@ func (r *reader) varint() uint64 {
 		if i == 8 {
 			return v<<8 | uint64(b[0])
 		}
-		if v = v<<7 | uint64(b[0]&0x7f); b[0] < 0x80 {
+		v = v<<7 | uint64(b[0]&0x7f)
+		if b[0] < 0x80 {
 			break
 		}
 	}

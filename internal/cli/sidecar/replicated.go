@@ -72,7 +72,8 @@ func (s *Sidecar) checkState(ctx context.Context) error {
 	if err := server.Call(ctx, s.Get, &own); err != nil {
 		return fmt.Errorf("cannot tell whether the server has data (--overwrite joins anyway): %s: %w", s.Get, err)
 	}
-	switch s.size = sizeOf(own); {
+	s.size = sizeOf(own)
+	switch {
 	case s.size <= max(seedSize, emptySize), !exists && len(members) == 0:
 		return nil
 	case !exists:

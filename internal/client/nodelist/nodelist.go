@@ -75,7 +75,8 @@ func New(configured []python.URI, opts core.ProxyOptions) *List {
 	opts.Observer, opts.Intercept = nil, nil // polls are not the program's calls
 	l := &List{opts: opts, soon: make(chan struct{}, 1)}
 	for _, uri := range configured {
-		if uri.Object = clusterID; !slices.Contains(l.configured, uri) {
+		uri.Object = clusterID
+		if !slices.Contains(l.configured, uri) {
 			l.configured = append(l.configured, uri)
 		}
 	}

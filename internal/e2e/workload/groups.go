@@ -32,7 +32,8 @@ func changeGroup(ctx context.Context, t *testing.T, c *client) {
 			id, joined = joined[0], joined[1:]
 			var was bool
 			if was, err = ns.Leave(ctx, group, id); err == nil {
-				if left = append(left, id); !was {
+				left = append(left, id)
+				if !was {
 					t.Errorf("groups: %s was no member when it left", id)
 				}
 			}

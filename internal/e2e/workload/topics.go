@@ -80,7 +80,8 @@ func (d *durables) publish(ctx context.Context, t *testing.T, c *client, publish
 		padding := 1 + c.random.IntN(20<<c.random.IntN(11)) // up to 20 KiB
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		offset, err := publisher.Append(call, d.topic, events.NewEvent{Message: fmt.Appendf(nil, "%s%*s", text, padding, "")})
-		if cancel(); !c.note(err) {
+		cancel()
+		if !c.note(err) {
 			continue
 		}
 		if offset <= last {

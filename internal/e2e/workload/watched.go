@@ -96,7 +96,8 @@ func (s watchedName) step(told []seen, in request, out response) (bool, watchedN
 	if !ok || s.changes == len(told) || told[s.changes].port != port {
 		return false, s
 	}
-	if s.last = told[s.changes]; port == 0 {
+	s.last = told[s.changes]
+	if port == 0 {
 		s.last = seen{}
 	}
 	s.changes++

@@ -87,7 +87,8 @@ func (w *watches) run(ctx context.Context, t *testing.T, i int, config Config) e
 			}
 			c.Tags = nil // some are large
 			w.seen[i] = append(w.seen[i], heard{c, time.Since(w.start)})
-			if after = c.Revision; c.Name == lastChange {
+			after = c.Revision
+			if c.Name == lastChange {
 				return nil
 			}
 		}

@@ -127,7 +127,8 @@ func (l *Log) last() (r Record, torn int64, err error) {
 		return r, 0, fmt.Errorf("the last line: %w", err)
 	}
 	l.number = r.Number
-	if torn = int64(len(tail) - end); torn > 0 {
+	torn = int64(len(tail) - end)
+	if torn > 0 {
 		err = l.file.Truncate(size - torn)
 	}
 	return r, torn, err

@@ -23,13 +23,15 @@ func Loading() (done func()) {
 	}
 	loading.mu.Lock()
 	defer loading.mu.Unlock()
-	if loading.count++; loading.count == 1 {
+	loading.count++
+	if loading.count == 1 {
 		loading.before = debug.SetGCPercent(loadingPercent)
 	}
 	return func() {
 		loading.mu.Lock()
 		defer loading.mu.Unlock()
-		if loading.count--; loading.count == 0 {
+		loading.count--
+		if loading.count == 0 {
 			debug.SetGCPercent(loading.before)
 		}
 	}

@@ -87,7 +87,8 @@ func (c *checker) reportAfter(grace time.Duration, progress uint64, condition na
 	if !ok {
 		since = time.Now()
 	}
-	if c.pending[key] = since; time.Since(since) >= grace {
+	c.pending[key] = since
+	if time.Since(since) >= grace {
 		c.report(condition)
 	}
 }

@@ -120,7 +120,8 @@ type Tail struct {
 func (t *Tail) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.text = append(t.text, p...); len(t.text) > 2*tailBytes {
+	t.text = append(t.text, p...)
+	if len(t.text) > 2*tailBytes {
 		t.text = append([]byte(nil), latest(t.text)...)
 	}
 	return len(p), nil

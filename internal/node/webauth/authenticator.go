@@ -207,7 +207,8 @@ func (a *Authenticator) Ticket(ctx context.Context) (string, error) {
 	if !ok {
 		return "", errors.New("nobody asks")
 	}
-	if c.Local = c.IsLocal(); c.Name == "" && !c.Local { // a session would grant nothing, and could evict another
+	c.Local = c.IsLocal()
+	if c.Name == "" && !c.Local { // a session would grant nothing, and could evict another
 		return "", errors.New("not authenticated: run this on the node's own machine, or present a secret or a certificate")
 	}
 	return a.sessions.issue(caller{c, authn.FromContext(ctx)}), nil

@@ -128,7 +128,8 @@ func isFailure(m *dto.Metric) bool {
 
 func count(c *console.Calls, m *dto.Metric) {
 	n := uint64(m.GetCounter().GetValue())
-	if c.Count += n; isFailure(m) {
+	c.Count += n
+	if isFailure(m) {
 		c.Failed += n
 	}
 }

@@ -98,7 +98,8 @@ func (m *Member) apply(data []byte, begins bool, mark []byte) error {
 		m.Snapshots++
 	}
 	m.Received += len(data)
-	if m.input, m.mark, m.sent = append(m.input, data...), nil, nil; len(mark) == 0 {
+	m.input, m.mark, m.sent = append(m.input, data...), nil, nil
+	if len(mark) == 0 {
 		return nil
 	}
 	for d := varint.NewReader(m.input, io.ErrUnexpectedEOF); d.More(); {

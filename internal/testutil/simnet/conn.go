@@ -130,7 +130,8 @@ func (c *conn) takeLocked(b []byte) (int, error) {
 	n := copy(b, p.data)
 	c.unread -= n
 	c.peer.writable.Broadcast()
-	if p.data = p.data[n:]; len(p.data) == 0 {
+	p.data = p.data[n:]
+	if len(p.data) == 0 {
 		c.queue = c.queue[1:]
 	}
 	return n, nil

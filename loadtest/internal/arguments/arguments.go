@@ -138,7 +138,8 @@ func (t template) expand(call uint64, rng *rand.Rand) string {
 // parsePlaceholder also returns the number of lines, if the placeholder has a file.
 func parsePlaceholder(text string) (placeholder, int, error) {
 	name, option, _ := strings.Cut(text, ":")
-	switch option = strings.TrimSpace(option); {
+	option = strings.TrimSpace(option)
+	switch {
 	case text == "counter":
 		return func(call uint64, _ *rand.Rand) string { return strconv.FormatUint(call, 10) }, 0, nil
 	case text == "uuid":

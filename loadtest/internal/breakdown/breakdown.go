@@ -110,7 +110,8 @@ func (c *Collector) Add(r *failover.Receipt, err error) {
 	last := ""
 	for i, try := range r.Tries {
 		m := c.memberLocked(try.Member)
-		switch last = m.Address; {
+		last = m.Address
+		switch {
 		case errors.Is(try.Err, context.Canceled):
 			m.Abandoned++
 		case try.Err != nil, err != nil && i == len(r.Tries)-1: // the latter is a wrong answer
@@ -153,7 +154,8 @@ func (c *Collector) memberLocked(uri python.URI) *member {
 	}
 	name := uri.Location()
 	if len(c.members) >= maxMembers {
-		if at, name = (address{}), otherMembers; c.members[at] != nil {
+		at, name = (address{}), otherMembers
+		if c.members[at] != nil {
 			return c.members[at]
 		}
 	}

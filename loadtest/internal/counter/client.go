@@ -67,7 +67,8 @@ func (c *Client) total(ctx context.Context, adds int64, method string, args ...a
 	if err := c.object.Call(ctx, method, &total, args...); err != nil {
 		return err
 	}
-	if c.see(total); total < least {
+	c.see(total)
+	if total < least {
 		return ErrStale
 	}
 	return nil

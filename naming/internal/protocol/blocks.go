@@ -46,7 +46,8 @@ func (w *BlockWriter) Add(name, uri string, tags []string) {
 			b = appendText(b, tag)
 		}
 	}
-	if w.next, w.tags = b, tags; len(b) >= BlockBytes {
+	w.next, w.tags = b, tags
+	if len(b) >= BlockBytes {
 		w.End()
 	}
 }

@@ -136,7 +136,8 @@ func RecordOf(c *fsm.Change) ChangeRecord {
 	case fsm.ChangeMemberLeft:
 		d.Action, m = "left", c.OldMember
 	case fsm.ChangeMemberHealth:
-		if d.Action = "alive"; m.Health == fsm.Suspect {
+		d.Action = "alive"
+		if m.Health == fsm.Suspect {
 			d.Action = "suspected"
 		}
 		d.Reason = m.Reason

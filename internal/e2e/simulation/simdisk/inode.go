@@ -45,7 +45,8 @@ func (n *inode) cutPower(isLost func() bool) {
 		if isLost() {
 			child = n.syncedNames[name]
 		}
-		if kept[name] = child; child == nil {
+		kept[name] = child
+		if child == nil {
 			delete(kept, name)
 			continue
 		}

@@ -64,7 +64,8 @@ func (m *Mount) Sync(f *os.File) error {
 		if err != nil {
 			return err
 		}
-		if o.dirty = nil; o.isDir {
+		o.dirty = nil
+		if o.isDir {
 			o.syncedNames, err = m.list(f.Name())
 		}
 		return err
