@@ -26,6 +26,7 @@ class Record:
 RECORDS = [Record(i, f"customer {i}", 1.5 * i, i % 2 == 0) for i in range(100)]
 DICTS = [dict(vars(record)) for record in RECORDS]
 MEBIBYTE = os.urandom(1 << 20)
+NO_HTTP_PROXY = "grpc.enable_http_proxy", 0
 
 
 @dataclass
@@ -43,15 +44,6 @@ class System(Protocol):
         """Serve in the background, and return the address."""
 
     def connect(self, address: str) -> Client: ...
-
-
-class Group(Protocol):
-    """A system that spreads the calls of one proxy over several servers."""
-
-    def serve_member(self, name: str, add: Callable[[int, int], int]) -> str:
-        """Serve ``add`` in the background as one server of the group ``name``, and return the address."""
-
-    def connect_group(self, name: str, addresses: list[str]) -> Callable[[int, int], int]: ...
 
 
 class Service:
@@ -84,19 +76,6 @@ class Package:
         cls = self._class()
         proxy: Any = pc.connect().proxy(address, cls)
         return Client(proxy.add, lambda: proxy.records(RECORDS if self.typed else DICTS), proxy.data, connect_async)
-
-    def serve_member(self, name: str, add: Callable[[int, int], int]) -> str:
-        class Member(Service):
-            def add(self, a: int, b: int) -> int:
-                return add(a, b)
-
-        self.server = pc.Server(name, (pc.typed(Member) if self.typed else Member)())
-        self.server.start()
-        self.server.ready.wait()
-        return self.server.uri
-
-    def connect_group(self, name: str, addresses: list[str]) -> Callable[[int, int], int]:
-        return self.connect(name).add
 
 
 class Stock:
@@ -131,12 +110,11 @@ class Grpc:
             async def add(a: int, b: int) -> Any:
                 return (await async_stub.Add(messages.Terms(a=a, b=b))).value
 
-            async_stub = services.ServiceStub(grpc.aio.insecure_channel(address, no_proxy))
+            async_stub = services.ServiceStub(grpc.aio.insecure_channel(address, [NO_HTTP_PROXY]))
             return add
 
         messages, services = grpc.protos_and_services("service.proto")
-        no_proxy = [("grpc.enable_http_proxy", 0)]
-        stub = services.ServiceStub(grpc.insecure_channel(address, no_proxy))
+        stub = services.ServiceStub(grpc.insecure_channel(address, [NO_HTTP_PROXY]))
         records = messages.Records(records=DICTS)  # no Python objects are converted, which favours grpcio
         return Client(
             lambda a, b: stub.Add(messages.Terms(a=a, b=b)).value,
@@ -146,49 +124,33 @@ class Grpc:
         )
 
 
+def start_ice(*properties: str) -> tuple[Any, Any, Any]:
+    """Return Ice's own module, that of the service, and a communicator."""
+    import Ice
+
+    Ice.loadSlice("", [str(Path(__file__).with_name("service.ice"))])
+    communicator = Ice.initialize(["", "--Ice.MessageSizeMax=2048", *properties])  # KiB
+    return Ice, __import__("Bench"), communicator
+
+
 class ZerocIce:
-    def _load(self) -> Any:
-        import Ice
-
-        Ice.loadSlice("", [str(Path(__file__).with_name("service.ice"))])
-        self.communicator = Ice.initialize(["", "--Ice.MessageSizeMax=2048"])  # KiB
-        return Ice, __import__("Bench")
-
     def serve(self) -> str:
-        _, module = self._load()
+        _, module, self.communicator = start_ice()
         servant = module.Service()
         servant.add = lambda a, b, _: a + b
         servant.echoRecords = servant.echoData = lambda value, _: value
-        return str(self._listen().addWithUUID(servant))
-
-    def _listen(self) -> Any:
         adapter = self.communicator.createObjectAdapterWithEndpoints("bench", "tcp -h 127.0.0.1")
         adapter.activate()
-        return adapter
+        return str(adapter.addWithUUID(servant))
 
     def connect(self, address: str) -> Client:
         async def connect_async() -> Any:
             return lambda a, b: ice.wrap_future(proxy.addAsync(a, b))
 
-        ice, module = self._load()
+        ice, module, self.communicator = start_ice()
         proxy = module.ServicePrx.uncheckedCast(self.communicator.stringToProxy(address))
         records = [module.Record(**fields) for fields in DICTS]
         return Client(proxy.add, lambda: proxy.echoRecords(records), proxy.echoData, connect_async)
-
-    def serve_member(self, name: str, add: Callable[[int, int], int]) -> str:
-        ice, module = self._load()
-        servant = module.Service()
-        servant.add = lambda a, b, _: add(a, b)
-        adapter = self._listen()
-        adapter.add(servant, ice.stringToIdentity(name))
-        return str(adapter.getEndpoints()[0])
-
-    def connect_group(self, name: str, addresses: list[str]) -> Callable[[int, int], int]:
-        _, module = self._load()
-        # By default a proxy stays with its first server. Without that cache it chooses one for each call.
-        proxy = self.communicator.stringToProxy(":".join([name, *addresses])).ice_connectionCached(False)
-        add: Callable[[int, int], int] = module.ServicePrx.uncheckedCast(proxy).add
-        return add
 
 
 SYSTEMS: dict[str, System] = {
@@ -196,10 +158,5 @@ SYSTEMS: dict[str, System] = {
     "typed": Package(typed=True),
     "Pyro5": Stock(),
     "grpcio": Grpc(),
-    "Ice": ZerocIce(),
-}
-GROUPS: dict[str, Group] = {
-    "pyro_cluster": Package(typed=False),
-    "typed": Package(typed=True),
     "Ice": ZerocIce(),
 }
