@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import inspect
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from types import TracebackType
 from typing import Any, TypeAlias
 
 
@@ -67,28 +69,40 @@ def check_interceptors(interceptors: Iterable[Interceptor]) -> tuple[Interceptor
     return checked
 
 
-@contextlib.contextmanager
-def intercept(interceptors: Sequence[Interceptor], invocation: Invocation) -> Iterator[None]:
-    """Enter the interceptors, the first outermost. They may replace an exception, but not suppress it."""
-    if not interceptors:
-        yield
-        return
-    manager = interceptors[0](invocation)
-    if not isinstance(manager, contextlib.AbstractContextManager):
-        raise TypeError(f"the interceptor {interceptors[0]!r} returned {manager!r}: {_FORM}")
-    raised: list[BaseException] = []
-    try:
-        with manager:
-            try:
-                with intercept(interceptors[1:], invocation):
-                    yield
-            except BaseException as error:
-                raised.append(error)
-                raise
-        if raised:  # there is no result to return instead
-            raise raised[0]
-    finally:
-        raised.clear()
+class Interception:
+    """The interceptors around one call. They are entered at once, the first outermost, and a ``with`` block leaves them.
+
+    They may replace an exception, but not suppress it, since there would be no result to return instead. An ExitStack
+    would allow that, and is much slower.
+    """
+
+    __slots__ = ("_entered",)
+
+    def __init__(self, interceptors: Sequence[Interceptor], invocation: Invocation) -> None:
+        self._entered: list[contextlib.AbstractContextManager[object]] = []
+        try:
+            for interceptor in interceptors:
+                manager = interceptor(invocation)
+                if not isinstance(manager, contextlib.AbstractContextManager):
+                    raise TypeError(f"the interceptor {interceptor!r} returned {manager!r}: {_FORM}")
+                manager.__enter__()
+                self._entered.append(manager)
+        except BaseException:
+            self.__exit__(*sys.exc_info())
+            raise
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        try:
+            while self._entered:
+                self._entered.pop().__exit__(kind, error, traceback)
+        except BaseException:
+            self.__exit__(*sys.exc_info())  # The outer interceptors get the new exception.
+            raise
 
 
 def arguments(method: str, args: Sequence[Any]) -> Sequence[Any]:
@@ -98,17 +112,23 @@ def arguments(method: str, args: Sequence[Any]) -> Sequence[Any]:
 
 def run_intercepted(interceptors: Sequence[Interceptor], invocation: Invocation, call: Callable[[], Any]) -> Any:
     """Run a server's call. If it returns an iterator, the interceptors stay entered until that ends."""
-    with contextlib.ExitStack() as stack:
-        stack.enter_context(intercept(interceptors, invocation))
+    interception = Interception(interceptors, invocation)
+    try:
         result = call()
-        if isinstance(result, Iterator):
-            result = _within(stack.pop_all(), result)
-            next(result)
-        return result
+        is_iterator = isinstance(result, Iterator)
+    except BaseException:
+        interception.__exit__(*sys.exc_info())
+        raise
+    if is_iterator:
+        result = _within(interception, result)
+        next(result)
+    else:
+        interception.__exit__(None, None, None)
+    return result
 
 
-def _within(stack: contextlib.ExitStack, items: Iterator[Any]) -> Iterator[Any]:
-    with stack, contextlib.suppress(GeneratorExit):
+def _within(interception: Interception, items: Iterator[Any]) -> Iterator[Any]:
+    with interception, contextlib.suppress(GeneratorExit):
         try:
             yield  # a generator that has not started would not clean up
             for item in items:  # noqa: UP028 (yield from would close an iterator that others may share)

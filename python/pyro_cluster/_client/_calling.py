@@ -11,7 +11,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 from .._codec import _annotations
-from .._interceptor import Invocation, arguments, intercept
+from .._interceptor import Interception, Invocation, arguments
 from .._io._process import notice_fork
 from ._call import DESCRIBE, IN_SERVED_CALL, OUTER_DEADLINE, Call
 from ._connect import join_session
@@ -31,7 +31,7 @@ async def _intercept(group: Group, call: Call) -> Any:
     args = arguments(call.method.request, call.args)
     # This annotation is a part of the arguments, which interceptors cannot change.
     unset = call.annotations.pop(_annotations.UNSET_FIELDS, None)
-    with intercept(group.interceptors, Invocation(group.name, call.name, args, call.kwargs, call.annotations)):
+    with Interception(group.interceptors, Invocation(group.name, call.name, args, call.kwargs, call.annotations)):
         if unset:
             call.annotations[_annotations.UNSET_FIELDS] = unset
         return await _call(group, call)

@@ -116,7 +116,7 @@ class Dispatcher:
             },
             name: extra,
         }
-        has_only_to_run_them = not (interceptors or cancel_abandoned or replicated or extra)
+        has_only_to_run_them = not (cancel_abandoned or replicated or extra)
         self.usual_methods = interface.binders() if has_only_to_run_them else {}
         """The methods that the short way may call."""
 
@@ -257,13 +257,16 @@ class Dispatcher:
         finally:
             self.capacity.release(call)
 
-    def call_usual(self, call: CallInfo, operation: Operation, caller: Caller) -> Any:
+    def call_usual(self, call: CallInfo, member: str, args: Any, kwargs: Any, caller: Caller) -> Any:
         """Run one of the usual methods, for a caller who may call it."""
+        bind = self.usual_methods[member]
         self.capacity.acquire(call, caller)
         try:
-            return self._run(operation)
+            if self._interceptors:
+                return self._intercept(member, args, kwargs, lambda: self._run(bind(args, kwargs)))
+            return self._run(bind(args, kwargs))
         except Exception as error:
-            self._log(str(call._member), error)
+            self._log(member, error)
             raise
         finally:
             self.capacity.release(call)

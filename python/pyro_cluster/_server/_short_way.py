@@ -65,8 +65,7 @@ class ShortWay:
         if request is None or dispatcher.activity.is_draining:
             return False
         sequence, correlation, milliseconds, call_id, may_hand_back, (target, member, args, kwargs) = request
-        bind = dispatcher.usual_methods.get(member)
-        if bind is None or target != dispatcher.name:
+        if member not in dispatcher.usual_methods or target != dispatcher.name:
             return False
         if dispatcher.guard and not dispatcher.guard.allows(connection.identity, member):
             return False
@@ -87,7 +86,7 @@ class ShortWay:
         try:
             outcome = OK
             try:
-                result = context.run(dispatcher.call_usual, call, bind(args, kwargs), connection)
+                result = context.run(dispatcher.call_usual, call, member, args, kwargs, connection)
                 has_changed_context = values["response_annotations"] or values["correlation_id"] is not correlation_id
                 reply = None if has_changed_context else _usual.write_reply(sequence, correlation, result)
                 if reply is None:

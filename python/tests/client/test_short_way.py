@@ -3,8 +3,10 @@
 import asyncio
 import collections
 import contextlib
+import contextvars
 import dataclasses
 import datetime
+import itertools
 import socket
 import subprocess
 import threading
@@ -25,6 +27,7 @@ from waiting import wait_until
 from ways import without_short_way
 
 CORRELATION_ID = uuid.UUID(int=7)
+SESSION = contextvars.ContextVar("session", default=None)
 
 
 @dataclasses.dataclass
@@ -64,6 +67,16 @@ class Shop:
     async def later(self):
         await asyncio.sleep(0)
         return pc.current_call().caller
+
+    def session(self):
+        return SESSION.get()
+
+    async def session_later(self):
+        return SESSION.get()
+
+    async def sessions(self):
+        yield SESSION.get()
+        raise LookupError("sold out")
 
     def slow(self):
         threading.Event().wait(PROBE_AFTER * 1.2)
@@ -230,6 +243,113 @@ def test_usual_calls_take_the_short_ways(connect, address, general, cls, servers
     # Each connection has a first call, and a busy machine may delay some replies.
     assert servers <= general["client", name] < 30
     assert servers <= general["server", name] < 30
+
+
+def recorder(events, label):
+    """Return an interceptor that notes all that it can see."""
+
+    @contextlib.contextmanager
+    def record(call):
+        arguments = repr((call.args, call.kwargs))
+        carried = {key: (type(value), bytes(value)) for key, value in current_context.annotations.items()}
+        events.append((label, call.method, arguments, call.annotations, carried, SESSION.get(), Shop().context()))
+        SESSION.set(label)
+        try:
+            yield
+        except Exception as error:
+            events.append((label, "rolls back", repr(error), repr(error.__context__)))
+            raise
+        events.append((label, "commits"))
+
+    return record
+
+
+def refuse(call):
+    raise PermissionError("closed")
+
+
+@contextlib.contextmanager
+def fail_to_commit(call):
+    yield
+    raise Pyro5.errors.TimeoutError("no commit")
+
+
+@contextlib.contextmanager
+def replace_error(call):
+    try:
+        yield
+    except LookupError as error:
+        raise SystemExit(4) from error
+
+
+@contextlib.contextmanager
+def meddle(call):
+    call.kwargs["b"] = 5
+    yield
+    current_context.response_annotations["NOTE"] = b"thanks"
+
+
+INTERCEPTORS = [
+    lambda call: contextlib.nullcontext(),
+    lambda call: contextlib.suppress(Exception),
+    lambda call: "no context manager",
+    refuse,
+    fail_to_commit,
+    replace_error,
+    meddle,
+]
+INTERCEPTED_CALLS = [
+    lambda shop: (shop.add(1), sorted(current_context.response_annotations)),
+    lambda shop: shop.add(a=1, b=2),
+    lambda shop: shop.echo([1, {"a": (2, {3})}]),
+    lambda shop: shop.fail(),
+    lambda shop: shop.leave(),
+    lambda shop: shop.unsendable(),
+    lambda shop: shop.session(),
+    lambda shop: shop.session_later(),
+    lambda shop: list(shop.count(2)),
+    lambda shop: list(shop.sessions()),
+]
+
+
+@pytest.mark.parametrize("annotations", [{}])
+@pytest.mark.parametrize("cls", [Shop, TypedShop])
+def test_interceptors_cannot_tell_the_ways_apart(shared_cluster, monkeypatch, cls, annotations):
+    middle = None
+
+    def annotate(call):
+        call.annotations.update(annotations)
+        return contextlib.nullcontext()
+
+    def intercept_with_middle(call):
+        return middle(call)
+
+    def observe(*general_ends):
+        nonlocal middle
+        events, usual_calls, call_usual = [], [], Dispatcher.call_usual
+        interceptors = [recorder(events, "outer"), intercept_with_middle, recorder(events, "inner")]
+        with (
+            monkeypatch.context() as patch,
+            served(shared_cluster.address, cls, interceptors=interceptors, max_concurrency=1) as (name, _),
+            pc.connect(shared_cluster.address, interceptors=[annotate]) as cluster,
+        ):
+            without_short_way(patch, *general_ends)
+            patch.setattr(Dispatcher, "call_usual", lambda *args: usual_calls.append(None) or call_usual(*args))
+            proxy = cluster.proxy(name, cls, timeout=BOUND)
+            for middle, call in itertools.product(INTERCEPTORS, INTERCEPTED_CALLS):
+                events.append((middle, outcome(call, proxy, name)))
+            return events, counts_of(name), len(usual_calls)
+
+    wanted_events, wanted_counts, usual_calls = observe("client", "server")
+    assert usual_calls == 0
+    order = [("outer", "add"), ("inner", "add"), ("inner", "commits"), ("outer", "commits")]
+    assert [event[:2] for event in wanted_events[:4]] == order
+
+    events, counts, usual_calls = observe()
+    assert events == wanted_events
+    assert counts == wanted_counts
+    # The first call of each connection takes the general way, and on a busy machine a probe may open another one.
+    assert usual_calls > (len(INTERCEPTORS) - 1) * len(INTERCEPTED_CALLS)
 
 
 def test_a_call_that_has_queued_takes_the_short_way(shared_cluster, general):
