@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
 )
 
 const (
@@ -28,7 +29,7 @@ type crowdConfig struct {
 	System string
 	Role   role
 	Nodes  []string
-	Keys   pki
+	Keys   pki.Dir
 }
 
 // order makes a crowd start or stop programs, without waiting for them.  An empty order only gets a report.

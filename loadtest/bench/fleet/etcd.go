@@ -17,6 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/etcdnodes"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
 )
 
 const memberPrefix = group + "/"
@@ -31,8 +32,8 @@ type etcdCluster struct {
 	admin *clientv3.Client
 }
 
-func (c *etcdCluster) start(_ context.Context, s settings, dir string, keys pki) error {
-	node := keys.files("node")
+func (c *etcdCluster) start(_ context.Context, s settings, dir string, keys pki.Dir) error {
+	node := keys.Files("node")
 	c.Cluster = etcdnodes.Cluster{Program: s.etcd, Dir: dir, Scheme: "https", Flags: []string{
 		"--cert-file", node.Cert, "--key-file", node.Key, "--trusted-ca-file", node.CA, "--client-cert-auth",
 		"--peer-cert-file", node.Cert, "--peer-key-file", node.Key, "--peer-trusted-ca-file", node.CA, "--peer-client-cert-auth",
@@ -40,7 +41,7 @@ func (c *etcdCluster) start(_ context.Context, s settings, dir string, keys pki)
 	if err := c.Start(nodeCount); err != nil {
 		return err
 	}
-	files, err := certs.Open(keys.files("program"))
+	files, err := certs.Open(keys.Files("program"))
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
 )
 
 const (
@@ -27,7 +28,7 @@ type fleet struct {
 	size  int    // number of servers
 	table *measure.Table
 
-	keys   pki
+	keys   pki.Dir
 	nodes  cluster
 	crowds map[role][]*crowd
 }
@@ -39,7 +40,7 @@ func (f *fleet) run(ctx context.Context) error {
 		return err
 	}
 	defer dir.Remove()
-	f.keys = pki(filepath.Join(dir.Path, "pki"))
+	f.keys = pki.Dir(filepath.Join(dir.Path, "pki"))
 	f.nodes = systems[f.name].newCluster()
 	f.crowds = map[role][]*crowd{}
 	defer f.stop()
@@ -57,7 +58,7 @@ func (f *fleet) run(ctx context.Context) error {
 func (f *fleet) start(ctx context.Context, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, measure.Timeout)
 	defer cancel()
-	if err := f.keys.create(ctx, f.Program); err != nil {
+	if err := f.keys.Create(ctx, f.Program); err != nil {
 		return err
 	}
 	if err := f.nodes.start(ctx, f.settings, dir, f.keys); err != nil {

@@ -56,7 +56,7 @@ func runCrowd(ctx context.Context) error {
 	if err := input.Decode(&config); err != nil {
 		return err
 	}
-	files, err := certs.Open(config.Keys.files("program"))
+	files, err := certs.Open(config.Keys.Files("program"))
 	if err != nil {
 		return err
 	}

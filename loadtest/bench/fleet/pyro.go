@@ -16,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/host"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -32,16 +33,12 @@ type pyroCluster struct {
 	admin *naming.Client
 }
 
-func (c *pyroCluster) start(ctx context.Context, s settings, dir string, keys pki) error {
-	node := keys.files("node")
-	c.Cluster = spawn.Cluster{Program: s.Program, Dir: dir, Profile: "default", Flags: []string{
-		"--tls-cert", node.Cert, "--tls-key", node.Key, "--tls-ca", node.CA, "--tls-client-ca", node.CA,
-		"--node-cert", node.Cert, "--node-key", node.Key, "--node-ca", node.CA,
-	}}
+func (c *pyroCluster) start(ctx context.Context, s settings, dir string, keys pki.Dir) error {
+	c.Cluster = spawn.Cluster{Program: s.Program, Dir: dir, Profile: "default", Flags: keys.NodeFlags()}
 	if err := c.Start(ctx, nodeCount); err != nil {
 		return err
 	}
-	files, err := certs.Open(keys.files("program"))
+	files, err := certs.Open(keys.Files("program"))
 	if err != nil {
 		return err
 	}

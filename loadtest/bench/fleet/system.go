@@ -4,12 +4,9 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"os/exec"
-	"path/filepath"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/pki"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -43,7 +40,7 @@ var systems = map[string]system{etcdName: etcdSystem, pyroName: pyroSystem}
 // cluster is the nodes of a system.
 type cluster interface {
 	// start launches the nodes with their data in dir.  The caller calls stop, also after an error.
-	start(ctx context.Context, s settings, dir string, keys pki) error
+	start(ctx context.Context, s settings, dir string, keys pki.Dir) error
 	stop()
 	// leader returns the index of the leader, or an error while there is none.
 	leader(ctx context.Context) (int, error)
@@ -57,25 +54,4 @@ type cluster interface {
 	Signal(node int, s syscall.Signal) error
 	Kill(node int) error
 	Launch(node int) error
-}
-
-// pki is a directory with a CA, a certificate for all nodes, and one for all programs.
-type pki string
-
-func (p pki) create(ctx context.Context, program string) error {
-	for _, args := range [][]string{
-		{"tls", "init", string(p)},
-		{"tls", "issue", string(p), "--for", "node", "node", "--host", "127.0.0.1,127.0.0.2,127.0.0.3"},
-		{"tls", "issue", string(p), "--for", "server", "program", "--host", "127.0.0.1"},
-	} {
-		if out, err := exec.CommandContext(ctx, program, args...).CombinedOutput(); err != nil {
-			return fmt.Errorf("make certificates: %w: %s", err, out)
-		}
-	}
-	return nil
-}
-
-func (p pki) files(owner string) certs.Options {
-	path := func(name string) string { return filepath.Join(string(p), name) }
-	return certs.Options{Cert: path(owner + ".pem"), Key: path(owner + ".key"), CA: path("ca.pem")}
 }

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"net"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+
+	"github.com/pyro-cluster/pyro-cluster/core/certs"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/benchpb"
+)
+
+type grpcAdder struct {
+	benchpb.UnimplementedBenchServer
+	index int64
+}
+
+func (s *grpcAdder) Add(_ context.Context, r *benchpb.AddRequest) (*benchpb.Number, error) {
+	return &benchpb.Number{Value: r.A + r.B + s.index}, nil
+}
+
+func serveGRPC(ctx context.Context, config serverConfig, files *certs.Files) error {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(files.Server())))
+	benchpb.RegisterBenchServer(server, &grpcAdder{index: config.Index})
+	defer context.AfterFunc(ctx, server.Stop)()
+	announce(ln.Addr().String())
+	return server.Serve(ln)
+}
+
+type grpcClient struct {
+	*grpc.ClientConn
+	stub benchpb.BenchClient
+}
+
+func connectGRPC(d *deployment) (client, error) {
+	var state resolver.State
+	for _, address := range d.addresses {
+		state.Addresses = append(state.Addresses, resolver.Address{Addr: address})
+	}
+	servers := manual.NewBuilderWithScheme("servers")
+	servers.InitialState(state)
+	conn, err := grpc.NewClient("servers:///127.0.0.1",
+		grpc.WithResolvers(servers),
+		grpc.WithTransportCredentials(credentials.NewTLS(d.files.Config())),
+		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig": [{"round_robin": {}}]}`),
+	)
+	if err != nil {
+		return nil, err
+	}
+	return grpcClient{conn, benchpb.NewBenchClient(conn)}, nil
+}
+
+func (c grpcClient) add(ctx context.Context, a, b int64) (int64, error) {
+	sum, err := c.stub.Add(ctx, &benchpb.AddRequest{A: a, B: b})
+	return sum.GetValue(), err
+}
