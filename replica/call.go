@@ -14,7 +14,7 @@ import (
 
 // call is a call that changes the object, as stored in the log.
 type call struct {
-	session    [16]byte // session of the idempotency key, with sequence and floor
+	session    [16]byte // session, sequence and floor form the idempotency key
 	sequence   uint64
 	floor      uint64 // the caller will not retry calls with lower sequence numbers
 	method     string
@@ -44,7 +44,7 @@ func (c *call) read(r *varint.Reader) {
 	c.args = r.Bytes()
 }
 
-// readCalls reads an event with calls, after its kind.
+// readCalls decodes a kindCalls event.  The caller has already read the kind byte.
 func readCalls(r *varint.Reader) (head callsHead, calls []call, err error) {
 	head.read(r)
 	for r.More() && r.Err() == nil {

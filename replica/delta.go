@@ -53,7 +53,7 @@ func (m *image) encodeDelta(replies []reply) []byte {
 
 func isDelta(state []byte) bool { return bytes.HasPrefix(state, []byte{deltaFormat}) }
 
-// applyDelta makes m the state that follows it.  After an error m is of no use.
+// applyDelta advances m to the next state.  After an error, m must be discarded.
 func (m *image) applyDelta(delta []byte) error {
 	r := newReader(delta[1:])
 	m.readHead(r)
@@ -83,7 +83,7 @@ type latestState struct {
 	err    error  // why the last state is unknown
 }
 
-// add takes the next state in the log.
+// add applies the next state from the log, which is either whole or a delta.
 func (l *latestState) add(state []byte) {
 	switch {
 	case !isDelta(state):

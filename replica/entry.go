@@ -42,12 +42,14 @@ const (
 	stepOrder                         // the member must save one at this event
 )
 
-// transferEvent returns a step of a state transfer.  An offer has the number of its member's join.
+// transferEvent returns a step of a state transfer.  In an offer, joined is the number of the
+// member's join event.
 func transferEvent(step uint64, m memberID, joined uint64) []byte {
 	return (&vote{step, m, checksums{object: joined}}).event()
 }
 
-// readStep returns the zero vote for an event of another kind.
+// readStep decodes a step of a state transfer.  It returns the zero vote unless e is a kindVote
+// event.
 func readStep(e event) vote {
 	if len(e.data) == 0 || e.data[0] != kindVote {
 		return vote{}
@@ -55,8 +57,8 @@ func readStep(e event) vote {
 	return readVote(newReader(e.data[1:]))
 }
 
-// firstBatch is where the numbers of batches begin.  Lower ones are of releases that ran the
-// object's interceptor when they applied a call, and not before they logged it.
+// firstBatch is the start of the batch numbers.  A lower number marks a batch from an earlier
+// release, which ran the object's interceptor when it applied a call instead of before logging it.
 const firstBatch = 1 << 48
 
 // callsHead begins an event with calls.

@@ -25,14 +25,14 @@ type gate struct {
 	isLogged func(context.Context, callKey) (bool, error)
 
 	mu     sync.Mutex      // guards what follows
-	passed map[callKey]int // unfinished calls behind the gate
+	passed map[callKey]int // number of unfinished attempts that were admitted, per key
 }
 
 func newGate(s *state, isLogged func(context.Context, callKey) (bool, error)) *gate {
 	return &gate{turns: admission.Queue{Window: batchTime}, state: s, isLogged: isLogged, passed: make(map[callKey]int)}
 }
 
-// enter waits for the turn of a call.  After success the caller must call Done of the ticket.
+// enter waits until a call is admitted.  On success, the caller must call Done on the ticket.
 func (g *gate) enter(ctx context.Context, method string) (*admission.Ticket, error) {
 	deadline, _ := ctx.Deadline()
 	t, err := g.turns.Admit(method, deadline)
@@ -65,7 +65,8 @@ func (g *gate) submit(ctx context.Context, q *queue, p *pending) (outcome, error
 	return q.wait(ctx, p)
 }
 
-// admit is enter for a call that may be a duplicate, which needs no ticket.
+// admit is like enter, but lets a possible duplicate through without a ticket.  Shedding it would
+// report a call as not executed although an earlier attempt may have run.
 func (g *gate) admit(ctx context.Context, p *pending) (*admission.Ticket, error) {
 	if g.knows(p.key()) {
 		return nil, nil
@@ -86,7 +87,7 @@ func (g *gate) isNew(ctx context.Context, p *pending) bool {
 	return err == nil && !logged && !g.knows(p.key())
 }
 
-// knows reports whether a call with this key is behind the gate, or has run.
+// knows reports whether a call with this key is admitted and unfinished, or has already run.
 func (g *gate) knows(k callKey) bool {
 	g.mu.Lock()
 	passed := g.passed[k] > 0

@@ -15,7 +15,7 @@ const stateFormat = 1
 type image struct {
 	time    int64
 	sum     uint32
-	build   buildID // of the replica that took the object's snapshot
+	build   buildID // the build that took the object's snapshot
 	votes   votes
 	results *results
 	object  []byte // the object's own snapshot
@@ -29,8 +29,8 @@ func (m *image) encode() []byte {
 	return varint.AppendBytes(b, m.object)
 }
 
-// appendHead puts the build into the upper half of the number that has the checksum.  Releases up to
-// 0.4 refuse further fields, but ignore those bits and write them as zeros.
+// appendHead packs the build ID into the upper 32 bits of the checksum's field.  Releases up to 0.4
+// refuse further fields, but ignore those bits and write them as zeros.
 func (m *image) appendHead(b []byte) []byte {
 	return varint.AppendUint(b, uint64(m.time), uint64(m.build)<<32|uint64(m.sum))
 }

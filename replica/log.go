@@ -28,12 +28,13 @@ type eventLog interface {
 }
 
 type event struct {
-	number uint64 // from 1, without gaps
+	number uint64 // offset in the log, counted from 1 without gaps
 	time   int64  // nanoseconds since 1970
-	data   []byte // nil if another program has published it, which replicas ignore
+	data   []byte // nil if no replica wrote the event; replicas ignore such events
 }
 
-// scan passes the events from a number on to more, until that returns false.  It waits for new ones.
+// scan calls more for each event, starting at from, until more returns false.  At the end of the log
+// it waits for new events.
 func scan(ctx context.Context, log eventLog, from uint64, more func(event) bool) error {
 	for {
 		events, err := log.read(ctx, from)
@@ -49,15 +50,15 @@ func scan(ctx context.Context, log eventLog, from uint64, more func(event) bool)
 	}
 }
 
-// appendError is the failure of an append, as callers get it.  A node's own exception, such as the
-// ValueError for a full disk, would look like one of the method.
+// appendError presents a failed append to callers as a ConnectionClosedError.  Otherwise a node's
+// own exception, such as the ValueError for a full disk, would look as if the method had raised it.
 type appendError struct{ error }
 
 func (e appendError) Unwrap() []error {
 	return []error{python.ConnectionClosedError.New("the call cannot be replicated: %v", e.error), e.error}
 }
 
-// errConflict is the error of a conditional append that another replica has preceded.
+// errConflict means that a conditional append has lost the race against another replica.
 var errConflict = errors.New("replica: another replica has appended an event")
 
 // maxEventBytes bounds an event of the log.
@@ -72,8 +73,9 @@ type topicLog struct {
 	topic  string
 }
 
-// logOptions configure the client of a replica's logs.  Offsets mean nothing in another cluster, or in the
-// topics of a later object of the same name, where the replica's state would pass for that object's.
+// logOptions returns the options for the client of a replica's logs.  They pin the client to its
+// cluster and topics.  Offsets mean nothing in another cluster, or in the topics of a later object
+// with the same name, and this replica's state would be mistaken for the state of that object.
 func logOptions(proxy core.ProxyOptions, logger *slog.Logger) events.ClientOptions {
 	return events.ClientOptions{Proxy: proxy, FromLeader: true, SameCluster: true, SameTopics: true, SilenceTimeout: keepaliveTimeout, Logger: logger}
 }

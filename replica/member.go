@@ -58,8 +58,8 @@ type member struct {
 	asked   atomic.Uint64 // 1 + the mark after which this replica has requested the next one
 
 	joined        atomic.Uint64 // number of this replica's join; zero before it
-	noOffersUntil atomic.Int64  // in nanoseconds since 1970
-	hasLeft       atomic.Bool   // it offers no snapshots any more
+	noOffersUntil atomic.Int64  // no snapshot is offered before this time, in Unix nanoseconds
+	hasLeft       atomic.Bool   // the replica no longer offers snapshots
 	lacksMethod   atomic.Bool   // the replica cannot apply the next event
 
 	writing sync.Mutex            // guards what follows
@@ -67,11 +67,11 @@ type member struct {
 
 	// Only the goroutine that applies the log uses these.
 	snapshot *snapshot     // taken at the last mark; held until the vote decides who saves it
-	worked   time.Duration // time in methods since the last call of this replica's callers
+	worked   time.Duration // time spent in methods since the last call that this replica submitted
 	unstable bool          // Snapshot is not deterministic
 }
 
-// rwLock is a sync.RWMutex whose readers give up with their contexts.
+// rwLock is like sync.RWMutex, but a context can cancel the wait for it.
 type rwLock struct{ readers *semaphore.Weighted }
 
 func newRWLock() rwLock { return rwLock{semaphore.NewWeighted(math.MaxInt32)} }
@@ -118,7 +118,8 @@ func (m *member) join(ctx context.Context) error {
 // that they need not wait for its votes.
 func (m *member) retire(ctx context.Context, finish func()) error {
 	finish()
-	// In an outage the replica gives up soon.  Otherwise it waits for a slow call, as Serve must anyway.
+	// The timeout makes the replica give up quickly if the nodes are unreachable.  Otherwise it takes
+	// the object's lock to wait for a slow call, which Serve has to wait for anyway.
 	asking, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	if _, _, err := m.log.bounds(asking); err != nil {
@@ -159,7 +160,7 @@ func (m *member) isLogged(ctx context.Context, k callKey) (found bool, err error
 		return false, err
 	}
 	err = scan(ctx, m.log, next, func(e event) bool {
-		found = e.number != next // it may be among purged ones
+		found = e.number != next // the call may have been in a purged event
 		if r := newReader(e.data); !found && r.Byte() == kindCalls {
 			_, calls, _ := readCalls(r)
 			found = slices.ContainsFunc(calls, func(c call) bool { return c.key() == k })
@@ -211,6 +212,8 @@ func (m *member) write(ctx context.Context) error {
 				return context.Cause(ctx)
 			}
 		}
+		// Register the calls before the append.  The event may be applied before append returns, and
+		// runCalls would then find no callers to wake.
 		if calls != nil {
 			m.writing.Lock()
 			m.written[batch] = calls
@@ -223,7 +226,7 @@ func (m *member) write(ctx context.Context) error {
 			return context.Cause(ctx)
 		case calls == nil:
 			m.logger.Warn("event refused", slog.Any("error", err))
-			m.asked.Store(0) // it may have been a mark
+			m.asked.Store(0) // the event may have been a mark, so allow another request
 		default:
 			for _, p := range m.takeWritten(batch) {
 				p.finish(outcome{}, appendError{err})

@@ -38,7 +38,7 @@ func (m *member) follow(ctx context.Context) error {
 	return err
 }
 
-// Bounds of what a replica reads while it applies earlier events.
+// These limit how far a replica reads ahead while it applies earlier events.
 const readAheadBatches, readAheadBytes = 4096, 16 << 20
 
 func weightOf(events []event) (bytes int64) {
@@ -58,7 +58,7 @@ func (m *member) replay(ctx context.Context) error {
 	defer cancel(nil)
 	next := m.applied + 1
 	// A read of an emptied log would wait for an event that no replica is left to write.  If bounds
-	// fails, the read below tells why.
+	// fails, the read below reports the cause.
 	if first, _, err := m.log.bounds(ctx); err == nil && first > next {
 		return errGap
 	}
@@ -157,7 +157,8 @@ func (m *member) runCalls(r *varint.Reader) error {
 			m.worked += max(took, 0)
 			if len(waiting) > 0 && waiting[0].key() == c.key() {
 				if took != admission.NotRun {
-					// The calls of other replicas that came between count too: they share the capacity.
+					// The service time includes the calls that other replicas submitted in between,
+					// because they use the same capacity.
 					waiting[0].took, m.worked = min(m.worked, time.Since(waiting[0].admitted)), 0
 				}
 				waiting[0].finish(o, nil)
@@ -167,7 +168,8 @@ func (m *member) runCalls(r *varint.Reader) error {
 		}
 	})
 	v := &m.state.votes
-	if head.member == m.id && (v.calls >= m.marks.calls || v.bytes >= m.marks.bytes) && m.asked.Load() <= v.mark {
+	isMarkDue := v.calls >= m.marks.calls || v.bytes >= m.marks.bytes
+	if head.member == m.id && isMarkDue && m.asked.Load() <= v.mark {
 		m.asked.Store(v.mark + 1)
 		m.queue.post(appendMark(v.mark))
 	}

@@ -20,16 +20,17 @@ var errStandby = python.ConnectionClosedError.New("another replica is the primar
 // primary is a replica in active/standby mode.
 //
 // The log holds the states of the object, whole or as deltas.  The active replica writes them by
-// compare-and-append.  A replica that takes over appends a claim, which fences off its predecessor:
-// that can write nothing more, and fails the calls whose changes it could not save.
+// compare-and-append.  A replica that takes over appends a claim, which fences off its predecessor.
+// The predecessor can write nothing more, and fails the calls whose changes it could not save.
 type primary struct {
 	config
-	saveEvery time.Duration // zero: after each change
+	saveEvery time.Duration // interval between saves; zero saves after each change
 	// isChosen reports whether the name server directs callers to this replica.
 	isChosen func(context.Context) (bool, error)
-	// patienceWith returns how long the replica with a URI gets to answer a request for the role.
+	// patienceWith returns how long to wait for the holder, given by its URI, to answer a request for
+	// the primary role.
 	patienceWith  func(ctx context.Context, holder string) time.Duration
-	finishTimeout time.Duration // for the accepted calls, after such a request
+	finishTimeout time.Duration // time that accepted calls get to finish during a handover
 	rollCall      rollCall
 	uri           atomic.Pointer[python.URI] // nil until the replica has joined its group
 
@@ -44,13 +45,13 @@ type primary struct {
 	restored atomic.Uint64 // the last epoch in which this replica has loaded the saved state
 
 	accepted    rwLock       // read-locked by each write until its end, and write-locked by a handover
-	oneways     atomic.Int64 // one-way calls among those writes
+	oneways     atomic.Int64 // number of accepted writes that are one-way calls
 	request     roleRequest
-	hasBorrowed atomic.Bool   // the replica was not the chosen one at its last claim
+	hasBorrowed atomic.Bool   // the name server had not chosen this replica at its last claim
 	lastHeard   atomic.Uint64 // number of the last request or heartbeat; zero once that is purged
 
 	allReadDeltas atomic.Bool   // the last verdict of rollCall
-	wantsWhole    chan struct{} // size 1; has a token after a negative verdict
+	wantsWhole    chan struct{} // size 1; signaled when some replica may be unable to read deltas
 
 	lock  chan struct{} // semaphore of size 1 that guards what follows; unlike a mutex, its wait can be canceled
 	state *state
@@ -58,9 +59,9 @@ type primary struct {
 	dirty bool   // there are unsaved changes
 	bytes int    // bytes written since the last purge
 
-	released   uint64 // number of the claim by which it has last released the role
+	released   uint64 // number of the claim with which this replica last released the role
 	releasedAt time.Time
-	wasFenced  bool // a handover has failed for a call that hung, and the replica was not chosen since
+	wasFenced  bool // a hung call made a handover fail; cleared when the replica is chosen again
 
 	unbatchedUntil time.Time
 	unsaved        []acknowledged // with saveEvery, the calls since the last save
@@ -70,7 +71,7 @@ type primary struct {
 type observed struct {
 	sync.Mutex
 	epoch     uint64   // number of the last claim
-	holder    memberID // the replica that made it
+	holder    memberID // the replica that made the last claim
 	holderURI string   // empty if it is unknown
 	state     latestState
 	parts     []byte // the parts of the next state so far
@@ -125,7 +126,7 @@ func (p *primary) exit() { <-p.lock }
 
 // follow reads the log, whether the replica is active or a standby.
 func (p *primary) follow(ctx context.Context) error {
-	// Replicas never purge the latest state.  If bounds fails, the read below tells why.
+	// Replicas never purge the latest state.  If bounds fails, the read below reports the cause.
 	if first, last, err := p.log.bounds(ctx); err == nil && last > 0 && first > last {
 		return errGap
 	}
@@ -151,7 +152,8 @@ func (p *primary) observe(number uint64, data []byte) error {
 		return nil
 	}
 	if p.observed.unread != 0 && number > p.observed.unread {
-		p.observed.state = latestState{err: errGap} // until the whole state before which the log was purged
+		// Events were purged.  The log is only purged up to a whole state, which clears this error.
+		p.observed.state = latestState{err: errGap}
 	}
 	p.observed.unread = number + 1
 	defer p.advance(number)
@@ -248,8 +250,8 @@ func (p *primary) change(ctx context.Context, c *pending) (outcome, error) {
 	return o, err
 }
 
-// isLogged reports whether another primary has saved a state since this one took over.  Any call may
-// be in there.
+// isLogged reports whether another primary has saved a state since this one took over.  That state
+// may include any call.
 func (p *primary) isLogged(ctx context.Context, _ callKey) (bool, error) {
 	if err := p.catchUp(ctx, 0); err != nil {
 		return false, err

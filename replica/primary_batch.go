@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// unbatchedFor is how long each call is saved by itself after one has left an unsavable state.
+// unbatchedFor is how long batching stays off after a call has left an unsavable state.
 const unbatchedFor = time.Minute
 
 // unsavableError is a failure of the object's Snapshot, as opposed to one of the log.
@@ -21,7 +21,7 @@ func (p *primary) runQueue(ctx context.Context) {
 	if p.queue.isEmpty() {
 		return
 	}
-	defer p.queue.signal() // for the next batch
+	defer p.queue.signal() // calls may be left for another batch
 	if err := p.takeOver(ctx); err != nil {
 		for c := p.queue.next(); c != nil; c = p.queue.next() {
 			c.turnAway(unlessStopping(ctx, err))

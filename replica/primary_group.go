@@ -39,7 +39,7 @@ func (p *primary) useGroup(ns *naming.Client, name string, opts *naming.ServeOpt
 	}
 }
 
-// ownURI is empty until the replica has joined its group.
+// ownURI returns this replica's URI, or "" until it has joined its group.
 func (p *primary) ownURI() string {
 	if uri := p.uri.Load(); uri != nil {
 		return uri.String()
@@ -47,11 +47,12 @@ func (p *primary) ownURI() string {
 	return ""
 }
 
-// patienceAmong returns how long the holder of the role gets to answer a request.  Its URI is empty if
-// its claim was purged, or is of an earlier release.  It may then be any other member.
+// patienceAmong returns how long to wait for the holder of the primary role to answer a request.
+// holder is "" if the claim was purged or was written by an earlier release.  Any other member may
+// then be the holder.
 func patienceAmong(members []naming.MemberHealth, own, holder string) time.Duration {
 	if holder != "" && holder == own {
-		return 0 // this process has replaced it
+		return 0 // this process has replaced the holder at the same URI
 	}
 	candidates := slices.DeleteFunc(slices.Clone(members), func(m naming.MemberHealth) bool {
 		return m.URI == own || (holder != "" && m.URI != holder)

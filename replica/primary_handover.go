@@ -18,19 +18,20 @@ import (
 // a drain, a failed health check, or a removal from the group.
 //
 // The holder finishes the calls that it has accepted, saves the state, and releases the role by a
-// claim in the name of nobody.  Meanwhile it sends heartbeats, so that the successor can tell it from
-// a dead one.  Safety does not depend on any of that: the successor's claim fences as ever.
+// claim in the name of nobody.  Meanwhile it sends heartbeats, so that the successor can tell it
+// from a dead one.  Safety does not depend on any of that: the successor's claim always fences off
+// the holder.
 //
-// Requests and heartbeats are in the topic of the snapshots, of which primary mode has none.  In the
-// log they would disturb the conditional appends.
+// Requests and heartbeats go to the snapshot topic, which holds no snapshots in primary mode.  In
+// the log they would make the conditional appends conflict.
 
 const (
 	drainHeartbeat = 500 * time.Millisecond
-	drainSilence   = handover.Silence // after which the successor takes a draining primary for dead
+	drainSilence   = handover.Silence // heartbeat timeout, after which a draining primary counts as dead
 )
 
-// To a reader of snapshots, these look like a part of one whose beginning was purged.  Successors of
-// release 0.4 go by the first two alone.
+// Snapshot readers ignore these events, which look like parts of a snapshot whose beginning was
+// purged.  A successor of release 0.4 knows only eventDraining and eventDrained.
 var (
 	eventDraining = varint.AppendUint(nil, 0, 1, 0)
 	eventDrained  = varint.AppendUint(nil, 0, 2, 0)
@@ -38,7 +39,7 @@ var (
 )
 
 var (
-	nobody   = memberID{}  // its claim leaves the role vacant
+	nobody   = memberID{}  // a claim by nobody leaves the role vacant
 	somebody = memberID{1} // stands for a holder whose claim was purged
 )
 
@@ -93,7 +94,7 @@ func (p *primary) handOver(ctx context.Context, finish func()) error {
 	return p.release(saving)
 }
 
-// release saves the state whole, as all releases can read it, and leaves the role vacant.
+// release saves a whole state, which every release can read, and leaves the primary role vacant.
 func (p *primary) release(ctx context.Context) error {
 	if p.isActive() && p.endsWithDelta() {
 		p.dirty = true
@@ -176,8 +177,8 @@ func (p *primary) followHandovers(ctx context.Context) error {
 	})
 }
 
-// answerRequest hands over while the replica goes on serving.  New writes wait until then, so that
-// they cannot put it off.
+// answerRequest hands over while the replica goes on serving.  New writes wait for the handover, so
+// that they cannot delay it.
 func (p *primary) answerRequest(ctx context.Context) {
 	reopen := func() {}
 	err := p.handOver(ctx, func() {
@@ -195,7 +196,8 @@ func (p *primary) answerRequest(ctx context.Context) {
 		return
 	}
 	p.logger.Warn("the handover has failed", slog.Any("error", err))
-	// Heartbeats for further requests would keep the successor waiting for a call that hangs.
+	// Block until the hung call ends.  Answering further requests would send heartbeats, which would
+	// keep the successor waiting for that call.
 	if p.enter(ctx) == nil {
 		p.wasFenced = err == errCallStillRuns && p.heldEpoch() == 0
 		p.exit()

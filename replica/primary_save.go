@@ -10,10 +10,10 @@ import (
 
 // save appends the state to the log, if it has changed.  The error is errStandby if another replica
 // has taken over.  An unsavable state is rolled back.  After other errors the replica must take over
-// again, which does the same.
+// again, which also rolls the state back.
 func (p *primary) save(ctx context.Context) error { return p.saveAs(ctx, p.mayWriteDeltas()) }
 
-// saveAs is save that writes a whole state unless mayBeDelta is set.
+// saveAs is like save, but writes a whole state unless mayBeDelta is set.
 func (p *primary) saveAs(ctx context.Context, mayBeDelta bool) error {
 	if !p.dirty {
 		return nil
@@ -110,8 +110,8 @@ func (p *primary) endsWithDelta() bool {
 	return p.observed.state.merged != nil
 }
 
-// followRollCall has the state saved whole as soon as an earlier release may need it, without
-// waiting for a call.
+// followRollCall requests a save of the whole state as soon as a replica of an earlier release may
+// need it, without waiting for a call.
 func (p *primary) followRollCall(ctx context.Context) error {
 	return p.rollCall.run(ctx, func(allReadDeltas bool) {
 		p.allReadDeltas.Store(allReadDeltas)

@@ -20,10 +20,11 @@ import (
 // requests it back with its next call.
 
 const (
-	// unlistedSilence replaces drainSilence for a holder that is no member any more.  It has probably
-	// died some time ago, since one that stops sends its first heartbeat before it leaves.
+	// unlistedSilence is the heartbeat timeout, in place of drainSilence, for a holder that is no
+	// longer in the group.  Such a holder probably died some time ago, because in a graceful shutdown
+	// it sends its first heartbeat before it leaves.
 	unlistedSilence = time.Second
-	// yieldTime is how long a replica leaves the role that it has released to the others.
+	// yieldTime is how long a replica waits for another to claim the role that it has released.
 	yieldTime = time.Second
 )
 
@@ -36,7 +37,8 @@ func (p *primary) takeOver(ctx context.Context) error {
 		}
 		p.epoch, p.dirty, p.unsaved = 0, false, nil
 		chosen, err := p.isChosen(ctx)
-		// A replica whose call has hung would hold up the object with each further one.
+		// A replica that was fenced for a hung call must not borrow the role: each further call could
+		// block the object again.
 		mayBorrow := p.oneways.Load() > 0 && !p.wasFenced
 		switch {
 		case chosen:
@@ -66,7 +68,7 @@ func (p *primary) takeOver(ctx context.Context) error {
 	return nil
 }
 
-// claim appends this replica's claim as the event with a number, and restores the saved state.
+// claim appends this replica's claim at the given event number, and restores the saved state.
 func (p *primary) claim(ctx context.Context, number uint64) error {
 	claim := append(appendMember(kindClaim, p.id), p.ownURI()...)
 	if err := p.log.append(ctx, number, claim); err == errConflict {
@@ -84,7 +86,7 @@ func (p *primary) claim(ctx context.Context, number uint64) error {
 	p.restored.Store(p.epoch)
 	p.logger.Info("this replica is now active", slog.Uint64("epoch", p.epoch))
 	if heard := p.lastHeard.Swap(0); heard > 0 {
-		_ = p.snapshots.purge(ctx, heard+1) // or else the next successor does
+		_ = p.snapshots.purge(ctx, heard+1) // if this fails, the next successor purges them
 	}
 	return nil
 }
@@ -110,8 +112,8 @@ func (p *primary) loadState(ctx context.Context) error {
 	return errStopping
 }
 
-// requestRole reports whether this replica may claim the role.  If not, it has waited a little for the
-// holder, and the caller should look again.
+// requestRole reports whether this replica may claim the role.  If not, it has waited a little for
+// the holder, and the caller should retry.
 func (p *primary) requestRole(ctx context.Context, chosen bool) (mayClaim bool, err error) {
 	p.observed.Lock()
 	epoch, holder, holderURI := p.observed.epoch, p.observed.holder, p.observed.holderURI
@@ -159,24 +161,24 @@ func (p *primary) awaitClaim(ctx context.Context, epoch uint64) error {
 	}
 }
 
-// attempt is what a series of requests is for.
+// attempt identifies a series of requests for the primary role.
 type attempt struct {
 	epoch  uint64
 	chosen bool
 }
 
 // roleRequest tracks whether the holder of the role answers.  It outlives the calls that wait, whose
-// deadlines may be shorter than the silence.  It counts committed requests and not only time, so that
-// an outage of the nodes is not taken for the holder's death.
+// deadlines may be shorter than the heartbeat timeout.  It counts committed requests and not only
+// time, so that an outage of the nodes is not taken for the holder's death.
 type roleRequest struct {
 	mu         sync.Mutex
 	attempt    attempt
 	unanswered int       // requests since the last heartbeat
-	sentAt     time.Time // of the last request
-	heartbeat  time.Time // when the last one was read; zero after the end of a handover
+	sentAt     time.Time // when the last request was sent
+	heartbeat  time.Time // when the last heartbeat was read; zero after a handover has ended
 }
 
-// next reports whether it is time for another request, and whether the holder has stayed silent.
+// next reports whether it is time for another request, and whether the holder has timed out.
 func (r *roleRequest) next(a attempt, patience time.Duration) (isDue, isSilent bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -14,16 +14,16 @@ import (
 // pending is a call whose caller waits at this replica.
 type pending struct {
 	call
-	oneway bool          // nobody would learn of a refusal
+	oneway bool          // the caller gets no reply, so it would not learn of a refusal
 	end    func()        // releases an idempotency key that was made here; nil if the caller sent one
 	taken  atomic.Bool   // claimed by the queue's reader, or by the caller who canceled it
 	done   chan struct{} // closed when there is a result
 	outcome
-	err error // in place of an outcome
+	err error // set if the call has failed without an outcome
 
 	admitted time.Time     // when it passed the gate
 	took     time.Duration // its service time, for the gate
-	release  func()        // gives up its place behind the gate; nil before it
+	release  func()        // releases the admission ticket; nil until the call is admitted
 }
 
 func (p *pending) finish(o outcome, err error) {
@@ -37,11 +37,12 @@ func (p *pending) finish(o outcome, err error) {
 	close(p.done)
 }
 
-// hasCallersKey reports whether the call can be a retry.
+// hasCallersKey reports whether the caller sent the idempotency key.  Only such a call can be a
+// retry.
 func (p *pending) hasCallersKey() bool { return p.end == nil }
 
-// turnAway fails a call that has not started here.  One with its caller's key may have run before,
-// so only the others are reported as not executed.
+// turnAway fails a call that has not started here.  It reports the call as not executed only if the
+// idempotency key was made here.  If the caller sent the key, an earlier attempt may have run.
 func (p *pending) turnAway(err error) {
 	if !p.hasCallersKey() {
 		err = &notrun.Error{Err: err}
@@ -75,7 +76,7 @@ func (q *queue) wait(ctx context.Context, p *pending) (outcome, error) {
 	case <-p.done:
 		return p.outcome, p.err
 	case <-ctx.Done():
-		if p.taken.CompareAndSwap(false, true) { // it never runs
+		if p.taken.CompareAndSwap(false, true) { // the queue's reader will skip the call
 			p.finish(outcome{}, context.Cause(ctx))
 			q.leave()
 		}

@@ -46,6 +46,8 @@ func (a *readIndexer) last(ctx context.Context, maxAge time.Duration) (uint64, e
 		defer a.mu.Unlock()
 		return a.known.last, nil
 	}
+	// Join only a request that is not sent yet.  A request in flight could miss a write that was
+	// acknowledged just before this read began.
 	if a.next == nil {
 		a.next = &request{done: make(chan struct{})}
 	}

@@ -32,7 +32,8 @@ const (
 	stabilityPause   = 10 * time.Millisecond
 )
 
-// buildID is equal for replicas that must encode equal states alike.  Zero means unknown.
+// buildID identifies a build: replicas with the same ID must encode equal states to equal bytes.
+// Zero means unknown.
 type buildID uint32
 
 // identifyBuild combines the executable with the snapshot of the initial object.  The latter tells
@@ -98,8 +99,8 @@ func (s *state) restoreObject(snapshot []byte) (err error) {
 	return nil
 }
 
-// verify returns an error if the object that was just restored certainly has another state than
-// the saved one.
+// verify returns an error if the object that was just restored certainly differs from the saved
+// state.
 func (s *state) verify(saved *image) error {
 	again, err := s.snapshotObject()
 	if err == nil && bytes.Equal(again, saved.object) {
@@ -140,7 +141,7 @@ func (s *state) verify(saved *image) error {
 		errNotReproduced, fault, restoreAdvice)
 }
 
-// varies reports whether the object gives another snapshot than this one, although no method runs.
+// varies reports whether repeated snapshots of the idle object ever differ from the given snapshot.
 func (s *state) varies(snapshot []byte) bool {
 	for range stabilitySamples {
 		if next, _ := s.snapshotObject(); !bytes.Equal(next, snapshot) {
@@ -152,7 +153,7 @@ func (s *state) varies(snapshot []byte) bool {
 }
 
 // isPermutation reports whether a and b have the same bytes in some order.  A hash table may keep
-// its order for as long as it lives, so [state.varies] would not notice that it has one.
+// one arbitrary order for its whole lifetime, which [state.varies] would not detect.
 func isPermutation(a, b []byte) bool {
 	var surplus [256]int
 	for _, c := range a {

@@ -10,15 +10,16 @@ import (
 	"time"
 )
 
-// Other bytes after a Restore do not prove it wrong, since an encoding may normalize a value when it
-// first loads it: JSON does so with invalid UTF-8, and with a large integer in an any.  Every replica
-// loads the same snapshot, so a mistaken refusal would stop them all.  This file looks for evidence.
+// A snapshot that differs after a Restore does not prove Restore wrong, since an encoding may
+// normalize a value when it first loads it: JSON does so with invalid UTF-8, and with a large
+// integer in an any.  Every replica loads the same snapshot, so a mistaken refusal would stop them
+// all.  This file looks for evidence.
 
 // blankTimeout bounds the wait for a zero object, which may block on a channel that it lacks.
 const blankTimeout = 10 * time.Second
 
-// findFault returns what is wrong with Restore, or "" if it may only have normalized values.  The
-// object has just restored saved, and its stable snapshot is then got.
+// findFault returns what is wrong with Restore, or "" if it may only have normalized values.  saved
+// is the snapshot that the object has just restored, and got is its stable snapshot afterwards.
 func (s *state) findFault(saved, got []byte) string {
 	if path := droppedFromJSON(saved, got); path != "" {
 		return "it drops " + path
@@ -45,7 +46,8 @@ func (s *state) reload(snapshot []byte) ([]byte, error) {
 	return bytes.Clone(again), err // Snapshot may reuse its buffer
 }
 
-// differsFromBlank reports whether a zero object gets another state from saved than got.
+// differsFromBlank restores saved into a zero object, and reports whether the result differs from
+// got.
 func (s *state) differsFromBlank(saved, got []byte) bool {
 	clean, ok := s.reloadInBlank(saved)
 	if !ok || isPermutation(clean, got) {
@@ -57,18 +59,19 @@ func (s *state) differsFromBlank(saved, got []byte) bool {
 	if cleanValue, gotValue, ok := parseBoth(clean, got); ok {
 		return !reflect.DeepEqual(cleanValue, gotValue)
 	}
-	// The zero object lacks the settings of the real one, so it counts only if it encodes alike.
+	// The zero object lacks the real object's settings, which may affect the encoding.  So the
+	// difference counts only if the zero object can reproduce got.
 	echo, ok := s.reloadInBlank(got)
 	return ok && bytes.Equal(echo, got)
 }
 
-// reloadInBlank is reload in a zero object.
+// reloadInBlank is like reload, but uses a zero value of the object's type.
 func (s *state) reloadInBlank(snapshot []byte) (again []byte, ok bool) {
 	return s.inBlank(func(blank *state) ([]byte, error) { return blank.reload(snapshot) })
 }
 
 // inBlank returns the snapshot that take gets from a zero object.  It reports false if the type has
-// none that works.
+// no usable zero object.
 func (s *state) inBlank(take func(blank *state) ([]byte, error)) (snapshot []byte, ok bool) {
 	t := reflect.TypeOf(s.object)
 	if t.Kind() != reflect.Pointer {

@@ -32,8 +32,8 @@ type outcome struct {
 // Eviction is part of the replicated state and uses only the log's time.  That is why this is not
 // the table of package once, which evicts whole sessions by the local clock.
 type results struct {
-	sessions map[[16]byte]*list.Element // of *session
-	order    *list.List                 // the least recently used one first
+	sessions map[[16]byte]*list.Element // keyed by session ID; each element holds a *session
+	order    *list.List                 // the sessions, least recently used first
 	oldest   *list.Element              // the first session in order that has results; nil if none has
 	bytes    int                        // total size of the results
 }

@@ -14,25 +14,28 @@ import (
 )
 
 const (
-	// vacancyTimeout is how long the place of a replica that has gone is kept for an earlier
-	// release.  A replica of 0.4 reads the last state before it joins the group, and fails if that is
-	// a delta.  So the primary cannot wait until it sees one.
+	// vacancyTimeout is how long the primary keeps writing whole states after a replica has left, in
+	// case an earlier release replaces it.  A replica of 0.4 reads the last state before it joins the
+	// group, and fails if that is a delta.  So the primary cannot wait until such a replica appears.
 	vacancyTimeout = 2 * time.Minute
 	// rollCallTimeout bounds the requests of one round, and is the pause after a failed poll.
 	rollCallTimeout = 3 * time.Second
-	// minPollInterval spares a node that ends its long polls at once because it is shutting down.
+	// minPollInterval prevents a busy loop against a node that is shutting down, and so ends long
+	// polls at once.
 	minPollInterval = 50 * time.Millisecond
 )
 
-// answerPrefix begins an answer.  To a reader of snapshots it looks like a part of one whose
-// beginning was purged, as the heartbeats of a handover do.
+// answerPrefix begins an answer.  Snapshot readers ignore an answer, as they do a handover's
+// heartbeat: it looks like a part of a snapshot whose beginning was purged.
 var answerPrefix = varint.AppendUint(nil, 0, 3, 0)
 
-// rollCall finds out whether all replicas in primary mode can read deltas.
+// rollCall is the capability negotiation of primary mode: it finds out whether all replicas can read
+// deltas.
 //
-// Each replica that can answers in the topic of the snapshots, with its URI and the version of the
-// group.  An answer counts only for that version, since an earlier release may come back at the same
-// URI.  Safety does not depend on the verdict: no replica takes over from a state that it cannot read.
+// Each replica that can read deltas appends an answer to the snapshot topic, with its URI and the
+// version of the group.  An answer counts only for that version, since an earlier release may come
+// back at the same URI.  Safety does not depend on the verdict: no replica takes over from a state
+// that it cannot read.
 type rollCall struct {
 	topic  eventLog
 	logger *slog.Logger
@@ -41,9 +44,9 @@ type rollCall struct {
 	// registered receives this replica's URI once it is a member.
 	registered chan python.URI
 
-	alive  int       // the number of live members that the group has
-	places int       // the number of live members that the group had lately
-	filled time.Time // when it last had that many
+	alive  int       // current number of live members
+	places int       // recent peak of alive
+	filled time.Time // when alive was last equal to places
 
 	heartbeat     uint64 // number of the last heartbeat of a handover that delayed an answer
 	heartbeatSeen time.Time
@@ -125,9 +128,9 @@ func (c *rollCall) hasVacancy() bool {
 	return c.alive < c.places && time.Since(c.filled) < vacancyTimeout
 }
 
-// answers is what the topic has for one version of the group.
+// answers summarizes the snapshot topic for one version of the group.
 type answers struct {
-	answered map[string]bool // by URI
+	answered map[string]bool // keyed by the replica's URI
 	current  uint64          // number of the first answer for this version or a later one; else next
 	next     uint64          // number of the next event
 	draining bool            // the last event is the heartbeat of a handover
@@ -158,7 +161,7 @@ func (c *rollCall) listen(ctx context.Context, version uint64) (answers, error) 
 
 // answer appends this replica's answer, and purges those for earlier versions.
 func (c *rollCall) answer(ctx context.Context, own python.URI, version uint64, heard answers) error {
-	// A successor takes any other event after a heartbeat for the end of the handover.  So the answer
+	// A successor treats any other event after a heartbeat as the end of the handover.  So the answer
 	// waits for a later round, and its append is conditional.
 	if heard.draining && c.isFresh(heard.next-1) {
 		return nil
@@ -170,8 +173,8 @@ func (c *rollCall) answer(ctx context.Context, own python.URI, version uint64, h
 	return c.topic.purge(ctx, heard.current)
 }
 
-// isFresh reports whether a heartbeat may be that of a live primary.  One that crashes during its
-// handover leaves its last heartbeat behind.
+// isFresh reports whether a heartbeat may come from a live primary.  A primary that crashes during
+// its handover leaves its last heartbeat behind.
 func (c *rollCall) isFresh(heartbeat uint64) bool {
 	if heartbeat != c.heartbeat {
 		c.heartbeat, c.heartbeatSeen = heartbeat, time.Now()

@@ -39,7 +39,7 @@ func describe(object Object, generated *expose.Servant, opts expose.Options) (*e
 		return nil, errors.New("replica: options Lock and Serial are not needed: writes already run one at a time, and exclude reads")
 	}
 	opts.Serial = len(opts.Readable)+len(opts.Writable) > 0 // Describe refuses attributes otherwise
-	opts.Intercept = nil                                    // it wraps the front, where calls have their callers
+	opts.Intercept = nil                                    // the interceptor wraps the front servant instead, where the caller is known
 	like := any(generated)
 	if generated == nil {
 		names := map[string]string{"Snapshot": "-", "Restore": "-"}

@@ -51,9 +51,9 @@ type Options struct {
 const (
 	defaultSnapshotCalls   = 100_000
 	snapshotBytes          = 64 << 20
-	defaultShutdownTimeout = 10 * time.Second // as in package naming
+	defaultShutdownTimeout = 10 * time.Second // package naming has the same default
 	leaveTimeout           = 3 * time.Second
-	keepaliveTimeout       = 300 * time.Millisecond // detects a hung node; another one is the leader by then
+	keepaliveTimeout       = 300 * time.Millisecond // detects a hung node; a new leader is elected within this time
 )
 
 // Serve serves a replica of the named object until ctx ends.  All replicas of the name must start
@@ -139,7 +139,7 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	}()
 	err := e.join(wanted)
 	if err == nil {
-		opts.Object = expose.Options{Intercept: opts.Object.Intercept} // the servant of front includes the others
+		opts.Object = expose.Options{Intercept: opts.Object.Intercept} // the servant from front already has the other options
 		serving, withdraw := context.WithCancel(running)
 		defer withdraw()
 		served := make(chan error, 1)
@@ -166,7 +166,7 @@ func serve(ctx context.Context, name string, servant *expose.Servant, e engine, 
 	return err
 }
 
-// findNodes returns the addresses of the nodes, of which one has answered.
+// findNodes returns the addresses of the nodes, once one of them has answered.
 func findNodes(ctx context.Context, opts naming.ServeOptions) ([]string, error) {
 	ns, err := naming.Locate(ctx, opts.Nodes, opts.Client)
 	if err != nil {

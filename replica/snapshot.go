@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/varint"
 )
 
-// snapshot is the state right after an event: a mark, or one of a state transfer.
+// snapshot is the state right after an event, which is a mark or a step of a state transfer.
 type snapshot struct {
 	mark  uint64
 	after uint64 // the previous mark, up to which the log may be purged; or 0
@@ -170,7 +170,7 @@ func readSnapshot(ctx context.Context, log eventLog) (mark uint64, state []byte,
 		if err != nil || last == read {
 			return 0, nil, err
 		}
-		// When a part is gone before it is read, there is a newer snapshot.
+		// If a part was purged before it could be read, there is a newer snapshot, so try again.
 		if mark, state, err = newestOf(ctx, log, first, last); err != nil || state != nil {
 			return mark, state, err
 		}
@@ -178,7 +178,7 @@ func readSnapshot(ctx context.Context, log eventLog) (mark uint64, state []byte,
 	}
 }
 
-// newestOf is readSnapshot for the events from first through last.
+// newestOf returns the newest complete snapshot among the events from first through last.
 func newestOf(ctx context.Context, log eventLog, first, last uint64) (mark uint64, state []byte, err error) {
 	unfinished := make(map[uint64][]byte)
 	places := make(map[uint64]uint64) // index of the next part, by mark
@@ -223,7 +223,7 @@ func (m *member) restore(ctx context.Context) (restored bool, err error) {
 		return false, err
 	}
 	m.snapshot = nil
-	m.state.votes.calls = int(mark - m.state.votes.mark) // roughly, so that restarts do not put off the next mark
+	m.state.votes.calls = int(mark - m.state.votes.mark) // an estimate, so that restarts do not postpone the next mark
 	if _, ok := m.state.votes.members[m.id]; ok {
 		m.joined.CompareAndSwap(0, mark)
 	}

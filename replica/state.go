@@ -47,7 +47,8 @@ type state struct {
 	logger  *slog.Logger
 	panics  paniclog.Log
 	running memberstats.Serial
-	// intercept is the object's interceptor, or nil.  Only unintercepted calls pass it here.
+	// intercept is the object's interceptor, or nil.  It runs here only for calls that were logged
+	// without it.
 	intercept func(ctx context.Context, member string, run func(context.Context) error) error
 
 	caching sync.Mutex // held to change results, and by hasRun
@@ -111,8 +112,9 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 	return o, time.Since(began)
 }
 
-// despiteGoexit calls f in a goroutine, and again whenever a method ends that by [runtime.Goexit].
-// The call is then a duplicate, whose outcome is an exception.
+// despiteGoexit calls f in a goroutine, and calls it again whenever a method ends that goroutine
+// with [runtime.Goexit].  The interrupted call then counts as a duplicate, whose cached outcome is
+// an exception.
 func despiteGoexit(f func()) {
 	for returned := false; !returned; {
 		var running sync.WaitGroup
@@ -170,7 +172,7 @@ func (c *call) format() python.Serializer {
 // outcome encodes what a method returned, before another call can change it.
 func (c *call) outcome(result any, err error) (o outcome) {
 	defer func() {
-		if p := recover(); p != nil { // in a method of the value that the encoder has called
+		if p := recover(); p != nil { // the encoder has called a method of the value, which panicked
 			o = c.outcome(nil, python.RuntimeError.New("panic: %v", p))
 		}
 	}()

@@ -16,9 +16,9 @@ import (
 // replica has a snapshot saved when it starts and stops, and when the log has a method that it lacks.
 //
 // It appends a request, which all serving replicas answer with an offer.  It then orders the
-// snapshot from the one that has served longest.  In a rolling upgrade that has the old version,
-// whose snapshots both versions can restore.  Nobody votes on such a snapshot, since the versions
-// may encode equal states differently, and so it does not allow a purge of the log.
+// snapshot from the one that has served longest.  In a rolling upgrade this donor runs the old
+// version, whose snapshots both versions can restore.  Nobody votes on such a snapshot, since the
+// versions may encode equal states differently, and so it does not allow a purge of the log.
 //
 // When all replicas stop together, the donor may leave before it has saved.  The request is then
 // repeated, and in the end the last replica answers its own.
@@ -52,7 +52,8 @@ func (m *member) checkMethods(calls []call) error {
 	return nil
 }
 
-// freshSnapshot is requestSnapshot that waits for busy replicas, and for the nodes.
+// freshSnapshot retries requestSnapshot with growing timeouts, since replicas may be busy or the
+// nodes unreachable.
 func (m *member) freshSnapshot(ctx context.Context) error {
 	for timeout := transferTimeout; ; timeout = min(2*timeout, 5*time.Minute) {
 		attempt, cancel := context.WithTimeout(ctx, timeout)
@@ -66,8 +67,8 @@ func (m *member) freshSnapshot(ctx context.Context) error {
 	}
 }
 
-// finalSnapshot is requestSnapshot for a replica that stops.  If no donor delivers, it saves its own
-// state, since the next version would otherwise replay its calls.
+// finalSnapshot requests a snapshot before this replica stops.  If no donor delivers, the replica
+// saves its own state, since the next version would otherwise replay its calls.
 func (m *member) finalSnapshot(ctx context.Context) error {
 	attempt, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
@@ -84,7 +85,8 @@ func (m *member) finalSnapshot(ctx context.Context) error {
 	return m.orderSnapshot(attempt, m.id, last)
 }
 
-// requestSnapshot returns when a snapshot has all events that the log has now.
+// requestSnapshot asks the replicas for a snapshot, and waits until one covers the current end of
+// the log.
 func (m *member) requestSnapshot(ctx context.Context) error {
 	for {
 		first, last, err := m.log.bounds(ctx)
@@ -148,7 +150,7 @@ func (m *member) isActiveMode(ctx context.Context, first, last uint64) (active b
 	return active, err
 }
 
-// oldestOffer returns the replica that joined first, of those that make an offer in time.
+// oldestOffer collects offers until a timeout, and returns the offering replica that joined first.
 func (m *member) oldestOffer(ctx context.Context, from uint64) (donor memberID, ok bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -178,7 +180,7 @@ func (m *member) offer(events []event) {
 	}
 }
 
-// canDonate reports whether the replica can be expected to obey an order.
+// canDonate reports whether the replica can be expected to save a snapshot on request.
 func (m *member) canDonate() bool {
 	select {
 	case <-m.ended():
@@ -194,7 +196,7 @@ func (m *member) failedToSave(err error) {
 	m.noOffersUntil.Store(time.Now().Add(time.Minute).UnixNano())
 }
 
-// saveUnvoted saves the state, which is that after the event with this number.
+// saveUnvoted saves the current state without a vote. number is the last event that it covers.
 func (m *member) saveUnvoted(number uint64) {
 	if _, all, err := m.state.snapshot(); err != nil {
 		m.failedToSave(err)
