@@ -47,7 +47,7 @@ type active struct {
 	sealed   uint64 // number of the last event whose call may run
 	state    *savedState
 	parts    stateReader
-	writing  uint64 // through of the checkpoint that the saver is writing, or 0
+	writing  uint64 // last event covered by the checkpoint that the saver is writing, or 0
 
 	calls      []*activeCall // all calls after the checkpoint and some before it, in log order
 	dropped    uint64        // number of the last call that is no longer in calls
@@ -62,7 +62,7 @@ type active struct {
 	survived uint64
 	toDrop   []*activeCall // calls whose skip record is still to be written
 
-	keys     *results                // idempotency keys through read; nil before begun
+	keys     *results                // idempotency keys of the calls read so far; nil until begun is set
 	awaited  map[callKey]*activeCall // keyed calls that have no reply yet
 	reads    int                     // round-robin counter for reads
 	skipRead *activeRead             // the last read that an operator has skipped
@@ -85,7 +85,7 @@ func newActive(a *assignment) *active {
 // run implements [engine].
 func (c *active) run() error {
 	err := c.readLog()
-	if err == nil && c.state == nil { // only this goroutine sets it before the others start
+	if err == nil && c.state == nil { // no lock is needed: the other goroutines have not started
 		return errNoCheckpoint
 	}
 	if err == nil {
@@ -140,7 +140,7 @@ func (c *active) notifyLocked() {
 	}
 }
 
-// await waits until holds, which runs under c.mu, reports true.
+// await waits until holds returns true.  It calls holds with c.mu locked.
 func (c *active) await(ctx context.Context, holds func() bool) error {
 	for {
 		c.mu.Lock()

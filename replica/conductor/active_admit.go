@@ -14,14 +14,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// logWindow is how much work may be in the log and unanswered.  A logged call always runs, so the
-// others wait in front of the log, where they can still be shed.
+// logWindow is how much work may be in the log and unanswered.  A logged call always runs, so
+// further calls wait in front of the log, where they can still be shed.
 const logWindow = 100 * time.Millisecond
 
 // submit serves requestCall: it appends the call to the log when it is its turn, and returns the reply.
 // A one-way call returns once it is in the log.
 func (c *active) submit(ctx context.Context, q *leaderRequest) ([]byte, error) {
-	if len(q.request) > maxLoggedCallBytes+keyBytes { // its node has checked it while the mode was still primary
+	// The client's node has checked the size while the object was still in primary mode.
+	if len(q.request) > maxLoggedCallBytes+keyBytes {
 		return nil, errTooLarge(len(q.request), maxLoggedCallBytes)
 	}
 	ticket, err := c.awaitTurn(ctx, q)
@@ -129,8 +130,8 @@ func (c *active) admitRead(ctx context.Context, q *leaderRequest) ([]byte, error
 	return reply, err
 }
 
-// syncChangedLocked is called when a member has got in or out of sync.  If none is left, all reads pass
-// their queue, to fail together.
+// syncChangedLocked is called when a member has got in or out of sync.  If no member is in sync, it
+// lifts the limit of the read queue, so that all waiting reads fail together.
 func (c *active) syncChangedLocked() {
 	c.changed.Wake()
 	n := 0
@@ -144,7 +145,7 @@ func (c *active) syncChangedLocked() {
 
 func (c *active) longestCall() time.Duration { return c.writeQueue.Longest() }
 
-// pause implements [engine].  The checkpoint spares the next leader the replay.
+// pause implements [engine].  It saves a checkpoint, so that the next leader has nothing to replay.
 func (c *active) pause(ctx context.Context) error {
 	add := func(n int) {
 		c.mu.Lock()

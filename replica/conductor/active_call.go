@@ -25,7 +25,7 @@ type activeCall struct {
 	reply    *pipeline.Reply // the first reply; nil before it arrives, and after its eviction
 	err      error           // the result, if there is no reply
 	by       *activeMember   // the member that sent reply
-	took     time.Duration   // its service time
+	took     time.Duration   // service time of the first reply
 	original *activeCall     // an earlier call with the same key, whose reply this one shares
 	skipped  bool            // no member may run the call
 	verdict  *pipeline.Reply // reply to send once the call is skipped; while set, members stop before the call
@@ -118,7 +118,8 @@ func (c *active) settleLocked(to *activeCall, reply *pipeline.Reply) {
 	if reply == nil {
 		return
 	}
-	c.replies, c.replyBytes = append(c.replies, to), c.replyBytes+len(reply.Message)
+	c.replies = append(c.replies, to)
+	c.replyBytes += len(reply.Message)
 	for len(c.replies) > 1 && (c.replyBytes > maxCachedBytes || len(c.replies) > 8*minCachedCalls) {
 		c.replyBytes -= len(c.replies[0].reply.Message)
 		c.replies[0].reply = nil
@@ -136,7 +137,8 @@ func (s *activeSession) answeredBy(to *activeCall, reply *pipeline.Reply, took t
 	s.done = max(s.done, to.number)
 	first := to.reply
 	if !to.settled {
-		to.by, to.took, s.answers = s.activeMember, took, max(s.answers, to.number)
+		to.by, to.took = s.activeMember, took
+		s.answers = max(s.answers, to.number)
 		s.settleLocked(to, reply)
 		signal(s.saver.wake)
 	}
@@ -178,7 +180,8 @@ func (c *active) answerTo(ctx context.Context, number uint64) ([]byte, error) {
 			c.mu.Unlock()
 			switch {
 			case reply != nil:
-				return reply.Message, c.fence.pass(ctx) // a new leader would have resynced the members
+				// Check the lease: the reply is not valid if a new leader has resynced the members.
+				return reply.Message, c.fence.pass(ctx)
 			case err != nil:
 				return nil, err
 			}

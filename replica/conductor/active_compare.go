@@ -35,7 +35,8 @@ func (s *activeSaver) vote(states []stateReply) (best stateReply, others []*acti
 				differing = append(differing, b.member)
 			}
 		}
-		if votes := len(states) - len(differing); votes > most || votes == most && a.member == trusted {
+		votes := len(states) - len(differing)
+		if votes > most || (votes == most && a.member == trusted) {
 			best, others, most = a, differing, votes
 		}
 		if len(differing) == 0 {

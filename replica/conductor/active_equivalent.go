@@ -29,7 +29,7 @@ func equal(a, b any) bool {
 	switch a := a.(type) {
 	case float64:
 		b, ok := b.(float64)
-		return ok && (a == b || math.IsNaN(a) && math.IsNaN(b))
+		return ok && (a == b || (math.IsNaN(a) && math.IsNaN(b)))
 	case []any:
 		b, ok := b.([]any)
 		return ok && equalLists(a, b)

@@ -38,7 +38,7 @@ type activeMember struct {
 	meta         core.Metadata           // metadata from the last handshake
 	inSync       bool                    // the member is resynced and follows the log
 	sent         uint64                  // number of the last call that was sent, or that its checkpoint covers
-	done         uint64                  // like sent, for the calls that it has answered
+	done         uint64                  // number of the last call that was answered, or that its checkpoint covers
 	asked        []*activeRead           // reads to be sent
 	reading      []*activeRead           // reads that were sent
 	stateRequest *stateRequest           // pending request for the member's state, or nil
@@ -50,7 +50,8 @@ func newActiveMember(c *active, e endpoint) *activeMember {
 	return &activeMember{active: c, endpoint: e, wake: make(chan struct{}, 1), ended: make(chan struct{}), since: time.Now(), lastErr: errNotConnected}
 }
 
-// startLocked starts the member's goroutine, which waits for those of earlier members with its URI.
+// startLocked starts the member's goroutine, which first waits until earlier members with the same
+// URI have ended.
 func (m *activeMember) startLocked(earlier []*activeMember) {
 	ctx, stop := context.WithCancel(m.life)
 	m.stop = stop
@@ -118,7 +119,8 @@ func (m *activeMember) keepInSync(ctx context.Context) {
 func (m *activeMember) leave(err error) (was, leaving bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	was, m.inSync, m.lastErr = m.inSync, false, err
+	was = m.inSync
+	m.inSync, m.lastErr = false, err
 	m.syncChangedLocked()
 	if was {
 		m.since = time.Now()

@@ -60,9 +60,9 @@ func (m *activeMember) writesLocked(methods []string) bool {
 	return m.conn != nil && !m.definition.reads(methods, m.meta.Contracts)
 }
 
-// pickLocked returns the member with the fewest reads that has been sent all answered calls, or nil.  It
-// prefers members that are not stalled and have the methods, and returns only those if r is already
-// in flight.  r may be nil.
+// pickLocked chooses a member for the read r, or returns nil.  Among the members that have been sent
+// all answered calls, it takes the one with the fewest reads.  A member that is stalled or lacks a
+// method is only a fallback, and is never used for a hedge. r may be nil.
 func (c *active) pickLocked(r *activeRead) (second *activeMember) {
 	var methods []string
 	if r != nil {
@@ -72,7 +72,7 @@ func (c *active) pickLocked(r *activeRead) (second *activeMember) {
 	var best *activeMember
 	for i := range c.members {
 		m := c.members[(c.reads+i)%len(c.members)]
-		if !m.inSync || m.leaving || m.sent < c.answers || r != nil && slices.Contains(r.at, m) || m.writesLocked(methods) {
+		if !m.inSync || m.leaving || m.sent < c.answers || (r != nil && slices.Contains(r.at, m)) || m.writesLocked(methods) {
 			continue
 		}
 		_, lacks := m.lacksLocked(methods)
@@ -196,7 +196,7 @@ func (c *active) offered() core.Metadata {
 		return slices.DeleteFunc(slices.Clone(a), func(name string) bool { return !slices.Contains(b, name) })
 	}
 	members := slices.DeleteFunc(slices.Clone(c.members), func(m *activeMember) bool { return m.conn == nil })
-	if len(members) == 0 { // the last one was lost a moment ago
+	if len(members) == 0 { // the last member was lost a moment ago
 		members = slices.DeleteFunc(slices.Clone(c.members), func(m *activeMember) bool { return m.meta.Methods == nil })
 	}
 	var all core.Metadata

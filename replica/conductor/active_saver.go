@@ -25,11 +25,11 @@ const (
 	saveShare   = 5
 	saveBytes   = 8 << 20
 	saveWithin  = 2 * time.Second
-	savePoll    = 50 * time.Millisecond // while there are unsaved calls
+	savePoll    = 50 * time.Millisecond // poll interval while there are unsaved calls
 	saveRetry   = time.Second
-	saveTimeout = time.Minute // for the members to return their states
+	saveTimeout = time.Minute // how long members may take to return their states
 
-	comparePause = 5 * time.Second // between two comparisons of states
+	comparePause = 5 * time.Second // minimum interval between comparisons of states
 )
 
 // stateRequest requests the states of members at the same position in the log.
@@ -52,10 +52,10 @@ type activeSaver struct {
 	wake           chan struct{}             // size 1
 	checkpointLock chan struct{}             // semaphore of size 1, held while a checkpoint is made
 	spent          atomic.Int64              // nanoseconds that all members have computed since the last checkpoint
-	began          atomic.Pointer[time.Time] // that of the latest stateReply that came first
+	began          atomic.Pointer[time.Time] // when the first member to reply began to produce the latest state
 	requested      bool                      // save though no call was answered; guarded by the engine's lock
 
-	mu        sync.Mutex  // guards what follows; taken after the engine's
+	mu        sync.Mutex  // guards what follows; locked after the engine's lock
 	suspect   *activeCall // a call with diverging replies, or nil
 	different map[string]int
 	repaired  int // number of diverged members that were resynced
@@ -79,7 +79,7 @@ func (s *activeSaver) retryLocked() {
 func (s *activeSaver) run(ctx context.Context) {
 	var (
 		took, comparing  time.Duration // durations of the last checkpoint and the last comparison
-		saved, compared  uint64        // number of the last answered call at these attempts
+		saved, compared  uint64        // the last answered call at the last checkpoint, and at the last comparison
 		logged           int           // size of the calls at the last checkpoint
 		unsaved, checked time.Time     // since when there is something to save; end of the last comparison
 	)
@@ -89,7 +89,7 @@ func (s *activeSaver) run(ctx context.Context) {
 		toSave, toCompare := answers > saved || s.requested, answers > compared && members > 1
 		able := slices.ContainsFunc(s.members, func(m *activeMember) bool { return m.inSync }) && !s.isSealedLocked()
 		s.active.mu.Unlock()
-		if !able || !toSave && !toCompare {
+		if !able || (!toSave && !toCompare) {
 			select {
 			case <-s.wake:
 			case <-ctx.Done():
@@ -115,9 +115,11 @@ func (s *activeSaver) run(ctx context.Context) {
 		err := s.renew(ctx, 0, toCompare, max(comparePause, 2*saveShare*took))
 		if err == nil || errors.Is(err, errUnsavable) { // only another call or member can fix that, so do not retry
 			if began := s.began.Load(); began != nil && began.After(start) {
-				start = *began // a slow call ahead of it does not make a checkpoint expensive
+				start = *began // the wait behind a slow call is not part of the checkpoint's cost
 			}
-			saved, logged, unsaved, took = answers, size, time.Time{}, time.Since(start)
+			saved, logged = answers, size
+			unsaved = time.Time{}
+			took = time.Since(start)
 			if toCompare {
 				compared, checked, comparing = answers, time.Now(), took
 			}
@@ -178,7 +180,8 @@ func (s *activeSaver) collect(ctx context.Context, atLeast uint64, all bool, lim
 	}
 	d := &stateRequest{through: max(atLeast, s.state.through), answers: make(chan stateReply, len(asked))}
 	for _, m := range asked {
-		d.through, m.stateRequest = max(d.through, m.sent), d
+		d.through = max(d.through, m.sent)
+		m.stateRequest = d
 		signal(m.wake)
 	}
 	s.active.mu.Unlock()
@@ -228,7 +231,7 @@ func (s *activeSaver) collect(ctx context.Context, atLeast uint64, all bool, lim
 func (s *activeSaver) store(ctx context.Context, reply *pipeline.Reply, through uint64, replace bool) error {
 	s.active.mu.Lock()
 	base := s.state
-	if through < base.through || !replace && !s.hasCallsLocked(base.through, through) {
+	if through < base.through || (!replace && !s.hasCallsLocked(base.through, through)) {
 		s.active.mu.Unlock()
 		return nil
 	}
@@ -283,7 +286,7 @@ func (c *active) seal(ctx context.Context) (*savedState, error) {
 		return state, err
 	}
 	// A member that lags may finish a call after the next engine has set its state.  Primary mode
-	// would commit that call a second time, so it has to prefer the others.
+	// would commit that call a second time, so a reset record makes it prefer the other members.
 	var resets []fsm.NewEvent
 	c.mu.Lock()
 	for _, m := range c.members {

@@ -22,7 +22,7 @@ const (
 type activeSession struct {
 	*activeMember
 	session context.Context // canceled, under the engine's lock, when the member's state becomes invalid
-	last    uint64          // number of the last call that the member answered; guarded by that lock
+	last    uint64          // number of the last call that the member answered; guarded by the engine's lock
 }
 
 // catchUp resyncs the member: it sets the last checkpoint, and replays the calls after it.
@@ -85,7 +85,8 @@ func (s *activeSession) replay() (answers []repeated, slowest time.Duration, err
 	if stepwise {
 		room = 1
 	}
-	for s.stepwise = true; ; {
+	s.stepwise = true // stays set if this replay fails
+	for {
 		s.mu.Lock()
 		work, err := s.claimLocked(last, room, func(c *activeCall, r *pipeline.Reply, took time.Duration) {
 			answers, slowest = append(answers, repeated{c, r, took}), max(slowest, took)
@@ -144,7 +145,7 @@ func (s *activeSession) ping() error {
 }
 
 // ackLocked records that the member has replied, and so has survived the previous call.  It reports
-// whether the reply is valid, which it is not once the session is aborted.
+// false if the session was aborted, which invalidates the reply.
 func (s *activeSession) ackLocked() bool {
 	if s.session.Err() != nil {
 		return false
@@ -250,7 +251,8 @@ func (s *activeSession) next() (work []job, due *stateRequest, err error) {
 	for _, r := range s.asked {
 		work = append(work, s.readJob(r))
 	}
-	s.asked, s.reading = nil, append(s.reading, s.asked...)
+	s.reading = append(s.reading, s.asked...)
+	s.asked = nil
 	last := s.read
 	if s.stateRequest != nil {
 		last = s.stateRequest.through

@@ -14,7 +14,7 @@ import (
 // gets the verdict and the members continue.  The record ends with that verdict, which older nodes
 // ignore.
 
-// errPoison is no CommunicationError, since clients would retry that.
+// errPoison is deliberately not a CommunicationError, which clients would retry.
 var errPoison = python.PyroError.New("the call ended each server that ran it")
 
 // dropLocked begins to skip a call, unless a client may have seen its effects.
@@ -22,7 +22,8 @@ func (c *active) dropLocked(to *activeCall, verdict *pipeline.Reply) bool {
 	if to.number <= c.survived || to.skipped || to.verdict != nil {
 		return false
 	}
-	to.verdict, c.toDrop = verdict, append(c.toDrop, to)
+	to.verdict = verdict
+	c.toDrop = append(c.toDrop, to)
 	c.undoLocked(to)
 	signal(c.drops)
 	return true
@@ -175,7 +176,7 @@ func (c *active) takeSkipLocked(record []byte) error {
 	d := newReader(record)
 	by, number := d.Uint(), d.Uint()
 	i, ok := c.findLocked(number)
-	if d.Err() != nil || !ok || by != c.writerID && c.writerID != 0 || c.calls[i].skipped {
+	if d.Err() != nil || !ok || (by != c.writerID && c.writerID != 0) || c.calls[i].skipped {
 		return d.Err()
 	}
 	left := c.calls[i]

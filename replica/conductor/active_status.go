@@ -73,8 +73,9 @@ func (c *active) blockingLocked() (blocking job, longest time.Duration) {
 			continue
 		}
 		j, age := m.conn.oldest()
-		free = free || m.inSync && age < stallAfter
-		if is := c.isAwaitedLocked(j); is && !awaited || is == awaited && age > longest {
+		free = free || (m.inSync && age < stallAfter)
+		is := c.isAwaitedLocked(j)
+		if (is && !awaited) || (is == awaited && age > longest) {
 			blocking, longest, awaited = j, age, is
 		}
 	}

@@ -64,7 +64,7 @@ func (s *Service) callState(ctx context.Context, args []any) (any, error) {
 	d := newReader(answer)
 	through, trouble := d.Uint(), string(d.Bytes())
 	data := d.Rest()
-	if len(data) > 0 && recordKind(data[0]) == recordChainState { // a Pyro message begins otherwise
+	if len(data) > 0 && recordKind(data[0]) == recordChainState { // no Pyro message begins with this byte
 		return s.describeChain(name, data[1:], trouble, python.Truth(args[1]))
 	}
 	reply, err := pipeline.ParseReply(data)

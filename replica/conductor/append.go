@@ -18,7 +18,7 @@ type appender struct {
 	object  string
 
 	mu      sync.Mutex // guards what follows
-	next    *commit    // nil if nobody waits
+	next    *commit    // the commit that new records join; nil if nobody waits
 	running bool
 }
 
@@ -50,7 +50,8 @@ func (a *appender) append(ctx context.Context, record []byte) (uint64, error) {
 	}
 	mine := a.next
 	place := uint64(len(mine.records))
-	mine.records, mine.bytes = append(mine.records, fsm.NewEvent{Data: record}), mine.bytes+len(record)
+	mine.records = append(mine.records, fsm.NewEvent{Data: record})
+	mine.bytes += len(record)
 	if !a.running {
 		a.running = true
 		a.service.late.Go(a.run)
@@ -102,7 +103,7 @@ func (s *Service) appendAll(ctx context.Context, object string, records []fsm.Ne
 	return 0, fmt.Errorf("conductor: append to %s: code %d", object, r.Code)
 }
 
-// fullNode returns what operators call the node that has made a command fail with fsm.DiskFull.
+// fullNode returns the display name of the node that made a command fail with fsm.DiskFull.
 func (s *Service) fullNode(r fsm.Result) string {
 	return nodetitle.ByID(r.Text, s.cluster.LocalView().Nodes(), func(n fsm.Node) nodetitle.Node {
 		return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}

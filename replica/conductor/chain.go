@@ -35,7 +35,7 @@ const (
 // mark names a state of a chain.  Members remember the mark of their state.  The number alone would not
 // do: after a restore, other deltas get the same numbers.
 type mark struct {
-	id     uint64 // of the delta or snapshot that led to the state
+	id     uint64 // ID of the delta or snapshot that produced the state
 	number uint64 // the event after which later deltas begin
 }
 
@@ -43,7 +43,7 @@ func (m mark) bytes() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, m.id), m.number)
 }
 
-// parseMark returns the zero mark for what is none.
+// parseMark decodes a mark.  It returns the zero mark if b is malformed.
 func parseMark(b []byte) mark {
 	if len(b) != 16 {
 		return mark{}
@@ -57,12 +57,12 @@ type span struct{ id, first, last uint64 }
 // chain locates a state in the log.  It is immutable.
 type chain struct {
 	snapshot   span
-	base, head mark // of the snapshot, and of the last delta after it or else the snapshot
+	base, head mark // base marks the snapshot; head marks the last delta, or equals base
 	size       int  // bytes of the snapshot
 	tail       int  // [history].tail when this was saved
 }
 
-// newChain returns a chain without deltas, which begin after the event with that number.
+// newChain returns a chain without deltas.  Later deltas begin after the given event number.
 func newChain(snapshot span, size int, number uint64) *chain {
 	at := mark{snapshot.id, number}
 	return &chain{snapshot: snapshot, base: at, head: at, size: size}
@@ -112,7 +112,7 @@ func (r deltaRecord) encode() []byte {
 	return append(varint.AppendBytes(numbersRecord(recordDelta, r.id, r.firstChunk), r.results), r.data...)
 }
 
-// parseDelta reports false for a record of another kind.
+// parseDelta decodes a [recordDelta].  It reports false for a record of another kind.
 func parseDelta(record []byte) (r deltaRecord, ok bool, err error) {
 	d := newReader(record)
 	if recordKind(d.Byte()) != recordDelta {
@@ -127,7 +127,7 @@ var errChainPurged = errors.New("a checkpoint has replaced the part of the log t
 
 // chainCursor is a position in the bytes of a chain.
 type chainCursor struct {
-	chunks     span   // those that are still to be read, before the deltas
+	chunks     span   // unread chunks, which come before the remaining deltas
 	next, last uint64 // the events that are still to be searched for deltas
 }
 
@@ -160,7 +160,8 @@ func (s *Service) readChain(ctx context.Context, object string, r *chainCursor) 
 	return data, nil
 }
 
-// readFrom returns events of an object's log, of which the first has that number.
+// readFrom reads an object's log, starting at exactly the given event number.  It returns
+// errChainPurged if that event is gone.
 func (s *Service) readFrom(ctx context.Context, object string, number uint64, maxBytes int) ([]fsm.Event, error) {
 	events, err := s.cluster.ReadEvents(ctx, topicOf(object), number, maxBytes)
 	if err == nil && (len(events) == 0 || events[0].Number != number) {
@@ -179,14 +180,16 @@ func (r *chainCursor) takeChunks(data []byte, events []fsm.Event) []byte {
 	return data
 }
 
-// takeDeltas stops at a delta that is in chunks.
+// takeDeltas appends the deltas in events to data.  It stops at a delta that is stored in chunks,
+// and points the cursor at those chunks.
 func (r *chainCursor) takeDeltas(data []byte, events []fsm.Event) ([]byte, error) {
 	for _, e := range events {
 		d, _, err := parseDelta(e.Data)
 		if err != nil {
 			return nil, fmt.Errorf("conductor: event %d: %w", e.Number, err)
 		}
-		data, r.next = append(data, d.data...), e.Number+1
+		data = append(data, d.data...)
+		r.next = e.Number + 1
 		if d.firstChunk != 0 {
 			r.chunks = span{d.id, d.firstChunk, e.Number - 1}
 			break
@@ -195,7 +198,7 @@ func (r *chainCursor) takeDeltas(data []byte, events []fsm.Event) ([]byte, error
 	return data, nil
 }
 
-// chainHas reports whether a mark is that of the snapshot or of one of the deltas.
+// chainHas reports whether m marks the chain's snapshot or one of its deltas.
 func (s *Service) chainHas(ctx context.Context, object string, c *chain, m mark) (bool, error) {
 	if m == c.base || m == c.head {
 		return true, nil

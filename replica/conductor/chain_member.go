@@ -32,10 +32,10 @@ import (
 // ignore it.
 const annotationDelta = "PCTB"
 
-// stateSizes are a member's measures of an object with tables, in bytes.
+// stateSizes are the sizes, in bytes, that a member reports for an object with tables.
 type stateSizes struct{ plain, tables, limit int }
 
-// resyncReport is what a server of the package returns when it has taken a state.
+// resyncReport is what a pc.serve server returns after it has loaded a state.
 type resyncReport struct {
 	sizes stateSizes
 	notes []string
@@ -91,7 +91,7 @@ func deltaRequest(id uint64, c *chain) (*pipeline.Request, error) {
 
 // deltaIn returns the delta in the reply to a [deltaRequest], or nil if that is a plain state or an exception.
 func deltaIn(reply *pipeline.Reply, id uint64) (*delta, error) {
-	if payload, _ := reply.Payload(); len(payload) == 0 || !slices.Contains([]byte("()"), payload[0]&^marshalRefFlag) { // the codes of tuples
+	if payload, _ := reply.Payload(); len(payload) == 0 || !slices.Contains([]byte("()"), payload[0]&^marshalRefFlag) { // marshal's type codes for tuples
 		return nil, nil
 	}
 	v, err := reply.Value()
@@ -120,7 +120,7 @@ func (l *memberConn) step(method, step string, args ...any) (any, error) {
 	return v, nil
 }
 
-// stepBytes is step for a result of bytes.
+// stepBytes is like step, but expects a result of type bytes.
 func (l *memberConn) stepBytes(method, step string, args ...any) ([]byte, error) {
 	v, err := l.step(method, step, args...)
 	b, ok := v.([]byte)

@@ -18,7 +18,7 @@ import (
 
 // describeChain is the result of [Service.callState] for a state with tables.
 func (s *Service) describeChain(name string, encoded []byte, trouble string, inParts bool) (any, error) {
-	if !inParts { // the client would take the result for an empty state
+	if !inParts { // an older client would mistake the result for an empty state
 		return nil, python.ValueError.New("the state of %s has tables, and is read in parts: upgrade this client", name)
 	}
 	c, err := parseChain(encoded)
@@ -81,7 +81,8 @@ func parseUpload(arg any) (*upload, error) {
 	return u, nil
 }
 
-// chainObjectFor is [Service.objectFor] for an object that is to get a state with tables.
+// chainObjectFor is like [Service.objectFor], but also checks that the object can hold a state with
+// tables.
 func (s *Service) chainObjectFor(ctx context.Context, arg any) (string, error) {
 	name, view, d, err := s.objectFor(ctx, registerAction, arg)
 	switch {
@@ -158,7 +159,7 @@ func (v *supervisor) loadParts(ctx context.Context, u *upload) error {
 	if err := v.replaceState(&savedState{through: last.through, state: c, results: last.results}); err != nil {
 		return err
 	}
-	// If this fails, the next snapshot makes up for it.
+	// If the purge fails, the next snapshot purges these events.
 	v.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(v.object), Number: c.first()})
 	return nil
 }

@@ -18,7 +18,7 @@ import (
 type savedState struct {
 	through uint64      // number of the last event that the checkpoint covers
 	state   storedState // in active mode, a plainState
-	results *results    // idempotency keys of these calls; nil if there are none
+	results *results    // idempotency keys of the covered calls; nil if there are none
 }
 
 // plain returns the state if it is a plain one, as always in active mode, and otherwise nil.
@@ -71,7 +71,7 @@ func (s *Service) saveState(ctx context.Context, object string, state *savedStat
 	return first, last, nil
 }
 
-// isStatePart reports whether a record is for [stateReader.add].
+// isStatePart reports whether a record is a part of a checkpoint with a plain state.
 func isStatePart(record []byte) bool {
 	return len(record) > 0 && (recordKind(record[0]) == recordState || recordKind(record[0]) == recordKeyedState)
 }
@@ -79,7 +79,7 @@ func isStatePart(record []byte) bool {
 // stateReader reassembles checkpoints from their parts.  Other records, and parts that a deposed
 // leader wrote, may lie between them.  The zero value is ready.
 type stateReader struct {
-	partial map[uint64]*partialState // by id
+	partial map[uint64]*partialState // keyed by checkpoint ID
 }
 
 type partialState struct {

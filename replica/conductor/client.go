@@ -115,7 +115,7 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	if c.suspended { // in active mode the call would wait in the log, and run after a resume
 		return notRun(python.ConnectionClosedError.New("%s is %s", c.object, suspendedText(c.object)))
 	}
-	if err := c.service.refusal(ctx); err != nil && !r.IsOneway() { // nobody would send a one-way call again
+	if err := c.service.refusal(ctx); err != nil && !r.IsOneway() { // a refused one-way call would be lost
 		return err
 	}
 	if err := r.Rewrite(); err != nil {
@@ -154,7 +154,7 @@ func (c *client) Forward(ctx context.Context, r *core.Forwarded) error {
 	return r.Answer(answer)
 }
 
-// run has a call run as a read or as a change.
+// run executes a call, as a read if its methods are read-only, and otherwise as a write.
 func (c *client) run(ctx context.Context, methods []string, message []byte, oneway bool) ([]byte, error) {
 	if c.definition.reads(methods, c.offered.Contracts) {
 		c.service.counted.reads.Add(1)
@@ -162,7 +162,9 @@ func (c *client) run(ctx context.Context, methods []string, message []byte, onew
 		if err != errNotReadOnly {
 			return answer, err
 		}
-		if c.visitor.IsNative() && !oneway { // it would hedge and retry the call without a key
+		// The client believes that the method is read-only, and would hedge and retry the call without
+		// an idempotency key.
+		if c.visitor.IsNative() && !oneway {
 			return nil, c.errReconnect()
 		}
 	}

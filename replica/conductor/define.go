@@ -87,7 +87,7 @@ func (s *Service) callReplicate(ctx context.Context, args []any) (any, error) {
 func (s *Service) forget(ctx context.Context, name string, d *Definition) {
 	view, err := s.cluster.View(ctx)
 	if err != nil {
-		return // status says what is wrong with the object
+		return // the object's status reports the problem
 	}
 	text, _ := json.Marshal(settings{Definition: *d}) // cannot fail: putSettings has encoded the same
 	if t, ok := view.Topic(topicOf(name)); ok && t.Settings == string(text) {
@@ -99,7 +99,7 @@ func (s *Service) forget(ctx context.Context, name string, d *Definition) {
 // returns the unreachable ones, and fails if all listed members are unreachable.
 func (s *Service) try(ctx context.Context, name string, d *Definition) (absent []string, err error) {
 	members, last := d.endpointsIn(s.cluster.LocalView(), name), error(nil)
-	seen := make(map[string]python.URI) // by object and IP address
+	seen := make(map[string]python.URI) // keyed by object ID and remote address
 	for _, m := range members {
 		dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 		conn, err := pipeline.Dial(dialing, m.uri, s.opts.Proxy)
@@ -138,9 +138,9 @@ func (s *Service) statusOf(ctx context.Context, name string) (status Status, err
 }
 
 // awaitSync waits until all members except the absent ones are in sync, and returns the object's
-// status.  They must be the members that d names; if d is nil, one member in sync is enough, or
-// in the end one that is still loading.  works is false only if the object is known to have no member
-// in sync.
+// status.  The members must be those that d names.  If d is nil, one member in sync is enough, and
+// after the timeout so is one that is still loading.  works is false only if the object is known to
+// have no member in sync.
 func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, absent []string) (text string, works bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx))
 	defer cancel()
@@ -168,7 +168,7 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 		ours := anyMember || d.isThatOf(&last)
 		stuck := ours && last.Starting && last.Trouble != ""
 		switch {
-		case ours && (works && all || last.Group != "" && len(last.Members) == 0):
+		case ours && ((works && all) || (last.Group != "" && len(last.Members) == 0)):
 			b, err := json.Marshal(last)
 			return string(b), true, err
 		// An unchanged definition has worked before.  After a restore its members need time to join again.
@@ -178,7 +178,7 @@ func (s *Service) awaitSync(ctx context.Context, name string, d *Definition, abs
 		case !ours:
 			return "", true, python.PyroError.New("another client has changed the members of %s meanwhile", name)
 		case d == nil && slices.ContainsFunc(last.Members, func(m MemberStatus) bool { return m.Loading }):
-			// The operation is done, and the object will serve without another one.
+			// The operation has succeeded: the object will serve once the member has loaded the state.
 			b, err := json.Marshal(last)
 			return string(b), true, err
 		case works:

@@ -53,10 +53,11 @@ type settings struct {
 	AllowEmpty bool `json:"allow_empty,omitempty"`
 }
 
-// wasRestoredWithoutState reports whether an object that has no state in its log t has lost that in a restore.
+// wasRestoredWithoutState reports whether the object lost its state in a restore.  The result is
+// meaningful only if its log t has no state.
 func (s *settings) wasRestoredWithoutState(t *fsm.Topic) bool {
 	wasEmptied := t.Last > 0 && t.First > t.Last
-	return s.StateLost || s.Suspended && wasEmptied
+	return s.StateLost || (s.Suspended && wasEmptied)
 }
 
 // sameEngine reports whether one engine can run the object under both settings.
@@ -123,7 +124,7 @@ func (d *Definition) check() error {
 		return errors.New("a group takes the place of listed members, and the state of its first member counts")
 	case d.Get == "" || d.Set == "":
 		return errors.New("want the names of two methods, that return the state and set it")
-	case len(d.Members) == 0 && d.Group == "" || len(d.Members) > maxMembers:
+	case (len(d.Members) == 0 && d.Group == "") || len(d.Members) > maxMembers:
 		return fmt.Errorf("%d members: want 1 to %d", len(d.Members), maxMembers)
 	case slices.Contains(d.Read, d.Set):
 		return fmt.Errorf("%s sets the state: it does not only read", d.Set)

@@ -33,7 +33,8 @@ func (v *supervisor) end(ctx context.Context) error {
 	return err
 }
 
-// errOnlyInFile refuses a plain end to a client that has not saved the state, as those before release 0.6.
+// errOnlyInFile refuses to end a pc.serve object without force, since the client has not saved the
+// state to a file.  Clients before release 0.6 send such requests.
 var errOnlyInFile = errors.New("servers of pc.serve do not create the object again from their memory")
 
 func notEnded(object string, why error) error {
@@ -51,9 +52,9 @@ func (v *supervisor) leaveStates(ctx context.Context) error {
 	return v.leaveWithMembers(ctx, last.state)
 }
 
-// catchUpStandbys leaves the committed state of an engine that has stopped with the members, as far as
-// they answer.  A forced end begins with a suspension, and stock servers then go on as separate objects.  A
-// standby would lack the last acknowledged writes.
+// catchUpStandbys gives the committed state of a stopped engine to all members that answer.  A
+// forced end begins with a suspension, after which stock servers continue as separate objects.
+// Without this step, a standby would lack the last acknowledged writes.
 func (v *supervisor) catchUpStandbys(ctx context.Context, stopped *primary) {
 	stopped.mu.Lock()
 	state, isKnown := stopped.history.state, stopped.started
@@ -104,7 +105,7 @@ func (c *chain) leaveWith(ctx context.Context, v *supervisor, m endpoint, term u
 	return v.giveChain(ctx, m, term, c)
 }
 
-// leaveWith also checks that a new connection still finds the state.
+// leaveWith sets a member to this state, and checks that a new connection still finds the state.
 func (s plainState) leaveWith(ctx context.Context, v *supervisor, m endpoint, term uint64) error {
 	state, err := pipeline.ParseReply(s)
 	if err != nil {
@@ -119,7 +120,7 @@ func (s plainState) leaveWith(ctx context.Context, v *supervisor, m endpoint, te
 	if err := x.give(d.Set, state); err != nil || !m.kind().needsProbe() {
 		return err
 	}
-	taken, err := x.invoke(d.Get) // the class may encode it anew
+	taken, err := x.invoke(d.Get) // the class may encode the state differently
 	if err != nil {
 		return err
 	}
@@ -186,8 +187,8 @@ func (s *Service) remove(ctx context.Context, object string) (bool, error) {
 	return r.Count > 0, err
 }
 
-// closeToJoins writes the tombstone of an object of pc.serve.  It returns a view with all members that
-// have joined before, and later ones leave by themselves.
+// closeToJoins writes the tombstone of an object of pc.serve.  It returns a view with all members
+// that joined before the tombstone.  Later joins are undone by leaveIfEnded.
 func (s *Service) closeToJoins(ctx context.Context, object string) (*fsm.View, error) {
 	view := s.cluster.LocalView()
 	t, _ := view.Topic(topicOf(object))
@@ -202,7 +203,8 @@ func (s *Service) closeToJoins(ctx context.Context, object string) (*fsm.View, e
 	return s.cluster.View(ctx)
 }
 
-// suspendBeforeEnd lets the standbys catch up before a forced end, which goes on whatever happens here.
+// suspendBeforeEnd lets the standbys catch up before a forced end.  A failure is only logged, and
+// does not stop the end.
 func (s *Service) suspendBeforeEnd(ctx context.Context, object string) {
 	ctx, cancel := context.WithTimeout(ctx, budget(ctx)/2)
 	defer cancel()

@@ -20,7 +20,8 @@ type engine interface {
 	// member.  It returns errNoCheckpoint if the log has no checkpoint: the supervisor then writes
 	// the first one, and starts another engine.
 	run() error
-	// answer serves a request about calls.  The supervisor serves those about the object itself.
+	// answer serves a request about calls.  The supervisor serves the requests about the object
+	// itself.
 	answer(ctx context.Context, q *leaderRequest) ([]byte, error)
 	status() *Status
 	// setMembers replaces the members.  Those that stay are not disturbed; the same URI with another
@@ -40,8 +41,8 @@ type engine interface {
 	// skip drops the call that blocks the others, and returns the name of its method.  It returns
 	// errNothingToSkip if there is none.
 	skip(ctx context.Context) (method string, err error)
-	// seal is save, after which the engine runs no more calls.  The checkpoint covers every call
-	// that has run, and an engine of either mode can start from it.  Later calls wait until the
+	// seal is like save, but afterwards the engine runs no more calls.  The checkpoint covers every
+	// call that has run, and an engine of either mode can start from it.  Later calls wait until the
 	// engine stops, and then go to the next one.  A seal is final even if it fails.
 	seal(ctx context.Context) (*savedState, error)
 }

@@ -14,7 +14,7 @@ import (
 type fence struct {
 	service *Service
 	object  string
-	until   func(context.Context) (time.Time, error) // of [Cluster.Lead]
+	until   func(context.Context) (time.Time, error) // returns the expiry of the lease; see [Cluster.Lead]
 	known   atomic.Pointer[time.Time]                // expiry of the lease as last seen; nil at first
 }
 

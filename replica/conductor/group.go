@@ -27,8 +27,8 @@ func tokenDocument(object, lease, uri string) string {
 	return tokenDocuments(object) + uri + " " + lease
 }
 
-// endpointsIn returns the members.  Those of a group are in the order in which they joined; if they
-// are too many, suspected ones are left out first.
+// endpointsIn returns the members.  A group's members are in the order in which they joined.  If
+// there are more than maxMembers, suspected ones are left out first.
 func (d *Definition) endpointsIn(view *fsm.View, object string) (members []endpoint) {
 	add := func(text, token string) {
 		uri, err := python.ParseURI(text)
@@ -114,7 +114,9 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 	}
 	if awaitsNewServer(view, name) {
 		if s.isLeftOver(ctx, name, endpoint{uri, token}) {
-			return nil, nil // it learns the reason from "member", whereas an error would make it try again and again
+			// An error would make the server retry forever.  It learns the reason from the method
+			// "member" instead.
+			return nil, nil
 		}
 		view, err = s.viewAfterEnd(ctx, name) // another server may have created the object meanwhile
 		if err != nil {
@@ -140,8 +142,8 @@ func (s *Service) callJoin(ctx context.Context, args []any) (any, error) {
 	return nil, asException(s.leaveIfEnded(ctx, name, uri))
 }
 
-// leaveIfEnded undoes a join that an end has overtaken.  The group would otherwise outlive its object,
-// and lead clients to a server that only nodes may call.
+// leaveIfEnded undoes a join that has raced with the end of the object.  The group would otherwise
+// outlive its object, and lead clients to a server that only nodes may call.
 func (s *Service) leaveIfEnded(ctx context.Context, name string, uri python.URI) error {
 	view, err := s.cluster.View(ctx)
 	if err != nil {
@@ -194,7 +196,7 @@ type memberReport struct {
 func (s *Service) callMember(ctx context.Context, args []any) (any, error) {
 	uri, err := memberArg(args[1])
 	action, object := lookupAction, fmt.Sprint(args[0])
-	if may, err := s.opts.Guard.Allowed(ctx, registerAction); err == nil && may(object) { // enough to join
+	if may, err := s.opts.Guard.Allowed(ctx, registerAction); err == nil && may(object) { // a server that may join needs no lookup permission
 		action = registerAction
 	}
 	name, view, d, failed := s.objectFor(ctx, action, args[0])
@@ -209,7 +211,7 @@ func (s *Service) callMember(ctx context.Context, args []any) (any, error) {
 	case err != nil:
 		return nil, err
 	case !isMember && (isEnding(view, object) || awaitsNewServer(view, object)):
-		// A server of any release joins again as soon as it hears that it is no member.
+		// Report it as a member: a server of any release would otherwise try to join again at once.
 		r.Member, r.Trouble = true, endedText(object)
 	case failed != nil:
 		r.Trouble = plainText(failed)

@@ -22,13 +22,13 @@ const (
 // handover is a pause of all objects, which concurrent transfers share.
 type handover struct {
 	resume context.CancelFunc
-	idle   context.Context // ends when no call runs any more, but for those beyond handOverTimeout
+	idle   context.Context // ends when all running calls have finished or exceeded handOverTimeout
 	users  int             // guarded by Service.mu
 }
 
 // HandOver prepares for a planned change of leader, so that the next one runs no call again.  It
 // holds back new calls until resume is called, and waits up to eight seconds for each running one to
-// be committed.  The error is that of ctx; a prompt retry continues the same wait.
+// be committed.  It fails only if ctx ends; a prompt retry continues the same wait.
 func (s *Service) HandOver(ctx context.Context) (resume func(), err error) {
 	s.mu.Lock()
 	if s.handover == nil {
@@ -76,7 +76,8 @@ func (s *Service) pauseAllLocked() *handover {
 	}
 	go func() {
 		defer reached()
-		// At the end all objects pause, so that one call that is too slow does not make the others run twice.
+		// In the last second all objects stay paused.  Otherwise a single call that is too slow would
+		// make the calls of other objects run twice.
 		lastCall := time.Now().Add(handOverTimeout - time.Second)
 		for !quiesce(paused, objects, time.Now().Before(lastCall)) && deadline.Sleep(idle, quiescePoll) {
 		}
@@ -86,26 +87,28 @@ func (s *Service) pauseAllLocked() *handover {
 
 // pausing is an object during a handover.
 type pausing struct {
-	pause   func(context.Context) // as [engine].pause
+	pause   func(context.Context) // see [engine].pause
 	resume  context.CancelFunc    // nil while the object takes calls
 	since   time.Time             // start of the pause
 	idle    chan struct{}         // closed when pause has returned
-	longest time.Duration         // the longest that its calls have taken to end
+	longest time.Duration         // longest time that the object's calls have taken to finish
 }
 
 // quiesce takes one step towards a state in which all objects are paused and idle, and reports
 // whether that is reached.
 //
-// A running method may be waiting for its call of another object, which looks like any other call.
-// But it lasts longer than that call.  So an idle object resumes for as long as another one has been
-// busy for longer than its own calls took.  Those times only grow, so the slowest objects stay
-// paused, and the others follow.
+// A running method may be waiting for a nested call to another object, so pausing that object could
+// block it.  A nested call looks like any other, but the outer method always lasts longer.  So an
+// idle object resumes while some other object has been busy for longer than the idle object's
+// longest call.  These durations only grow, so the slowest objects stay paused first, and the others
+// follow.
 func quiesce(ctx context.Context, objects []*pausing, mayResume bool) (done bool) {
 	var busyFor time.Duration
 	var others []*pausing
 	for _, o := range objects {
 		if o.isBusy() {
-			o.longest, busyFor = max(o.longest, time.Since(o.since)), max(busyFor, time.Since(o.since))
+			o.longest = max(o.longest, time.Since(o.since))
+			busyFor = max(busyFor, time.Since(o.since))
 		} else {
 			others = append(others, o)
 		}

@@ -22,13 +22,13 @@ const interfacePoll = time.Second
 // interfaceWatch has the native clients of one object at this node.
 type interfaceWatch struct {
 	stop    context.CancelFunc
-	clients map[*client]core.Metadata // with the interface at their handshake; guarded by Service.mu
+	clients map[*client]core.Metadata // the interface that each got in its handshake; guarded by Service.mu
 }
 
 // The number of a requestMetadata says what the leader does while the object has no member.  Leaders of
 // earlier releases always wait.
 const (
-	alwaysWait = 0 // it waits up to memberTimeout for one
+	alwaysWait = 0 // the leader waits up to memberTimeout for a member
 	// refuseInOutage fails at once if the object has been without members for memberTimeout, as a call
 	// does.  Clients that fail over give up a handshake early, and would otherwise blame the nodes.
 	refuseInOutage = 1
@@ -80,7 +80,7 @@ func (s *Service) unwatchInterface(c *client) {
 func (s *Service) pollInterface(ctx context.Context, object string, w *interfaceWatch) {
 	for deadline.Sleep(ctx, interfacePoll) {
 		s.mu.Lock()
-		clients := maps.Clone(w.clients) // later ones may know a newer interface than this poll
+		clients := maps.Clone(w.clients) // clients that connect later may know a newer interface than this poll
 		s.mu.Unlock()
 		now, err := s.interfaceOf(ctx, object, alwaysWait)
 		if err != nil {
@@ -109,7 +109,8 @@ func (c *client) retire() {
 func (c *client) beginCall(oneway bool) (outdated bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.busy, c.used, c.sendsOneway = true, true, c.sendsOneway || oneway
+	c.busy, c.used = true, true
+	c.sendsOneway = c.sendsOneway || oneway
 	return c.outdated
 }
 

@@ -12,10 +12,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// The limits of a call are those of its message, as the client has encoded it.  For each byte of an
-// argument, serpent writes up to four, and base64 four thirds.
+// The size limits of a call apply to its message, as the client has encoded it.  Serpent may grow an
+// argument to four times its size, and base64 to four thirds.
 const (
-	// maxCallBytes holds 400 KiB of bytes in any encoding.
+	// maxCallBytes leaves room for a bytes argument of 400 KiB in any encoding.
 	maxCallBytes = 2 << 20
 	// maxLoggedCallBytes is the limit in active mode, where a call is one event of the log.
 	maxLoggedCallBytes = 1 << 20
@@ -61,7 +61,8 @@ func (s *Service) sendInParts(ctx context.Context, node string, q *leaderRequest
 	return s.send(ctx, node, &leaderRequest{kind: requestUploaded, object: q.object, number: id})
 }
 
-// keyBytes is more than what a node's idempotency key adds to a call whose size it has checked.
+// keyBytes is an upper bound on the bytes that a node adds to a call for its idempotency key, after
+// it has checked the call's size.
 const keyBytes = 64
 
 // uploadedRequest returns the request that a requestUploaded stands for.

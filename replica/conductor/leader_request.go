@@ -37,13 +37,15 @@ type leaderRequest struct {
 	// created is [fsm.Topic].Created of the object that a client has called, or 0.  It is not sent.
 	created uint64
 
-	// requestCall and requestRead send the rest in place of number, where earlier releases send zero.
-	deadline time.Time // of the client; zero if the call must not be shed
+	// For requestCall and requestRead, the following fields are encoded in place of number.  Earlier
+	// releases send zero there.
+	deadline time.Time // the client's deadline; zero if the call must not be shed
 	oneway   bool
 	legacy   bool // the node knows no status above statusNotExecuted
 }
 
-// The number of a call has these flags, and above them the milliseconds until its deadline, or zero.
+// The number field of a call holds these flags in its low bits.  The higher bits hold the
+// milliseconds until its deadline, or zero if it has none.
 const (
 	flagCurrent = 1 << iota
 	flagOneway
@@ -111,15 +113,15 @@ const (
 	statusNotLeader   = 1
 	statusClosed      = 2 // followed by the text of a ConnectionClosedError
 	statusError       = 3 // followed by the text of a PyroError
-	statusOtherMode   = 4 // errOtherMode; only in a cluster of extendedFormat, as is the next
+	statusOtherMode   = 4 // errOtherMode; this status and the next need extendedFormat
 	statusNotExecuted = 5 // followed by the text of a PyroError about a call that has not run
 	statusOverloaded  = 6 // admission.ErrOverloaded
 	statusNotReadOnly = 7 // errNotReadOnly
 )
 
 // errNotReadOnly answers requestRead if the member that would run it does not declare the method
-// read-only, as after an upgrade.  A node of an earlier release passes it on, which makes its client
-// reconnect.
+// read-only, as after an upgrade.  A node of an earlier release forwards the error, which makes its
+// client reconnect.
 var errNotReadOnly error = python.ConnectionClosedError.New("the method is no longer read-only: connect again")
 
 // errOtherMode answers requestReply in primary mode.  A leader of an earlier release also answers

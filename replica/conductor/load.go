@@ -94,8 +94,8 @@ func (v *supervisor) takeUpload(id uint64) []byte {
 	return v.uploads[id]
 }
 
-// load replaces the last checkpoint by one with an uploaded state, once a member has accepted that.
-// The idempotency keys stay.
+// load replaces the last checkpoint with an uploaded state, once a member has accepted that state.
+// The idempotency keys are kept.
 func (v *supervisor) load(ctx context.Context, upload uint64) error {
 	payload := v.takeUpload(upload)
 	if payload == nil {

@@ -39,7 +39,7 @@ type job struct {
 }
 
 const (
-	maxMessageBytes = 1 << 30 // as in Pyro
+	maxMessageBytes = 1 << 30 // Pyro's own limit
 	// stateFactor is how much larger than a result a state may be.  An object has many results in flight,
 	// but few states.
 	stateFactor = 4
@@ -92,7 +92,7 @@ func (f *fence) dialOffering(ctx context.Context, m endpoint, term uint64, offer
 	}
 	l := &memberConn{ctx: ctx, uri: uri, fence: f, conn: conn, inflight: make(chan job, maxInflight), ended: make(chan struct{})}
 	l.receiver.Go(l.receive)
-	// A write to a hung member would block for long.
+	// Close the connection when ctx ends, to unblock a write to a hung member.
 	l.release = context.AfterFunc(ctx, func() { l.disconnect(context.Cause(ctx)) })
 	return l, nil
 }
@@ -107,7 +107,7 @@ func (l *memberConn) disconnect(cause error) {
 }
 
 // explain turns the error of a read or a write into an errConnEnded.  If this node has closed the
-// connection, the socket's error says only that, so the node's reason replaces it.
+// connection, the socket's error does not say why, so the node's reason replaces it.
 func (l *memberConn) explain(err error) error {
 	if cause := l.closedBy.Load(); cause != nil {
 		return fmt.Errorf("%w: %v", errConnEnded, *cause)
@@ -115,7 +115,7 @@ func (l *memberConn) explain(err error) error {
 	return fmt.Errorf("%w: %w", errConnEnded, err)
 }
 
-// close ends the connection, and returns when all that was sent is either done or lost.
+// close ends the connection, and waits until every job that was sent is either done or lost.
 func (l *memberConn) close() {
 	l.release()
 	l.disconnect(errors.New("the leader no longer needs it"))
@@ -150,6 +150,8 @@ func (l *memberConn) send(work []job) error {
 		n := min(max(l.room(), 1), len(work))
 		part, rest := work[:n], work[n:]
 		work = rest
+		// Queue the jobs before the write.  Otherwise receive could see a reply without a job, and
+		// would fail with errUnasked.
 		for i := range part {
 			select {
 			case l.inflight <- part[i]:
@@ -232,7 +234,8 @@ func (l *memberConn) call(r *pipeline.Request) (*pipeline.Reply, error) {
 	return reply, err
 }
 
-// timedCall is call that also returns the service time, without the wait behind earlier requests.
+// timedCall is like call, but also returns the service time, which excludes the wait behind earlier
+// requests.
 func (l *memberConn) timedCall(r *pipeline.Request) (*pipeline.Reply, time.Duration, error) {
 	answer := make(chan *pipeline.Reply, 1)
 	var took time.Duration

@@ -21,7 +21,8 @@ func (e endpoint) kind() memberKind {
 	return packageServer{token: e.token}
 }
 
-// memberKind has what differs between a stock Pyro5 server and a server of the Python package.
+// memberKind abstracts the differences between a stock Pyro5 server and a server of the Python
+// package.
 type memberKind interface {
 	// handshake returns what the leader of a term sends when it connects, or nil for the node's
 	// default.  A server of the package gets the offers too, and ignores those that it does not know.
@@ -38,7 +39,8 @@ type memberKind interface {
 	needsProbe() bool
 	// closesAfter reports whether the server closes the connection after this reply.
 	closesAfter(reply *pipeline.Reply) bool
-	// lossHint returns a sentence with a likely reason why the request has cost the connection, or "".
+	// lossHint returns a sentence with a likely reason why the request has broken the connection, or
+	// "".
 	lossHint(request *pipeline.Request) string
 }
 

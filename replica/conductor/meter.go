@@ -10,7 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 )
 
-// meteredCall is a call that the leader counts, so that the status can judge its object.
+// meteredCall is a call that the leader measures, so that the status can evaluate the object's
+// health.
 type meteredCall struct {
 	call        memberstats.Call
 	began       time.Time
@@ -35,8 +36,9 @@ func (m *meteredCall) end(ctx context.Context, answer []byte, err error) {
 	case m.hasDeadline:
 		m.call.Abandon(took)
 	default:
-		// A node that forwards a slow call gives up from time to time, and asks again.  Without a
-		// deadline that looks like a caller's timeout, so such calls are left to the stallClock.
+		// A node that forwards a slow call periodically cancels its request and sends it again.
+		// Without a deadline, the leader cannot tell this from a caller's timeout, so it leaves such
+		// calls to the stallClock.
 		m.call.Discard()
 	}
 }

@@ -34,8 +34,8 @@ type operationArgs struct {
 	Timeout    time.Duration `json:"timeout"`
 	Definition *Definition   `json:"definition,omitempty"`
 	Upload     uint64        `json:"upload,omitempty"`
-	Parts      *upload       `json:"parts,omitempty"`       // in place of Upload
-	AllowEmpty bool          `json:"allow_empty,omitempty"` // for requestResume
+	Parts      *upload       `json:"parts,omitempty"`       // replaces Upload for a state with tables
+	AllowEmpty bool          `json:"allow_empty,omitempty"` // only requestResume uses it
 }
 
 // operation is an administrative operation on an object.  It outlives the request that started it.
@@ -61,9 +61,9 @@ func budget(ctx context.Context) time.Duration {
 	return BeginTimeout
 }
 
-// awaitExtended returns an error that names the feature what, unless the cluster has
-// [extendedFormat].  It waits briefly, since a new cluster raises its format just after it begins
-// to serve.
+// awaitExtended returns an error unless the cluster has [extendedFormat].  The argument what names
+// the feature in that error.  It waits briefly, since a new cluster raises its format just after it
+// begins to serve.
 func (s *Service) awaitExtended(ctx context.Context, what string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -278,7 +278,7 @@ func (v *supervisor) define(ctx context.Context, d Definition) error {
 		return err
 	}
 	if !hasState {
-		v.halt() // so that a start that was refused is tried again
+		v.halt() // makes reconcile retry a start that was refused
 	}
 	v.reconcile()
 	if next.NextMode == "" {
@@ -302,7 +302,8 @@ func (v *supervisor) resume(allowEmpty bool) error {
 	if !next.Suspended && !awaitsConsent {
 		return nil
 	}
-	// The consent is for this restore alone, although a later backup has it in its settings.
+	// AllowEmpty applies to this restore only.  Overwrite it, because the backup's settings may have
+	// the value from an earlier restore.
 	next.Suspended, next.AllowEmpty = false, allowEmpty
 	return v.store(next)
 }
@@ -339,8 +340,9 @@ func (v *supervisor) seal(ctx context.Context) (state *savedState, err error) {
 	return state, err
 }
 
-// retire is seal for an operation that then sets the state of the members, which a late call would
-// change again.  So it first waits until all are idle, and leaves the engine running if they are not.
+// retire is like seal, for an operation that then sets the members' state.  A late call would change
+// that state again.  So retire first waits until all members are idle, and leaves the engine running
+// if the wait fails.
 func (v *supervisor) retire(ctx context.Context) (*savedState, error) {
 	switch {
 	case v.settings.Suspended:
@@ -355,7 +357,8 @@ func (v *supervisor) retire(ctx context.Context) (*savedState, error) {
 		if err == nil {
 			return v.seal(ctx)
 		}
-		if !errors.Is(err, errMembersBusy) || !deadline.Sleep(ctx, retryDelay) { // one that seems to hang may only be slow
+		// Retry while members are busy: a member that seems to hang may only be slow.
+		if !errors.Is(err, errMembersBusy) || !deadline.Sleep(ctx, retryDelay) {
 			return nil, err
 		}
 	}

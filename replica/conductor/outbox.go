@@ -27,12 +27,13 @@ const (
 	outboxPrefix = "$outbox."
 	relayCursor  = "relay" // the name of the cursor of an outbox
 
-	// maxOutboxBytes is the size of an outbox from which calls can publish no more.  It includes up to
-	// 9 MiB of relayed entries, since a purge frees only whole segments.
+	// maxOutboxBytes is the size at which an outbox refuses further events.  It includes up to 9 MiB
+	// of relayed entries, since a purge frees only whole segments.
 	maxOutboxBytes = 40 << 20
 	// maxCommandEvents bounds the bytes of the events in one command, unless it has only one.
 	maxCommandEvents = 1 << 20
-	// entryOverhead is more than what a command takes for an event, beside the bytes of its entry.
+	// entryOverhead is an upper bound on the bytes that a command needs for an event, beyond the
+	// entry itself.
 	entryOverhead = 48
 )
 
@@ -60,8 +61,8 @@ func outboxRoom(view *fsm.View, outbox string) int {
 const (
 	// entryEvent has the fields of a [publication].  It is only staged, until an entryCommit counts it.
 	entryEvent = 1
-	// entryCommit has the number of the entries directly before it that it commits.  Staged entries
-	// before those belong to a batch that was rolled back.
+	// entryCommit has a count n, and commits the n entries directly before it.  Any earlier staged
+	// entries belong to a batch that was rolled back.
 	entryCommit = 2
 	// entryDelayedEvent is an entryEvent that begins with its delay in nanoseconds.  It is written from
 	// log format 8 on.
@@ -70,7 +71,7 @@ const (
 
 // publication is an event that a call has published.
 type publication struct {
-	topic string // folded
+	topic string // case-folded name
 	who   string // the server's identity, for [identities.As]
 	event fsm.NewEvent
 }

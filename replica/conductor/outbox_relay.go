@@ -36,19 +36,19 @@ type relay struct {
 	// Only the goroutine of run uses the rest.
 	read      uint64        // number of the last entry that was read
 	settled   uint64        // number of the last entry that is known to be committed or rolled back
-	committed []queuedEvent // up to settled
-	staged    []queuedEvent // after settled
+	committed []queuedEvent // unforwarded events with numbers up to settled
+	staged    []queuedEvent // events with numbers above settled
 	unpurged  int           // bytes that were forwarded since the last purge
 }
 
 // queuedEvent is an event in an outbox.
 type queuedEvent struct {
 	publication
-	number uint64 // of its entry
+	number uint64 // offset of its entry in the outbox
 	time   time.Time
-	size   int // in a command
+	size   int // bytes that it needs in a command
 
-	committedAt int64 // from when its delay counts; 0 while it is staged
+	committedAt int64 // commit time in Unix nanoseconds, at which its delay starts; 0 while staged
 }
 
 // run forwards events until ctx ends, or the outbox has been removed.
@@ -136,7 +136,8 @@ func (r *relay) earlierOutbox(view *fsm.View) *obstacle {
 func (r *relay) catchUp(ctx context.Context, t *fsm.Topic, next uint64) error {
 	isForwarded := func(e queuedEvent) bool { return e.number < next }
 	r.committed = slices.DeleteFunc(r.committed, isForwarded)
-	r.staged = slices.DeleteFunc(r.staged, isForwarded) // by an earlier leader, which had read further
+	// An earlier leader may have read further, and forwarded events that are only staged here.
+	r.staged = slices.DeleteFunc(r.staged, isForwarded)
 	r.read = max(r.read, next-1)
 	for r.read < t.Last {
 		entries, err := r.cluster.ReadEvents(ctx, r.outbox, r.read+1, readBytes)
@@ -220,7 +221,8 @@ func (r *relay) forwarding(events []queuedEvent, entries fsm.Range) fsm.Command 
 	return fsm.Command{Kind: fsm.KindTransactTopics, Steps: steps}
 }
 
-// apply runs a command.  The next step finds out from the state whether one with an unknown outcome has run.
+// apply runs a command.  If its outcome is unknown, the next step learns it from the replicated
+// state.
 func (r *relay) apply(ctx context.Context, c fsm.Command) (progressed bool, blocked *obstacle) {
 	result, err := r.cluster.Apply(ctx, c)
 	switch {
@@ -236,7 +238,8 @@ func (r *relay) apply(ctx context.Context, c fsm.Command) (progressed bool, bloc
 
 // purge drops the entries through last, if that is due.  If it fails, the next purge makes up for it.
 func (r *relay) purge(ctx context.Context, t *fsm.Topic, last uint64) {
-	// The size counts too, for what was rolled back, and for what earlier leaders have forwarded.
+	// unpurged misses entries that were rolled back, or that earlier leaders have forwarded.  So the
+	// size of the outbox triggers a purge too.
 	isLargeAndDrained := t.Bytes >= purgeBytes && last >= t.Last
 	if r.unpurged >= purgeBytes || isLargeAndDrained {
 		r.unpurged = 0
@@ -244,7 +247,7 @@ func (r *relay) purge(ctx context.Context, t *fsm.Topic, last uint64) {
 	}
 }
 
-// report shows an obstacle in the status, or that there is none.
+// report shows an obstacle in the status, or clears it if blocked is nil.
 func (r *relay) report(blocked *obstacle) {
 	if blocked == nil {
 		r.waiting.Store(nil)
@@ -259,7 +262,7 @@ func (r *relay) report(blocked *obstacle) {
 	}
 }
 
-// relays are those of the outboxes, while this node leads.  The zero value is ready.
+// relays holds the relay of each outbox while this node leads.  The zero value is ready.
 type relays struct {
 	mu       sync.Mutex
 	byOutbox map[string]*relay
@@ -307,8 +310,8 @@ func (rs *relays) waitingIn(outbox string) *WaitingEvents {
 	return nil
 }
 
-// allWaiting is waitingIn for all objects, in no order.  If a name has several outboxes, it has the
-// obstacle of the oldest, and the count of all.
+// allWaiting returns the waiting events of all objects, in no particular order.  If an object name
+// has several outboxes, its entry has the obstacle of the oldest outbox, and the total count.
 func (rs *relays) allWaiting() (all []WaitingEvents) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

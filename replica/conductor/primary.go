@@ -67,23 +67,25 @@ type primary struct {
 	lastErr  error
 	changed  notify.Broadcast // woken when a member or the primary changes
 
-	sizes       stateSizes // as a member has last reported them
-	snapshotErr error      // of the last attempt to take a snapshot of a chain, if such attempts keep failing
+	sizes       stateSizes // the sizes that a member last reported
+	snapshotErr error      // the last error of a chain's snapshot; nil unless snapshots keep failing
 
-	members     []*primaryMember
-	leavers     []*primaryMember     // former members that are still in use
-	meta        core.Metadata        // of the latest primary
-	orphans     map[string]time.Time // by URI: since when a stock server may be running an orphaned request
-	current     *primaryMember       // the primary; nil if there is none
-	lastPrimary *primaryMember       // the previous primary
-	vacantSince time.Time            // start of the wait for a primary
+	members []*primaryMember
+	leavers []*primaryMember // former members that are still in use
+	meta    core.Metadata    // metadata of the latest primary
+	// orphans maps the URI of a stock server to the time since which it may be running an orphaned
+	// request.
+	orphans     map[string]time.Time
+	current     *primaryMember // the primary; nil if there is none
+	lastPrimary *primaryMember // the previous primary
+	vacantSince time.Time      // start of the wait for a primary
 
 	queue   []*queuedCall
 	pending map[once.Number]*queuedCall // calls that are queued, running or being committed, by key without Floor
 	running *batch                      // the batch that the primary is running; nil if it is idle
 	pace    pace
-	// abandoned has the failed attempts of calls that were dropped for lack of a waiter, who may yet
-	// retry.
+	// abandoned counts the failed attempts of calls that were dropped because no caller was waiting.
+	// The caller may still retry.
 	abandoned map[once.Number]int
 }
 
@@ -182,7 +184,7 @@ func (p *primary) notifyLocked() {
 	signal(p.work)
 }
 
-// await returns when done, which runs under p.mu, reports true.
+// await waits until done returns true.  It calls done with p.mu locked.
 func (p *primary) await(ctx context.Context, done func() bool) error {
 	for {
 		p.mu.Lock()
@@ -231,7 +233,9 @@ func (p *primary) answer(ctx context.Context, q *leaderRequest) ([]byte, error) 
 			return nil, err
 		}
 		return p.call(ctx, c, q)
-	case requestReply: // for a stray call; its key tells whether it has run
+	case requestReply:
+		// The request is for a stray call.  Its node will resend the call, whose idempotency key shows
+		// whether it has run.
 		if err := p.await(ctx, func() bool { return !p.sealed }); err != nil {
 			return nil, err
 		}
@@ -256,7 +260,7 @@ func (p *primary) offered(ctx context.Context) ([]byte, error) {
 	var meta core.Metadata
 	err := p.await(ctx, func() bool {
 		meta = p.meta
-		return p.current != nil || p.paused > 0 && p.lastPrimary != nil
+		return p.current != nil || (p.paused > 0 && p.lastPrimary != nil)
 	})
 	if err != nil {
 		return nil, err
@@ -310,8 +314,8 @@ func (p *primary) checkpoint(ctx context.Context, final bool) (s *savedState, er
 		p.mu.Lock()
 		p.closed = p.closed || final
 		p.mu.Unlock()
-		// A deposed leader's state may be stale, and if it is unchanged no failing write would show
-		// that.
+		// Check the lease, because a deposed leader's state may be stale.  If the state is unchanged,
+		// nothing is written, so no failed append would reveal that.
 		if err := p.fence.pass(ctx); err != nil {
 			return err
 		}
@@ -357,7 +361,8 @@ func (p *primary) pause(ctx context.Context) error {
 	add := func(n int) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.paused, p.vacantSince = p.paused+n, time.Now()
+		p.paused += n
+		p.vacantSince = time.Now()
 		p.notifyLocked()
 	}
 	add(1)
@@ -367,7 +372,8 @@ func (p *primary) pause(ctx context.Context) error {
 		return fmt.Errorf("%w: %s", errMembersBusy, busy.uri)
 	}
 	p.awaitResyncs(ctx)
-	// The next leader would suspect orphans on the members that the log names, and run a batch twice.
+	// Record that the idle members are no longer in use.  The next leader would otherwise suspect
+	// orphaned requests on them, and run a batch twice.
 	p.mu.Lock()
 	for _, m := range p.members {
 		m.inUse = m.inUse && (!m.inSync || m.syncing || m == p.current)

@@ -34,7 +34,7 @@ var (
 type batch struct {
 	calls   []*queuedCall
 	link    *memberLink
-	skipped *pipeline.Request // dropped by the operator; guarded by primary.mu
+	skipped *pipeline.Request // the request that the operator has skipped; guarded by primary.mu
 	// afterReads is set if reads have run since the state was last saved.  One of them may have changed it.
 	afterReads bool
 }
@@ -76,7 +76,8 @@ func (p *primary) runBatches(m *primaryMember) {
 			return
 		}
 		o := p.execute(m, b)
-		b.afterReads, afterReads = afterReads, o.change == nil
+		b.afterReads = afterReads
+		afterReads = o.change == nil
 		switch {
 		case !previous.wait(): // b has run on a state that is rolled back
 			p.requeue(b.calls)
@@ -184,7 +185,7 @@ func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o
 		if err != nil {
 			return outcome{err: err}
 		}
-		if begin != nil { // if it fails, the server only has to ask again
+		if begin != nil { // the reply is ignored: after a failure the server requests its grants again
 			jobs = append(jobs, job{request: begin, done: func(*pipeline.Reply, time.Duration) {}})
 		}
 	}
@@ -224,7 +225,8 @@ func (p *primary) runOn(m *primaryMember, l *memberConn, calls []*queuedCall) (o
 	return o
 }
 
-// stateRequest returns the request that ends a batch, and the id of its delta unless it asks for none.
+// stateRequest returns the request that ends a batch, and the ID for its delta.  The ID is 0 if the
+// request asks for a whole state.
 func (p *primary) stateRequest() (get *pipeline.Request, deltaID uint64, err error) {
 	if !p.definition.hasPackageMethods() || p.cluster.LocalView().Format() < chainFormat {
 		get, err = pipeline.NewRequest(p.definition.Get)
@@ -297,8 +299,8 @@ func (p *primary) commitBatch(calls []*queuedCall, replies []*pipeline.Reply, ch
 	}
 	var err error
 	if results == nil {
-		// The batch has only reads.  All that they saw is committed, and the lease proves that
-		// nothing later is.
+		// The batch has only reads.  The state that they saw is committed, and the lease proves that
+		// no other leader has committed a newer one.
 		if err = p.fence.pass(p.ctx); err == nil {
 			err = p.checkCurrent()
 		}
@@ -393,7 +395,7 @@ func (p *primary) verdictLocked(m *primaryMember, b *batch, o *outcome, i int) *
 	case o.err == errOutdated, p.ctx.Err() != nil: // no fault of the calls
 	case o.err == errSkipped:
 		inState := !slices.ContainsFunc(b.calls, func(c *queuedCall) bool { return c.request == b.skipped })
-		if c.request == b.skipped || inState && !c.read {
+		if c.request == b.skipped || (inState && !c.read) {
 			failure = python.PyroError.New("the operator has skipped the call, because %s did not return; %s is unchanged", b.skipped.Method(), p.object)
 		}
 	case errors.Is(o.err, errUnsavable):
@@ -424,7 +426,8 @@ func (p *primary) verdictLocked(m *primaryMember, b *batch, o *outcome, i int) *
 	return reply
 }
 
-// errFailedTwice is no CommunicationError, since clients would retry that.
+// errFailedTwice returns an error that is deliberately not a CommunicationError, which clients would
+// retry.
 func errFailedTwice(object, method, hint string) error {
 	return python.PyroError.New("the server failed in both attempts to run %s; %s is unchanged%s", method, object, hint)
 }

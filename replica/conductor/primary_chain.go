@@ -65,13 +65,13 @@ func (p *primary) appendChunksLogLocked(s *span, data []byte, valid func() error
 	return nil
 }
 
-// lastingSnapshotFailures is after how many failed snapshots in a row the status reports them.  Each member
-// that stops in a deployment may interrupt one, and that needs no operator.
+// lastingSnapshotFailures is the number of consecutive failed snapshots at which the status reports
+// the error.  Each member that stops in a deployment may interrupt one, and that needs no operator.
 const lastingSnapshotFailures = 4
 
 // keepChainShort takes a snapshot whenever the deltas outweigh the last one, until the engine stops.
 func (p *primary) keepChainShort() {
-	failures := 0 // in a row
+	failures := 0 // consecutive failures
 	for retry := backoff.New(time.Second, time.Minute); ; {
 		select {
 		case <-p.outweighed:
@@ -198,11 +198,13 @@ func (p *primary) takeSnapshot(ctx context.Context, isDue func(*history) bool) e
 	})
 }
 
-// maxSnapshotStep bounds what a snapshot appends between two commits, give or take a piece.
+// maxSnapshotStep bounds the bytes that a snapshot appends between two commits.  The last piece may
+// exceed it.
 const maxSnapshotStep = 16 << 20
 
-// copySnapshot appends the pieces of a frozen state to the log.  It leaves the log to the calls for half of
-// the time, unless it has to catch up: it copies twice as many bytes as they commit, which bounds the log.
+// copySnapshot appends the pieces of a frozen state to the log.  It normally pauses for half of the
+// time, so that calls can commit.  It skips the pauses while it has copied less than twice the bytes
+// that calls have committed meanwhile, which bounds the growth of the log.
 func (p *primary) copySnapshot(ctx context.Context, source *memberLink, valid func() error) (chunks span, size int, err error) {
 	tail := func() int {
 		p.mu.Lock()
@@ -256,7 +258,8 @@ func (p *primary) freezeState(ctx context.Context, least mark) (*memberLink, mar
 	return nil, mark{}, context.Cause(p.ctx)
 }
 
-// snapshotSourceLocked returns the connection to a member in sync, or nil.  A standby spares the primary.
+// snapshotSourceLocked returns the connection to a member in sync, or nil.  It prefers a standby, to
+// keep the load off the primary.
 func (p *primary) snapshotSourceLocked() (source *memberLink) {
 	for _, i := range rand.Perm(len(p.members)) {
 		if m := p.members[i]; m.statusLocked().InStep && !m.leaving && (source == nil || m != p.current) {
@@ -266,8 +269,8 @@ func (p *primary) snapshotSourceLocked() (source *memberLink) {
 	return source
 }
 
-// askBetweenBatches has the member's goroutine run one step of a snapshot.  A batch may wait behind it
-// unwatched, so a member that does not answer is disconnected.
+// askBetweenBatches has the member's goroutine run one step of a snapshot.  A batch that waits
+// behind the step has no health check yet, so a member that does not answer is disconnected.
 func (p *primary) askBetweenBatches(ctx context.Context, link *memberLink, step string, args ...any) (b []byte, err error) {
 	done := make(chan struct{})
 	task := func() error {
@@ -294,7 +297,8 @@ func (p *primary) askBetweenBatches(ctx context.Context, link *memberLink, step 
 	return nil, fmt.Errorf("member %s: %w", link.uri, err)
 }
 
-// isReplaced reports whether a state is a chain whose snapshot the committed state no longer has.
+// isReplaced reports whether s is a chain whose snapshot is no longer the base of the committed
+// state.
 func (p *primary) isReplaced(s storedState) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -32,7 +32,7 @@ func (p *primary) watch(m *primaryMember, b *batch, result <-chan outcome) outco
 			_, age := b.link.running()
 			if h == responsive || age < probeAfter {
 				heard = time.Now()
-			} else if (min(time.Since(heard), age+probeAfter) >= limit || h == unreachable && b.calls[0].failures == 0) && p.evictHung(m) {
+			} else if (min(time.Since(heard), age+probeAfter) >= limit || (h == unreachable && b.calls[0].failures == 0)) && p.evictHung(m) {
 				return outcome{err: errHung}
 			}
 		}

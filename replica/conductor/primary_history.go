@@ -106,7 +106,9 @@ func (h *history) addDelta(e *fsm.Event) error {
 	}
 	next := *h.chain()
 	next.head = mark{r.id, e.Number}
-	h.state, h.through, h.changed, h.early = &next, e.Number, true, nil
+	h.state, h.through = &next, e.Number
+	h.changed = true
+	h.early = nil
 	return h.results.apply(r.results)
 }
 

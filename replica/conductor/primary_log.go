@@ -128,7 +128,8 @@ func (p *primary) appendLogLocked(record []byte, entries ...fsm.NewEvent) (bool,
 			}
 			return false, p.catchUpLogLocked()
 		case r.Code == fsm.DiskFull:
-			if err = python.PyroError.New("the disk of node %s is full: %s takes no changes", p.fullNode(r), p.object); !unsure {
+			err = python.PyroError.New("the disk of node %s is full: %s takes no changes", p.fullNode(r), p.object)
+			if !unsure { // otherwise an earlier attempt may still be committed
 				return false, err
 			}
 		default:
@@ -150,8 +151,8 @@ func (p *primary) isInLog(number uint64, record []byte) (bool, error) {
 	return len(events) > 0 && events[0].Number == number && bytes.Equal(events[0].Data, record), err
 }
 
-// retryAppendLogLocked appends a record, and retries after each conflict for as long as valid,
-// which runs under p.mu, returns nil.
+// retryAppendLogLocked appends a record, and retries after each conflict.  Before each attempt it
+// calls valid with p.mu locked, and gives up if that returns an error.
 func (p *primary) retryAppendLogLocked(record []byte, valid func() error, entries ...fsm.NewEvent) error {
 	for {
 		p.mu.Lock()
@@ -255,7 +256,7 @@ func (s plainState) commitLogLocked(p *primary, results []byte, entries []fsm.Ne
 }
 
 // checkpointLogLocked writes a checkpoint that covers the whole log.  It takes effect when its last
-// part is committed, so that part takes the entries for the outbox along.
+// part is committed, so the outbox entries are appended in the same command as that part.
 func (p *primary) checkpointLogLocked(s *savedState, valid func() error, entries ...fsm.NewEvent) error {
 	s.through = p.next - 1
 	var last []byte

@@ -50,8 +50,8 @@ type primaryMember struct {
 	failed   bool // the last connection or resync has failed, so no election waits for the member
 	lastErr  error
 	since    time.Time         // when inSync changed
-	notes    []string          // as the member has last reported them
-	grants   map[string]string // the topics to which it may publish, each with its identity
+	notes    []string          // the notes that the member last reported
+	grants   map[string]string // maps each topic that the member may publish to, to the identity it uses
 }
 
 // memberLink is one connection to a member.  A resync is valid only for its connection: the server
@@ -82,7 +82,8 @@ func (m *primaryMember) run() {
 	defer close(m.gone)
 	defer m.cancel()
 	p := m.engine
-	// A server that has lost its lease in a call joins again, perhaps before that call is committed.
+	// Wait until any earlier member with this URI is dismissed.  A server that has lost its lease
+	// during a call joins again, perhaps before that call is committed.
 	p.await(m.ctx, func() bool {
 		return !slices.ContainsFunc(p.leavers, func(old *primaryMember) bool { return old.uri == m.uri })
 	})
@@ -105,12 +106,13 @@ func (m *primaryMember) run() {
 	}
 }
 
-// offers returns what the engine allows a server of the Python package.
+// offers returns the capabilities that the engine offers to a pc.serve server in the handshake.
 func (p *primary) offers() map[string]any {
-	// Only primary mode can let the server take calls in its own encoding: it replays no calls, which
-	// an older member could not read.
+	// Only primary mode can let the server accept calls in its own encoding.  Active mode replays
+	// calls, and an older member could not decode them.
 	offers := map[string]any{"packed": true}
-	// A batch of reads has no commit, so the server must know the reads that it has not declared itself.
+	// A batch of reads has no commit, and so cannot publish.  The server therefore needs to know the
+	// methods that only the definition declares read-only.
 	offers["outbox"] = append([]string{}, p.definition.Read...)
 	return offers
 }
@@ -313,7 +315,11 @@ func (p *primary) chooseLocked(inGrace bool) *primaryMember {
 			best = m
 		}
 	}
-	if best == nil || p.isHaltedLocked() || inGrace && p.anyLocked(func(m *primaryMember) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }) {
+	if best == nil || p.isHaltedLocked() {
+		return nil
+	}
+	isBetter := func(m *primaryMember) bool { return !m.failed && !m.leaving && rank(m) < rank(best) }
+	if inGrace && p.anyLocked(isBetter) {
 		return nil
 	}
 	return best
@@ -362,8 +368,8 @@ func (p *primary) mayHaveOverlapped(m *primaryMember, took time.Duration) bool {
 }
 
 // refreshStandbys keeps the standbys near the committed state until the engine stops.  It resyncs
-// one at a time, so that a new leader finds a member that this leader was not using.  Those of a chain
-// need only deltas, and follow closely.
+// one at a time, so that a new leader finds a member that this leader was not using.  The standbys
+// of an object with tables need only deltas, and follow closely.
 func (p *primary) refreshStandbys() {
 	for pause := refreshPause; ; {
 		select {
@@ -415,7 +421,8 @@ func (p *primary) setMembers(_ context.Context, endpoints []endpoint) {
 	}
 	for _, m := range p.members {
 		if !slices.Contains(members, m) {
-			m.leaving, leaving = true, append(leaving, m)
+			m.leaving = true
+			leaving = append(leaving, m)
 		}
 	}
 	p.members = members
@@ -462,7 +469,7 @@ func (m *primaryMember) statusLocked() MemberStatus {
 		if request, age := m.link.running(); age > max(slowResync, 4*m.syncTook) {
 			s.InStep, s.Since, s.Trouble = false, time.Now().Add(-age), request.Method()+" does not return"
 			s.Loading = true
-			if request.Method() == joinedSet { // a method of the package, whose name tells its users nothing
+			if request.Method() == joinedSet { // the name of this internal method would mean nothing to users
 				s.Trouble = "still loading the state, which takes long if it is large or its classes have changed"
 			}
 		}

@@ -13,8 +13,9 @@ const maxCommitEvents = 512 << 10
 // outbox returns the name of the object's outbox, which exists from its first event on.
 func (a *assignment) outbox() string { return outboxOf(a.object, a.created) }
 
-// stageLogLocked prepares the commit of a batch's events.  It returns the entries that the record of the
-// commit must take along, and appends those that do not fit.
+// stageLogLocked prepares the commit of a batch's events.  It returns the outbox entries that go
+// into the same command as the commit record.  Entries that do not fit there are staged in the
+// outbox now.
 func (p *primary) stageLogLocked(events []publication) ([]fsm.NewEvent, error) {
 	if len(events) == 0 {
 		return p.rollBackStagedLogLocked(), nil
@@ -49,9 +50,9 @@ func (p *primary) stageLogLocked(events []publication) ([]fsm.NewEvent, error) {
 	return append(entries, commitEntry(len(events))), nil
 }
 
-// rollBackStagedLogLocked returns the entry by which the relay discards what a failed commit has staged,
-// or nil if there is no need.  Those entries could otherwise fill the outbox, so that no later event would
-// ever come to settle them.
+// rollBackStagedLogLocked returns an entry that makes the relay discard the entries that a failed
+// commit has staged, or nil if there is no need.  Those entries could otherwise fill the outbox, so
+// that no later event would ever come to settle them.
 func (p *primary) rollBackStagedLogLocked() []fsm.NewEvent {
 	if !p.mayHaveStaged {
 		return nil

@@ -13,11 +13,11 @@ const (
 // unbatchedTime is how long calls run one by one after a bad call has made others run again.
 const unbatchedTime = time.Minute
 
-// pace is what primary mode has measured of its batches.
+// pace holds the measurements by which primary mode sizes its batches.
 type pace struct {
 	overhead  filtered  // time to read the state and commit it
 	tail      filtered  // time of a batch's calls after the first
-	unbatched time.Time // until when each call is a batch of its own
+	unbatched time.Time // each call is a batch of its own until this time
 }
 
 // filtered has the last two samples of a duration.  Using the smaller one ignores an outlier.
@@ -26,7 +26,7 @@ type filtered [2]time.Duration
 func (f *filtered) add(d time.Duration) { f[0], f[1] = f[1], d }
 func (f *filtered) get() time.Duration  { return min(f[0], f[1]) }
 
-// batchTime returns the bound of a batch for a primary whose resync took that long.
+// batchTime returns the time limit of a batch, given the duration of the primary's last resync.
 func (p *pace) batchTime(resync time.Duration) time.Duration {
 	return min(max(amortization*max(p.overhead.get(), resync), minBatchTime), maxBatchTime)
 }

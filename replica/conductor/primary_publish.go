@@ -38,7 +38,7 @@ const maxGrants = 256
 // grantRequest is the payload of requestGrant.
 type grantRequest struct {
 	Token string
-	Topic string // as the server spells it
+	Topic string // the server's spelling, not case-folded
 	Who   string
 }
 
@@ -104,7 +104,7 @@ func checkDelay(view *fsm.View, t *fsm.Topic, seconds any) error {
 		reason = delays.TooLong(r.Text)
 	}
 	e := python.ValueError.New("topic %s: %s", topic.Quote(t.Name), reason)
-	e.Attributes = map[string]any{"code": int64(r.Code)} // as the event service has it
+	e.Attributes = map[string]any{"code": int64(r.Code)} // the event service sets the same attribute
 	return e
 }
 
@@ -196,9 +196,9 @@ func (p *primary) reportIn(m *primaryMember, reply *pipeline.Reply) (*batchRepor
 	return report, reply, err
 }
 
-// The limits of an event, as the event server has them.
+// The size limits of an event, which match those of the event broker.
 const (
-	maxEventBytes     = 1<<20 + 1<<10 + 1 // with the id of its serializer
+	maxEventBytes     = 1<<20 + 1<<10 + 1 // includes one byte for the serializer ID
 	maxEventTextBytes = 255
 )
 

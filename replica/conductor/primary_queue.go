@@ -33,7 +33,7 @@ type queuedCall struct {
 	waiters  int
 	exempt   bool // the call is not shed, since it has started or is being retried
 	failures int  // attempts that have ended with the loss of the primary
-	isolated bool // the call runs in a batch of its own, since one with others has failed
+	isolated bool // the call runs in a batch of its own, because its earlier batch has failed
 }
 
 // maxAbandoned bounds [primary].abandoned.
@@ -100,7 +100,7 @@ func (p *primary) shedIfLateLocked(c *queuedCall) <-chan time.Time {
 	if slack := c.ticket.Slack(p.pace.replyDelay()); slack > 0 {
 		return time.After(slack)
 	}
-	if p.current == nil { // an outage, which has an error of its own
+	if p.current == nil { // this is an outage and not overload; checkVacancy reports it
 		return time.After(retryDelay)
 	}
 	if p.dequeueLocked(c) && !p.recallLocked(c) {
@@ -208,15 +208,16 @@ func (p *primary) abandonLocked(c *queuedCall) {
 	p.finishLocked(c, nil, context.Canceled)
 }
 
-// takeLocked removes the calls of the next batch from the queue, and answers those before them that
-// must not run.
+// takeLocked removes the calls of the next batch from the queue.  On the way it finishes calls that
+// must not run, such as duplicates and calls that would miss their deadline.
 func (p *primary) takeLocked() (calls []*queuedCall) {
 	var taken, size int
 	var work time.Duration
 	limit, unbatched := p.pace.batchTime(p.current.syncTook), p.pace.isUnbatched()
 	for _, c := range p.queue {
 		cost := c.ticket.Cost(limit)
-		if len(calls) > 0 && (unbatched || c.isolated || calls[0].isolated || len(calls) == maxBatchCalls || size > maxBatchBytes || work+cost >= limit) {
+		isFull := len(calls) == maxBatchCalls || size > maxBatchBytes || work+cost >= limit
+		if len(calls) > 0 && (unbatched || c.isolated || calls[0].isolated || isFull) {
 			break
 		}
 		taken++
@@ -230,7 +231,9 @@ func (p *primary) takeLocked() (calls []*queuedCall) {
 			p.finishLocked(c, nil, admission.ErrOverloaded)
 		default:
 			c.exempt = true
-			calls, size, work = append(calls, c), size+c.request.Bytes(), work+cost
+			calls = append(calls, c)
+			size += c.request.Bytes()
+			work += cost
 		}
 	}
 	p.queue = slices.Delete(p.queue, 0, taken)
@@ -245,6 +248,7 @@ func (p *primary) requeue(calls []*queuedCall) {
 }
 
 // finishLocked answers a call.  If it was committed, the history must have its key by now.
+// Otherwise a retry would find the key neither there nor in p.pending, and would run again.
 func (p *primary) finishLocked(c *queuedCall, reply []byte, err error) {
 	if !c.read {
 		delete(p.pending, c.id())

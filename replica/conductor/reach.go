@@ -20,7 +20,8 @@ const (
 	yieldCooldown = 5 * time.Minute
 )
 
-// yieldIfCutOff runs until ctx, the node's term, ends.
+// yieldIfCutOff transfers leadership if a follower reaches more objects than this node.  It runs
+// until ctx ends with the node's term.
 func (s *Service) yieldIfCutOff(ctx context.Context) {
 	for previous := ""; deadline.Sleep(ctx, reachInterval); {
 		if !s.yielded.IsZero() && time.Since(s.yielded) < yieldCooldown {
@@ -40,7 +41,8 @@ func (s *Service) yieldIfCutOff(ctx context.Context) {
 	}
 }
 
-// betterLeader returns a node that reaches all objects that this one does, and one more, or "".
+// betterLeader returns a node that reaches every object that this node reaches, and at least one
+// more, which it also returns.  Both results are "" if there is no such node.
 func (s *Service) betterLeader(ctx context.Context) (node, object string) {
 	var served, down []string
 	for _, o := range s.Stats().Objects {
@@ -95,7 +97,7 @@ func (s *Service) reachFrom(ctx context.Context, n fsm.Node, object string) erro
 
 // answerReach serves requestReach.
 func (s *Service) answerReach(ctx context.Context, object string) error {
-	if !s.isRunning() || s.cluster.LeaderAddress() == "" || s.opts.Ready != nil && s.opts.Ready(ctx) != nil {
+	if !s.isRunning() || s.cluster.LeaderAddress() == "" || (s.opts.Ready != nil && s.opts.Ready(ctx) != nil) {
 		return errors.New("conductor: this node is no ready follower")
 	}
 	return s.reach(ctx, object)

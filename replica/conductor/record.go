@@ -14,8 +14,8 @@ const (
 	recordCall  recordKind = 1 // the rest is the request
 	recordState recordKind = 2 // a part of a checkpoint: id, through, part, parts, and bytes
 	recordReset recordKind = 3 // URI of a member that may have got a call too late
-	// recordBegin is the first record that a engine writes, with its random id.  It invalidates
-	// all later skip records of earlier engines.
+	// recordBegin is the first record that an engine writes, with its random id.  It invalidates all
+	// later skip records of earlier engines.
 	recordBegin recordKind = 4
 	recordSkip  recordKind = 5 // id of the engine, and number of a call that no member may run
 

@@ -33,9 +33,9 @@ const (
 // it changes.
 type results struct {
 	sessions map[[16]byte]*keySession
-	used     list.List // of *keySession, the least recently used one first
-	keys     list.List // of *cachedKey, the oldest first
-	replies  list.List // of *cachedKey that have a reply, the oldest first
+	used     list.List // holds *keySession, least recently used first
+	keys     list.List // holds *cachedKey, oldest first
+	replies  list.List // holds each *cachedKey that has a reply, oldest first
 	bytes    int       // size of all replies
 }
 
@@ -108,14 +108,16 @@ func (s *keySession) find(sequence uint64) (int, bool) {
 
 func (t *results) addSession(id [16]byte, floor uint64) *keySession {
 	s := &keySession{id: id, floor: floor}
-	s.used, t.sessions[id] = t.used.PushBack(s), s
+	s.used = t.used.PushBack(s)
+	t.sessions[id] = s
 	return s
 }
 
 func (t *results) addKey(s *keySession, sequence uint64, reply []byte) {
 	k := &cachedKey{session: s, sequence: sequence}
 	i, _ := s.find(sequence)
-	k.inKeys, s.keys = t.keys.PushBack(k), slices.Insert(s.keys, i, k)
+	k.inKeys = t.keys.PushBack(k)
+	s.keys = slices.Insert(s.keys, i, k)
 	t.cacheReply(k, reply)
 }
 
@@ -124,7 +126,8 @@ func (t *results) cacheReply(k *cachedKey, reply []byte) {
 		return
 	}
 	k.reply, k.inReplies = reply, t.replies.PushBack(k)
-	for t.bytes += len(reply); t.bytes > maxReplyBytes && t.replies.Len() > 1; {
+	t.bytes += len(reply)
+	for t.bytes > maxReplyBytes && t.replies.Len() > 1 {
 		t.dropReply(t.replies.Front().Value.(*cachedKey))
 	}
 }

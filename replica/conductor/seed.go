@@ -79,9 +79,9 @@ var errAllInitial = errors.New("the members have only their initial objects")
 
 // seed writes the first checkpoint.  It changes no member before that is in the log.
 //
-// After a restore from a backup without states, the members have the only copies of the state.  So one that
-// has only its initial object, as after a restart, is the source only if all are like that, and only if
-// the operator allows it.
+// After a restore from a backup without states, the members have the only copies of the state.  So a
+// member that has only its initial object, as after a restart, becomes the source only if no member
+// has more, and the operator allows it.
 func (v *supervisor) seed(ctx context.Context, s *settings, members []endpoint, term uint64) error {
 	d := &s.Definition
 	followsEnd := d.isOfPackage(v.object) && hasTombstone(v.cluster.LocalView(), v.object) && !s.StateLost
@@ -157,7 +157,7 @@ func (v *supervisor) seedFromFirst(ctx context.Context, d *Definition, members [
 	if err != nil {
 		return err
 	}
-	if err := probe(d, inspections, source.state); err != nil { // the members have their state back
+	if err := probe(d, inspections, source.state); err != nil { // probe has restored the members' state
 		if _, failed := v.cluster.Apply(ctx, fsm.Command{Kind: fsm.KindPurge, Name: topicOf(v.object), Number: last + 1}); failed != nil {
 			err = errors.Join(err, failed)
 		}

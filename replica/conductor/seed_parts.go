@@ -54,7 +54,8 @@ func (v *supervisor) seedFromParts(ctx context.Context, source *inspection) erro
 	if err == nil {
 		return v.replaceState(&savedState{state: newChain(chunks, size, chunks.last)})
 	}
-	// The log would otherwise grow with each attempt.  No later leader has written before these chunks.
+	// Purge the chunks, or the log would grow with each attempt.  This is safe, because no later
+	// leader has written before them.
 	v.cluster.Apply(context.WithoutCancel(ctx), fsm.Command{Kind: fsm.KindPurge, Name: topicOf(v.object), Number: chunks.last + 1})
 	return fmt.Errorf("member %s: %w", source.uri, err)
 }

@@ -49,14 +49,16 @@ type Options struct {
 	// Transfer makes another node the leader.  It is called if only that node reaches the members of
 	// an object; nil disables the check.
 	Transfer func(ctx context.Context, node string) error
-	// Ready returns why this node should not be made the leader in that way.  It may be nil.
+	// Ready returns an error if this node is not fit to become the leader by such a transfer.  It may
+	// be nil.
 	Ready func(ctx context.Context) error
 }
 
 // DefaultPrimaryTimeout leaves half of the clients' default timeout for the next primary.
 const DefaultPrimaryTimeout = 5 * time.Second
 
-// MinPrimaryTimeout is the duration of one failed health check.  A timeout is rounded up to a multiple.
+// MinPrimaryTimeout is the duration of one failed health check.  A primary timeout is rounded up to
+// a multiple of it.
 const MinPrimaryTimeout = probeAfter + dialTimeout
 
 // Guard checks permissions.  Package acl implements it, and explains the actions.
@@ -82,7 +84,7 @@ func (openGuard) As(ctx context.Context, _ string) context.Context { return ctx 
 // Service accepts calls of replicated objects at one node, and drives their members while the node
 // is the leader.  Its methods are safe for concurrent use.
 type Service struct {
-	maxResult int // limit of a result; opts.Proxy has that of a state
+	maxResult int // size limit of a result; the limit of a state is in opts.Proxy
 
 	opts    Options
 	log     *slog.Logger
@@ -94,14 +96,16 @@ type Service struct {
 	counted counters
 	yielded time.Time // when yieldIfCutOff last transferred leadership; only it uses the field
 
-	retryCtx    context.Context // ends the retries while there is no leader: when this node stops, all may be stopping
+	// retryCtx ends the retries during a shutdown.  All nodes may be stopping, so that there will be
+	// no leader to wait for.
+	retryCtx    context.Context
 	stopRetries context.CancelFunc
-	lastContact atomic.Pointer[time.Time] // with a leader, since Drain was called; nil before
+	lastContact atomic.Pointer[time.Time] // last contact with a leader; nil until Drain is called
 
 	mu          sync.Mutex                 // guards what follows
-	supervisors map[string]*supervisor     // by object; empty unless this node leads
-	appenders   map[string]*appender       // by object
-	watches     map[string]*interfaceWatch // by object
+	supervisors map[string]*supervisor     // keyed by object name; empty unless this node leads
+	appenders   map[string]*appender       // keyed by object name
+	watches     map[string]*interfaceWatch // keyed by object name
 	handover    *handover                  // nil unless the objects of this term are paused
 }
 
@@ -172,7 +176,7 @@ func (s *Service) lead(ctx context.Context, until func(context.Context) (time.Ti
 			v := running[object]
 			if v != nil && (!defined || v.created != t.Created) {
 				v.stop()
-				<-v.ended // a successor would call the same members
+				<-v.ended // wait, or a new supervisor would call the same members concurrently
 				s.followOutbox(ctx, &wg, view, outboxOf(object, v.created))
 				v = nil
 				delete(running, object)

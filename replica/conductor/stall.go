@@ -13,7 +13,7 @@ const stallMemory = 30 * time.Second
 type stallClock struct {
 	mu      sync.Mutex // guards what follows
 	waiting int
-	since   time.Time // of the first call after the last answer; zero if there was none
+	since   time.Time // when the wait for the next answer began; zero if no call is unanswered
 	left    time.Time // when a call last ended
 }
 

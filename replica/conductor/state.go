@@ -18,15 +18,16 @@ type storedState interface {
 	encode() []byte
 	// checkpointKind returns the kind of the records of a checkpoint, with or without idempotency keys.
 	checkpointKind(hasKeys bool) recordKind
-	// firstNeeded returns the first event that must stay in the log after a checkpoint through that event.
+	// firstNeeded returns the first event that must stay in the log, given the last event that a
+	// checkpoint covers.
 	firstNeeded(through uint64) uint64
-	// withTail returns the state for a checkpoint that is written at that [history].tail, and
-	// savedTail returns the tail with which a history continues after that checkpoint.
+	// withTail returns the state to write in a checkpoint, given the current [history].tail.  After
+	// that checkpoint, the history's tail restarts at savedTail.
 	withTail(tail int) storedState
 	savedTail() int
-	// resyncBytes returns how many bytes a new member gets, at that [history].tail.
+	// resyncBytes returns how many bytes a new member must load, given the current [history].tail.
 	resyncBytes(tail int) int
-	// unchanged returns the change that commits results alone.
+	// unchanged returns an empty change, for a commit that has only results.
 	unchanged() change
 	// giveTo sets a member to this state.  set is the name of its setter.
 	giveTo(ctx context.Context, l *memberConn, set string) (resyncReport, error)
@@ -34,10 +35,11 @@ type storedState interface {
 	leaveWith(ctx context.Context, v *supervisor, m endpoint, term uint64) error
 }
 
-// change is what a batch has made of the state: a [plainState], or a [delta].
+// change is the effect of a batch on the state: a new [plainState], or a [delta].
 type change interface {
-	// commitLogLocked commits the change with the results of its batch.  The record that completes
-	// the commit takes the entries for the outbox along.  It reports whether it wrote a checkpoint.
+	// commitLogLocked commits the change with the results of its batch.  The outbox entries are
+	// appended in the same command as the record that completes the commit.  It reports whether it
+	// wrote a checkpoint.
 	commitLogLocked(p *primary, results []byte, entries []fsm.NewEvent) (compacted bool, err error)
 	// reportedSizes returns what the member has measured, which is zero without tables.
 	reportedSizes() stateSizes
@@ -59,7 +61,7 @@ func (s plainState) checkpointKind(hasKeys bool) recordKind {
 	if hasKeys {
 		return recordKeyedState
 	}
-	return recordState // which nodes of log format 3 can read
+	return recordState // nodes of log format 3 can read this kind
 }
 
 // setRequest returns the call that sets a member to this state.  It shares the memory of s.

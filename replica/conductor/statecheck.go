@@ -30,7 +30,7 @@ func unsavable(get, format string, args ...any) error {
 // ask omits that check.
 func checkState(state *pipeline.Reply, get string, ask func(*pipeline.Request) (*pipeline.Reply, error)) error {
 	if err := state.Err(); err != nil {
-		if get == joinedGet { // users have not written it
+		if get == joinedGet { // the getter is internal, so the message omits its name
 			return unsavable(get, "%s", python.ExceptionOf(err).Text())
 		}
 		return unsavable(get, "%s raises %v", get, err)
@@ -75,7 +75,7 @@ func countSerpentBytes(text []byte) (n uint64) {
 		if quote != '\'' && quote != '"' {
 			continue
 		}
-		if i > 0 && text[i-1] == 'b' || hasBase64Mark(text[i:]) {
+		if (i > 0 && text[i-1] == 'b') || hasBase64Mark(text[i:]) {
 			n++
 		}
 		for i++; i < len(text) && text[i] != quote; i++ {

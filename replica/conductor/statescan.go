@@ -56,7 +56,7 @@ type scanner struct {
 	data []byte
 	pos  int
 	refs []scanned // values with marshalRefFlag, by number
-	path []step    // from the top to the current value
+	path []step    // the steps from the root to the current value
 	flaw string
 	err  error
 }
@@ -64,7 +64,7 @@ type scanner struct {
 // scanned sums up a value.
 type scanned struct {
 	hash    uint64
-	offset  uint32 // of its type byte
+	offset  uint32 // position of the value's type byte
 	bytes   uint32 // number of values of type bytes in it; saturates
 	mutable bool   // it is or contains a list, dict or set
 }

@@ -13,8 +13,8 @@ import (
 type Status struct {
 	Object  string         `json:"object"`
 	Members []MemberStatus `json:"members"`
-	// Changes is the number of the last event in the object's log, Saved that of the last event
-	// that the latest checkpoint covers, and StateBytes the size of its state.
+	// Changes is the number of the last event in the object's log.  Saved is the number of the last
+	// event that the latest checkpoint covers, and StateBytes is the size of that checkpoint's state.
 	Changes    uint64 `json:"changes"`
 	Saved      uint64 `json:"saved"`
 	StateBytes int    `json:"state_bytes"`
@@ -60,8 +60,8 @@ type Status struct {
 type WaitingEvents struct {
 	Object string    `json:"object"`
 	Count  int       `json:"count"`
-	Topic  string    `json:"topic"`          // of the first event
-	Since  time.Time `json:"since,omitzero"` // when that was committed
+	Topic  string    `json:"topic"`          // topic of the first event
+	Since  time.Time `json:"since,omitzero"` // when the first event was committed
 	Reason string    `json:"reason"`
 	Remedy string    `json:"remedy"`
 }
@@ -89,7 +89,7 @@ type MemberStatus struct {
 
 // isThatOf reports whether a status shows the members of this definition.
 func (d *Definition) isThatOf(s *Status) bool {
-	return d.Group == s.Group && d.Group != "" || slices.EqualFunc(d.Members, s.Members, func(text string, m MemberStatus) bool {
+	return (d.Group == s.Group && d.Group != "") || slices.EqualFunc(d.Members, s.Members, func(text string, m MemberStatus) bool {
 		uri, err := python.ParseURI(text)
 		return err == nil && uri.String() == m.URI
 	})

@@ -49,7 +49,7 @@ type supervisor struct {
 	endpoints  []endpoint
 	current    *engineRun
 	operations map[uint64]*operation // recent operations, by id
-	uploads    map[uint64][]byte     // for requestLoad and requestUploaded, by id
+	uploads    map[uint64][]byte     // data for requestLoad and requestUploaded, keyed by upload ID
 }
 
 // engineRun is the lifetime of one engine, including the attempts to start it.
@@ -162,8 +162,8 @@ func (v *supervisor) keepRunning(r *engineRun) {
 	for retry := backoff.New(retryDelay, maxRetryDelay); ; {
 		err := v.runEngine(r, false)
 		if errors.Is(err, errNoCheckpoint) && r.ctx.Err() == nil {
-			// The first state is taken in the same attempt, so that the status names what hinders that
-			// during the whole wait for the next one.
+			// Seed the first state in the same attempt.  If seeding fails, the status then shows that
+			// error throughout the backoff.
 			v.dropEngine(r, nil)
 			err = v.runEngine(r, true)
 		}
@@ -288,9 +288,9 @@ func (v *supervisor) withEngine(ctx context.Context, use func(engine) error) err
 	return err
 }
 
-// withSuccessiveEngines is withEngine for work that is safe to repeat.  If another operation stops the
-// engine, the next engine does the work.  A queued operation must not call it, since no engine starts
-// while one of those runs.
+// withSuccessiveEngines is withEngine for work that is safe to repeat.  If another operation stops
+// the engine, the next engine does the work.  A queued operation must not call it, since no engine
+// starts while a queued operation runs.
 func (v *supervisor) withSuccessiveEngines(ctx context.Context, use func(engine) error) error {
 	for {
 		err := v.withEngine(ctx, use)

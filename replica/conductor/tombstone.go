@@ -89,17 +89,18 @@ func (s *Service) viewAfterEnd(ctx context.Context, object string) (*fsm.View, e
 func (s *Service) isLeftOver(ctx context.Context, object string, m endpoint) bool {
 	ctx, cancel := context.WithTimeout(ctx, joinWait)
 	defer cancel()
-	// The questions change nothing, so they need no leader's lease, and the lowest term.
+	// These requests change nothing, so they need no leader lease, and use the lowest term.
 	unfenced := newFence(s, object, func(context.Context) (time.Time, error) { return time.Now().Add(time.Hour), nil })
 	served, err := unfenced.hasServed(ctx, m, 0)
 	return err == nil && served
 }
 
-// hasServed asks a server of the package whether it has ever been given the state of an object.  One of
-// release 0.3 or 0.4 cannot tell, and counts as new, or it could never create the object.
+// hasServed asks a pc.serve server whether it has ever been given the state of an object.  A server
+// of release 0.3 or 0.4 cannot tell.  It counts as new, since it could otherwise never create the
+// object.
 func (f *fence) hasServed(ctx context.Context, m endpoint, term uint64) (bool, error) {
-	// Those releases would answer "dump" with their state in any case.  This step came with that one,
-	// and is harmless outside of a batch.
+	// Releases 0.3 and 0.4 cannot report an initial object in reply to "dump".  Detect them with the
+	// step "begin", which they also lack, and which is harmless outside of a batch.
 	x := f.inspect(ctx, m, term, joinedGet, "begin", 0, []any{})
 	defer x.close()
 	if errors.Is(x.err, python.TypeError) {
