@@ -24,10 +24,10 @@ import (
 )
 
 const (
-	minBackoff   = 20 * time.Millisecond // between two rounds over unreachable nodes; doubles up to maxBackoff
+	minBackoff   = 20 * time.Millisecond // first pause after all nodes were unreachable; doubles up to maxBackoff
 	maxBackoff   = time.Second
-	openTimeout  = 10 * time.Second // for creating a subscription
-	closeTimeout = time.Second      // for telling a node that a subscription has ended
+	openTimeout  = 10 * time.Second // time limit for creating a subscription
+	closeTimeout = time.Second      // time limit for notifying a node that a subscription has ended
 
 	// defaultSilenceTimeout is the keepalive timeout. A slow call does not trigger it, because the
 	// node still answers pings: publishers may have to wait for subscribers.
@@ -50,9 +50,9 @@ type ClientOptions struct {
 	// and [Client.Read] return [ErrOtherCluster] if the cluster id changes. A cluster that was
 	// restored from a backup has other events at the latest offsets.
 	SameCluster bool
-	// SameTopics is the same for single topics. Once [Client.TopicStatus] has succeeded for one, it,
-	// reads, and appends without a delay fail with [ErrUnknownTopic] after its removal, even if another
-	// topic has got its name. It needs nodes of release 0.6.
+	// SameTopics is like SameCluster, for single topics. Once [Client.TopicStatus] has succeeded for
+	// a topic, its removal makes TopicStatus, reads, and appends without a delay fail with
+	// [ErrUnknownTopic], even if a new topic has the same name. It needs nodes of release 0.6.
 	SameTopics bool
 	// SilenceTimeout is the keepalive timeout: the client fails over when a node has answered
 	// neither calls nor pings for this long. Zero means 2 s. Within one network, 300 ms is enough.
@@ -68,12 +68,12 @@ type Client struct {
 	opts      ClientOptions
 	publisher publisher
 	session   leaderwrite.Client     // gives writes their idempotency keys, and tracks the leader
-	writers   *failover.Proxy        // for writes; prefers the leader, if it is one of the nodes
-	bulk      *failover.Proxy        // the same for large appends, so that acknowledgements do not wait behind them
-	readers   *failover.Proxy        // for calls that any node can answer
-	shared    sharedProxies          // for durable subscriptions
+	writers   *failover.Proxy        // sends writes; prefers the leader, if it is one of the nodes
+	bulk      *failover.Proxy        // sends large appends, so that acknowledgements do not wait behind them
+	readers   *failover.Proxy        // sends the calls that any node can answer
+	shared    sharedProxies          // connections of the durable subscriptions
 	cluster   atomic.Pointer[string] // the cluster id that SameCluster expects; nil until it is known
-	created   sync.Map               // by topic, the uint64 that identifies the one that SameTopics expects
+	created   sync.Map               // maps a topic's name to the uint64 incarnation that SameTopics expects
 
 	ctx    context.Context // ends with the client
 	cancel context.CancelCauseFunc

@@ -18,14 +18,14 @@ const (
 	settleGrace = 5 * time.Second
 )
 
-// outcome is how events have ended.
+// outcome is the result of handling events: an acknowledgement or a failure.
 type outcome struct {
-	group   string   // the token of the group that has delivered them
-	failure *failure // nil if they are acknowledged
+	group   string   // token of the consumer group that delivered the events
+	failure *failure // nil for an acknowledgement
 }
 
-// ackBatch holds the outcomes that are sent together: new acknowledgements, and whatever has found no
-// leader before. Its maps usually have a single key.
+// ackBatch holds the outcomes that are sent together: new acknowledgements, and earlier outcomes
+// that reached no leader. Its maps usually have a single key.
 type ackBatch struct {
 	numbers map[outcome][]uint64
 	done    chan struct{} // closed when errs is known
@@ -160,8 +160,8 @@ func (s *DurableSubscription) send(ctx context.Context, o outcome, numbers []uin
 	return s.c.call(ctx, s.c.writers, s.topic, method, nil, args...)
 }
 
-// isOwedAfter reports whether the outcome must be sent again after that result. Without a token it must
-// not, because a later call could hit other events at the same offsets of a restored cluster.
+// isOwedAfter reports whether the outcome must be resent after err. An outcome without a group token
+// is never resent, because a restored cluster could have other events at the same offsets.
 func (o outcome) isOwedAfter(err error) bool {
 	return err != nil && o.group != "" && !isFinal(err, true)
 }
@@ -174,7 +174,7 @@ func (s *DurableSubscription) postpone(o outcome, numbers []uint64) {
 	b.numbers[o] = append(b.numbers[o], numbers...)
 }
 
-// letGo stops holding events that were held only until the cluster would answer to this outcome.
+// letGo forgets the events that were held only while this outcome awaited the cluster's reply.
 func (s *DurableSubscription) letGo(o outcome, numbers []uint64) {
 	defer s.signalProgress()
 	s.mu.Lock()
@@ -216,9 +216,10 @@ func (s *DurableSubscription) awaitAcks() {
 	}
 }
 
-// settlingContext returns the context for a call about an event that the program has. A program
-// that stops cancels ctx while its last job runs, and that job must not run again. So the call goes
-// on for settleGrace after that. Only a deadline that passes during the call ends it at once.
+// settlingContext returns the context for acknowledging, failing or extending an event. It outlives
+// ctx by settleGrace: a program that shuts down cancels ctx while its last job runs, and that job
+// would run again if its outcome were lost. Only a deadline that passes during the call ends it at
+// once.
 func (s *DurableSubscription) settlingContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	settling, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	settling, cancel := context.WithTimeout(settling, ackTimeout)

@@ -13,7 +13,7 @@ import (
 
 const (
 	defaultJobBackoff = time.Second
-	maxJobBackoff     = 5 * time.Minute // as in Python, and for callbacks
+	maxJobBackoff     = 5 * time.Minute // the Python client and callbacks have the same limit
 	returnTimeout     = 2 * time.Second // long enough for an election
 )
 
@@ -21,8 +21,8 @@ const (
 type failure struct {
 	method  string
 	attempt int
-	args    []any  // those between the event and the token of its group
-	class   string // of the error, for the cluster's status; empty if there is none
+	args    []any  // the method's arguments between the event and the group token
+	class   string // exception class, shown in the cluster's status; empty if there is no error
 }
 
 // Fail ends an attempt that has failed. It is [DurableSubscription.Retry] with a delay that begins at
@@ -96,7 +96,8 @@ func (s *DurableSubscription) Reject(ctx context.Context, event Event, cause err
 func (s *DurableSubscription) giveBack(ctx context.Context, method string, e *Event, cause error, args ...any) error {
 	ctx, cancel := s.settlingContext(ctx)
 	defer cancel()
-	s.drop(e) // first, because the next attempt may arrive before the reply
+	// Forget this attempt before sending, because the next attempt may arrive before the reply.
+	s.drop(e)
 	o := outcome{group: e.groupToken(), failure: &failure{method: method, attempt: e.Attempt, args: args}}
 	if cause != nil {
 		o.failure.class = string(python.ExceptionOf(cause).Class)
@@ -110,7 +111,8 @@ func (s *DurableSubscription) giveBack(ctx context.Context, method string, e *Ev
 	return err
 }
 
-// holdFailed holds an event again, so that a new leader gives it to nobody before it knows of the failure.
+// holdFailed holds an event again, so that a new leader does not redeliver it before it has learned
+// of the failure.
 func (s *DurableSubscription) holdFailed(e *Event, f *failure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -122,8 +124,9 @@ func (s *DurableSubscription) holdFailed(e *Event, f *failure) {
 	s.held[e.Number] = h
 }
 
-// returnUnfinished gives back the events that the program still had at Close. A new leader, which has not
-// seen the subscriber leave, would keep them for their AckWait. It still does if this call fails.
+// returnUnfinished gives back the events that the program still had at Close. A new leader, which
+// has not seen the subscriber leave, would otherwise withhold them for their AckWait. That delay is
+// also the only cost if this call fails.
 func (s *DurableSubscription) returnUnfinished() {
 	s.mu.Lock()
 	var holds []protocol.Hold

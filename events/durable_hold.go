@@ -21,10 +21,11 @@ type hold struct {
 	since   time.Time // when the program received the event, or last extended it
 	until   time.Time // when other subscribers may have it
 	attempt int       // [Event].Attempt
-	inBody  bool      // keepBodies extends it, because the body of a loop works on it
-	// finished says that its outcome is on the way. It stays held however long that takes.
+	inBody  bool      // the body of a loop over All is handling the event, so keepBodies extends it
+	// finished means that the event's outcome is being sent. The event stays held however long that
+	// takes.
 	finished bool
-	failure  *failure // that outcome, unless it is an acknowledgement
+	failure  *failure // the outcome that is being sent; nil for an acknowledgement
 }
 
 // newHold returns the state of an event that the program has just received or extended.
@@ -42,8 +43,9 @@ func (h hold) isRunning() bool { return !h.until.IsZero() }
 // isOver reports whether the program has had the event for too long to reclaim it.
 func (h hold) isOver(now time.Time) bool { return h.isRunning() && !h.finished && now.After(h.until) }
 
-// settles reports whether the outcome that is on the way makes a delivery needless. A failure does not
-// settle the attempts that follow it.
+// settles reports whether a delivery with this attempt number can be dropped, because its outcome is
+// already being sent. An acknowledgement covers all attempts, but a failure does not cover later
+// ones.
 func (h hold) settles(attempt int) bool {
 	return h.finished && (h.failure == nil || attempt <= h.attempt)
 }
@@ -109,7 +111,8 @@ func (s *DurableSubscription) noteOutage() {
 	s.inOutage = true
 }
 
-// outlastsOutage reports whether there is an outage, through which the subscriber holds the event by itself.
+// outlastsOutage reports whether the cluster is in an outage, and the subscriber holds the event
+// automatically for the body of a loop.
 func (s *DurableSubscription) outlastsOutage(e *Event) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,15 +139,17 @@ func (s *DurableSubscription) renew(e *Event) (*leaderConn, protocol.Hold, bool)
 	if h.finished || !s.isCurrentLocked(e) || (known && h.attempt != e.Attempt) {
 		return nil, protocol.Hold{}, false
 	}
-	// If the event is unknown, its time is over, but perhaps nobody else has it yet.  An extension
-	// shows that the program makes progress, so the age by which the status finds a hung job restarts.
+	// An unknown event has timed out here, but the leader may not have redelivered it yet. An
+	// extension shows that the program makes progress, so it also resets the age by which the status
+	// detects a hung job.
 	h = s.newHold(e.Attempt, h.inBody, now)
-	s.held[e.Number], s.active = h, now
+	s.held[e.Number] = h
+	s.active = now
 	return s.conn, h.describe(e.Number, now), true
 }
 
-// extend asks the leader for more time, and returns the events for which it got that. The leader has
-// not answered if it no longer knows the subscriber.
+// extend asks the leader for more time, and returns the events that were extended. The result
+// answered is false if the call fails, or the leader no longer knows the subscriber.
 func (c *leaderConn) extend(ctx context.Context, holds ...protocol.Hold) (retained []fsm.Range, answered bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()

@@ -49,7 +49,8 @@ func (s *DurableSubscription) runBody(yield func(Event, error) bool, e Event) bo
 	return yield(e, nil)
 }
 
-// leaveBody stops extending an event. It reports whether a Close has waited for this body only.
+// leaveBody stops extending an event. It reports whether this was the last loop body that a Close
+// was waiting for.
 func (s *DurableSubscription) leaveBody(e *Event) (last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,8 +63,8 @@ func (s *DurableSubscription) leaveBody(e *Event) (last bool) {
 	return s.closing && s.bodies == 0
 }
 
-// keepBodies extends the events of the bodies that run, until the subscription ends. It ignores errors,
-// because the poll reports those that last, and reclaims the events from a new leader.
+// keepBodies extends the events of running loop bodies, until the subscription ends. It ignores
+// errors, because the poll loop reports permanent ones, and reclaims the events from a new leader.
 func (s *DurableSubscription) keepBodies() {
 	for deadline.Sleep(s.ctx, s.extendPeriod()) {
 		conn, holds := s.holdsOfBodies()

@@ -30,11 +30,12 @@ const (
 type prefetch struct {
 	wanted    bool // Next has found the buffer empty
 	window    int  // size of the next batch
-	batch     int  // size of the last one, until it is used up
+	batch     int  // size of the last batch; zero once it is used up
 	contended bool // another subscriber waited for events at the last poll
 }
 
-// want records that the buffer ran empty, elapsed after the last batch arrived.
+// want records that the buffer has run empty, and sizes the next batch. The argument is the time
+// since the last batch arrived.
 func (p *prefetch) want(elapsed time.Duration) {
 	p.wanted = true
 	if p.batch > 0 {
@@ -104,7 +105,9 @@ func (s *DurableSubscription) nextPoll(conn *leaderConn) pollRequest {
 			for i := range s.buffer {
 				numbers[i] = s.buffer[i].Number
 			}
-			p.buffered, p.received, s.acked = protocol.RangesOf(numbers), slices.Clone(s.received), nil
+			p.buffered = protocol.RangesOf(numbers)
+			p.received = slices.Clone(s.received)
+			s.acked = nil
 			s.mu.Unlock()
 			return p
 		}
@@ -205,7 +208,8 @@ func (s *DurableSubscription) add(p pollRequest, answer *pollReply) {
 	defer s.mu.Unlock()
 	s.inOutage = false
 	s.renewed = p.sent
-	s.received, s.prefetch.contended = s.received[len(p.received):], answer.contended
+	s.received = s.received[len(p.received):]
+	s.prefetch.contended = answer.contended
 	events := slices.DeleteFunc(answer.events, func(e Event) bool { return s.acked[e.Number] || s.held[e.Number].settles(e.Attempt) })
 	if len(events) == 0 {
 		return
@@ -213,7 +217,8 @@ func (s *DurableSubscription) add(p pollRequest, answer *pollReply) {
 	for i := range events {
 		e := &events[i]
 		n := answer.notes[e.Number]
-		e.Lost, s.held[e.Number] = n.Lost, hold{}
+		e.Lost = n.Lost
+		s.held[e.Number] = hold{}
 		if n.Confirm {
 			s.confirm[e.Number] = true
 		}

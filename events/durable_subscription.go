@@ -26,7 +26,7 @@ const (
 	// subscriber only when it replies.
 	minPollWait            = time.Second
 	maxPollWait            = 10 * time.Second
-	leaderKeepaliveTimeout = time.Second // by then another node has been elected
+	leaderKeepaliveTimeout = time.Second // a new leader is elected within this time
 )
 
 // DurableOptions configure [Client.SubscribeDurable]. The zero value is useful.
@@ -76,18 +76,18 @@ type DurableSubscription struct {
 	buffer   []Event         // prefetched events
 	held     map[uint64]hold // unacknowledged events
 	received []uint64        // events from Next for which the node has no receipt yet
-	confirm  map[uint64]bool // events in buffer whose receipt precedes their return from Next
+	confirm  map[uint64]bool // buffered events for which Next sends a receipt before it returns them
 	prefetch prefetch
 	acked    map[uint64]bool  // events acknowledged since the current poll was sent
 	more     notify.Broadcast // woken when there is something for Next
 	waiting  int              // calls of Next that wait
 	active   time.Time        // when the program last called Next or Ack
 	arrived  time.Time        // when the last events came
-	renewed  time.Time        // when the last request was sent by which the leader has renewed the hold on buffer
+	renewed  time.Time        // send time of the last request that renewed the hold on buffer
 	terminal error            // why the subscription has ended
 	inOutage bool             // Extend has found no leader, and no poll was answered since
 	closing  bool             // Close was called
-	bodies   int              // bodies of loops over All that run
+	bodies   int              // number of running loop bodies over All
 	lastAck  *ackBatch        // the latest batch of outcomes, sent or not
 	acking   *ackBatch        // the next batch of outcomes; nil if there is none
 	acks     chan struct{}    // has a token when acking is set
@@ -240,7 +240,7 @@ func (c *Client) probe(ctx context.Context, node python.URI, results chan<- prob
 	}
 }
 
-// shuffledNodes returns the nodes in random order, but one of them last.
+// shuffledNodes returns the nodes in random order, except that last is at the end.
 func (c *Client) shuffledNodes(last python.URI) []python.URI {
 	c.nodes.Refresh()
 	nodes := c.nodes.URIs(ObjectID)
@@ -255,7 +255,7 @@ func (c *Client) shuffledNodes(last python.URI) []python.URI {
 // (again) retries after an authentication failure, so that it survives a mistake with certificates
 // or secrets.
 func isFinal(err error, again bool) bool {
-	return errors.Is(err, python.ValueError) || errors.Is(err, python.TypeError) || errors.Is(err, python.PermissionError) || !again && errors.Is(err, core.ErrNotAdmitted)
+	return errors.Is(err, python.ValueError) || errors.Is(err, python.TypeError) || errors.Is(err, python.PermissionError) || (!again && errors.Is(err, core.ErrNotAdmitted))
 }
 
 // openAt subscribes at a node. A follower returns the leader instead, if it knows one.
@@ -288,8 +288,8 @@ func (s *DurableSubscription) openAt(ctx context.Context, node python.URI, optio
 	return nil, leader, clientError(s.topic, err)
 }
 
-// holds returns the offsets of the unacknowledged events, describes those that the program has, and
-// returns the token of the group that they are from.
+// holds returns the offsets of all unacknowledged events, the holds of the events that the program
+// has received, and the token of their consumer group.
 func (s *DurableSubscription) holds() (offsets []uint64, running []protocol.Hold, group string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -404,7 +404,8 @@ func (s *DurableSubscription) next(ctx context.Context, forBody bool) (Event, er
 func (s *DurableSubscription) pop(forBody bool) (e Event, more <-chan struct{}, err error) {
 	defer s.signalProgress()
 	s.mu.Lock()
-	s.active, err = time.Now(), s.terminal
+	s.active = time.Now()
+	err = s.terminal
 	s.dropExpiredLocked(s.active)
 	if s.closing || s.ctx.Err() != nil {
 		err = core.ErrClosed
@@ -474,7 +475,7 @@ func (s *DurableSubscription) shutDown() {
 	s.returnUnfinished()
 }
 
-// workerName is what the web UI calls this process.
+// workerName returns the name under which the web UI shows this process.
 func workerName() string {
 	host, _ := os.Hostname() // the pid alone still helps
 	return fmt.Sprintf("%s, pid %d", host, os.Getpid())

@@ -57,7 +57,7 @@ type Event struct {
 
 // DeadLetter describes a job that a consumer group has given up.
 type DeadLetter struct {
-	ID       string // of the job's [NewEvent]; the letter has an ID of its own
+	ID       string // the ID from the job's [NewEvent]; the letter has an ID of its own
 	Attempts int
 	Error    string // what ended the last attempt, in at most 8 KiB
 }

@@ -19,9 +19,9 @@ import (
 
 const (
 	maxWaitingBatches   = 4                             // full batches that the client buffers before publishers block
-	publishTimeout      = BlockTimeout + 10*time.Second // for the reply to one batch
-	publishRetryTimeout = 30 * time.Second              // for retries while it is certain that no node got a batch
-	confirmTimeout      = 5 * time.Second               // for finding out the outcome when a node may have got it
+	publishTimeout      = BlockTimeout + 10*time.Second // how long to wait for the reply to one batch
+	publishRetryTimeout = 30 * time.Second              // how long to retry a batch that certainly reached no node
+	confirmTimeout      = 5 * time.Second               // how long to query the outcome of a batch that a node may have
 )
 
 // publisher batches the events that arrive while a call is in flight, and sends them with the next
@@ -37,7 +37,7 @@ type publisher struct {
 	waiting []*outgoingBatch // full batches, oldest first
 	room    notify.Broadcast // woken when a batch is taken
 	running bool             // the send goroutine has started
-	ended   bool             // it has returned
+	ended   bool             // the send goroutine has returned
 	last    *outgoingBatch   // the batch that holds the newest event
 	failure error            // the first error since the last Flush
 }
@@ -357,7 +357,8 @@ func (c *Client) publish(nodes *failover.Proxy, b *outgoingBatch) error {
 	if unsure || core.OutcomeOf(err) == core.CallUnknown {
 		timeout := confirmTimeout
 		if unsure {
-			// A node that has long had no leader says so at once, and the client waits in its place.
+			// A node that has had no leader for a while replies at once, without waiting for one. The
+			// client makes up for that wait.
 			timeout = max(timeout, 2*confirmTimeout-time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(c.ctx, timeout)

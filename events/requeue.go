@@ -4,14 +4,14 @@ import "context"
 
 // Requeued counts the dead letters that [Client.Requeue] has looked at.
 type Requeued struct {
-	Jobs    int // letters whose jobs it has given back
+	Jobs    int // letters whose jobs were requeued
 	Earlier int // letters that had been requeued before
-	Old     int // letters of releases before 0.6, which it has left because it got no id
+	Old     int // letters of releases before 0.6, skipped because no id was given
 }
 
 // Requeue gives the jobs that are dead letters now back to the consumer group with that name, and to
 // no other. Each comes once, with its message, ID and Key, and with fresh attempts. The letters stay
-// in their topic. To repeat or interrupt the call doubles and loses nothing.
+// in their topic. Repeating or interrupting the call neither duplicates nor loses a job.
 //
 // Unless id is empty, it selects the letter that has this ID, or the letters of the job that has it.
 // Letters that releases before 0.6 have written are requeued only by their ID, since a program may

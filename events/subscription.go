@@ -200,7 +200,7 @@ func (s *Subscription) follow(conn *streamConn) (reason, end error) {
 		if b.Status == protocol.StreamOpen {
 			conn.answered = true
 		}
-		if !b.IsEmpty() || b.Lost > 0 || b.Reason != "" && b.Status == protocol.StreamOpen {
+		if !b.IsEmpty() || b.Lost > 0 || (b.Reason != "" && b.Status == protocol.StreamOpen) {
 			if !s.deliver(readResult{batch: b}) {
 				return nil, nil
 			}
@@ -261,8 +261,9 @@ func (s *Subscription) leave(conn *streamConn) {
 	conn.proxy.Call(ctx, "close_stream", nil, conn.id) // on failure the stream expires
 }
 
-// leaveAsync calls leave in the background, because the node may be unreachable. If it is not, an
-// abandoned stream with the policy Block would hold up publishers.
+// leaveAsync calls leave in the background, because the node may be unreachable. The stream must
+// still be closed: on a live node, an abandoned stream with the policy Block would hold up
+// publishers.
 func (s *Subscription) leaveAsync(conn *streamConn) {
 	if !s.c.start(func() { s.leave(conn) }) {
 		conn.proxy.Close()
@@ -299,7 +300,7 @@ func (s *Subscription) await(ctx context.Context) (Event, error) {
 		}
 		select {
 		case h := <-s.results:
-			h.batch.Head.Topic = s.current.batch.Head.Topic // the next run mostly has the same
+			h.batch.Head.Topic = s.current.batch.Head.Topic // saves an allocation if the next run has the same topic
 			s.current, s.terminal = h, h.end
 		case <-s.ctx.Done():
 		case <-ctx.Done():
@@ -315,7 +316,7 @@ func (s *Subscription) fromBatch() (e Event, ok bool, err error) {
 		return Event{}, false, lost
 	}
 	b := &s.current.batch
-	if b.Lost > 0 || b.Reason != "" && b.Status == protocol.StreamOpen {
+	if b.Lost > 0 || (b.Reason != "" && b.Status == protocol.StreamOpen) {
 		lost := &LostError{Count: b.Lost, Reason: b.Reason}
 		b.Lost, b.Reason = 0, ""
 		if lost.Reason == "" {
@@ -366,7 +367,7 @@ func (s *Subscription) All(ctx context.Context) iter.Seq2[Event, error] {
 			if err != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 				return
 			}
-			if !yield(e, err) || err != nil && !lost {
+			if !yield(e, err) || (err != nil && !lost) {
 				return
 			}
 		}

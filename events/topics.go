@@ -65,17 +65,17 @@ func (e *ConflictError) CallOutcome() core.CallOutcome { return core.CallNotExec
 // are dropped. Zero means no limit.
 type TopicOptions struct {
 	Keep      time.Duration // retention time; an event may stay a sixteenth longer
-	MaxBytes  int64         // on the disk of each node; up to a sixteenth less may be kept
+	MaxBytes  int64         // size limit on each node's disk; up to a sixteenth less may be kept
 	MaxEvents int64
 	Settings  string // free-form metadata that TopicStatus returns, at most 64 KiB
 }
 
 // TopicStatus is the state of a durable topic.
 type TopicStatus struct {
-	Topic string // in lower case
+	Topic string // the topic's name, in lower case
 	TopicOptions
 	First, Last   uint64 // offsets of the oldest and the newest event; First is Last + 1 if there is none
-	Bytes         int64  // on the disk of each node
+	Bytes         int64  // size on each node's disk
 	Subscriptions []SubscriptionStatus
 	Cluster       string // cluster id; a restore from a backup changes it
 }
@@ -90,9 +90,9 @@ type SubscriptionStatus struct {
 	Dead     string `pyro:"dead"`     // dead-letter topic
 
 	Callbacks int     `pyro:"callbacks"` // number of callbacks that share the events
-	Timeout   float64 `pyro:"timeout"`   // seconds that the node waits for a call of one; zero means no limit
+	Timeout   float64 `pyro:"timeout"`   // seconds that the node waits for a callback to return; zero means no limit
 
-	Waiting     uint64 `pyro:"waiting"`      // events that wait for their time or for a retry
+	Waiting     uint64 `pyro:"waiting"`      // events that are delayed, or wait for a retry
 	DeadLetters uint64 `pyro:"dead_letters"` // its letters that were neither requeued nor purged, since release 0.6
 }
 
@@ -326,7 +326,7 @@ func clientError(topic string, err error) error {
 // errNeedsUpgrade is the error for delays, Reject and Requeue at nodes before release 0.6.
 var errNeedsUpgrade = &core.LocalError{Err: fmt.Errorf("events: %s: %w", protocol.JobsNeedUpgrade, errors.ErrUnsupported)}
 
-// explainMissingMethod translates the reply of such a node to a call that it does not know.
+// explainMissingMethod turns the AttributeError of a node before release 0.6 into errNeedsUpgrade.
 func explainMissingMethod(err error) error {
 	if errors.Is(err, python.AttributeError) {
 		return errNeedsUpgrade
