@@ -21,7 +21,8 @@ const (
 	bulkWindowBytes  = 3 * protocol.MaxAppendBytes
 	bulkQueueBytes   = 64 << 20
 
-	// maxQueueTime, with applyTimeout after it, is less than the Go client waits for a reply.
+	// maxQueueTime bounds the wait for admission. Together with applyTimeout it stays below the Go
+	// client's timeout for a reply.
 	maxQueueTime = 8 * time.Second
 )
 
@@ -69,12 +70,12 @@ func newGate(windowBytes, queueBytes int) *gate {
 	return &gate{windowBytes: windowBytes, queueBytes: queueBytes, window: semaphore.NewWeighted(int64(windowBytes))}
 }
 
-// weight lets a call that is larger than the window pass alone.
+// weight caps a size at that of the window, so that a larger call can still pass, alone.
 func (g *gate) weight(size int) int64 { return int64(min(size, g.windowBytes)) }
 
 // enter reports whether a call got into the window. It fails at once if the queue is full, or too
-// slow for the caller's deadline. If the queue turns out slower than predicted, it fails while the
-// caller still listens: after a timeout the caller would not know that nothing was published.
+// slow for the caller's deadline. If the queue turns out slower than predicted, it fails before that
+// deadline: after a timeout the caller would not know that nothing was published.
 func (g *gate) enter(ctx context.Context, size int) bool {
 	if g.window.TryAcquire(g.weight(size)) {
 		return true
@@ -136,7 +137,7 @@ type drainRate struct {
 
 const (
 	drainHalfLife  = 2 * time.Second
-	minDrainSample = 250 * time.Millisecond // less says nothing, so an old estimate expires
+	minDrainSample = 250 * time.Millisecond // a shorter sample is ignored, so an old estimate expires as it decays
 )
 
 // resume skips the time since the last update.

@@ -11,7 +11,7 @@ import (
 
 // part is a sequence of consecutive events of a call.
 type part struct {
-	first  int // index of the first one in the call
+	first  int // index of the part's first event in the call
 	events []protocol.Submission
 }
 
@@ -105,7 +105,7 @@ func (d *durable) appendAll(ctx context.Context, commands []fsm.Command) ([]prot
 	for i := range commands[1:] {
 		running.Go(func() { run(i + 1) })
 	}
-	run(0) // mostly there is no other
+	run(0) // the first command needs no goroutine, and is usually the only one
 	running.Wait()
 	return results, nil
 }

@@ -10,7 +10,7 @@ import (
 // arrivals wakes the readers that wait for new events of durable topics. The zero value is ready.
 type arrivals struct {
 	mu     sync.Mutex
-	topics map[string]*arrival // only those with waiting readers
+	topics map[string]*arrival // has only the topics with waiting readers
 }
 
 type arrival struct {

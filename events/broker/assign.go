@@ -14,7 +14,7 @@ import (
 const (
 	handOverTimeout = 2 * time.Second
 	reassignPeriod  = 100 * time.Millisecond
-	maxAssignments  = 1000 // per command
+	maxAssignments  = 1000 // limit per command
 )
 
 // reassign moves the callbacks of unreachable nodes to others, while this node is the leader.

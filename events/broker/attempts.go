@@ -23,7 +23,8 @@ func (x *pendingDelivery) attempt() int {
 	return x.attempts
 }
 
-// isHeld reports whether a subscriber has the event, and its time is not over.
+// isHeld reports whether a subscriber holds the event, and its acknowledgement timeout has not
+// expired.
 func (x *pendingDelivery) isHeld(now time.Time) bool { return x.holder != nil && x.until.After(now) }
 
 // loadFailures applies the failures that were committed since the last view.
@@ -45,7 +46,8 @@ func (h *pendingSet) loadFailures(v *fsm.View, now time.Time) {
 			continue
 		}
 		if inherited {
-			// Only here does a delay depend on the wall clock, and a wrong one cannot prolong it.
+			// This is the only place where a delay depends on the wall clock. A wrong clock can shorten
+			// the delay, but never prolong it.
 			elapsed := max(now.UnixNano(), v.Time(), stored) - stored
 			f.Delay -= time.Duration(elapsed)
 		}
@@ -54,8 +56,8 @@ func (h *pendingSet) loadFailures(v *fsm.View, now time.Time) {
 	}
 }
 
-// applyFailure counts a failed attempt. Only a retry takes the event from its subscriber: one that has
-// timed out may still extend it, until another gets it.
+// applyFailure counts a failed attempt. Only a retry takes the event from its subscriber. After a
+// timeout the subscriber may still extend the event, until another subscriber gets it.
 func (h *pendingSet) applyFailure(x *pendingDelivery, f fsm.Failure, now time.Time) {
 	if f.Attempts < x.attempt() { // a later attempt has begun
 		return
@@ -97,9 +99,9 @@ func (h *pendingSet) unsavedFailures(now time.Time) (failures []fsm.Failure) {
 	return failures
 }
 
-// retain gives a subscriber more time for an event that its program works on, also after its time
-// was over or it has reconnected. It reports false if the event has gone to another attempt, or was
-// acknowledged or given back.
+// retain gives a subscriber more time for an event that its program works on, even after a timeout
+// or a reconnect. It reports false if the event has gone to another attempt, or was acknowledged or
+// given back.
 func (h *pendingSet) retain(m *member, hold protocol.Hold, now time.Time) bool {
 	if !h.isPending(hold.Offset) {
 		return hold.Offset < h.first // retention has dropped the event, so nobody else can get it
@@ -116,7 +118,8 @@ func (h *pendingSet) retain(m *member, hold protocol.Hold, now time.Time) bool {
 	x := &h.deliveries[place]
 	superseded := x.attempt() > hold.Attempt || x.retried >= hold.Attempt
 	keptForAnother := x.reserved && x.mark.Attempts > hold.Attempt
-	// An awaited holder of the same attempt is this program itself, in a session whose key it never learned.
+	// A disconnected holder of the same attempt is this same program, in an earlier session whose key
+	// never reached it. So it does not count as another subscriber.
 	withAnother := x.holder != m && x.isHeld(now) && !x.holder.awaited
 	leavesForDeadLetter := x.holder == nil && x.until.After(now) && !x.reserved && h.isExhausted(x)
 	if superseded || keptForAnother || withAnother || leavesForDeadLetter {
@@ -133,8 +136,8 @@ func (h *pendingSet) retain(m *member, hold protocol.Hold, now time.Time) bool {
 	return true
 }
 
-// extend is [pendingSet.retain] at a confirmed leader. It returns the events that the subscriber
-// still holds.
+// extend calls [pendingSet.retain] after confirming that this node is the leader. It returns the
+// events that the subscriber still holds.
 func (m *member) extend(ctx context.Context, holds []protocol.Hold) ([]fsm.Range, error) {
 	view, err := m.cluster.LeaseView(ctx)
 	if err != nil {
@@ -166,8 +169,8 @@ func (m *member) retainLocked(holds []protocol.Hold, now time.Time) (retained []
 	return retained
 }
 
-// withdraw frees events that the subscriber's program has not begun, and takes back the attempts that
-// their receipts have counted. An attempt that is committed as a failure stays one.
+// withdraw frees events that the subscriber's program has not begun, and takes back the attempts
+// that their receipts have counted. An attempt that is already committed as a failure still counts.
 func (m *member) withdraw(ranges []fsm.Range) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
@@ -182,8 +185,8 @@ func (m *member) withdraw(ranges []fsm.Range) {
 }
 
 // commitFailures stores failed attempts. Any node can call it. It does nothing while the cluster has
-// nodes of releases before 0.5, so there the counts end with the leadership. created is that of the
-// [fsm.Cursor], or 0 for any.
+// nodes of releases before 0.5, and the counts are then lost when the leader changes. The argument
+// created is [fsm.Cursor].Created, or 0 to match any cursor.
 func (cs *cursors) commitFailures(ctx context.Context, id cursorID, created uint64, failures []fsm.Failure) error {
 	if len(failures) == 0 {
 		return nil
@@ -212,7 +215,8 @@ func (c *cursor) unsavedLocked(v *fsm.View) (unsaved []fsm.Failure) {
 	return unsaved
 }
 
-// saveFailures commits what is unsaved. After an error it stays so, and startSaving tries again.
+// saveFailures commits the unsaved failures and marks. After an error they stay unsaved, and
+// startSaving tries again.
 func (c *cursor) saveFailures() {
 	c.mu.Lock()
 	view := c.cluster.LocalView()

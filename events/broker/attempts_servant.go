@@ -43,7 +43,7 @@ type outcome struct {
 	created uint64 // [fsm.Cursor].Created, or 0 if the worker has passed no token
 	holds   []protocol.Hold
 	cause   string
-	class   string // of the error, or empty
+	class   string // exception class of the error, or empty
 }
 
 // isPostponement reports whether the worker has asked for a retry without an error.  A worker that passes no
@@ -85,7 +85,8 @@ func (o *outcome) subscriptionIn(v *fsm.View) (fsm.Topic, fsm.Cursor, error) {
 }
 
 // callRetry ends attempts, and has their events redelivered after a delay. It needs no subscriber,
-// so that it works at any node and across elections. An attempt that is over already stays so.
+// so that it works at any node and across elections. It does not affect an attempt that has already
+// ended.
 func (cs *cursors) callRetry(ctx context.Context, args []any) (any, error) {
 	o, err := cs.outcomeOf(ctx, args[0], args[1], args[2], args[4], args[5], args[6])
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 
 // Guard authorizes operations on topics. Package acl has an implementation, and explains the
 // actions. The broker checks current readers again whenever a document of the cluster changes,
-// because the rules may be one.
+// because the ACL may be stored in one.
 type Guard interface {
 	// Check returns nil if the caller of ctx may perform the action on a topic, and otherwise a
 	// [python.PermissionError] for the client. The topic is in lower case, and a star in it stands
@@ -67,14 +67,14 @@ func newAuthorizer(g Guard) *authorizer {
 		g = openGuard{}
 	}
 	r := &authorizer{Guard: g}
-	r.version.Store(1) // no grant has it yet
+	r.version.Store(1) // a new grant has version 0, so it is checked on first use
 	return r
 }
 
 // observe invalidates all grants if a log entry may have changed the rules.
 func (r *authorizer) observe(changes []fsm.Change) {
 	for i := range changes {
-		if k := changes[i].Kind; k == fsm.ChangeDocument && !isSubscriptionDocument(changes[i].Name) || k == fsm.ChangeRestored {
+		if k := changes[i].Kind; (k == fsm.ChangeDocument && !isSubscriptionDocument(changes[i].Name)) || k == fsm.ChangeRestored {
 			r.version.Add(1)
 			return
 		}
@@ -107,7 +107,9 @@ func newGrant(patterns ...topic.Pattern) *grant {
 
 // renew returns an error unless the caller may, or may still, subscribe to the topics of g.
 func (r *authorizer) renew(ctx context.Context, g *grant) error {
-	version := r.version.Load() // first: the guard may already have newer rules
+	// Load the version before the check. Otherwise a change of the ACL in between would be recorded
+	// as checked.
+	version := r.version.Load()
 	if g.version.Load() == version {
 		return nil
 	}

@@ -61,11 +61,11 @@ func (cb *callback) release() {
 type callbacks struct {
 	*router
 	peers    *peers
-	proxy    core.ProxyOptions // for the calls
+	proxy    core.ProxyOptions // options for the connections to callbacks
 	changed  chan struct{}     // has a token when the replicated state may have changed
 	draining atomic.Bool       // this node accepts no more callbacks
 
-	all map[string]*callback // by URI; the router's lock guards it
+	all map[string]*callback // keyed by URI; the router's lock guards it
 }
 
 func newCallbacks(r *router, p *peers, proxy core.ProxyOptions) *callbacks {
@@ -202,7 +202,10 @@ func (c *callbacks) takeOver(cb *callback, moved, first bool) {
 		return
 	}
 	opts := c.proxy
-	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = cb.sub.Serializer, true, connectTimeout, 0, 1
+	opts.Serializer = cb.sub.Serializer
+	opts.AwaitOneway = true
+	opts.ConnectTimeout = connectTimeout
+	opts.MaxConns, opts.MaxIdle = 0, 1
 	now := time.Now()
 	w := &worker{host: c.host, uri: uri, queue: newQueue(policyOf(cb.sub), cb.sub.Queue, c.drop), begin: now, modified: cb.sub.Modified}
 	w.by.Store(new(cb.sub.By))

@@ -62,7 +62,7 @@ func (c *clusterChanges) publish(change fsm.Change, sequence uint64) {
 	c.router.mu.Lock()
 	defer c.router.mu.Unlock()
 	if !c.hasSubscribersLocked(protocol.TopicName) && !c.hasSubscribersLocked(protocol.TopicMember) {
-		return // early, because a log entry may have thousands of changes
+		return // check before describe, because a log entry may have thousands of changes
 	}
 	topic, message := describe(change)
 	if topic == "" || !c.hasSubscribersLocked(topic) {

@@ -18,7 +18,7 @@ import (
 //	subscription/CREATED/callback/URI   "REVISION SERIALIZER", with the subscriber as its actor
 //	subscription/CREATED/timeout        a duration
 //
-// CREATED is that of the cursor. Each callback has its own document, so that workers that start at
+// CREATED is [fsm.Cursor].Created. Each callback has its own document, so that workers that start at
 // the same time do not overwrite each other. REVISION makes every subscribe a change.
 const subscriptionDocuments = "subscription/"
 
@@ -128,7 +128,7 @@ func (cs *cursors) sweepDocuments() {
 		defer cancel()
 		for _, name := range orphans {
 			if _, err := cs.run(ctx, fsm.Command{Kind: fsm.KindPutDocument, Actor: cs.self, Name: name}); err != nil {
-				return // the next sweep goes on
+				return // the next sweep removes the rest
 			}
 		}
 	})

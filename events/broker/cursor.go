@@ -30,12 +30,13 @@ const (
 	reclaimGrace = 3 * time.Second
 
 	maxTries        = 1_000_000
-	deadLetterRetry = 10 * time.Second // between two attempts to write to a dead-letter topic
+	deadLetterRetry = 10 * time.Second // delay before a failed write to a dead-letter topic is retried
 )
 
 // cursors holds the durable subscriptions that this node serves while it is the leader. Only the
 // leader knows which subscriber holds which event. Acknowledgements and failed attempts are in the
-// replicated state, so the next leader redelivers only what is unacknowledged, and counts on.
+// replicated state, so the next leader redelivers only what is unacknowledged, and continues the
+// count of attempts.
 type cursors struct {
 	*durable
 	problems atomic.Pointer[[]Problem] // result of the latest health check; nil on a follower
@@ -45,7 +46,7 @@ type cursors struct {
 
 	mu         sync.Mutex
 	all        map[cursorID]*cursor
-	members    map[string]*member // by id
+	members    map[string]*member // keyed by member.key
 	leadership chan struct{}      // closed when this node steps down; nil on a follower
 	inherited  *fsm.View          // the state when the leadership began; nil after graceEnd
 	ledSince   time.Time
@@ -62,7 +63,7 @@ type cursor struct {
 	// Until reservedUntil, the events up to the offset reserved can only be reclaimed.
 	reserved      uint64
 	reservedUntil time.Time
-	saving        atomic.Bool // startSaving is at work
+	saving        atomic.Bool // startSaving has a commit in flight
 	losing        sync.Mutex  // see readRequeued
 
 	mu      sync.Mutex // guards what follows
@@ -70,7 +71,8 @@ type cursor struct {
 	freed   notify.Broadcast // woken when an event becomes available before its deadline
 	idle    int              // subscribers that wait for events
 	health  health
-	// awaitsUntil is when the last subscriber that has lost its connection is given up.
+	// awaitsUntil is the end of the grace period of the subscriber that has most recently lost its
+	// connection.
 	awaitsUntil time.Time
 }
 
@@ -78,20 +80,22 @@ type cursor struct {
 type member struct {
 	*cursor
 	memberOptions
-	key    string // in cursors.members
+	key    string // its key in cursors.members
 	joined time.Time
 	grant  *grant
-	gone   bool // cursor.mu guards it
-	// awaited says that its connection has ended, and its events are kept.  cursor.mu guards it.
+	gone   bool // the subscriber was removed; guarded by cursor.mu
+	// awaited means that the subscriber's connection has ended, and its events are kept until it
+	// returns. It is guarded by cursor.mu.
 	awaited bool
 	ahead   *readAhead // nil for a subscriber that takes events in batches
-	// notBefore is when it gets its first event.  It may be the restarted program of a subscriber whose
-	// events are still kept, and would get later ones before those.  cursor.mu guards it.
+	// notBefore is the earliest time at which the subscriber gets an event. It may be the restarted
+	// program of a subscriber whose events are still kept, and would otherwise get later events
+	// before those. It is guarded by cursor.mu.
 	notBefore time.Time
 	tokenFor  uint64 // [fsm.Cursor].Created if it has got a token, else 0.  cursor.mu guards it.
 
-	requests atomic.Int32 // its polls and extensions that are under way
-	heard    atomic.Int64 // when the last of those ended, as a duration since joined
+	requests atomic.Int32 // number of polls and extensions in progress
+	heard    atomic.Int64 // when the last poll or extension ended, as a duration since joined
 }
 
 func (m *member) isCallback() bool { return m.ahead != nil }
@@ -119,7 +123,7 @@ type memberOptions struct {
 	receipts bool          // it reports which events its program has received; clients of earlier releases do not
 	numbered bool          // it wants the number of each attempt
 	address  string        // where it connects from, or the URI of a callback
-	name     string        // what it calls itself, for people; may be empty
+	name     string        // the display name that it has sent; may be empty
 	identity string        // its authenticated name; may be empty
 
 	wantsToken   bool // see tokenOf
@@ -189,7 +193,8 @@ func (cs *cursors) list() []*cursor {
 	return slices.Collect(maps.Values(cs.all))
 }
 
-// saveAll starts to commit what the next leader must know of the deliveries.
+// saveAll starts to commit the unsaved failures and marks of all cursors, which the next leader
+// needs.
 func (cs *cursors) saveAll() {
 	for _, c := range cs.list() {
 		c.startSaving(cs.cluster.LocalView())
@@ -303,6 +308,7 @@ func (c *cursor) take(ctx context.Context, m *member, most int, wait time.Durati
 	over := time.NewTimer(wait)
 	defer over.Stop()
 	for {
+		// Get the channel before the view, or an event that arrives in between would not end the wait.
 		more := c.arrivals.next(c.id.topic)
 		view, err := c.cluster.LeaseView(ctx)
 		if err != nil {
@@ -388,6 +394,8 @@ func (c *cursor) tryTake(ctx context.Context, v *fsm.View, m *member, most int) 
 		return nil, again, unavailable(err)
 	}
 	events, dead, unsaved := c.claim(found, m, most)
+	// Commit the earlier failures before the redelivery, or a change of leader would lose their
+	// count.
 	if err := c.commitFailures(ctx, c.id, created, unsaved); err != nil {
 		for i := range events {
 			m.requeue(events[i].Number)
@@ -463,7 +471,9 @@ func (c *cursor) claim(found []fsm.Event, m *member, most int) (events []deliver
 			if x.attempts > x.saved {
 				unsaved = append(unsaved, fsm.Failure{Number: e.Number, Attempts: x.attempts})
 			}
-			x.received, x.lost, h.unreported = false, x.lost+h.unreported, 0
+			x.received = false
+			x.lost += h.unreported
+			h.unreported = 0
 			events = append(events, delivery{Event: e, lost: x.lost, confirm: limit > 0 && x.orphaned, attempt: x.attempt()})
 		}
 	}
@@ -479,7 +489,8 @@ func (m *member) receive(ranges ...fsm.Range) {
 	}
 }
 
-// reconcile is [pendingSet.reconcile]. It reports whether another subscriber waits for events.
+// reconcile calls [pendingSet.reconcile] under the cursor's lock. It reports whether another
+// subscriber waits for events.
 func (m *member) reconcile(buffered []fsm.Range) (contended bool) {
 	m.cursor.mu.Lock()
 	defer m.cursor.mu.Unlock()
@@ -501,7 +512,8 @@ func (m *member) requeue(number uint64) {
 }
 
 // acknowledge commits acknowledgements. Once it has returned nil, no leader redelivers the events.
-// Any node can call it. created is that of the [fsm.Cursor], and needs log format 8, or it is 0 for any.
+// Any node can call it. The argument created is [fsm.Cursor].Created, which needs log format 8, or 0
+// to match any cursor.
 func (cs *cursors) acknowledge(ctx context.Context, id cursorID, created uint64, ranges []fsm.Range) error {
 	command := fsm.Command{Kind: fsm.KindAck, Name: id.topic, Cursor: &fsm.Cursor{Name: id.name, Created: created, Acked: ranges}}
 	if created != 0 {

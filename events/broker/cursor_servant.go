@@ -80,13 +80,13 @@ func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	if info := core.CallInfoFrom(ctx); info != nil && sub.Serializer == "" {
-		sub.Serializer = info.Serializer // the one that its program is known to support
+		sub.Serializer = info.Serializer // the caller's program is known to support this serializer
 	}
 	want, _, err := settingsOf(map[string]any{"from": int64(0), "tries": args[4], "dead": args[5], "ack_wait": int64(0)})
 	if err != nil {
 		return nil, err
 	}
-	var timeout *time.Duration // nil leaves what the subscription has
+	var timeout *time.Duration // nil keeps the subscription's timeout
 	if args[6] != nil {
 		d, err := secondsOf("timeout", args[6])
 		if err != nil {
@@ -176,7 +176,9 @@ func (cs *cursors) callOpen(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, unavailable(err)
 	}
-	cs.leave(ctx, left) // only now, since resume has moved the events of that session to the new one
+	// End the old session only after resume has moved its events to the new one. Otherwise other
+	// subscribers could take them.
+	cs.leave(ctx, left)
 	reply := map[string]any{"key": m.key, "held": protocol.AppendRanges(nil, retained), "receipts": m.receipts, "attempts": m.numbered}
 	if m.wantsToken && token != "" {
 		reply["group"] = token
@@ -253,7 +255,9 @@ func (cs *cursors) callNext(ctx context.Context, args *expose.Decoder, result *e
 	var events []delivery
 	if most > 0 {
 		events, err = m.take(ctx, m, min(most, maxNext), min(wait, maxReadWait))
-	} else if m.needsToken() { // a busy worker must learn it too, since its extensions are refused until then
+	} else if m.needsToken() {
+		// A busy worker must reopen its subscription too, since its extensions are refused until it
+		// has the token.
 		err = errNotLeader
 	}
 	if errors.Is(err, errNotLeader) {

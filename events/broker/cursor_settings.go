@@ -38,7 +38,7 @@ func (cs *cursors) ensure(ctx context.Context, id cursorID, want deliverySetting
 			return err
 		}
 		if want.from > 0 {
-			want.from = max(want.from, t.First) // events that were gone before are not its loss
+			want.from = max(want.from, t.First) // events dropped earlier do not count as lost for this subscription
 		}
 	}
 	d := want.Delivery

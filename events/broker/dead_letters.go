@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
-// The errors of dead letters for which no worker has named one.
+// The default errors of a dead letter, used if no worker has reported an error.
 const (
 	givenBackError = "the worker gave the job back without an error"
 	vanishedError  = "the worker did not acknowledge the job: it died, lost its connection, or exceeded ack_wait"
@@ -65,7 +65,8 @@ func (cs *cursors) bury(ctx context.Context, id cursorID, x *fsm.Cursor, d *deat
 	return err
 }
 
-// buryWithDetails returns 0 if another call has ended the event first.
+// buryWithDetails writes a dead letter with its details, and acknowledges the event, in one command.
+// It returns 0 if another call has ended the event first.
 func (cs *cursors) buryWithDetails(ctx context.Context, id cursorID, x *fsm.Cursor, d *death) (buried int, err error) {
 	r, err := cs.run(ctx, fsm.Command{
 		Kind: fsm.KindBury, Name: id.topic, Cursor: withDeadTopic(x, x.Dead), Expect: d.life,
@@ -81,7 +82,8 @@ func (cs *cursors) buryWithDetails(ctx context.Context, id cursorID, x *fsm.Curs
 	return r.Count, err
 }
 
-// withDeadTopic returns how a command names a subscription and its dead-letter topic.
+// withDeadTopic returns the cursor by which a command identifies a subscription and its dead-letter
+// topic.
 func withDeadTopic(x *fsm.Cursor, dead string) *fsm.Cursor {
 	return &fsm.Cursor{Name: x.Name, Created: x.Created, Delivery: fsm.Delivery{Dead: dead}}
 }
@@ -110,7 +112,8 @@ func (cs *cursors) callReject(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A subscription without a limit of attempts has not needed the topic so far, nor the permission for it.
+	// Without a limit on attempts, the dead-letter topic was not created, nor its permission checked,
+	// at subscription time.
 	if _, exists := view.Topic(x.Dead); x.Tries == 0 || !exists {
 		if x.Dead, err = cs.prepareDead(ctx, view, o.id, x.Dead, ""); err != nil {
 			return nil, err
@@ -126,9 +129,9 @@ func (cs *cursors) callReject(ctx context.Context, args []any) (any, error) {
 	return nil, nil
 }
 
-// buryExhausted makes dead letters of the events whose last attempts have failed, with the error that
-// their worker names. It returns the other events. If it fails, those include the exhausted ones, which
-// the leader then buries when it can, without that error.
+// buryExhausted dead-letters the events whose last attempt has failed, with the worker's error, and
+// returns the remaining events. An event that it fails to bury is returned too. The leader buries
+// that event later, without the worker's error.
 func (cs *cursors) buryExhausted(ctx context.Context, o *outcome) (others []protocol.Hold) {
 	_, x, _ := o.subscriptionIn(cs.cluster.LocalView())
 	isLast := func(hold protocol.Hold) bool { return x.Tries > 0 && hold.Attempt >= x.Tries }

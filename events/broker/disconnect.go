@@ -22,7 +22,9 @@ func (m *member) awaitReturn() bool {
 	if !m.numbered { // a callback, or a client of an earlier release
 		return false
 	}
-	if m.draining.Load() { // it cannot return to this node, and remove keeps its events for the next leader
+	// The subscriber cannot return to a draining node, and remove keeps its events for the next
+	// leader.
+	if m.draining.Load() {
 		return false
 	}
 	m.cursor.mu.Lock()
@@ -36,14 +38,15 @@ func (m *member) awaitReturn() bool {
 	}
 	m.awaited = true
 	m.awaitsUntil = now.Add(reclaimGrace)
-	// Others may get the events from then on, even if remove comes a moment later.
+	// Cap the deadlines, so that other subscribers can get the events at the end of the grace period
+	// even if remove runs late.
 	for _, x := range held {
 		x.orphaned = x.orphaned || !x.received
 		if x.until.After(m.awaitsUntil) {
 			x.until = m.awaitsUntil
 		}
 	}
-	m.freed.Wake() // a poll with its key, over another connection, must end
+	m.freed.Wake() // ends any poll that uses this subscriber's key on another connection
 	return true
 }
 
@@ -55,7 +58,7 @@ func (m *member) isAwaited() bool {
 	return m.awaited
 }
 
-// remove ends the subscriber, and releases its events to others.  It may be repeated.
+// remove ends the subscriber, and releases its events to others.  It is idempotent.
 func (m *member) remove() {
 	m.cursors.mu.Lock()
 	delete(m.members, m.key)

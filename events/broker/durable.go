@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	formatWindow = 2 * time.Second // for a new cluster to reach the log format that has topics
+	formatWindow = 2 * time.Second // how long a new cluster gets to reach the log format that has topics
 	formatPoll   = 20 * time.Millisecond
 )
 
@@ -72,7 +72,7 @@ func (d *durable) run(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 	return r, protocol.Refusal(c.Name, r)
 }
 
-// fullNode returns what operators call the node that has made a command fail with fsm.DiskFull.
+// fullNode returns the display name of the node that made a command fail with fsm.DiskFull.
 func (d *durable) fullNode(r fsm.Result) string {
 	return nodetitle.ByID(r.Text, d.cluster.LocalView().Nodes(), func(n fsm.Node) nodetitle.Node {
 		return nodetitle.Node{ID: n.ID, Name: n.Name, PyroAddress: n.PyroAddress}
@@ -140,7 +140,7 @@ const catchUpRequest = 0xcc
 // catchUp handles a catchUpRequest.
 func (d *durable) catchUp(ctx context.Context) error {
 	select {
-	case <-d.started: // d.cluster is not set before
+	case <-d.started: // d.cluster is set by now
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -153,7 +153,7 @@ type readRequest struct {
 	topic    string
 	from     uint64
 	maxBytes int
-	letters  bool // with the details of dead letters
+	letters  bool // include the details of dead letters
 }
 
 // read returns the events of a topic from an offset on, encoded by [appendStored]. If there are
@@ -170,7 +170,7 @@ func (d *durable) read(ctx context.Context, q readRequest, wait time.Duration) (
 	for confirmed := false; ; {
 		more := d.arrivals.next(topic)
 		events, err := d.readShared(ctx, q)
-		if errors.Is(err, fsm.ErrEventsLost) { // no other node would answer otherwise
+		if errors.Is(err, fsm.ErrEventsLost) { // failing over to another node would not help
 			return nil, python.ValueError.New("topic %s: event %d is lost on all nodes: restore a backup, or read or purge from a later one on", quoted(topic), q.from)
 		}
 		if err != nil {
@@ -236,8 +236,8 @@ func storedEvent(topic string, e *fsm.Event) protocol.Event {
 	return protocol.Event{Topic: topic, Time: time.Unix(0, e.Time), Serializer: e.Data[0], Payload: e.Data[1:]}
 }
 
-// checkCreated rejects a client whose topic was removed, and has a successor of the same name.  created is
-// [fsm.Topic].Created of the one that it expects, or zero for any.
+// checkCreated rejects a client whose topic was removed and created again. The argument created is
+// [fsm.Topic].Created of the topic that the client expects, or zero to match any.
 func (d *durable) checkCreated(topic string, created uint64) error {
 	if created == 0 || !d.isRunning() {
 		return nil

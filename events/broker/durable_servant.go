@@ -213,7 +213,8 @@ func (d *durable) store(ctx context.Context, name string, created, next uint64, 
 	return d.appendOne(ctx, command)
 }
 
-// checkSchedulesJobs refuses a call below log format 8. It reads only if it is about to refuse.
+// checkSchedulesJobs refuses a call below log format 8. It does a linearizable read only if the
+// local view has a lower format.
 func (d *durable) checkSchedulesJobs(ctx context.Context) error {
 	if d.isRunning() && d.cluster.LocalView().SchedulesJobs() {
 		return nil
@@ -255,14 +256,14 @@ func (d *durable) callRead(ctx context.Context, args *expose.Decoder, result *ex
 		return err
 	}
 	if err := d.checkBounds(ctx, topic, from, true); err != nil {
-		return cmp.Or(checkSource(), err) // another cluster or topic explains it
+		return cmp.Or(checkSource(), err) // a changed cluster or topic is the better explanation
 	}
 	events, err := d.read(ctx, readRequest{topic, from, int(min(maxBytes, protocol.MaxReplyBytes)), letters}, min(wait, maxReadWait))
 	if err == nil {
-		err = d.auth.renew(ctx, reading) // it may have waited for long
+		err = d.auth.renew(ctx, reading) // the ACL may have changed during the wait
 	}
 	if err == nil {
-		err = checkSource() // the node may not have known before
+		err = checkSource() // this node may have lagged at the first check
 	}
 	if err != nil {
 		return err

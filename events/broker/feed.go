@@ -45,7 +45,7 @@ func (f *feed) add(changes []fsm.Change) {
 		switch c.Kind {
 		case fsm.ChangeRestored:
 		case fsm.ChangeTopic:
-			t, _ := f.cluster.LocalView().Topic(c.Name)                      // with the entry, and no later one
+			t, _ := f.cluster.LocalView().Topic(c.Name)                      // the view includes this log entry, and no later one
 			if t.Settings == protocol.ObjectLog || topic.IsCluster(c.Name) { // internal logs have no live subscribers
 				continue
 			}
@@ -149,7 +149,7 @@ func (f *feed) hasSubscribers(topic string) (heard bool) {
 	f.streams.Match(topic, func(subscriber) { heard = true })
 	f.assigned.Match(topic, func(s subscriber) {
 		cb, ok := s.(*callback)
-		heard = heard || ok && cb.worker != nil
+		heard = heard || (ok && cb.worker != nil)
 	})
 	return heard
 }

@@ -21,8 +21,8 @@ func tokenOf(v *fsm.View, x *fsm.Cursor) string {
 	return fmt.Sprintf("%s/%d", v.ClusterID(), x.Created)
 }
 
-// checkToken refuses a token of another subscription.  It returns [fsm.Cursor].Created, by which the state
-// machine checks again, or 0 for an empty token.
+// checkToken refuses a token of another subscription.  It returns [fsm.Cursor].Created, which lets
+// the state machine repeat the check, or 0 for an empty token.
 func (cs *cursors) checkToken(ctx context.Context, id cursorID, arg any) (created uint64, err error) {
 	token, ok := arg.(string)
 	switch {

@@ -16,7 +16,7 @@ const (
 	roomPoll      = 10 * time.Millisecond // replaces heartbeat while the other node applies backpressure
 	sendTimeout   = 750 * time.Millisecond
 	retryPause    = 50 * time.Millisecond
-	maxBatchBytes = 256 << 10 // and one event more
+	maxBatchBytes = 256 << 10 // a batch may exceed it by one event
 )
 
 // link sends the contents of an outbox to its node. It is stop-and-wait: it resends a batch until

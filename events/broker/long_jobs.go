@@ -6,9 +6,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// A new leader keeps unacknowledged events for reclaimGrace, which is too short for a worker that cannot
-// talk while it works.  So the leader commits a mark for each job that runs for long, and its successors
-// keep that job until they have led for the whole ackWait of its worker.
+// A new leader keeps unacknowledged events for reclaimGrace, which is too short for a worker that
+// sends no requests during a job.  So the leader commits a mark for each job that runs for long, and
+// its successors keep that job until they have led for the whole ackWait of its worker.
 
 // longJob is the time after which a job is marked.  With leadershipPoll and a commit, it is about a second.
 const longJob = 800 * time.Millisecond
@@ -30,13 +30,16 @@ func (x *pendingDelivery) wantedMark(now time.Time) fsm.Failure {
 	if x.isLongJob(now) {
 		return fsm.Failure{Number: x.number, Attempts: x.attempt(), Running: true, Delay: x.holder.ackWait}
 	}
-	if mark.Attempts <= x.attempts { // there is none, or its attempt counts, and a failure replaces it
+	// There is no mark, or its attempt is already counted, and a committed failure will replace the
+	// mark.
+	if mark.Attempts <= x.attempts {
 		return mark
 	}
 	left := x.until.Sub(now)
 	isReleased := left <= 0
 	isOnlyPrefetched := x.isHeld(now) && now.Sub(x.notBegun) < longJob
-	// Otherwise each new leader would begin the time anew, and frequent elections would keep the job for ever.
+	// Commit the remaining time of a reservation.  Otherwise each new leader would restart it, and
+	// frequent elections would reserve the job forever.
 	isPartlyUsedUp := x.reserved && mark.Delay-left >= max(reclaimGrace, mark.Delay/32)
 	switch {
 	case isReleased, isOnlyPrefetched:
@@ -47,7 +50,8 @@ func (x *pendingDelivery) wantedMark(now time.Time) fsm.Failure {
 	return mark
 }
 
-// isLongJob does not wait for the receipt, which a worker that cannot talk never sends.
+// isLongJob reports whether a worker may have been running the job for longJob.  It does not require
+// a receipt, which a blocked worker never sends.
 func (x *pendingDelivery) isLongJob(now time.Time) bool {
 	if !x.isHeld(now) || x.holder.awaited || x.holder.isCallback() {
 		return false
@@ -56,7 +60,7 @@ func (x *pendingDelivery) isLongJob(now time.Time) bool {
 	return !hasFailed && now.Sub(x.notBegun) >= longJob
 }
 
-// loadMark applies a committed mark.  If it is that of an earlier leader, it reserves the event.
+// loadMark applies a committed mark.  A mark from an earlier leader also reserves the event.
 func (h *pendingSet) loadMark(x *pendingDelivery, mark fsm.Failure, isInherited bool) {
 	x.mark = mark
 	x.saved = max(x.saved, mark.Attempts-1)
@@ -66,7 +70,8 @@ func (h *pendingSet) loadMark(x *pendingDelivery, mark fsm.Failure, isInherited 
 	}
 }
 
-// reclaim is [pendingSet.claim] for a subscriber that had the event before, and so also gets a reserved one.
+// reclaim is like [pendingSet.claim], for a subscriber that held the event before.  It may also take
+// a reserved event.
 func (h *pendingSet) reclaim(number uint64, to *member, now time.Time) bool {
 	if place, ok := h.find(number); ok && h.deliveries[place].reserved {
 		h.deliveries[place].free(now)

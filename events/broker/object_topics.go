@@ -59,8 +59,8 @@ func (o *objectTopics) refusal(topic, reason string) error {
 		quoted(topic), quoted(o.object), reason, o.log.Name, o.log.Name+objectlog.SnapshotsSuffix)
 }
 
-// checkRetention refuses limits for the topics of an object, and other settings, which would end
-// their protection.
+// checkRetention refuses retention limits for the topics of an object. It also refuses a change of
+// their settings, which would disable these checks.
 func (d *durable) checkRetention(ctx context.Context, topic string, limits fsm.Limits, settings string) error {
 	if limits == (fsm.Limits{}) && settings == protocol.ObjectLog {
 		return nil // each replica asks for this at its start

@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// checkBounds refuses an offset after the last event of a topic, except that of the next event if
-// orNext is set. It refuses only after a linearizable read, since this node may lag.
+// checkBounds refuses an offset beyond the last event of a topic. If orNext is set, it allows the
+// offset of the next event. It refuses only after a linearizable read, since this node may lag.
 func (d *durable) checkBounds(ctx context.Context, topic string, offset uint64, orNext bool) error {
 	if !d.isRunning() {
 		return errNotRunning()
@@ -19,7 +19,7 @@ func (d *durable) checkBounds(ctx context.Context, topic string, offset uint64, 
 		switch {
 		case !ok:
 			return protocol.Refusal(topic, fsm.Result{Code: fsm.UnknownTopic})
-		case offset <= t.Last || orNext && offset == t.Last+1:
+		case offset <= t.Last || (orNext && offset == t.Last+1):
 			return nil
 		}
 		return protocol.BeyondEnd(topic, offset, t.Last)

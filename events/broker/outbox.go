@@ -10,7 +10,7 @@ import (
 const (
 	maxPeerEvents = 32_768 // capacity of an outbox
 	maxPeerBytes  = 16 << 20
-	maxTargets    = 500 // per item; an event with more targets takes several items
+	maxTargets    = 500 // limit per item; an event with more targets takes several items
 	maxURIBytes   = 512
 )
 
@@ -92,13 +92,13 @@ func (p *outboundRun) bytes() int {
 	return n
 }
 
-// isSent reports whether appendNext has written all.
+// isSent reports whether appendNext has encoded all events of the run.
 func (p *outboundRun) isSent() bool { return p.sent == p.event.count }
 
 // The flags of an item.
 const (
 	itemStreams   = 1
-	itemContinued = 2 // more targets of the event before
+	itemContinued = 2 // the item has more targets for the previous event
 )
 
 // appendNext encodes the next item, which is an event and up to maxTargets of its targets:

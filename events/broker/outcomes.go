@@ -35,7 +35,8 @@ func (cs *cursors) countAcknowledged(id cursorID, ranges []fsm.Range) {
 	cs.count(id, u)
 }
 
-// countFailed counts attempts.  class is that of their error, or empty if the worker has named none.
+// countFailed counts failed attempts.  The class is their exception class, or empty if the worker
+// has reported none.
 func (cs *cursors) countFailed(id cursorID, class string, attempts ...protocol.Hold) {
 	var u outcomes.Update
 	for _, a := range attempts {
@@ -44,7 +45,8 @@ func (cs *cursors) countFailed(id cursorID, class string, attempts ...protocol.H
 	cs.count(id, u)
 }
 
-// countVanished counts those of the failures that no worker has reported.  stored is how many were new.
+// countVanished counts the failures that no worker has reported, as after a crash or a timeout.  It
+// counts at most stored, the number of failures that the state did not have yet.
 func (cs *cursors) countVanished(id cursorID, failures []fsm.Failure, stored int) {
 	var vanished []protocol.Hold
 	for _, f := range failures {

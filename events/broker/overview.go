@@ -14,7 +14,7 @@ import (
 const (
 	// workTimeout is how long an overview waits for the leader.  The rest needs no other node.
 	workTimeout = time.Second
-	// maxShownBytes bounds the messages that an overview decodes, since a page asks for it again and again.
+	// maxShownBytes bounds the messages that an overview decodes, since the web UI polls it.
 	maxShownBytes = 16 << 10
 )
 
@@ -69,8 +69,8 @@ func (cs *cursors) overview(ctx context.Context, q jobview.Query) (*jobview.Grou
 	return g, nil
 }
 
-// waitingJobs returns the first jobs in the order of their offsets, and then the first that have a time of
-// their own.
+// waitingJobs returns the first unscheduled jobs in the order of their offsets, followed by the
+// first scheduled jobs in the order of their due times.
 func (cs *cursors) waitingJobs(ctx context.Context, view *fsm.View, t *fsm.Topic, x *fsm.Cursor, running []uint64) []jobview.Job {
 	const each = jobview.MaxListed / 2
 	now := cs.timeOf(view)
@@ -116,8 +116,8 @@ func (cs *cursors) waitingJobs(ctx context.Context, view *fsm.View, t *fsm.Topic
 	return slices.Concat(queued, scheduled)
 }
 
-// lettersBefore returns a page of the dead letters of a subscription, of which there are count, and where
-// the next page begins.
+// lettersBefore returns a page of a subscription's dead letters, newest first, and the value of
+// before for the next page, or 0.  The subscription has count letters in all.
 func (cs *cursors) lettersBefore(ctx context.Context, dead *fsm.Topic, x *fsm.Cursor, count, before uint64) (letters []jobview.Letter, older uint64) {
 	if before == 0 || before > dead.Last {
 		before = dead.Last + 1

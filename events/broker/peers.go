@@ -15,8 +15,8 @@ import (
 
 const (
 	suspectAfter       = 300 * time.Millisecond // unreachable for this long: new subscriptions do not wait for the node
-	lostAfter          = time.Second            // its outbox and its interest are dropped
-	reassignAfter      = 500 * time.Millisecond // other nodes take over its callbacks
+	lostAfter          = time.Second            // unreachable for this long: the node's outbox and interest are dropped
+	reassignAfter      = 500 * time.Millisecond // unreachable for this long: other nodes take over its callbacks
 	propagationTimeout = time.Second
 	idlePeriod         = time.Second // replaces the heartbeat and polling periods while there are no subscribers
 )
@@ -32,7 +32,7 @@ type peers struct {
 	nodes              map[string]*peer
 	interest           interest
 	subscribersVersion uint64           // version of the replicated subscribers that this node has loaded
-	callbacks          bool             // there are such subscribers
+	callbacks          bool             // the cluster has callback subscribers
 	progress           notify.Broadcast // woken when a peer's state or subscribersVersion changes
 }
 
@@ -56,7 +56,7 @@ type peer struct {
 	ackedInterest uint64          // version of this node's interest that it has
 	blocked       []topic.Pattern // patterns for which it applies backpressure
 
-	// missedInterest means that it learned of a subscription here too late, so it may not have
+	// missedInterest means that the node learned of a subscription here too late, so it may not have
 	// forwarded some events.
 	missedInterest     bool
 	subscribersVersion uint64 // version of the replicated subscribers that it has loaded
@@ -66,13 +66,13 @@ type peer struct {
 	batch           uint64               // number of its last batch
 	late            bool                 // its last event was overtaken by a later one of the same publisher
 	interestVersion uint64               // version of its interest that the router has
-	patterns        []topic.Pattern      // that interest
+	patterns        []topic.Pattern      // the patterns that its streams subscribe to
 }
 
 // put implements [subscriber] for the streams of the node.
 func (p *peer) put(e *routed) wait {
 	if e.revision > 0 {
-		return nil // it has the event itself
+		return nil // the node derives this event from its own log
 	}
 	matches := func(x topic.Pattern) bool { return x.Match(e.folded) }
 	return p.send(e, "", slices.ContainsFunc(p.waits, matches))
@@ -88,7 +88,7 @@ func (p *peer) send(e *routed, target string, blocks bool) wait {
 	}
 	number := p.queued
 	return func(ctx context.Context) {
-		p.all.waitUntil(ctx, func() bool { return !p.connected || p.acked >= number && !p.isBlocked(e.folded) })
+		p.all.waitUntil(ctx, func() bool { return !p.connected || (p.acked >= number && !p.isBlocked(e.folded)) })
 	}
 }
 
@@ -223,7 +223,7 @@ func (ps *peers) waitPropagated(ctx context.Context, interest, subscribers uint6
 	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
 	knows := func(p *peer) bool {
-		return p.stop == nil || p.ackedInterest >= interest && p.subscribersVersion >= subscribers
+		return p.stop == nil || (p.ackedInterest >= interest && p.subscribersVersion >= subscribers)
 	}
 	ps.waitUntil(ctx, func() bool {
 		if ps.subscribersVersion < subscribers {
@@ -345,7 +345,8 @@ func (ps *peers) handle(p *peer, in *peerBatch) {
 		ps.missLocked(loss{gap: fmt.Sprintf("node %s could not keep all events for this one", p.node)})
 	}
 	if p.missedInterest && len(in.items) > 0 {
-		ps.missLocked(loss{gap: p.missedInterestReason()}) // ahead of its events, even if it has caught up by now
+		// Report the gap before the node's events, even if the node has caught up by now.
+		ps.missLocked(loss{gap: p.missedInterestReason()})
 	}
 	for _, item := range in.items {
 		ps.deliver(p, item)

@@ -25,9 +25,9 @@ type pendingSet struct {
 	deliveries  []pendingDelivery // sorted by offset
 	lost        uint64            // events that the topic dropped before they were handled
 	unreported  uint64            // part of lost that no delivery carries yet
-	wakeups     uint64            // count of the changes after which waiting subscribers must look again
+	wakeups     uint64            // counts the changes that must wake waiting subscribers
 	frontier    uint64            // all events before it are acknowledged, scheduled or in flight
-	clock       clockReading      // for the times in the cursor's schedule
+	clock       clockReading      // converts the times in the cursor's schedule to local time
 	ledSince    time.Time         // when this node became the leader
 }
 
@@ -51,10 +51,10 @@ type pendingDelivery struct {
 	cause    string // error of the latest failed call of a callback
 
 	life      uint64 // [fsm.Scheduled.Life]
-	scheduled int    // attempts that the schedule had when it was last looked at
+	scheduled int    // attempts in the schedule when it was last read
 
-	notBegun time.Time   // the latest time at which the program cannot have been at work on it
-	mark     fsm.Failure // as committed for a long job, or zero
+	notBegun time.Time   // the last time at which the program had certainly not begun the job
+	mark     fsm.Failure // the committed mark of a long job, or zero
 	reserved bool        // it is kept for the subscriber that got it from an earlier leader
 }
 
@@ -91,7 +91,8 @@ func (h *pendingSet) update(t *fsm.Topic, x *fsm.Cursor, now time.Time) {
 	if x.Name == "" {
 		return
 	}
-	// The previous cursor counts here: an acknowledgement moves Next past all that is gone.
+	// Count the losses before the cursor is replaced: an acknowledgement moves Next past all dropped
+	// events, which would hide them.
 	h.recordLoss(h.undelivered(h.next(), t.First) + h.droppedWhileWaiting(t.First))
 	if x.Schedule != h.cursor.Schedule {
 		h.wakeups++
@@ -108,7 +109,7 @@ func (h *pendingSet) update(t *fsm.Topic, x *fsm.Cursor, now time.Time) {
 	h.deliveries = remaining
 }
 
-// isOver reports whether the cursor has ended a delivery. Those of dropped events are left to
+// isOver reports whether the cursor has ended a delivery. Deliveries of dropped events are left to
 // [pendingSet.settleDropped].
 func (h *pendingSet) isOver(x *pendingDelivery, now time.Time) bool {
 	if s, scheduled := h.cursor.Schedule.Get(x.number); scheduled {
@@ -137,7 +138,7 @@ func (h *pendingSet) undelivered(from, to uint64) uint64 {
 	i, _ := h.find(from)
 	j, _ := h.find(to)
 	for k := i; k < j; k++ {
-		if !h.cursor.HasPassed(h.deliveries[k].number) { // else its range was subtracted
+		if !h.cursor.HasPassed(h.deliveries[k].number) { // otherwise the loop over Acked has subtracted it
 			n--
 		}
 	}
@@ -199,8 +200,8 @@ func (h *pendingSet) available(now time.Time) (number uint64, later time.Time) {
 	return 0, earlier(later, dueAt)
 }
 
-// nextRedelivery returns the lowest offset in flight whose time is over. If there is none, it returns the
-// earliest deadline, or the zero time.
+// nextRedelivery returns the lowest offset in flight whose deadline has passed. If there is none, it
+// returns the earliest deadline, or the zero time.
 func (h *pendingSet) nextRedelivery(now time.Time) (number uint64, later time.Time) {
 	for i := range h.deliveries {
 		x := &h.deliveries[i]
@@ -217,7 +218,7 @@ func (h *pendingSet) nextRedelivery(now time.Time) (number uint64, later time.Ti
 
 // earlier returns the earlier of two times, where the zero time means never.
 func earlier(a, b time.Time) time.Time {
-	if a.IsZero() || !b.IsZero() && b.Before(a) {
+	if a.IsZero() || (!b.IsZero() && b.Before(a)) {
 		return b
 	}
 	return a
@@ -289,10 +290,11 @@ func (h *pendingSet) reconcile(m *member, buffered []fsm.Range, now time.Time) (
 			x.free(now)
 			freed = true
 		case len(buffered) > 0 || now.Sub(x.since) < m.ackWait/2:
-			x.receive() // without receipts, what has left the buffer went to the program
+			x.receive() // without receipts, assume that an event which left the buffer reached the program
 		default:
 			x.begun = x.since
-			x.received = true // or the client dropped its buffer as the program hung: no attempt
+			// The client may have dropped its buffer because its program hung, so count no attempt.
+			x.received = true
 		}
 	}
 	return freed

@@ -26,7 +26,7 @@ type Problem = protocol.Problem
 
 const (
 	problemDelay  = 30 * time.Second // how long a failure must persist to be a problem
-	lossWindow    = 15 * time.Minute // how long a loss remains one
+	lossWindow    = 15 * time.Minute // how long a loss is reported as a problem
 	lossLogPeriod = time.Minute
 	longCall      = 15 * time.Minute
 )
@@ -58,7 +58,7 @@ type health struct {
 	full             failure
 	lost             uint64 // events lost since the last quiet lossWindow
 	lostAt           time.Time
-	unlogged         uint64 // part of lost
+	unlogged         uint64 // the part of lost that is not logged yet
 	loggedAt         time.Time
 }
 
@@ -254,7 +254,7 @@ func (cs *cursors) leaderProblems(ctx context.Context) (list []Problem, err erro
 	return list, err
 }
 
-// callProblems lists what [Problem] describes.
+// callProblems lists the problems of the subscriptions whose topics the caller may subscribe to.
 func (cs *cursors) callProblems(ctx context.Context, _ []any) (any, error) {
 	allowed, err := cs.auth.Allowed(ctx, subscribeAction)
 	if err != nil {

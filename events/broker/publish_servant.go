@@ -127,7 +127,8 @@ func isReserved(id protocol.PublisherID) bool {
 	return id == clusterPublisher || id == topicPublisher(binary.BigEndian.Uint64(id[8:]))
 }
 
-// splitDurable also gives each command an idempotency key, so that it is applied once.
+// splitDurable calls the function splitDurable, and gives each command an idempotency key, so that
+// it is applied once.
 func (n *numberedEvents) splitDurable(v *fsm.View, denied []protocol.AppendResult) (commands []fsm.Command, others []part) {
 	commands, others = splitDurable(v, n.events, denied)
 	for i := range commands {

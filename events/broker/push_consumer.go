@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxPushBackoff = 10 * time.Second // between two attempts to reach a callback
+	maxPushBackoff = 10 * time.Second // longest delay between attempts to reach a callback
 	pushReadAhead  = 100              // events that a push consumer reads at once
 
 	// pushAckWait is the ackWait of a push consumer. It is in effect unlimited: a call holds its
@@ -30,7 +30,7 @@ const (
 	// those in flight, and one more on each side, up to 20 are redelivered when the leader fails.
 	maxQueuedAcks = 9
 
-	finalAckTimeout = time.Second // for the last acknowledgements of a push consumer that stops
+	finalAckTimeout = time.Second // time that a stopping push consumer has for its last acknowledgements
 
 	// After a callback fails, its event is redelivered with an exponential backoff between these
 	// bounds.
@@ -307,7 +307,7 @@ func (c *pushConsumer) ackLoop(ctx context.Context) {
 func (c *pushConsumer) commit(ctx context.Context, numbers []uint64) {
 	for {
 		if t, _ := c.cluster.LocalView().Topic(c.id.topic); t.Created != c.topic {
-			return // the offsets are those of a topic that is gone
+			return // the offsets belong to a topic that was removed
 		}
 		err := c.acknowledge(ctx, c.id, 0, protocol.RangesOf(numbers))
 		if err == nil || isRefused(err) {

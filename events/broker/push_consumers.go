@@ -157,7 +157,7 @@ func (c *pushConsumer) configure(l consumer, timeout time.Duration) bool {
 func (c *pushConsumer) markRemovable(now time.Time, othersWork, crowded bool) {
 	c.stateMu.Lock()
 	defer c.stateMu.Unlock()
-	c.removable = c.consumer.document != "" && c.failure.persists(now) && (crowded || othersWork && now.Sub(c.failure.since) > consumerExpiry)
+	c.removable = c.consumer.document != "" && c.failure.persists(now) && (crowded || (othersWork && now.Sub(c.failure.since) > consumerExpiry))
 }
 
 // pushConsumerState is a snapshot of a push consumer, for the health check.
@@ -206,7 +206,10 @@ func (cs *pushConsumers) start(t *fsm.Topic, x *fsm.Cursor, l consumer, timeout 
 	c := &pushConsumer{member: m, topic: t.Created, consumer: l, timeout: timeout, running: map[uint64]time.Time{},
 		handled: make(chan uint64, maxQueuedAcks), slots: make(chan struct{}, maxOverdue), done: make(chan struct{})}
 	opts := cs.proxy
-	opts.Serializer, opts.AwaitOneway, opts.ConnectTimeout, opts.MaxConns, opts.MaxIdle = l.serializer, true, connectTimeout, 0, 1
+	opts.Serializer = l.serializer
+	opts.AwaitOneway = true
+	opts.ConnectTimeout = connectTimeout
+	opts.MaxConns, opts.MaxIdle = 0, 1
 	opts.Dial, opts.Plain = c.fenced(opts.Dial), true
 	c.proxy = core.NewProxy(uri, opts)
 	life, abort := context.WithCancel(cs.ctx)

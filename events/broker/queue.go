@@ -32,7 +32,7 @@ func (l *loss) add(more loss) {
 // queued is a run in a queue.
 type queued struct {
 	*routed
-	before loss // what was lost before the first one
+	before loss // the loss just before the run's first event
 }
 
 // queue is the bounded queue of one live subscriber. Its methods are safe for concurrent use.
@@ -104,7 +104,8 @@ func (q *queue) put(e *routed) (room <-chan struct{}) {
 	return q.roomLocked()
 }
 
-// putAndWait is put for a [router].
+// putAndWait calls put, and returns a function that waits for room, or nil if the publisher need not
+// wait.
 func (q *queue) putAndWait(e *routed) wait {
 	room := q.put(e)
 	if room == nil {
@@ -222,7 +223,7 @@ func (q *queue) miss(l loss) {
 
 // taken is what a subscriber gets from its queue.
 type taken struct {
-	loss   // before the events
+	loss   // the loss just before the events
 	events []*routed
 	ended  bool
 	reason string // why the queue ended, if it did

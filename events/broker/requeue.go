@@ -22,15 +22,15 @@ type requeueProgress struct {
 	first, last uint64 // offsets of the letters that remain to be examined
 	requeued    int
 	skipped     int // letters that were requeued before
-	old         int // letters without details that were left, since the caller has named no id
+	old         int // letters without details, skipped because the caller gave no id
 }
 
 func (p requeueProgress) dict() map[string]any {
 	return map[string]any{"first": p.first, "last": p.last, "requeued": p.requeued, "skipped": p.skipped, "old": p.old}
 }
 
-// callRequeue gives a page of dead letters back to their subscription. The first call only returns the
-// range of the present letters, so that the caller never gets to one that has died again meanwhile.
+// callRequeue gives a page of dead letters back to their subscription. The first call only returns
+// the range of the present letters, so that a job which fails again meanwhile is not requeued twice.
 func (cs *cursors) callRequeue(ctx context.Context, args []any) (any, error) {
 	id, err := cs.idFor(ctx, args[0], args[1])
 	if err != nil {
@@ -85,7 +85,7 @@ func (cs *cursors) requeueNextPage(ctx context.Context, id cursorID, x *fsm.Curs
 		p.first = e.Number + 1
 		r, isOwn := requeueOf(x, &e)
 		switch {
-		case e.Number > p.last || !isOwn || only != "" && !hasID(&e, only):
+		case e.Number > p.last || !isOwn || (only != "" && !hasID(&e, only)):
 		case !x.CanRequeue(dead, r):
 			p.skipped++
 		case r.Plain && only == "":
@@ -123,11 +123,11 @@ func requeueOf(x *fsm.Cursor, e *fsm.Event) (r fsm.Requeue, isOwn bool) {
 
 // hasID reports whether a letter, or the event that it is a copy of, has an id.
 func hasID(letter *fsm.Event, id string) bool {
-	return letter.ID == id || letter.Letter != nil && letter.Letter.ID == id
+	return letter.ID == id || (letter.Letter != nil && letter.Letter.ID == id)
 }
 
-// readJob returns one event of a topic. If that was dropped, it restores it from the letter, unless that
-// is nil or was dropped too.
+// readJob returns one event of a topic. If the topic has dropped the event, readJob rebuilds it from
+// its dead letter, unless letter is nil or was dropped too.
 func (d *durable) readJob(ctx context.Context, topic string, number uint64, letter *fsm.LetterPlace) (e fsm.Event, found bool, err error) {
 	e, found, err = d.readOne(ctx, topic, number)
 	if found || letter == nil {
@@ -169,7 +169,9 @@ func (c *cursor) readRequeued(ctx context.Context, created, number uint64, lette
 	if found {
 		return []fsm.Event{e}, nil
 	}
-	c.losing.Lock() // so that only one subscriber counts the loss
+	// The lock spans the check and the acknowledgement. Otherwise several subscribers could count the
+	// same loss.
+	c.losing.Lock()
 	defer c.losing.Unlock()
 	if _, x, err := subscriptionIn(c.cluster.LocalView(), c.id); err != nil || x.IsAcked(number) {
 		return nil, nil
@@ -184,8 +186,8 @@ func (c *cursor) readRequeued(ctx context.Context, created, number uint64, lette
 	return nil, nil
 }
 
-// checkRequeued refuses to drop the events of a topic before an offset, while a requeued event may need
-// one of them as its letter.
+// checkRequeued refuses to drop the dead letters before an offset while a requeued job may still
+// have to be read from one of them.
 func (d *durable) checkRequeued(ctx context.Context, dead string, before uint64) error {
 	if !d.isRunning() {
 		return errNotRunning()

@@ -12,8 +12,8 @@ import (
 // this one.
 type claims struct {
 	held    []fsm.Range
-	running []protocol.Hold // says more about those of held that its program works on
-	token   string          // under which it got them; empty if it had none
+	running []protocol.Hold // details of the held events that the program is working on
+	token   string          // the group token that the events were delivered with; empty if there was none
 }
 
 // resume lets a subscriber retain the events that it claims, except those that another subscriber now
@@ -28,7 +28,8 @@ func (c *cursor) resume(ctx context.Context, m, previous *member, wanted claims)
 	c.syncLocked(view)
 	now := time.Now()
 	if previous != nil {
-		c.pending.release(previous, now) // under the same lock, so that no other subscriber gets between
+		// Release and reclaim under one lock, or another subscriber could take the events in between.
+		c.pending.release(previous, now)
 	} else {
 		m.notBefore = c.awaitsUntil
 	}
@@ -39,7 +40,7 @@ func (c *cursor) resume(ctx context.Context, m, previous *member, wanted claims)
 	if wanted.token == "" || wanted.token == token {
 		retained = m.reclaimLocked(wanted, now)
 	}
-	c.freed.Wake() // the events after these may have waited for them
+	c.freed.Wake() // later events may have been waiting for the reclaimed ones
 	return retained, token, nil
 }
 

@@ -13,7 +13,7 @@ import (
 // sequence numbers. It is immutable, so all queues share it and a further subscriber costs almost
 // nothing.
 type routed struct {
-	protocol.Event        // the first one
+	protocol.Event        // the first event of the run
 	folded         string // the topic, case-folded for matching
 	count          int
 	messages       []byte // encoded as in a batch
@@ -52,7 +52,8 @@ func newRun(topic string, events []protocol.Submission) *routed {
 // headBytes bounds the size of the run's batch without its messages.
 func (r *routed) headBytes() int { return 64 + len(r.Topic) }
 
-// numbered completes a run that is not shared yet.
+// numbered sets the publisher, first sequence number and time of a run. The run must not be shared
+// yet.
 func (r *routed) numbered(publisher protocol.PublisherID, sequence uint64, at time.Time) *routed {
 	r.Publisher, r.Sequence, r.Time = publisher, sequence, at
 	var room [64 + topic.MaxBytes]byte

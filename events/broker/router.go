@@ -37,7 +37,7 @@ type router struct {
 	*host
 
 	mu         sync.Mutex              // guards what follows, and the outbox of each peer
-	streams    topic.Index[subscriber] // of this node
+	streams    topic.Index[subscriber] // this node's streams
 	assigned   topic.Index[subscriber] // callbacks and other nodes
 	callbacks  map[string]subscriber
 	sequence   uint64 // last sequence number assigned on behalf of a publisher

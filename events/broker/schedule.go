@@ -7,8 +7,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// An event that waits for its time or for a retry is in the [fsm.Schedule] of its subscription, and takes
-// no room in the [pendingSet].  It enters that only when it is due and a subscriber gets it.
+// An event that waits for its time or for a retry is in the [fsm.Schedule] of its subscription, and
+// takes no room in the [pendingSet].  It enters the pendingSet only when it is due and a subscriber
+// gets it.
 
 // clusterClock is what a [Cluster] offers if its time may differ from this node's wall clock.
 type clusterClock interface {
@@ -29,7 +30,7 @@ type clockReading struct {
 	local   time.Time
 }
 
-// localTime returns the moment at which the cluster has a time.
+// localTime converts a cluster time to this node's clock.
 func (r clockReading) localTime(cluster int64) time.Time {
 	return r.local.Add(time.Duration(cluster - r.cluster))
 }
@@ -71,8 +72,9 @@ func (h *pendingSet) nextFresh() uint64 {
 	}
 }
 
-// hasTurn reports whether an event may be delivered as far as the order goes.  A scheduled one does not
-// overtake events that were never delivered, since each would leave a gap in the acknowledged ranges.
+// hasTurn reports whether the delivery order allows an event to be delivered now.  A scheduled event
+// does not overtake events that were never delivered, since each such event would leave a gap in the
+// acknowledged ranges.
 func (h *pendingSet) hasTurn(number uint64) bool {
 	if _, inFlight := h.find(number); inFlight {
 		return true
@@ -84,12 +86,13 @@ func (h *pendingSet) hasTurn(number uint64) bool {
 	return number <= h.nextFresh()
 }
 
-// maxPassedOver bounds the work of one delivery: it is how many due events that wait behind a backlog
-// nextDue passes over.  If there are more, the events that became due after those wait for their turns too.
+// maxPassedOver bounds the work of one delivery: nextDue skips at most this many due events that
+// wait behind a backlog.  If there are more, events that became due later have to wait too.
 const maxPassedOver = 10_000
 
-// nextDue returns the scheduled event that has been due for the longest time, of those that have their
-// turn.  If there is none, it returns when the next will be due, or the zero time.
+// nextDue returns the scheduled event that has been due for the longest time, among those that
+// [pendingSet.hasTurn] allows.  If there is none, it returns when the next will be due, or the zero
+// time.
 func (h *pendingSet) nextDue(now time.Time) (number uint64, later time.Time) {
 	backlog, passedOver := h.nextFresh(), 0
 	for number, due := range h.cursor.Schedule.ByDue() {
@@ -124,7 +127,9 @@ func (h *pendingSet) followSchedule(x *pendingDelivery, s fsm.Scheduled, now tim
 		return false
 	}
 	h.applyFailure(x, fsm.Failure{Number: x.number, Attempts: s.Attempts, Retry: true}, now)
-	return !h.isExhausted(x) // else it stays, with what the leader knows for its dead letter
+	// An exhausted delivery stays, because its dead letter needs the details that only the leader
+	// has.
+	return !h.isExhausted(x)
 }
 
 // droppedWhileWaiting counts the scheduled events before an offset that [pendingSet.undelivered] misses,

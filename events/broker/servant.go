@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	maxPublishBytes = 256 << 10 // and one event more
-	maxSubjects     = 1000      // per call
-	maxPatterns     = 1_000     // per subscription
+	maxPublishBytes = 256 << 10 // a call may exceed it by one event
+	maxSubjects     = 1000      // limit per call
+	maxPatterns     = 1_000     // limit per subscription
 	applyTimeout    = 5 * time.Second
 )
 

@@ -17,7 +17,7 @@ type Standalone struct {
 	state  *fsm.State
 	events memory
 
-	mu    sync.Mutex // guards applying
+	mu    sync.Mutex // serializes Apply, and guards index
 	index uint64
 }
 

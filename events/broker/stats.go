@@ -31,7 +31,7 @@ type Stats struct {
 	Lost               uint64              // unhandled events that retention or a purge dropped while it was the leader
 	Streams            int                 // streams open at this node
 	Callbacks          int                 // callbacks that this node owns
-	Queued             int                 // events in the queues of both
+	Queued             int                 // events in the queues of streams and callbacks
 	Peers              int                 // other nodes that are reachable
 	Refused            uint64              // calls of publishers that were refused because of overload
 	WaitingBytes       int                 // size of the durable events that wait for admission

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	maxStreams        = 20_000           // per node
+	maxStreams        = 20_000           // limit per node
 	streamIdleTimeout = 30 * time.Second // a stream that nobody reads expires
 	maxReadWait       = 10 * time.Second
 	maxReadEvents     = 4096
@@ -32,7 +32,7 @@ type stream struct {
 	queue    *queue
 
 	reading  int       // calls under way; streams.mu guards it and lastRead
-	lastRead time.Time // when the last one ended
+	lastRead time.Time // when the last read ended
 }
 
 func (s *stream) put(e *routed) wait { return s.queue.putAndWait(e) }
@@ -110,7 +110,7 @@ func (s *streams) read(ctx context.Context, id string, wait time.Duration) ([]by
 	st.queue.setUnreachable(false)
 	scratch := takenEvents.Get().(*[]*routed)
 	t := st.take(ctx, *scratch, min(max(wait, 0), maxReadWait))
-	err := s.auth.renew(ctx, st.grant) // after the wait, which may have been long
+	err := s.auth.renew(ctx, st.grant) // the ACL may have changed during the wait
 	for _, e := range t.events {
 		s.counters.streams.Add(uint64(e.count))
 	}

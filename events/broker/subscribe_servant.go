@@ -23,7 +23,7 @@ func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(strin
 		return nil, err
 	}
 	if info := core.CallInfoFrom(ctx); info != nil && sub.Serializer == "" {
-		sub.Serializer = info.Serializer // the one that its program is known to support
+		sub.Serializer = info.Serializer // the caller's program is known to support this serializer
 	}
 	policy, queue, err := limitsOf(args[2], args[3])
 	if err != nil {
@@ -44,7 +44,7 @@ func (b *Broker) callSubscribe(ctx context.Context, args []any, parse func(strin
 		return nil, errNotRunning()
 	}
 	if old, ok := b.cluster.LocalView().Subscriber(sub.URI); ok {
-		sub.Owner = old.Owner // it stays where it is
+		sub.Owner = old.Owner // prefer the present owner
 		if len(old.Patterns)+len(sub.Patterns) > maxPatterns {
 			return nil, python.ValueError.New("subscriber %s has %d patterns: want at most %d", sub.URI, len(old.Patterns)+len(sub.Patterns), maxPatterns)
 		}
@@ -60,7 +60,7 @@ func (b *Broker) change(ctx context.Context, c fsm.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if _, err := b.cluster.Apply(ctx, c); err != nil {
-		return python.ConnectionClosedError.New("event server: %v", err) // so that clients try another node
+		return python.ConnectionClosedError.New("event server: %v", err) // this exception makes clients fail over
 	}
 	view, err := b.cluster.View(ctx)
 	if err != nil {

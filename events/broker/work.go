@@ -17,7 +17,7 @@ const workRequest = 0xce
 
 const maxListedWorkers = 100
 
-// leaderWork returns what the leader knows of a subscription, or nil if no leader says so.
+// leaderWork returns what the leader knows of a subscription, or nil if no leader answers.
 func (cs *cursors) leaderWork(ctx context.Context, id cursorID) *jobview.Work {
 	if cs.cluster.IsLeader() {
 		return cs.localWork(id)
@@ -84,8 +84,8 @@ func (cs *cursors) localWork(id cursorID) *jobview.Work {
 	return work
 }
 
-// runningJob describes a delivery, if a program is at work on it.  One that a subscriber has only
-// prefetched still waits.
+// runningJob describes a delivery if a program is working on it.  An event that a subscriber has
+// only prefetched counts as waiting.
 func (x *pendingDelivery) runningJob(now time.Time) (job jobview.Job, runs bool) {
 	if x.reserved && x.until.After(now) {
 		return jobview.Job{Offset: x.number, Attempt: x.mark.Attempts}, true

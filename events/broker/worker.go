@@ -49,6 +49,8 @@ func (w *worker) run() {
 	var one [1]*routed
 	var missed loss
 	for w.ctx.Err() == nil {
+		// Set calling before the event leaves the queue. Otherwise drained could see an empty queue
+		// and no call, and return too early.
 		w.calling.Store(true)
 		t := w.queue.take(one[:0], 1, protocol.BatchBytes)
 		w.calling.Store(len(t.events) > 0)
@@ -65,7 +67,7 @@ func (w *worker) run() {
 				return
 			}
 		case t.ended:
-			if t.reason != "" { // by its policy
+			if t.reason != "" { // the policy Disconnect has ended the queue
 				w.end(t.reason)
 			}
 			return
@@ -114,7 +116,9 @@ func (w *worker) deliver(e *routed, missed loss) bool {
 	for first := true; ; first = false {
 		if !first {
 			ctx, cancel := context.WithTimeout(w.ctx, pingTimeout)
-			if w.proxy.Ping(ctx) == nil { // connect first, which may outlast the lease; the call reports a failure
+			// Connect before the lease is renewed, since connecting may take longer than the lease
+			// lasts. The call below reports a failure.
+			if w.proxy.Ping(ctx) == nil {
 				w.queue.setUnreachable(false)
 			}
 			cancel()
@@ -212,7 +216,7 @@ func (w *worker) drained(ctx context.Context) {
 	}
 }
 
-// noteUnreachable ends the subscription if the callback has failed for too long, and reports whether it did.
+// giveUp ends the subscription if the callback has failed for too long, and reports whether it did.
 func (w *worker) giveUp(cause error) bool {
 	if time.Since(w.failingSince) < callbackGracePeriod {
 		return false
