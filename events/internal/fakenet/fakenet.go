@@ -18,7 +18,7 @@ import (
 type Net struct {
 	t       testing.TB
 	network *simnet.Network
-	Daemon  core.DaemonOptions // for later calls of Serve
+	Daemon  core.DaemonOptions // options for later calls of Serve
 
 	mu    sync.Mutex // guards nodes
 	nodes map[string]*Node
@@ -37,7 +37,7 @@ func (f *Net) Dial(ctx context.Context, _, address string) (net.Conn, error) {
 // Node is a server.
 type Node struct {
 	Daemon *core.Daemon
-	Cut    func() // ends it and its connections; methods that run go on until they see that
+	Cut    func() // closes the daemon and its connections; running methods continue until they notice
 }
 
 // Serve starts a daemon at host:port, with s as its event service.

@@ -92,7 +92,7 @@ func (b *Batch) Next() (e Event, err error) {
 // be zero.
 func (b *Batch) NextMessage() []byte {
 	message, end := CutMessage(b.runs, b.at)
-	if message == nil || b.Left > 1 && end == len(b.runs) {
+	if message == nil || (b.Left > 1 && end == len(b.runs)) {
 		return nil
 	}
 	b.Head.Sequence++
@@ -106,7 +106,7 @@ func (b *Batch) NextMessage() []byte {
 func CutMessage(b []byte, at int) (message []byte, end int) {
 	var n uint64
 	var width int
-	if head := b[at:]; len(head) >= 2 && head[0] >= 0x80 && head[1] < 0x80 { // up to 16 KiB, without a loop
+	if head := b[at:]; len(head) >= 2 && head[0] >= 0x80 && head[1] < 0x80 { // fast path for a two-byte length, up to 16 KiB
 		n, width = uint64(head[0]&0x7f)|uint64(head[1])<<7, 2
 	} else {
 		n, width = binary.Uvarint(head)

@@ -24,8 +24,8 @@ const NeedsUpgrade = "extending and retrying events needs release 0.5 or later o
 // Hold is an event that a subscriber's program works on.
 type Hold struct {
 	Offset uint64
-	// Attempt is the number of the delivery, from 1. It tells a subscriber that has lost the event
-	// from the one that has it now.
+	// Attempt is the number of the delivery, from 1. It distinguishes a subscriber that has lost the
+	// event from the one that has it now.
 	Attempt int
 	Age     time.Duration // time since the program received the event, or last extended it
 	Left    time.Duration // time for which the program may keep it

@@ -45,7 +45,7 @@ const messageLengthBytes = 3
 // number and time. On error, b is returned unchanged.
 func AppendSubmission(b []byte, topic string, s python.Serializer, message any) ([]byte, error) {
 	e := Event{Topic: topic, Serializer: s.ID(), Time: time.Unix(0, 0)}
-	if payload, ok := message.([]byte); ok && len(payload)+5 <= MaxEventBytes { // by far the cheapest
+	if payload, ok := message.([]byte); ok && len(payload)+5 <= MaxEventBytes { // fast path: bytes bypass the serializer
 		return appendBin(e.AppendHead(b), payload), nil
 	}
 	head := e.AppendHead(b)

@@ -20,9 +20,9 @@ type position struct {
 // Advance records count events, with sequence numbers from first on. Via is the node that forwarded
 // them, or empty.
 //
-// The first late of them must not be delivered: they are duplicates, or were overtaken. Gap means
-// that the publisher has moved to another node and skipped sequence numbers, so the node that it
-// left may have lost events.
+// The result late is the number of leading events that must not be delivered: they are duplicates,
+// or were overtaken. Gap means that the publisher has moved to another node and skipped sequence
+// numbers, so the node that it left may have lost events.
 func (p *PublisherSet) Advance(id PublisherID, first uint64, count int, via string) (late int, gap bool) {
 	if p.cached == nil || id != p.latest {
 		p.latest, p.cached = id, p.lookup(id)
