@@ -13,11 +13,11 @@ import (
 // Any number of goroutines may call Match and the other methods that only read at the same time.
 // While one calls Add, Remove or RemoveValue, no other may use the index.
 type Index[T comparable] struct {
-	sets        map[string]*valueSet[T] // by Pattern.String
+	sets        map[string]*valueSet[T] // keyed by Pattern.String
 	topics      map[string]*valueSet[T] // exact topics
 	wildcards   tokenNode[T]
 	expressions []*valueSet[T]
-	patternsOf  map[T]map[string]struct{} // keys of sets
+	patternsOf  map[T]map[string]struct{} // each value's keys in sets
 	pairs       int
 	found       foundCache[T]
 }
@@ -54,7 +54,7 @@ func (x *Index[T]) Add(p Pattern, v T) bool {
 	return true
 }
 
-// insert makes a new set known to match.
+// insert adds a new set to the lookup structure for its kind of pattern.
 func (x *Index[T]) insert(set *valueSet[T]) {
 	switch p := set.pattern; p.Kind() {
 	case Exact:
@@ -108,9 +108,9 @@ func (x *Index[T]) RemoveValue(v T) {
 	}
 }
 
-// Match calls yield once with each value that has a pattern that matches a topic in the form of
-// [Fold]. The order depends on nothing but the calls of Add and Remove before. yield must not
-// change the index.
+// Match calls yield once for each value with a pattern that matches topic, which must be folded with
+// [Fold]. The order depends only on the earlier calls of Add and Remove. yield must not change the
+// index.
 func (x *Index[T]) Match(topic string, yield func(T)) {
 	var exact []T
 	if set := x.topics[topic]; set != nil {
@@ -145,7 +145,7 @@ func (x *Index[T]) search(topic string, exact []T) []T {
 		return nil
 	}
 	if len(sets) == 1 && len(exact) == 0 {
-		return sets[0].values // Add and Remove drop it from the cache
+		return sets[0].values // no copy is needed, since Add and Remove invalidate the cache
 	}
 	seen := make(map[T]struct{}, len(exact)+len(sets[0].values))
 	for _, v := range exact {
@@ -193,9 +193,9 @@ func (x *Index[T]) Patterns() iter.Seq2[Pattern, int] {
 
 // tokenNode is a node of the trie of wildcard patterns, whose edges are tokens.
 type tokenNode[T comparable] struct {
-	next map[string]*tokenNode[T] // by the token, or anyToken
-	end  *valueSet[T]             // of the pattern that ends here
-	rest *valueSet[T]             // of the pattern that goes on with restTokens
+	next map[string]*tokenNode[T] // children, keyed by token or anyToken
+	end  *valueSet[T]             // values of the pattern that ends here
+	rest *valueSet[T]             // values of the pattern that continues with restTokens
 }
 
 func (n *tokenNode[T]) insert(pattern string, set *valueSet[T]) {
@@ -219,7 +219,7 @@ func (n *tokenNode[T]) insert(pattern string, set *valueSet[T]) {
 	child.insert(behind, set)
 }
 
-// drop removes a pattern that is there, and the nodes that are of no use any more.
+// drop removes a pattern, which must be in the trie, and prunes the nodes that become empty.
 func (n *tokenNode[T]) drop(pattern string) {
 	token, behind, more := cutToken(pattern)
 	if token == restTokens {
@@ -237,8 +237,8 @@ func (n *tokenNode[T]) drop(pattern string) {
 	}
 }
 
-// match appends the sets whose patterns match the tokens of topic; written says that the first one
-// must be written out in the pattern.
+// match appends the sets whose patterns match topic. If written is set, the first token must match
+// literally, and not by a wildcard.
 func (n *tokenNode[T]) match(topic string, written bool, sets *[]*valueSet[T]) {
 	if n.rest != nil && !written {
 		*sets = append(*sets, n.rest)
@@ -265,8 +265,8 @@ func (n *tokenNode[T]) matchBehind(topic string, more bool, sets *[]*valueSet[T]
 // and values not deduplicated again. It is safe for concurrent use. The zero value is empty.
 type foundCache[T comparable] struct {
 	mu            sync.Mutex
-	recent, older map[string][]T // older is what recent was when it was full
-	values        int            // in recent
+	recent, older map[string][]T // two generations; recent becomes older when it is full
+	values        int            // number of values in recent
 }
 
 // The bounds of each half of a foundCache.
@@ -310,8 +310,7 @@ func (c *foundCache[T]) storeLocked(topic string, values []T) {
 	c.values += len(values)
 }
 
-// forget drops the results that a change of the values of p makes wrong: those for one topic if p
-// is a topic, otherwise all.
+// forget invalidates the results that depend on p: a single topic if p is exact, and otherwise all.
 func (c *foundCache[T]) forget(p Pattern) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

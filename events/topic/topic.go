@@ -38,8 +38,8 @@ const MaxBytes = 255
 // MaxPatternBytes bounds what [Pattern.String] returns.
 const MaxPatternBytes = len(Exact) + MaxBytes
 
-// maxInstructions bounds the compiled form of an expression, and so the time of a match, which is
-// in proportion to that and to the topic: about a millisecond at worst.
+// maxInstructions bounds the size of a compiled expression. A match takes time proportional to that
+// size and to the topic's length: about a millisecond at worst.
 const maxInstructions = 500
 
 // Check returns an error that says why nobody may publish to topic, or nil. A topic is 1 to
@@ -52,7 +52,7 @@ func Check(topic string) error {
 	return checkAny(topic)
 }
 
-// checkAny is Check for a topic that may be the cluster's.
+// checkAny is like Check, but also accepts the cluster's own topics.
 func checkAny(topic string) error {
 	if isPlain(topic) {
 		return nil
@@ -81,8 +81,8 @@ func isPlain(topic string) bool {
 	return true
 }
 
-// CheckText returns an error unless text has the length and the characters that a topic may have.
-// It is for other names, such as those of subscriptions. What names the text in the error.
+// CheckText returns an error unless text has the length and the characters that a topic may have. It
+// is for other names, such as those of subscriptions. The argument what names the text in the error.
 func CheckText(what, text string) error {
 	switch {
 	case text == "":
@@ -122,7 +122,7 @@ func IsCluster(topic string) bool { return strings.HasPrefix(topic, clusterPrefi
 // topic. Fold does not allocate if the topic is already folded.
 func Fold(topic string) string {
 	for i := range len(topic) {
-		if c := topic[i]; c >= utf8.RuneSelf || 'A' <= c && c <= 'Z' {
+		if c := topic[i]; c >= utf8.RuneSelf || ('A' <= c && c <= 'Z') {
 			return strings.Map(foldRune, topic)
 		}
 	}
@@ -152,8 +152,8 @@ const (
 // Pattern selects topics: by name, by wildcards, or by a regular expression. The zero value matches
 // nothing. Compare patterns by their String.
 type Pattern struct {
-	_    [0]func() // one expression may be compiled twice, so == would lie
-	text string    // as String returns it
+	_    [0]func() // forbids ==, which would differ for two compilations of one expression
+	text string    // the result of String
 	expr *re.Pattern
 }
 
@@ -194,8 +194,9 @@ func cutToken(s string) (token, rest string, more bool) {
 // lower case, which matters to a group that does not ignore case. It never matches topics of the
 // cluster.
 //
-// The error is one line. It is also for what Python has and this does not, as look-around; for an
-// expression of more than 255 bytes; and for one that takes too long because of its repetitions.
+// It returns a one-line error for invalid syntax, for unsupported features of Python such as
+// look-around, for an expression of more than 255 bytes, and for repetitions that would make a match
+// too slow.
 func ParseExpression(s string) (Pattern, error) {
 	if len(s) > MaxBytes {
 		return Pattern{}, fmt.Errorf("expression %s: %d bytes, want at most %d", Quote(s), len(s), MaxBytes)
@@ -211,7 +212,7 @@ func ParseExpression(s string) (Pattern, error) {
 // the same have the same String. It has at most 257 bytes, and is empty for the zero value.
 func (p Pattern) String() string { return p.text }
 
-// errPattern is a text that no Pattern prints.
+// errPattern reports a text that [Pattern.String] cannot have returned.
 var errPattern = errors.New(`want "t:", "w:" or "r:" and a topic in lower case, one with wildcards, or an expression`)
 
 // FromString is the inverse of [Pattern.String]; other texts are errors.
@@ -239,8 +240,8 @@ func (p Pattern) Kind() Kind { return Kind(p.text[:min(len(p.text), len(Exact))]
 // Text returns the pattern without its kind: a topic or wildcards in lower case, or an expression.
 func (p Pattern) Text() string { return p.text[len(p.Kind()):] }
 
-// Glob returns a text in which a star stands for any text, dots included: "prices.*" for
-// "prices.>". It stands for all topics that the pattern matches, and perhaps for others. That of an
+// Glob returns a text in which a star stands for any text, dots included: "prices.*" for "prices.>".
+// It stands for all topics that the pattern matches, and perhaps for others. The glob of an
 // expression is "*".
 func (p Pattern) Glob() string {
 	text := p.Text()
@@ -277,7 +278,7 @@ func matchTokens(pattern, topic string) bool {
 			return true
 		}
 		token, topic2, moreTopic := cutToken(topic)
-		if want != anyToken && want != token || moreWant != moreTopic {
+		if (want != anyToken && want != token) || moreWant != moreTopic {
 			return false
 		}
 		if !moreWant {
