@@ -126,7 +126,7 @@ func (c Client) callHost(ctx context.Context, id, method string, out any, args .
 			_ = p.Close() // always nil
 		}
 		isElsewhere := errors.Is(err, python.NamingError)
-		if err == nil || errors.Is(err, core.ErrNotAdmitted) || !isElsewhere && core.OutcomeOf(err) != core.CallNotExecuted {
+		if err == nil || errors.Is(err, core.ErrNotAdmitted) || (!isElsewhere && core.OutcomeOf(err) != core.CallNotExecuted) {
 			return err
 		}
 		if !deadline.Sleep(ctx, pollInterval) {

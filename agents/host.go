@@ -46,7 +46,7 @@ type Options struct {
 	// visit ends with a write to the name server.  Saving the state during a visit counts as
 	// another visit.
 	Visits int
-	// PerSigner is the number of a signer's agents at this host from which send is refused; zero
+	// PerSigner limits the agents of one signer at this host: at the limit, send is refused.  Zero
 	// means 1,000.
 	PerSigner int
 	// Keep is the retention of the state of an agent that has ended; zero means a day.
@@ -69,7 +69,7 @@ type Options struct {
 func (o *Options) setDefaults() {
 	o.TTL = cmp.Or(o.TTL, 5*time.Second)
 	o.Memory = cmp.Or(o.Memory, 64<<20)
-	o.Time = min(cmp.Or(o.Time, 10*time.Second), 365*24*time.Hour) // multiples of it must fit
+	o.Time = min(cmp.Or(o.Time, 10*time.Second), 365*24*time.Hour) // the cap keeps multiples of it from overflowing
 	o.Calls = min(cmp.Or(o.Calls, 1000), maxCalls)
 	o.Message = cmp.Or(o.Message, 4<<20)
 	o.Running = cmp.Or(o.Running, 8*runtime.GOMAXPROCS(0))
@@ -161,7 +161,7 @@ func (h *Host) cacheGrant(module hash, g *grant) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if len(h.grants) >= maxCachedModules {
-		clear(h.grants) // they are read again
+		clear(h.grants) // evicted grants are verified again on demand
 	}
 	h.grants[module] = g
 }

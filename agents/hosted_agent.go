@@ -312,7 +312,7 @@ func (t *leaseTerm) write(ctx context.Context, r *hostedAgent, next *record) (re
 // all, if the reply to an earlier attempt was lost.
 func (t *leaseTerm) resolveConflict(ctx context.Context, r *hostedAgent, next *record) (uint64, error) {
 	own, err := t.names.Lookup(ctx, t.name)
-	if errors.Is(err, naming.ErrUnknownName) || err == nil && own.Revision != t.revision {
+	if errors.Is(err, naming.ErrUnknownName) || (err == nil && own.Revision != t.revision) {
 		t.end(errLeaseLost)
 		return 0, errLeaseLost
 	}
@@ -343,7 +343,7 @@ func (t *leaseTerm) readHost(ctx context.Context, name string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case errors.Is(err, naming.ErrUnknownName) || err == nil && !isHost(e):
+	case errors.Is(err, naming.ErrUnknownName) || (err == nil && !isHost(e)):
 		delete(t.sites, name)
 		return errNoSite
 	case err != nil:
@@ -373,7 +373,7 @@ func (t *leaseTerm) withdraw(ctx context.Context, r *hostedAgent, w *withdrawal)
 			r.revision = revision
 		}
 	}
-	if w.err != nil && ctx.Err() != nil || errors.Is(w.err, errMovedAway) {
+	if (w.err != nil && ctx.Err() != nil) || errors.Is(w.err, errMovedAway) {
 		w.err = errMoved(r.id) // this host has lost its lease or the agent, so callers retry at the next host
 	}
 }

@@ -218,8 +218,9 @@ func (t *leaseTerm) inherit(ctx context.Context, from string) {
 	warn(t.findOrphans(ctx))
 }
 
-// findOrphans takes over all agents whose hosts are gone, since the other hosts may not know their
-// signers.  It also takes those of an earlier host with this name that inherit has missed.
+// findOrphans takes over all agents whose hosts are gone, and not just this host's share, since the
+// other hosts may not know their signers.  It also takes the agents of an earlier host with this
+// name that inherit has missed.
 func (t *leaseTerm) findOrphans(ctx context.Context) error {
 	return t.adopt(ctx, agentTag, func(a Agent) bool {
 		if a.At == t.name {
@@ -232,6 +233,8 @@ func (t *leaseTerm) findOrphans(ctx context.Context) error {
 
 // readHosts loads the live hosts, and returns the revision after which to watch for changes.
 func (t *leaseTerm) readHosts(ctx context.Context) (uint64, error) {
+	// Read the revision before the list.  Otherwise a change between the two would be in neither the
+	// list nor the watch.
 	revision, err := t.names.Revision(ctx)
 	if err != nil {
 		return 0, err
@@ -319,7 +322,7 @@ func (t *leaseTerm) adoptOne(ctx context.Context, id, from string) error {
 	if err != nil {
 		return err
 	}
-	if r.at != from || from == t.name && e.Revision > t.revision {
+	if r.at != from || (from == t.name && e.Revision > t.revision) {
 		return nil
 	}
 	r.at = t.name

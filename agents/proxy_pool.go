@@ -48,7 +48,8 @@ func (all *proxyPool) enter(signer, object string) *pooledProxy {
 		all.open[key] = c
 	}
 	all.clock++
-	c.users, c.used = c.users+1, all.clock
+	c.users++
+	c.used = all.clock
 	return c
 }
 

@@ -14,8 +14,8 @@ import (
 // The entries of the name server, and their tags.
 const (
 	prefix    = "agent."         // prefix of the names of agents
-	agentTag  = "agents:agent"   // on every agent
-	hostTag   = "agents:host"    // on every host
+	agentTag  = "agents:agent"   // marks the entry of an agent
+	hostTag   = "agents:host"    // marks the entry of a host
 	atTag     = "agents:at:"     // followed by the name of the host
 	recordTag = "agents:record:" // followed by the record as JSON
 )

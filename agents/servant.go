@@ -35,8 +35,8 @@ func (h *Host) Object() *expose.Servant {
 	}}
 }
 
-// relayingNamingErrors passes the NamingErrors of the host's own requests on to its callers, who then look
-// the agent up again.  The daemon would replace one that is wrapped.
+// relayingNamingErrors forwards the NamingErrors of the host's own requests to its callers, who then
+// look the agent up again.  It unwraps them, because the daemon would replace a wrapped NamingError.
 func relayingNamingErrors(f func(context.Context, []any) (any, error)) func(context.Context, []any) (any, error) {
 	return func(ctx context.Context, args []any) (any, error) {
 		result, err := f(ctx, args)

@@ -25,7 +25,7 @@ import (
 // (WebAssembly core specification, 5.5.3).  The section has a signature as JSON.
 const (
 	signatureSection = "pyro-cluster.signature"
-	signatureName    = string(rune(len(signatureSection))) + signatureSection // as the section begins
+	signatureName    = string(rune(len(signatureSection))) + signatureSection // the length-prefixed name that begins the section
 )
 
 // signature names the signer of a module and the permissions that it grants.

@@ -139,7 +139,7 @@ func encode(v any) string {
 
 // answer fetches the result of a host function that returned n: its length, negated for an error.
 func answer(n int32) ([]byte, error) {
-	b := make([]byte, max(n, -n)+1) // so that it has an address
+	b := make([]byte, max(n, -n)+1) // the extra byte keeps &b[0] valid for an empty result
 	take(&b[0])
 	b = b[:len(b)-1]
 	if n < 0 {

@@ -2,7 +2,7 @@
 
 package agent
 
-// Elsewhere there is no host.
+// Outside of WebAssembly there is no host, so these functions panic.
 
 const noHost = "this program is an agent: build it with GOOS=wasip1 GOARCH=wasm, and send it with \"pyro-cluster agent send\""
 

@@ -22,7 +22,7 @@ func prune(dir string, maxBytes int64) {
 	var files []file
 	versions, _ := os.ReadDir(dir)
 	for _, version := range versions {
-		// The engine has a directory for each of its versions.  What else is here is not ours.
+		// The engine has a directory for each of its versions.  Leave all other entries alone.
 		if ours, _ := filepath.Match("wazero-*", version.Name()); !ours {
 			continue
 		}

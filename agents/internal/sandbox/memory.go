@@ -79,7 +79,8 @@ func (m *linearMemory) Allocate(_, _ uint64) experimental.LinearMemory { return 
 // value.
 var errNoMemory = errors.New("no memory to begin with")
 
-// Reallocate implements [experimental.LinearMemory].  It panics with errNoMemory.
+// Reallocate implements [experimental.LinearMemory].  It panics with errNoMemory if the initial
+// allocation is too large.
 func (m *linearMemory) Reallocate(size uint64) []byte {
 	if size > uint64(len(m.bytes)) {
 		m.wanted = int(size)
@@ -100,7 +101,7 @@ func (*linearMemory) Free() {}
 // in no CPU cache.
 const largeBuffer = 64 << 10
 
-var bufferPool sync.Pool // of *[]byte
+var bufferPool sync.Pool // holds *[]byte
 
 // newBuffer returns n bytes with arbitrary content, or nil for 0.
 func newBuffer(n int) []byte {

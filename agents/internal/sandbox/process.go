@@ -28,7 +28,7 @@ type message struct {
 	Object, Method string
 	Outcome        Outcome // its State is in Data
 	Error          wireError
-	Size           int // of Data
+	Size           int // length of Data
 	Data           []byte
 }
 
@@ -47,7 +47,7 @@ const (
 type order struct {
 	Visit *Visit // its State is in Data
 	Error wireError
-	Size  int // of Data
+	Size  int // length of Data
 	Data  []byte
 }
 
@@ -148,7 +148,7 @@ type Process struct {
 	logger  *slog.Logger
 
 	mu     sync.Mutex
-	child  *child // nil before the first
+	child  *child // nil until the first child has started
 	closed bool
 }
 
@@ -178,7 +178,7 @@ func (p *Process) Close() error {
 	return p.child.end()
 }
 
-// end ends the child, and removes what it leaves.
+// end kills the child, closes its idle connections, and removes the directory of its socket.
 func (c *child) end() error {
 	_ = c.stdin.Close()
 	_ = c.cmd.Process.Kill() // it may have ended
@@ -208,7 +208,7 @@ func (p *Process) Run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = l.Close() }) // which ends the module
+	stop := context.AfterFunc(ctx, func() { _ = l.Close() }) // closing the link terminates the module
 	outcome, err := l.run(ctx, v, w)
 	switch {
 	case !stop():
@@ -357,7 +357,8 @@ func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout
 	if err != nil {
 		return err
 	}
-	// A host that was killed leaves the directory behind.  It stays if something else is in it.
+	// Remove the socket's directory, which a killed host would leave behind.  This does nothing if
+	// other files are in it.
 	defer func() { _ = os.Remove(filepath.Dir(socket)) }()
 	defer ln.Close()
 	if _, err := stdout.Write([]byte("\n")); err != nil {
@@ -366,7 +367,7 @@ func Serve(ctx context.Context, socket, cacheDir string, stdin io.Reader, stdout
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	go func() {
-		_, _ = io.Copy(io.Discard, stdin) // until the other process ends, in whatever way
+		_, _ = io.Copy(io.Discard, stdin) // returns when the host process ends, even by a crash
 		stop()
 		_ = ln.Close()
 	}()
@@ -467,5 +468,5 @@ func (w *remoteWorld) Leads(ctx context.Context, site string) error {
 }
 
 func (w *remoteWorld) Log(line string) {
-	_ = w.link.tell(message{Kind: tellLog, Data: []byte(line)}) // the next message finds out that the host is gone
+	_ = w.link.tell(message{Kind: tellLog, Data: []byte(line)}) // if the host is gone, the next message fails too
 }

@@ -215,7 +215,9 @@ const yieldAfter = 20 * time.Millisecond
 
 // Run implements [Runner].
 func (s *Sandbox) Run(ctx context.Context, v Visit, w World) (outcome Outcome, err error) {
-	var own sync.WaitGroup // a separate goroutine, since its thread may have to exit with it
+	// The module gets its own goroutine, because a thread that has dropped to idle priority must exit
+	// with its goroutine.
+	var own sync.WaitGroup
 	own.Go(func() { outcome, err = s.run(ctx, v, w) })
 	own.Wait()
 	return outcome, err
@@ -237,7 +239,7 @@ func (s *Sandbox) run(ctx context.Context, v Visit, w World) (Outcome, error) {
 	overtime := stopf("it computed for more than %v", v.Limits.Time)
 	limited, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	runtime.LockOSThread()                                   // for the meter
+	runtime.LockOSThread()                                   // the meter reads this thread's CPU clock
 	spare, err := s.killAfter(2*v.Limits.Time + time.Second) // a backstop, well after the meter's limit
 	if err != nil {
 		runtime.UnlockOSThread()
@@ -290,7 +292,7 @@ func (v *visit) exitCause(ctx, limited context.Context, err error) error {
 	switch {
 	case v.stop != nil:
 		return v.stop
-	case err == nil || exited && status.ExitCode() == 0:
+	case err == nil || (exited && status.ExitCode() == 0):
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
@@ -308,7 +310,8 @@ func (v *visit) exitCause(ctx, limited context.Context, err error) error {
 // its slot meanwhile.
 const sleepFactor = 60
 
-// sleep waits until d has passed, or the module has to end.  end ends ctx.
+// sleep waits until d has passed or ctx ends.  If the module would exceed its sleep limit, sleep
+// cancels ctx by calling end.
 func (v *visit) sleep(ctx context.Context, end context.CancelCauseFunc, d time.Duration) {
 	if most := sleepFactor * v.Limits.Time; d > most-v.slept {
 		v.stop = stopf("it wanted to sleep for more than %v in one visit: use stay for that", most)

@@ -11,7 +11,7 @@ import (
 // threadTime returns a function, safe for any thread, that reports the CPU time that the calling
 // goroutine's thread has used since now.
 func threadTime() func() time.Duration {
-	clock := int32(^unix.Gettid()<<3 | 6) // as pthread_getcpuclockid makes it
+	clock := int32(^unix.Gettid()<<3 | 6) // the clock ID that pthread_getcpuclockid would return
 	read := func() time.Duration {
 		var t unix.Timespec
 		if unix.ClockGettime(clock, &t) != nil {
@@ -49,7 +49,7 @@ func killAfter(d time.Duration) (spare func(), err error) {
 	if errno != 0 {
 		return nil, os.NewSyscallError("timer_create", errno)
 	}
-	spare = func() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(timer), 0, 0) } // the timer is there
+	spare = func() { _, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(timer), 0, 0) } // cannot fail: the timer exists
 	when := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(d))}
 	_, _, errno = unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(timer), 0, uintptr(unsafe.Pointer(&when)), 0, 0, 0)
 	if errno != 0 {

@@ -9,12 +9,12 @@ import (
 // has one table, with an entry for each of its functions.
 const (
 	maxTables       = 4
-	MaxTableEntries = 1 << 18 // of each
+	MaxTableEntries = 1 << 18 // limit per table
 )
 
 const (
-	maxLocals    = 50_000   // of a function, as in browsers
-	maxCodeBytes = 64 << 20 // with what is added, which is about a tenth for programs in Go
+	maxLocals    = 50_000   // limit per function, the same as in browsers
+	maxCodeBytes = 64 << 20 // includes the instrumentation, about a tenth for Go programs
 )
 
 // Confine instruments a module.  The result behaves like the original, with two differences:
@@ -129,7 +129,7 @@ func (r *rewriter) function() {
 	r.putNumber(index)
 }
 
-// global copies the index of a global.  The module must not reach those that are added.
+// global copies the index of a global.  The module must not reach the globals that Confine adds.
 func (r *rewriter) global() {
 	if index := r.number(); index >= r.fuel {
 		r.fail(fmt.Errorf("it uses the global %d, which it does not have", index))

@@ -22,7 +22,7 @@ func (c *copier) fail(err error) {
 	}
 }
 
-// end returns what was written.  All must have been read.
+// end returns the output.  It fails if any input is left unread.
 func (c *copier) end() ([]byte, error) {
 	if len(c.in) > 0 {
 		c.fail(errMalformed)
@@ -127,7 +127,7 @@ const (
 )
 
 func isReference(t byte) bool { return t == funcref || t == externref }
-func isValueType(t byte) bool { return t >= v128 && t <= i32 || isReference(t) }
+func isValueType(t byte) bool { return (t >= v128 && t <= i32) || isReference(t) }
 
 func (c *copier) valueType() {
 	if t := c.byte(); !isValueType(t) {

@@ -43,8 +43,8 @@ const (
 	opRefNull      = 0xd0
 	opRefIsNull    = 0xd1
 	opRefFunc      = 0xd2
-	opMisc         = 0xfc // a number follows that says which one
-	opVector       = 0xfd // the same
+	opMisc         = 0xfc // prefix; a sub-opcode follows
+	opVector       = 0xfd // prefix; a sub-opcode follows
 )
 
 // instruction copies one instruction.
@@ -110,7 +110,7 @@ func (r *rewriter) mayReturn(op byte) bool {
 		count += labels.takeNumber()
 	case opBr, opBrIf:
 	default:
-		return op == opReturn || op == opEnd && r.depth == 0
+		return op == opReturn || (op == opEnd && r.depth == 0)
 	}
 	for ; count > 0 && labels.err == nil; count-- {
 		if labels.takeNumber() == r.depth {
@@ -122,7 +122,7 @@ func (r *rewriter) mayReturn(op byte) bool {
 
 // miscs describes the instructions behind opMisc.  The first eight convert numbers.
 var miscs = [...]struct {
-	indexes int  // that follow in the code
+	indexes int  // number of index operands after the opcode
 	counted bool // the last operand is a number of bytes or entries
 }{
 	8:  {2, true},  // memory.init
@@ -184,7 +184,7 @@ func (r *rewriter) charge() {
 	r.pay()
 }
 
-// chargeCount is charge for the number on top of the stack, which stays there.
+// chargeCount is like charge, but the cost is the number on top of the stack, which stays there.
 func (r *rewriter) chargeCount() {
 	r.putWith(opGlobalSet, r.count)
 	r.putWith(opGlobalGet, r.count)

@@ -31,7 +31,7 @@ const (
 // Section is a part of a module.
 type Section struct {
 	ID     byte
-	Offset int    // of its id in the module
+	Offset int    // position of the section's ID byte in the module
 	Body   []byte // a part of the module, not a copy
 }
 
