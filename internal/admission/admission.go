@@ -3,8 +3,8 @@
 // an overloaded object spends its capacity on callers who still wait.
 //
 // A call is checked on arrival, against an optimistic estimate of the backlog, and again until it
-// starts.  Estimates may be wrong, so three kinds of call are not shed for them: one without a
-// deadline, one that finds the object idle, and one that can start almost at once.
+// starts.  Estimates may be wrong, so they never shed a call that has no deadline, finds the object
+// idle, or can start almost at once.
 package admission
 
 import (
@@ -31,14 +31,14 @@ type Queue struct {
 	times    serviceTimes
 	workers  int           // zero means one
 	tickets  int           // calls that were admitted and are not done
-	backlog  time.Duration // sum of their shortest service times
-	forecast forecast      // what is expected of them
+	backlog  time.Duration // sum of the shortest service times of admitted calls
+	forecast forecast      // expected service time of the admitted calls
 	running  *Ticket       // the call that started last, until it is done
 	started  int           // calls that have passed Wait and are not done
-	work     time.Duration // sum of their costs
+	work     time.Duration // sum of the costs of the started calls
 	progress time.Time     // when a call last ended, or found the queue idle
 	lastShed time.Time     // when a call was last shed
-	waiting  list.List     // of *Ticket, in the order of their calls of Wait
+	waiting  list.List     // *Ticket values, in the order in which they called Wait
 }
 
 // Ticket is an admitted call.  Its owner must call [Ticket.Done].
@@ -47,12 +47,12 @@ type Ticket struct {
 	method            string
 	arrived, deadline time.Time
 	foundIdle         bool
-	backlog, work     time.Duration // its shares of the queue's sums
+	backlog, work     time.Duration // this call's shares of queue.backlog and queue.work
 	mean              time.Duration // its method's mean service time when it arrived, or 0
 	started, done     bool
 	evicted           bool
-	place             *list.Element // in waiting, or nil
-	decided           chan struct{} // closed when the queue takes it out of waiting
+	place             *list.Element // the ticket's element in queue.waiting, or nil
+	decided           chan struct{} // closed when the ticket leaves queue.waiting
 }
 
 // SetWorkers sets how many calls can run at once, as reads do on several replicas.
@@ -63,7 +63,7 @@ func (q *Queue) SetWorkers(n int) {
 	q.dispatch(time.Now())
 }
 
-// Longest returns the longest of the latest service times of all methods.
+// Longest returns the longest recent service time of any method.
 func (q *Queue) Longest() (longest time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -115,7 +115,8 @@ func (q *Queue) earliestStart() time.Time {
 	return q.progress.Add(time.Duration(rounds) * perCall)
 }
 
-// latestStart returns until when the call may start, if its reply takes that long from then on.
+// latestStart returns the last moment at which the call may start.  needs is the expected time from
+// its start to its reply.
 func (t *Ticket) latestStart(needs time.Duration) time.Time {
 	if t.foundIdle {
 		needs = 0
@@ -129,16 +130,17 @@ func (t *Ticket) budget() time.Duration { return t.deadline.Sub(t.arrived) }
 // unlimited is the slack of a call without a deadline.
 const unlimited = 100 * 365 * 24 * time.Hour
 
-// Slack returns how much longer the call may wait for its start; if that is not positive, it should
-// be shed.  delay is what its reply takes besides the method, such as a commit.  Slack and Cost are
-// for owners that schedule calls themselves instead of using Wait.
+// Slack returns how much longer the call may wait to start.  If the result is not positive, the
+// caller should shed the call.  delay is the time that the reply needs besides the method, such as a
+// commit.  Slack and Cost are for owners that schedule calls themselves instead of using Wait.
 func (t *Ticket) Slack(delay time.Duration) time.Duration {
 	t.queue.mu.Lock()
 	defer t.queue.mu.Unlock()
 	return t.slack(time.Now(), delay)
 }
 
-// slack takes a result that is not positive as the shedding of the call.
+// slack is [Ticket.Slack] for a caller that holds the queue's lock.  If the result is not positive,
+// it assumes that the call will be shed, and updates lastShed.
 func (t *Ticket) slack(now time.Time, delay time.Duration) time.Duration {
 	if t.deadline.IsZero() {
 		return unlimited
@@ -214,7 +216,7 @@ func (q *Queue) Evict() {
 // hasRoom reports whether another call may start.  The window closes while no call ends, since the
 // estimates have then proved too low.
 func (q *Queue) hasRoom(now time.Time) bool {
-	return q.started < max(q.workers, 1) || q.work < q.Window && now.Sub(q.progress) < q.Window
+	return q.started < max(q.workers, 1) || (q.work < q.Window && now.Sub(q.progress) < q.Window)
 }
 
 func (t *Ticket) start() {
@@ -248,8 +250,8 @@ func (q *Queue) dispatch(now time.Time) {
 // NotRun is the argument of [Ticket.Done] for a call without a service time.
 const NotRun time.Duration = -1
 
-// Done removes the call from the queue, and records how long its method took.  Only the first call
-// counts, and a nil ticket is ignored.
+// Done removes the call from the queue, and records how long its method took.  Calling Done again,
+// or on a nil ticket, does nothing.
 func (t *Ticket) Done(took time.Duration) {
 	if t == nil {
 		return

@@ -8,8 +8,8 @@ import (
 
 const (
 	maxSamples = 8    // latest service times that are kept for each method
-	minSamples = 3    // with fewer, a method does not count in the backlog
-	maxMethods = 1024 // callers choose the names
+	minSamples = 3    // a method with fewer samples does not count in the backlog
+	maxMethods = 1024 // bounds memory, because callers choose the method names
 
 	// A method that is always shed gets no new samples.  So its estimate expires after staleAfter
 	// plus staleFactor times its mean.
@@ -38,7 +38,8 @@ func (times serviceTimes) of(method string, now time.Time) estimate {
 	return estimate{}
 }
 
-// cost returns the longest sample, however old: no call is shed for it.
+// cost returns the method's longest sample, or unknown if there is none.  Expired samples count too,
+// because the cost never sheds a call.
 func (times serviceTimes) cost(method string, unknown time.Duration) time.Duration {
 	if s := times[method]; s != nil {
 		return s.longest
@@ -55,7 +56,8 @@ func (times *serviceTimes) add(method string, took time.Duration, now time.Time)
 		s = new(samples)
 		(*times)[strings.Clone(method)] = s
 	}
-	// Samples must not expire while one slow call runs, and leave it as the only one.
+	// Test for expiry at the call's start.  Otherwise the samples could expire during one slow call,
+	// which would then be the only sample.
 	if began := now.Add(-took); !began.Before(s.expires) {
 		s.count = 0
 	}

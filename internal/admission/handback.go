@@ -24,13 +24,13 @@ func (q *Queue) Step(method string) time.Duration {
 	return q.times.of(method, time.Now()).mean / time.Duration(max(q.workers, 1))
 }
 
-// forecast sums up the service times that are expected of some calls.
+// forecast is the total expected service time of a set of calls.
 type forecast struct {
 	work        time.Duration // sum of the mean service times
 	unestimated int           // calls whose methods have no estimate
 }
 
-// add counts a call whose method has that mean, or with a sign of -1 takes it out again.
+// add adds a call with the given mean service time if sign is 1, and removes it if sign is -1.
 func (f *forecast) add(mean time.Duration, sign int) {
 	f.work += time.Duration(sign) * mean
 	if mean == 0 {
@@ -52,6 +52,6 @@ func (q *Queue) probableWait(now time.Time) time.Duration {
 	}
 	behind := q.forecast
 	behind.add(running.mean, -1)
-	// For want of anything better, a waiting call without an estimate takes as long as the running one.
+	// Assume that each waiting call without an estimate takes as long as the running call.
 	return remaining + behind.work + time.Duration(behind.unestimated)*(ran+remaining)
 }

@@ -11,9 +11,9 @@ const (
 	maxMargin     = 500 * time.Millisecond
 )
 
-// longestWait returns how long after its arrival a call may still start, if it arrived with budget
-// until its deadline, and takes needs from its start to its reply.  The estimate may be wrong, so a
-// call may always wait for the margin.
+// longestWait returns how long after its arrival a call may still start.  budget is the time from
+// its arrival to its deadline, and needs is the time from its start to its reply.  That estimate may
+// be wrong, so the result is never less than the margin.
 func longestWait(budget, needs time.Duration) time.Duration {
 	margin := min(budget/marginDivisor, maxMargin)
 	return max(margin, budget-margin-needs)
