@@ -26,8 +26,8 @@ import (
 type Record struct {
 	Number uint64    `json:"number"` // line number, from 1
 	Time   time.Time `json:"time"`
-	// Event is "started", "rotated", "refused", "allowed" for what administrators do, "lost", or what
-	// happened to a name, a member, a node or the rules.
+	// Event is "started", "rotated", "refused", "allowed" (an administrator's action) or "lost".
+	// Other values name a change to a name, a member, a node or the ACL.
 	Event  string `json:"event"`
 	Who    string `json:"who,omitempty"`    // name and address of the caller
 	Action string `json:"action,omitempty"` // the ACL action that the caller attempted
@@ -49,7 +49,7 @@ const (
 	maxLineBytes = 1 << 20         // longest line that is read
 	maxTextBytes = 1024            // longest string in a record; callers may send names of many megabytes
 	chainField   = `,"chain":"`    // begins the last field of a line
-	chainBytes   = sha256.Size * 2 // in hexadecimal digits
+	chainBytes   = sha256.Size * 2 // length of a hash in hexadecimal digits
 )
 
 // Log appends records to a file, asynchronously.  It is safe for concurrent use.
@@ -65,7 +65,7 @@ type Log struct {
 	mu       sync.Mutex // guards what follows
 	queue    []Record
 	lost     int // dropped records, which the next flush reports
-	refusals int // since the last flush
+	refusals int // number of refusals in the current period
 	revision uint64
 
 	// These belong to the writer goroutine.
@@ -160,7 +160,7 @@ func (l *Log) Add(r Record) {
 	if r.Event == "refused" {
 		l.refusals++
 	}
-	if len(l.queue) >= maxQueued || r.Event == "refused" && l.refusals > maxRefusals {
+	if len(l.queue) >= maxQueued || (r.Event == "refused" && l.refusals > maxRefusals) {
 		l.lost++
 		return
 	}
@@ -194,8 +194,8 @@ func (l *Log) run() {
 	}
 }
 
-// endPeriod follows a rotation and flushes the queue.  It leaves no file empty, since [Open] takes the
-// chain and the revision from the last line.
+// endPeriod reopens a rotated file and flushes the queue.  It never leaves the file empty, since
+// [Open] takes the chain and the revision from the last line.
 func (l *Log) endPeriod() {
 	l.follow()
 	l.take(true)
@@ -245,7 +245,7 @@ func (l *Log) write(records []Record) error {
 		if err != nil {
 			return err
 		}
-		body = body[:len(body)-1] // without the brace, which comes after the chain
+		body = body[:len(body)-1] // drop the closing brace, which goes after the chain
 		chain = next(chain, body)
 		out.Write(body)
 		out.WriteString(chainField + chain + "\"}\n")
@@ -255,7 +255,7 @@ func (l *Log) write(records []Record) error {
 		l.number, l.chain = number, chain
 		return nil
 	}
-	if info, statErr := l.file.Stat(); n > 0 && statErr == nil { // the disk is full
+	if info, statErr := l.file.Stat(); n > 0 && statErr == nil { // undo a partial write, as on a full disk
 		err = errors.Join(err, l.file.Truncate(info.Size()-int64(n)))
 	}
 	return err
@@ -276,7 +276,7 @@ func (l *Log) follow() {
 		return
 	}
 	there, err := os.Stat(l.path)
-	if err == nil && os.SameFile(own, there) || err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if (err == nil && os.SameFile(own, there)) || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 		return
 	}
 	old := l.file
@@ -292,7 +292,7 @@ func (l *Log) follow() {
 
 var errNoLine = errors.New("this is no line of an audit log")
 
-// parseLine reads a line into r, and returns what split does.
+// parseLine decodes a line into r, and returns its body and hash as split does.
 func parseLine(line []byte, r *Record) (body []byte, chain string, err error) {
 	if err := versions.CheckJSON(line, formatVersion); err != nil {
 		return nil, "", err

@@ -48,7 +48,10 @@ func (s *Summary) add(name string, chain *string) error {
 		}
 		if s.Lines == 0 && r.Number > 1 { // older files are absent, so the first line is trusted
 			*chain = told
-		} else if *chain = next(*chain, body[:len(body)-1]); *chain != told {
+		} else {
+			*chain = next(*chain, body[:len(body)-1])
+		}
+		if *chain != told {
 			return fmt.Errorf("%s:%d: the line does not follow the one before: lines are missing here, or were changed", name, i)
 		}
 		if s.Lines == 0 {
