@@ -29,7 +29,7 @@ type Credentials struct {
 
 // Identity is an authenticated client.  The zero value is an anonymous one.
 type Identity struct {
-	Name string // from the secret, or else from the certificate; may be empty
+	Name string // the secret's name, or else the certificate's; may be empty
 
 	secret string
 	check  auth.Check // nil if no secret was required
@@ -88,8 +88,8 @@ func FromContext(ctx context.Context) Identity {
 	return id
 }
 
-// Identify authenticates a client of the server audience on that server's behalf (see [Delegate]).
-// Certificates are that server's own business.
+// Identify authenticates a client on behalf of the server that audience names (see [Delegate]).  It
+// checks only the secret, and leaves certificates to that server.
 func (p Policy) Identify(ctx context.Context, secret, audience string) (name string, err error) {
 	if p.Secret == nil {
 		return "", nil

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// Verify checks a token that a client has presented to the server audience.
+// Verify checks a token that a client has presented to a server.  audience names that server.
 func (p Policy) Verify(token, audience string) naming.Authentication {
 	if p.Secret == nil {
 		return naming.Authentication{}
@@ -39,7 +39,7 @@ func (p Policy) WithServerTokens(
 		object := core.CallInfoFrom(ctx).Object
 		_, token := servertoken.Presented(ctx)
 		_, vouched := Issuer(token)
-		if token == "" || p.Secret == nil && !vouched || handshake != defaultHandshake || strings.HasPrefix(object, "Pyro.") {
+		if token == "" || (p.Secret == nil && !vouched) || handshake != defaultHandshake || strings.HasPrefix(object, "Pyro.") {
 			return p.ValidateHandshake(ctx, handshake)
 		}
 		if vouched {

@@ -55,12 +55,12 @@ func Issuer(token string) (node string, ok bool) {
 	return node, ok
 }
 
-// Verify checks a voucher that was presented to the server audience.
+// Verify checks a voucher that was presented to a server.  audience names that server.
 func (v *Vouchers) Verify(voucher, audience string) naming.Authentication {
 	parts := strings.Split(voucher, " ")
 	if len(parts) != 4 || auth.ForAudience(parts[2]+" "+audience, v.tokens.Check)(context.Background(), parts[3]) != nil {
 		return naming.Authentication{Refusal: "the node's token is not valid for " + audience}
 	}
-	caller, _ := url.QueryUnescape(parts[2]) // Issue wrote it
+	caller, _ := url.QueryUnescape(parts[2]) // Issue has escaped it, so this cannot fail
 	return naming.Authentication{Verified: true, Forwarded: true, Local: caller[0] == 'L', Name: caller[1:]}
 }
