@@ -85,12 +85,13 @@ func (a *Authority) Renew(old *x509.Certificate, until time.Time) (*x509.Certifi
 	}, old.PublicKey)
 }
 
-// hostName is what crypto/x509 and OpenSSL compare with the host that a client asked for.
+// hostName matches the names that crypto/x509 and OpenSSL can compare with the host that a client
+// asked for.
 var hostName = regexp.MustCompile(`^(\*\.)?[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
 
 // IsHost reports whether s is an IP address, or can be the name of a host.
 func IsHost(s string) bool {
-	return net.ParseIP(s) != nil || len(s) <= 253 && hostName.MatchString(s)
+	return net.ParseIP(s) != nil || (len(s) <= 253 && hostName.MatchString(s))
 }
 
 // maxName is how many bytes a common name may have (RFC 5280, ub-common-name); OpenSSL insists on
@@ -131,7 +132,7 @@ func (r Request) template() (*x509.Certificate, error) {
 	return c, nil
 }
 
-// sign signs a certificate.  It must not outlive the CA, unless it is the CA's own.
+// sign signs a certificate.  It caps the expiry at the CA's, except for the CA's own certificate.
 func (a *Authority) sign(template *x509.Certificate, public crypto.PublicKey) (*x509.Certificate, error) {
 	parent := a.Certificate
 	if template.IsCA {

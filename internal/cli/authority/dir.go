@@ -117,8 +117,8 @@ func (d *Dir) Issue(replace bool, requests ...Request) ([]Entry, error) {
 	return issued, nil
 }
 
-// Renew replaces a certificate by one with the same names, uses and key, that is valid for lifetime
-// from now on.  A lifetime of zero means that of the old certificate.
+// Renew reissues a certificate with the same names, uses and key, valid for lifetime from now.  Zero
+// means the lifetime of the old certificate.
 func (d *Dir) Renew(name string, lifetime time.Duration) (Entry, error) {
 	if err := checkName(name); err != nil && name != Name {
 		return Entry{}, err
@@ -193,7 +193,7 @@ func (d *Dir) signer() (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("key of the CA: %w", err)
 	}
-	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" { // which knows no such modes
+	if mode := info.Mode().Perm(); mode&0o077 != 0 && runtime.GOOS != "windows" { // Windows has no such modes
 		return nil, fmt.Errorf("%s has mode %04o, so that others may use the CA: chmod 600 it, and think about who may have read it", file, mode)
 	}
 	text, err := textfile.ReadPEM(file)
@@ -216,7 +216,7 @@ func (d *Dir) signer() (*Authority, error) {
 	return &Authority{Certificate: d.cert, key: key}, nil
 }
 
-// checkName refuses names that cannot be those of files, or are those of the authority.
+// checkName rejects invalid file names, and the name of the CA itself.
 func checkName(name string) error {
 	switch {
 	case strings.EqualFold(name, Name): // some file systems are case-insensitive
@@ -228,7 +228,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// checkFree returns [ErrExists] if a file of the name is there.
+// checkFree returns [ErrExists] if a certificate or a key with this name exists.
 func (d *Dir) checkFree(name string) error {
 	for _, suffix := range []string{certSuffix, keySuffix} {
 		file := d.file(name, suffix)
@@ -241,7 +241,7 @@ func (d *Dir) checkFree(name string) error {
 	return nil
 }
 
-// add writes a certificate and its key; place is that of [write].
+// add writes a certificate and its key.  See [write] for place.
 func (d *Dir) add(name string, c *x509.Certificate, key crypto.Signer, place func(from, to string) error) error {
 	text, err := EncodeKey(key)
 	if err != nil {
@@ -252,13 +252,13 @@ func (d *Dir) add(name string, c *x509.Certificate, key crypto.Signer, place fun
 		return err
 	}
 	if err := write(d.file(name, certSuffix), EncodeCertificate(c), 0o644, place); err != nil {
-		return errors.Join(err, os.Remove(keyFile)) // which is of no use without the certificate
+		return errors.Join(err, os.Remove(keyFile)) // the key is useless without the certificate
 	}
 	return nil
 }
 
-// write creates a file atomically.  place gives it its name: os.Rename replaces an existing file,
-// and os.Link fails if there is one.
+// write creates a file atomically.  place moves the temporary file into position: os.Rename replaces
+// an existing file, and os.Link fails if there is one.
 func write(file string, text []byte, mode fs.FileMode, place func(from, to string) error) error {
 	f, err := os.CreateTemp(filepath.Dir(file), ".new-*") // nobody else can read it
 	if err != nil {
