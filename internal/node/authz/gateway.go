@@ -19,8 +19,8 @@ var nameServer = map[string]acl.Action{
 // Authorize applies the cluster's ACL to the callers of a node's gateway.
 //
 // The gateway calls objects with the node's identity.  The nodes' own objects check permissions
-// themselves, but would see those of a node.  So for them the caller needs the permission for all
-// names.
+// themselves, but they would check the node's instead of the caller's.  So to call them, the caller
+// needs the permission for all names.
 func Authorize(guard *acl.Guard) func(ctx context.Context, object, method string) error {
 	return func(ctx context.Context, object, method string) error {
 		action, name := permission(object, method)
