@@ -26,9 +26,9 @@ type Reader interface {
 type Lag struct {
 	Topic, Subscription string
 	Created             uint64        // revision of the subscription
-	Pending             uint64        // number of unacknowledged events, without those that are not due
-	Age                 time.Duration // how long the oldest of them has been due; 0 if there is none
-	Waiting             uint64        // number of events that wait for their time, or for a retry
+	Pending             uint64        // number of unacknowledged events that are due
+	Age                 time.Duration // how long the oldest pending event has been due; 0 if there is none
+	Waiting             uint64        // number of events that are delayed, or wait for a retry
 
 	topic  fsm.Topic
 	oldest uint64 // offset of the oldest pending event that was due when it was published, or 0
@@ -40,8 +40,8 @@ type Ages struct {
 	// InProgress, if not nil, returns the offsets of events that do not count as pending.
 	InProgress func(topic, subscription string) []uint64
 
-	// known caches the times of the oldest pending events of the last call.  For a stuck
-	// subscription it is the same event each time.
+	// known caches the publish times of the oldest pending events from the last call of All.  A
+	// stuck subscription has the same oldest event each time.
 	known atomic.Pointer[map[eventPlace]int64]
 }
 
@@ -52,7 +52,7 @@ type eventPlace struct{ topic, number uint64 } // topic is [fsm.Topic].Created
 func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) {
 	now := time.Now().UnixNano()
 	for t := range v.Topics("") {
-		if topic.IsCluster(t.Name) { // its cursor is no subscription
+		if topic.IsCluster(t.Name) { // the cursor of such a topic is not a subscription
 			continue
 		}
 		for c := range t.Cursors() {
@@ -71,7 +71,7 @@ func (l *Ages) All(ctx context.Context, source Reader, v *fsm.View) (all []Lag) 
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	known, next := l.known.Load(), map[eventPlace]int64{}
-	for _, i := range rand.Perm(len(all)) { // so that all get their turn if the time is too short
+	for _, i := range rand.Perm(len(all)) { // random order, so that the timeout does not always hit the same ones
 		x := &all[i]
 		if x.oldest == 0 {
 			continue
@@ -110,5 +110,5 @@ func publishedAt(ctx context.Context, source Reader, t *fsm.Topic, number uint64
 		}
 		return s.Ended, false
 	}
-	return time.Now().UnixNano(), false // cannot be: a pending event has a segment
+	return time.Now().UnixNano(), false // unreachable: a pending event has a segment
 }
