@@ -9,8 +9,8 @@ import (
 	"math/rand/v2"
 )
 
-// Annotation carries an [ID] in a request.  Empty, in CONNECTOK, it announces that the server takes
-// them.
+// Annotation carries an [ID] in a request.  A server sends it empty in CONNECTOK to announce that it
+// accepts call ids.
 const Annotation = "PCCI"
 
 // ID identifies a call.  The zero value means none.
