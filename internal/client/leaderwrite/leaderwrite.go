@@ -23,7 +23,7 @@ const leaderAnnotation = "PCLD"
 // Client tracks the idempotency keys of one client, and the leader.  The zero value is ready.  It
 // is safe for concurrent use.
 type Client struct {
-	leader  atomic.Pointer[address] // from the last hint; nil if unknown
+	leader  atomic.Pointer[address] // the leader named in the latest reply with a hint; nil if unknown
 	numbers failover.Numbers
 	idle    idleSeries
 }

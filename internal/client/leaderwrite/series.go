@@ -7,10 +7,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 )
 
-// Series gives idempotency keys to calls that are made one after the other, and must never be applied
-// in another order.  Once a call is applied, the nodes reject the earlier ones that are still on their
-// way.  The keys of [Client.Number] do not promise that, since any older call that is in flight keeps
-// the floor of their session down.  So a series has a session to itself.
+// Series gives idempotency keys to sequential calls that must never be applied out of order.  Once a
+// call is applied, the nodes reject earlier calls that are still in flight.  The keys of
+// [Client.Number] do not promise that: they share a session, whose floor cannot pass any older call
+// in flight.  So each series has its own session.
 type Series struct {
 	numbers failover.Numbers
 }
@@ -21,8 +21,8 @@ func (s *Series) Number(ctx context.Context) (numbered context.Context, end func
 	return number.Context(ctx), end
 }
 
-// idleSeries has the series that nobody uses.  They are used again because the nodes keep each session
-// for an hour, and evict those of other clients when there are too many.
+// idleSeries is a pool of unused series.  Reuse matters because the nodes keep each session for an
+// hour, and evict other clients' sessions when there are too many.
 type idleSeries struct {
 	mu   sync.Mutex // guards list
 	list []*Series

@@ -2,8 +2,8 @@
 // replacement.
 //
 // The configured addresses always stay, and are preferred unless their nodes have been removed:
-// behind NAT or a port forward they are the only ones that work.  There an advertised address may
-// even lead to another cluster, so it is used only after it has named a known node.
+// behind NAT or a port forward, no others work.  In such a network an advertised address may even
+// lead to another cluster.  So it is used only after the server behind it has listed a known node.
 package nodelist
 
 import (
@@ -31,8 +31,8 @@ const (
 	// firstPause precedes the first poll.  A program that makes one call thus never polls.
 	firstPause = 250 * time.Millisecond
 	askTimeout = 2 * time.Second
-	// retryPeriod is the longest pause for what keeps failing: a stock name server, wrong
-	// credentials, an unreachable address.
+	// retryPeriod is the longest pause after persistent failures, such as a stock name server, wrong
+	// credentials or an unreachable address.
 	retryPeriod = time.Minute
 )
 
@@ -41,21 +41,21 @@ const (
 type List struct {
 	configured []python.URI
 	learned    atomic.Pointer[[]python.URI]
-	removed    []atomic.Bool // by configured address: the cluster has stopped advertising it
+	removed    []atomic.Bool // removed[i] is set if configured[i] is no longer advertised
 	opts       core.ProxyOptions
 
 	life    context.Context
 	cancel  context.CancelFunc
 	start   sync.Once
-	unused  *time.Timer // starts the polling of a list that nobody has asked
+	unused  *time.Timer // starts the polling if the list has not been used
 	polling sync.WaitGroup
 	soon    chan struct{} // size 1; asks for an early poll
 
 	source atomic.Pointer[core.Proxy] // the node that answered last, or nil
 
 	// Only the polling goroutine uses these.
-	certificate []byte // the client's own at the last poll, or nil
-	advertised  []bool // by configured address: the cluster has advertised it at some time
+	certificate []byte // the client's certificate chain at the last poll, or nil
+	advertised  []bool // advertised[i] is set if configured[i] was ever advertised
 	unverified  map[python.URI]*candidate
 }
 
@@ -145,7 +145,7 @@ func (l *List) Tell(ctx context.Context, method string, args ...any) error {
 // Close stops the polling.
 func (l *List) Close() {
 	l.unused.Stop()
-	l.start.Do(func() {})
+	l.start.Do(func() {}) // keeps a later Refresh from starting the polling
 	l.cancel()
 	l.polling.Wait()
 }
@@ -154,7 +154,7 @@ func (l *List) follow() {
 	defer l.dropSource()
 	for pause := firstPause; deadline.Sleep(l.life, pause); {
 		select {
-		case <-l.soon: // this poll serves it
+		case <-l.soon: // the poll below satisfies a pending Refresh
 		default:
 		}
 		l.reconnectIfRenewed()
@@ -232,7 +232,7 @@ func (l *List) ask(p *core.Proxy) (nodes []node, err error) {
 	return nodes, err
 }
 
-// learn replaces the learned addresses with the verified ones of these nodes.
+// learn replaces the learned addresses with the nodes' advertised addresses that pass verification.
 func (l *List) learn(nodes []node) {
 	var learned, all []python.URI
 	unverified := make(map[python.URI]*candidate)
@@ -244,9 +244,12 @@ func (l *List) learn(nodes []node) {
 		}
 		c := cmp.Or(l.unverified[uri], &candidate{pause: backoff.New(time.Second, retryPeriod)})
 		due := !time.Now().Before(c.due)
-		if slices.Contains(*l.learned.Load(), uri) || due && l.verify(uri, n) {
+		if slices.Contains(*l.learned.Load(), uri) || (due && l.verify(uri, n)) {
 			learned = append(learned, uri)
-		} else if unverified[uri] = c; due {
+			continue
+		}
+		unverified[uri] = c
+		if due {
 			c.due = time.Now().Add(c.pause.Next())
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // the members with other URIs.  Nodes of release 0.6 and earlier list them all the same.
 const Annotation = "PCMU"
 
-// With returns a context whose requests for members need only those with that URI.
+// With returns a context whose member lookups ask only for the members with the given URI.
 func With(ctx context.Context, uri string) context.Context {
 	return core.WithAnnotation(ctx, Annotation, []byte(uri))
 }

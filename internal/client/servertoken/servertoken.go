@@ -38,7 +38,7 @@ func FromSecret(handshake any) func(python.URI) string {
 		}
 		token, err := signer.TokenFor(server.String())
 		if err != nil {
-			return "" // a server that needs one says why
+			return "" // a server that requires a token explains its refusal
 		}
 		return Join(token, secret, server)
 	}
