@@ -24,7 +24,7 @@ func subcommandArgs(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	hint := seeHelp(cmd)
-	cmd.SuggestionsMinimumDistance = 2 // letters; cobra's own default, which it sets only at the root
+	cmd.SuggestionsMinimumDistance = 2 // cobra's default edit distance, which it sets only at the root
 	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 		hint = fmt.Sprintf("did you mean %q?", near[0])
 	}

@@ -72,10 +72,10 @@ func reportLost(cmd *cobra.Command, info backups.Info) {
 	}
 }
 
-// saveBackup starts again at another node if one fails in the middle of the backup, which works only
-// for a regular file.  The path "-" is standard output.
+// saveBackup saves a backup to path, where "-" is standard output.  If a node fails midway, it
+// starts again at another node, which works only for a regular file.
 func (g *globals) saveBackup(cmd *cobra.Command, path string, fetch fetchBackup) (info backups.Info, err error) {
-	_, cancel, err := g.context(cmd) // each part has one of its own; this one is for a --timeout that is none
+	_, cancel, err := g.context(cmd) // only validates --timeout; each part of the backup has its own deadline
 	if err != nil {
 		return info, err
 	}
@@ -122,12 +122,12 @@ type backupRow struct {
 	Cluster     string    `json:"cluster"`
 	Saved       time.Time `json:"saved"`
 	Revision    uint64    `json:"revision"`
-	Names       int       `json:"names"` // without groups
+	Names       int       `json:"names"` // groups are not counted
 	Groups      int       `json:"groups"`
 	Members     int       `json:"members"`
 	Subscribers int       `json:"subscribers"`
 	Nodes       int       `json:"nodes"`
-	Size        int64     `json:"size"` // of the file
+	Size        int64     `json:"size"` // file size in bytes
 	// Unless HasEvents is set, all topics are empty, except those that store replicated objects.
 	HasEvents bool                 `json:"has_events"`
 	Topics    []backupTopic        `json:"topics"`
@@ -140,7 +140,7 @@ type backupRow struct {
 type backupTopic struct {
 	Name          string `json:"name"`
 	Events        uint64 `json:"events"`
-	First         uint64 `json:"first"` // numbers; First is Last + 1 if there is no event
+	First         uint64 `json:"first"` // First and Last are offsets; First is Last + 1 if there is no event
 	Last          uint64 `json:"last"`
 	Bytes         uint64 `json:"bytes"`
 	Subscriptions int    `json:"subscriptions"`

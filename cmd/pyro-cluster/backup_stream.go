@@ -83,7 +83,8 @@ func withBackupFile(cmd *cobra.Command, path string, use func(file string) error
 	return nil
 }
 
-// renamedError is an error whose text has the name that the user gave for a temporary file.
+// renamedError replaces the path of a temporary file in an error's text with the name that the user
+// gave.
 type renamedError struct {
 	err            error
 	temporary, own string

@@ -124,7 +124,8 @@ func (f *callFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 	return f.explain(cmd.ErrOrStderr(), target.Name, member, err)
 }
 
-// withDigits returns a context for the call that keeps the digits of its numbers for a Decimal.
+// withDigits returns a context that sends the exact digits of the call's numbers, for parameters of
+// type Decimal.
 func (f *callFlags) withDigits(ctx context.Context, args []any, kwargs python.Kwargs) context.Context {
 	if f.attr {
 		args = append([]any{nil}, args...) // the name of the attribute travels as the first argument
@@ -175,11 +176,12 @@ func (f *callFlags) target(ctx context.Context, g *globals, ref python.Reference
 // members is the resolver for one call.  It first returns the group that was already looked up.  The
 // proxy asks again when no member answered, since another one may have taken over.
 type members struct {
-	known *failover.Group // nil once it was given
+	known *failover.Group // nil once Group has returned it
 	ask   func(context.Context) (failover.Group, error)
 }
 
-// Group implements failover.Resolver.  The proxy asks one question at a time, so there is no lock.
+// Group implements failover.Resolver.  It needs no lock, because the proxy never calls it
+// concurrently.
 func (m *members) Group(ctx context.Context, _ string) (failover.Group, error) {
 	if known := m.known; known != nil {
 		m.known = nil
@@ -258,7 +260,7 @@ func (f *callFlags) handshake() (any, error) {
 		return nil, usageError(fmt.Errorf("--handshake-file %s: line %d is a comment or a Markdown fence, but would be sent as the secret", f.handshakeFile, first.Number),
 			"remove it, or begin it with #")
 	}
-	return first.Text, nil // a secret of digits, too
+	return first.Text, nil // a secret stays a string even if it has only digits
 }
 
 // objectStart tells an attempt at a JSON object from a random secret that begins with a brace.
@@ -317,7 +319,7 @@ func (f *callFlags) value(arg string) any {
 // jsonValue parses s as JSON, or returns s if it is not JSON.
 func jsonValue(s string) any { return parseJSON(s, exactNumber) }
 
-// numberReader returns the value of a number, or false if it has none.
+// numberReader converts a JSON number, or returns false if it is out of range.
 type numberReader func(json.Number) (any, bool)
 
 func parseJSON(s string, number numberReader) any {
@@ -338,7 +340,7 @@ func parseJSON(s string, number numberReader) any {
 	return v
 }
 
-// readNumbers replaces JSON's numbers by their values.  It is false if one has none.
+// readNumbers converts every json.Number in v.  It returns false if a conversion fails.
 func readNumbers(v any, number numberReader) (_ any, ok bool) {
 	switch v := v.(type) {
 	case json.Number:
@@ -370,8 +372,8 @@ func numberWithDigits(n json.Number) (any, bool) {
 	return value, err == nil
 }
 
-// exactNumber returns an int64, *big.Int or float64, as Python reads the number.  It is false for one
-// that no float64 holds.
+// exactNumber returns an int64, *big.Int or float64, as Python reads the number.  It returns false
+// if the number overflows a float64.
 func exactNumber(n json.Number) (any, bool) {
 	if i, err := n.Int64(); err == nil {
 		return i, true

@@ -53,7 +53,7 @@ func (g *globals) commands() []commandGroup {
 		{"Development", []*cobra.Command{
 			newGen(),
 		}},
-		{"", []*cobra.Command{ // with cobra's own, at the end
+		{"", []*cobra.Command{ // listed last, with cobra's built-in commands
 			newManual(),
 			newVersion(g),
 		}},

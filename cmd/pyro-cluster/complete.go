@@ -40,7 +40,7 @@ func (co completer) completeArgs(suggest ...suggestions) cobra.CompletionFunc {
 	}
 }
 
-// ask runs f with a client, for as long as a shell waits.
+// ask runs f with a client and a context that ends after completionTimeout.
 func (co completer) ask(cmd *cobra.Command, f func(ctx context.Context, c *naming.Client)) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
@@ -52,7 +52,7 @@ func (co completer) ask(cmd *cobra.Command, f func(ctx context.Context, c *namin
 	f(ctx, c)
 }
 
-// registeredNames are those of the name server.
+// registeredNames returns the names in the name server.
 func (co completer) registeredNames(cmd *cobra.Command, _ []string) (names []string) {
 	co.ask(cmd, func(ctx context.Context, c *naming.Client) {
 		if entries, err := c.List(ctx, naming.Query{}); err == nil {
@@ -62,7 +62,7 @@ func (co completer) registeredNames(cmd *cobra.Command, _ []string) (names []str
 	return names
 }
 
-// lockNames are those of the locks that somebody holds.
+// lockNames returns the names of the locks that are held.
 func (co completer) lockNames(cmd *cobra.Command, _ []string) (names []string) {
 	co.ask(cmd, func(ctx context.Context, c *naming.Client) {
 		locks, _ := c.Locks(ctx, "")
@@ -73,7 +73,7 @@ func (co completer) lockNames(cmd *cobra.Command, _ []string) (names []string) {
 	return names
 }
 
-// objects are the names as "call" wants them.
+// objects returns the registered names as PYRONAME URIs.
 func (co completer) objects(cmd *cobra.Command, before []string) []string {
 	names := co.registeredNames(cmd, before)
 	for i := range names {
@@ -82,7 +82,7 @@ func (co completer) objects(cmd *cobra.Command, before []string) []string {
 	return names
 }
 
-// methods are those of the object that the first argument names.
+// methods returns the methods of the object that the first argument names.
 func (co completer) methods(cmd *cobra.Command, before []string) []string {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
@@ -123,7 +123,7 @@ func (co completer) contextNames(*cobra.Command, []string) []string {
 	return slices.Sorted(maps.Keys(all.Contexts))
 }
 
-// suggestions makes those of one argument.
+// suggestions returns the completions for one argument, given the arguments before it.
 type suggestions func(cmd *cobra.Command, before []string) []string
 
 // arguments are the suggestions for the arguments of commands.
@@ -148,7 +148,7 @@ func (co completer) addCompletion(root *cobra.Command) {
 		}
 	}
 	if err := co.completeFlags(root); err != nil {
-		panic(err) // a flag that has suggestions twice
+		panic(err) // a flag's completion was registered twice
 	}
 }
 

@@ -49,7 +49,7 @@ func newContextAdd(g *globals) *cobra.Command {
 			if !cmd.Flags().Changed("ns") {
 				return usageError(errors.New("no --ns"), "name the nodes of the cluster")
 			}
-			if c, err := g.client(); err != nil { // reads the files, and connects to nobody
+			if c, err := g.client(); err != nil { // validates the files without connecting
 				return err
 			} else if err := c.Close(); err != nil {
 				return err

@@ -84,7 +84,7 @@ func (s contextStore) readEntry(all *contexts, e yamlfile.Entry) error {
 			}
 		}
 	default:
-		if e.Value.Anchor == "" { // otherwise it defines what several contexts share
+		if e.Value.Anchor == "" { // a key with a YAML anchor holds settings that contexts share
 			return s.damaged(&yamlfile.Error{Line: e.Line, Text: fmt.Sprintf("unknown key %q", e.Key)},
 				didYouMean(e.Key, []string{"current", "contexts"}, "the keys are current and contexts"))
 		}
@@ -137,7 +137,7 @@ func (s contextStore) update(change func(*contexts) error) error {
 		return err
 	}
 	path := s.path()
-	if target, err := filepath.EvalSymlinks(path); err == nil { // a link, as to a repository of dotfiles, stays
+	if target, err := filepath.EvalSymlinks(path); err == nil { // keep a symlink, such as one into a dotfiles repository
 		path = target
 	}
 	f, err := os.CreateTemp(filepath.Dir(path), ".contexts.*") // has mode 0600

@@ -50,7 +50,8 @@ func newReplica(id string, t *otlp.Traces) (*core.Daemon, python.URI, error) {
 	return d, uri, nil
 }
 
-// checkNode asks one node for the group and calls what it names, as a stock Pyro5 program does.
+// checkNode looks the demo group up at one node and calls the resulting URI, as a stock Pyro5
+// program does.
 func (g *globals) checkNode(ctx context.Context, address string) error {
 	c, err := g.clientOf([]string{address})
 	if err != nil {

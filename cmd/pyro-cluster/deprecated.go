@@ -1,6 +1,6 @@
 package main
 
-// What the command line of release e8fa523 had, and programs written against it still need.
+// This file keeps the parts of release e8fa523's command line that existing programs still need.
 
 import (
 	"encoding/json"
@@ -35,9 +35,10 @@ func newLoadtestPeer() *cobra.Command {
 	}
 }
 
-// fixedPortsFile marks a data directory that release e8fa523 created.  There the UDP, raft and HTTP
-// ports were 9091 to 9093 whatever --port said, and peers, probes and scrapers know them.  The mark
-// is a file of its own, because release 541cb90b takes a node.json with an unknown key for damaged.
+// fixedPortsFile marks a data directory that release e8fa523 created.  In that release the UDP, raft
+// and HTTP ports were 9091 to 9093 regardless of --port, and peers, probes and scrapers rely on
+// them.  The mark is a separate file, because release 541cb90b treats a node.json with an unknown
+// key as damaged.
 const fixedPortsFile = "fixed-ports"
 
 const fixedPortsText = `While this file exists, the node's UDP, raft and HTTP ports are 9091, 9092 and 9093 unless they are
@@ -64,7 +65,8 @@ func lastRunByFirstRelease(dir string) bool {
 	return err == nil && json.Unmarshal(text, &identity) == nil && identity.Format == 1 && len(identity.Incarnations) == 0
 }
 
-// markFixedPorts makes [hasFixedPorts] hold after the node has started, which rewrites node.json.
+// markFixedPorts creates fixedPortsFile if necessary.  Call it before the node starts: the node
+// rewrites node.json, and [hasFixedPorts] could no longer recognize the directory.
 func markFixedPorts(dir string) error {
 	if !lastRunByFirstRelease(dir) {
 		return nil

@@ -57,7 +57,7 @@ func (g *globals) describeArg(cmd *cobra.Command, object string, f *callFlags) (
 // described is the metadata of a remote object.
 type described struct {
 	name    string
-	members int // of the group, or servers
+	members int // number of servers behind the name
 	uri     python.URI
 	meta    core.Metadata
 	details *expose.Details // nil if the server provides none

@@ -24,7 +24,7 @@ import (
 
 const (
 	devNodes = 3
-	devStep  = 100 // between the ports of two nodes
+	devStep  = 100 // port offset from one node to the next
 )
 
 // dev is a whole cluster in one process: real nodes with real raft over TCP, and a group of demo
@@ -34,9 +34,9 @@ type dev struct {
 	port    int
 	dataDir string // empty means a temporary one
 	log     string
-	format  string // of the log
+	format  string // the log format
 	pprof   bool
-	pickle  bool // accept it
+	pickle  bool // --accept-pickle
 	out     io.Writer
 }
 
@@ -71,7 +71,8 @@ func (d *dev) run(cmd *cobra.Command) (err error) {
 	if last := d.port + (devNodes-1)*devStep + 3; d.port < 1 || last > 65535 {
 		return usageError(fmt.Errorf("--port is %d, and ports up to %d are needed", d.port, last), "give a port from 1 to 65332")
 	}
-	began, kept := time.Now(), d.dataDir != ""
+	began := time.Now()
+	kept := d.dataDir != ""
 	if !kept {
 		if d.dataDir, err = os.MkdirTemp("", "pyro-cluster-dev-"); err != nil {
 			return err
@@ -190,9 +191,9 @@ func (d *dev) serve(ctx context.Context, nodes []*server.Node, began time.Time) 
 	}
 	fmt.Fprintf(d.out, "three nodes: %s (data in %s)\n", strings.Join(d.addresses(), ", "), d.dataDir)
 	err := d.serveDemo(running, fail, nodes, began)
-	fail(err) // what ended the demo ends the nodes
+	fail(err) // stop the nodes too
 	all.Wait()
-	if ctx.Err() != nil { // the request to stop, however far the start had come
+	if ctx.Err() != nil { // a stop request is no error, even during startup
 		return nil
 	}
 	return context.Cause(running)
@@ -236,7 +237,7 @@ func (d *dev) start(ctx context.Context, members map[string]python.URI, nodes []
 	defer cancel()
 	for _, n := range nodes {
 		if err := n.Ready(ctx); errors.Is(err, server.ErrStopped) {
-			<-ctx.Done() // the goroutine that ran it is about to report why
+			<-ctx.Done() // the node's goroutine is about to report the cause
 			return context.Cause(ctx)
 		} else if err != nil {
 			return err
@@ -290,5 +291,5 @@ Go:
 
 Ctrl-C stops it.
 `, took.Milliseconds(), demoGroup, all, d.address(0), d.port+3, strings.Join(d.addresses(), `", "`),
-		os.Args[0]) // which may be in no directory of PATH
+		os.Args[0]) // the program may not be on the PATH
 }

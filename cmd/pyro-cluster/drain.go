@@ -53,7 +53,8 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		}
 		target := nodes[i]
 		// Whether the target is ready does not matter: it may only be waiting for an election.
-		if method == "drain" && !target.IsDrained() && !slices.ContainsFunc(nodes, func(n diagnosis.Node) bool { return n.Ready && n.ID != target.ID }) {
+		isOtherReady := func(n diagnosis.Node) bool { return n.Ready && n.ID != target.ID }
+		if method == "drain" && !target.IsDrained() && !slices.ContainsFunc(nodes, isOtherReady) {
 			return &failure{exitFailed, errors.New("no other node is ready"), `see "pyro-cluster status"`}
 		}
 		if target.PyroAddress == "" {
@@ -65,7 +66,8 @@ func (g *globals) drain(cmd *cobra.Command, method, node string) error {
 		}
 		err = callAdmin(ctx, target.PyroAddress, opts, method)
 		if errors.Is(err, python.PermissionError) {
-			// A node on this machine may permit it, and forwards it.  Earlier releases take no argument.
+			// A local node may permit the call, and forward it to the target.  Nodes of earlier
+			// releases do not accept the target as an argument.
 			if local := localNodes(ctx, c.Addresses()); len(local) > 0 {
 				if again := callAdmin(ctx, local[0], opts, method, target.ID); again == nil || errors.Is(again, python.ValueError) {
 					err = again

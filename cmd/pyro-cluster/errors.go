@@ -84,9 +84,9 @@ type reworded struct {
 func (r reworded) Error() string { return r.text }
 func (r reworded) Unwrap() error { return r.err }
 
-// withoutPackageNames removes the names of Go packages, which mean nothing to users of the program.
-// The message of a remote exception may be an application's, and is left as it is.  So is the whole
-// error if one of the command's arguments could be mistaken for such a name.
+// withoutPackageNames removes the names of Go packages from an error, since they mean nothing to
+// users.  It keeps the message of a remote exception, which may come from an application.  It
+// changes nothing if one of the command's arguments could be mistaken for a package name.
 func withoutPackageNames(err error, args ...string) error {
 	for _, arg := range args {
 		if clause := arg + ": "; errtext.Plain(clause) != clause && (strings.Contains(arg, ": ") || strings.Contains(err.Error(), clause)) {
@@ -121,7 +121,7 @@ var codes = []struct {
 	hint string
 }{
 	{cluster.ErrNewerVersion, exitRefused, "leave it as it is, and use that version"},
-	{cluster.ErrDamaged, exitDamaged, ""}, // says itself what to do
+	{cluster.ErrDamaged, exitDamaged, ""}, // the error has its own hint
 	{backups.ErrUnusable, exitDamaged, "take another one"},
 	{cluster.ErrNoNode, exitNotFound, "name the --data-dir of a node"},
 	{cluster.ErrNotEmpty, exitFailed, "restore into another --data-dir"},
@@ -141,7 +141,7 @@ var codes = []struct {
 	{events.ErrUnknownSubscription, exitNotFound, `see "pyro-cluster events info"`},
 	{replicate.ErrUnknownObject, exitNotFound, `see "pyro-cluster replicate list"`},
 	{agents.ErrUnknownAgent, exitNotFound, `see "pyro-cluster agent list"`},
-	{events.ErrDiskFull, exitFailed, ""}, // says itself what to do
+	{events.ErrDiskFull, exitFailed, ""}, // the error has its own hint
 	{cluster.ErrNoLeader, exitUnreachable, hintReach},
 	{python.SecurityError, exitRefused, ""},
 	{python.PermissionError, exitRefused, `see "pyro-cluster acl explain"`},
@@ -170,7 +170,8 @@ func classify(err error) (code int, hint string) {
 }
 
 // classifyUnreachable returns the exit code and the hint for a server that refused the connection or
-// could not be reached.  secretFlag is the flag for its secret, and down the hint for the second case.
+// could not be reached.  secretFlag names the flag for the server's secret.  down is the hint for an
+// unreachable server.
 func classifyUnreachable(err error, secretFlag, down string) (code int, hint string) {
 	switch {
 	case errors.Is(err, core.ErrAccessDenied):
@@ -187,7 +188,8 @@ func classifyUnreachable(err error, secretFlag, down string) (code int, hint str
 
 // unreachable returns the error for servers that refused the connection or could not be reached.
 func unreachable(servers string, err error) error {
-	if err = rootCause(err); isHandshakeFailure(err) {
+	err = rootCause(err)
+	if isHandshakeFailure(err) {
 		return fmt.Errorf("handshake with %s failed: %w", servers, err)
 	}
 	return fmt.Errorf("no answer from %s: %w", servers, err)
@@ -199,8 +201,9 @@ func isHandshakeFailure(err error) bool {
 	return errors.Is(err, core.ErrAccessDenied) || errors.Is(err, core.ErrTLSRequired) || isTLSError(err)
 }
 
-// isExpiredServer reports whether the other end has presented a certificate that is not valid now.  The
-// files of this program cannot mend that.  An expired CA is left out, since that may be one of them.
+// isExpiredServer reports whether the server has presented a certificate that is not valid now,
+// which the client's TLS files cannot fix.  An expired CA does not count, because it may come from
+// those files.
 func isExpiredServer(err error) bool {
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
 	return ok && invalid.Reason == x509.Expired && !invalid.Cert.IsCA
@@ -211,7 +214,7 @@ func isTLSError(err error) bool {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	op, ok := errors.AsType[*net.OpError](err) // crypto/tls reports alerts in this form
-	return untrusted || plain || ok && (op.Op == "remote error" || op.Op == "local error")
+	return untrusted || plain || (ok && (op.Op == "remote error" || op.Op == "local error"))
 }
 
 // namingError reduces a client's error to the name server's answer, or to the fact that no node

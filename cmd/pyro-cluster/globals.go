@@ -22,20 +22,20 @@ import (
 // errors that follow from them.
 type globals struct {
 	env         environment
-	contextName string // from --context; empty means the current one
+	contextName string // the value of --context; empty means the current context
 	nodes       []string
 	timeout     time.Duration
 	output      string
 	secure      security
 	mode        settings.Mode // what to do with the command line
-	reason      string        // for the history of what a command changes
+	reason      string        // recorded in the history with the command's changes
 	otlp        string        // the collector for spans
 
 	traces *otlp.Traces // nil without a collector
 
 	contextNodes []string // nodes of the context in use; nil if there is none
 
-	log *slog.Logger // for name server clients; nil discards
+	log *slog.Logger // logger for name server clients; nil discards
 }
 
 // client returns a client of the name server.  The caller closes it.
@@ -55,8 +55,8 @@ func (g *globals) clientOf(nodes []string) (*naming.Client, error) {
 	return c, nil
 }
 
-// secureFor returns the credentials for these nodes.  Those of a context are sent only to its own
-// nodes.
+// secureFor returns the credentials for these nodes.  A context's credentials are sent only to that
+// context's nodes.
 func (g *globals) secureFor(nodes []string) *security {
 	if g.contextNodes != nil && slices.ContainsFunc(nodes, func(n string) bool { return !slices.Contains(g.contextNodes, n) }) {
 		return &security{intercept: g.secure.intercept}

@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// listRow is a name in a list: of a group with how many of its members are alive.
+// listRow is a row of "ns list".  For a group, it includes how many members are alive.
 type listRow struct {
 	nameRow
 	Kind string `json:"kind"` // kindObject, kindGroup or kindReplicated
@@ -38,8 +38,8 @@ func listRowOf(e naming.Entry, groups map[string]naming.GroupHealth) listRow {
 	return r
 }
 
-// cells returns the line of a table.  The URI of a group is that of any member, which would mislead
-// people: they see how many are alive.
+// cells returns the row's table cells.  For a group it shows how many members are alive, since the
+// URI of an arbitrary member would mislead.
 func (r listRow) cells() []any {
 	uri := r.URI
 	if r.GroupHealth != nil {
@@ -61,12 +61,12 @@ type memberRow struct {
 	Stats *naming.MemberStats `json:"stats,omitempty"`
 }
 
-// works tells which members get calls.
+// works returns the ACTIVE cell, which says whether the member gets calls.
 func (r *memberRow) works() string {
 	switch {
 	case r.Standby:
 		return "standby"
-	case !r.Alive && !strings.HasPrefix(r.Reason, fsm.UnreadyPrefix): // unready members work while none is ready
+	case !r.Alive && !strings.HasPrefix(r.Reason, fsm.UnreadyPrefix): // unready members get calls if none is ready
 		return "no"
 	}
 	return "yes"

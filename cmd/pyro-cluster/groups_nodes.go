@@ -9,8 +9,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// checkNodeMembers corrects the health of members that are nodes, as those of a replicated Python
-// object are.  The registry lists every node as alive, and leaves failover to the clients.
+// checkNodeMembers corrects the health of members that are nodes, such as the members of a
+// replicated Python object.  The registry lists every node as alive, and leaves failover to the
+// clients.
 func checkNodeMembers(ctx context.Context, c *naming.Client, members []naming.MemberHealth) error {
 	ctx, cancel := context.WithTimeout(ctx, viewsTimeout)
 	defer cancel()

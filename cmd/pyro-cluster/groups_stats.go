@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// memberStats returns what the members of a group have reported.  The list of members is worth
-// showing without that.
+// memberStats returns the statistics that a group's members have reported.  A failure is only a
+// warning, since the member list is useful without them.
 func memberStats(ctx context.Context, c *naming.Client, group string, warnings io.Writer) []naming.MemberStats {
 	stats, err := c.MemberStats(ctx, group)
 	if err != nil && !errors.Is(err, naming.ErrOldNodes) {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	viewsTimeout    = 3 * time.Second        // for one poll: a node waits 2 s for a peer
-	electionTimeout = 3 * time.Second        // for a leader to be elected
-	electionPause   = 100 * time.Millisecond // between two rounds
+	viewsTimeout    = 3 * time.Second        // limit for one poll; a node waits 2 s for a peer
+	electionTimeout = 3 * time.Second        // how long to wait for a leader
+	electionPause   = 100 * time.Millisecond // pause between polls
 )
 
 // listNodes prints the nodes and their health.  Problems go to standard error, below the table.
@@ -37,7 +37,7 @@ func (g *globals) listNodes(cmd *cobra.Command) error {
 				row(w, r.ID, r.Name, r.Role, r.Alive, r.Ready, lag, r.Leader, r.PyroAddress, r.RaftAddress, r.HTTPAddress, r.Version)
 			}
 		})
-		if g.output != "json" { // which has the same in its fields
+		if g.output != "json" { // the JSON fields already have this information
 			for _, line := range diagnosis.Troubles(rows) {
 				fmt.Fprintln(cmd.ErrOrStderr(), oneLine(line))
 			}

@@ -73,7 +73,7 @@ func atMostOneName(args []string) error {
 	return nil
 }
 
-// watch has no time-out: it lasts until the command is interrupted.
+// watch prints changes until the command is interrupted or count is reached.  It has no timeout.
 func (g *globals) watch(cmd *cobra.Command, opts naming.WatchOptions, count int) error {
 	c, err := g.client()
 	if err != nil {

@@ -129,7 +129,7 @@ func splitScript(args []string) (script string, rest []string) {
 		return "", args
 	}
 	if _, err := python.ParseReference(args[0]); err == nil {
-		return "", args // the name of an object may end like that of a file
+		return "", args // an object's name may end in .py too
 	}
 	return args[0], args[1:]
 }
@@ -210,7 +210,7 @@ func (f *runFlags) run(g *globals, cmd *cobra.Command, args []string) error {
 }
 
 // refusal combines all errors that prevent a run, so that the user sees them at once.  Joined errors
-// count one by one, and those that are no [failure] are usage errors.
+// are listed separately.  Any error that is not a [failure] counts as a usage error.
 func refusal(errs ...error) error {
 	var all []*failure
 	for _, err := range apart(errs) {
@@ -245,7 +245,7 @@ func apart(errs []error) []error {
 		several, ok := err.(interface{ Unwrap() []error })
 		switch {
 		case err == nil:
-		case ok && err.Error() == errors.Join(several.Unwrap()...).Error(): // rather than a text of fmt.Errorf around them
+		case ok && err.Error() == errors.Join(several.Unwrap()...).Error(): // a plain join, not fmt.Errorf with several %w
 			single = append(single, apart(several.Unwrap())...)
 		default:
 			single = append(single, err)
@@ -282,7 +282,7 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 	s := f.Settings
 	if f.scenario != "" {
 		s = loadtest.Defaults()
-		s.NS, s.Timeout = f.NS, f.Timeout // of a context, perhaps, which counts less than the file
+		s.NS, s.Timeout = f.NS, f.Timeout // these may come from a context, and the scenario overrides them
 		if err := s.ReadScenario(f.scenario); err != nil {
 			return nil, err
 		}
@@ -304,7 +304,8 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 	var insecure error
 	secure := g.secureFor(s.NS)
 	s.Nodes, insecure = secure.client()
-	s.Objects, s.PythonEnv = withoutSecret(s.Nodes), pythonEnv(secure)
+	s.Objects = withoutSecret(s.Nodes)
+	s.PythonEnv = pythonEnv(secure)
 	parse := callFlags{allText: f.allText}
 	cfg, err := s.Config(parse.value)
 	if err := errors.Join(f.checkDryRun(s), insecure, err); err != nil {
@@ -313,14 +314,15 @@ func (f *runFlags) config(g *globals, cmd *cobra.Command, args []string) (*loadt
 	if cfg.Program, err = os.Executable(); err != nil {
 		return nil, &failure{exitFailed, err, ""}
 	}
-	cfg.Command, cfg.Version = append([]string{"pyro-cluster"}, os.Args[1:]...), programVersion()
+	cfg.Command = append([]string{"pyro-cluster"}, os.Args[1:]...)
+	cfg.Version = programVersion()
 	cfg.DroppedSLO = droppedConditions(cmd.Flags())
 	return cfg, nil
 }
 
-// pythonEnv returns the variables that give a Python client the same TLS files.  Empty ones replace
-// those of this process, which a flag may have overridden.  The client is handed the secret itself,
-// since its file may be a pipe that has been read.
+// pythonEnv returns the variables that give a Python client the same TLS files.  Empty values are
+// set too, to mask inherited variables that a flag has overridden.  The secret file is left empty,
+// because it may be a pipe that was already read: the client gets the secret itself.
 func pythonEnv(s *security) []string {
 	return []string{
 		"PCLUSTER_TLS_CA=" + s.ca, "PCLUSTER_TLS_CERT=" + s.cert, "PCLUSTER_TLS_KEY=" + s.key,
@@ -338,8 +340,8 @@ func (f *runFlags) checkDryRun(s loadtest.Settings) error {
 	return nil
 }
 
-// untilHangup ends a run whose terminal has gone as Ctrl-C does, unless hang-ups are ignored
-// (nohup).
+// untilHangup returns a context that SIGHUP cancels, so that losing the terminal ends a run like
+// Ctrl-C.  It leaves an ignored SIGHUP ignored (nohup).
 func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	if signal.Ignored(syscall.SIGHUP) {
 		return context.WithCancel(ctx)
@@ -347,8 +349,7 @@ func untilHangup(ctx context.Context) (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(ctx, syscall.SIGHUP)
 }
 
-// override sets the field of a setting in s to what it is in from.  Flags, keys of scenario files
-// and fields have the same names.
+// override copies the named setting into s.  Flags, scenario keys and fields have the same names.
 func override(s, from *loadtest.Settings, name string) {
 	to, of := reflect.ValueOf(s).Elem(), reflect.ValueOf(from).Elem()
 	for i := range to.NumField() {

@@ -19,15 +19,15 @@ import (
 )
 
 const (
-	liveEvery  = time.Second // between lines where there is no terminal
-	liveFaults = 6           // of the latest, shown in a terminal
-	liveRates  = 60          // of the latest intervals, in the little plot
+	liveEvery  = time.Second // interval between lines if there is no terminal
+	liveFaults = 6           // number of recent faults shown in a terminal
+	liveRates  = 60          // number of recent intervals in the sparkline
 )
 
 // live shows the progress of a run: as a block that is redrawn in a terminal, and as lines elsewhere.
 type live struct {
 	out      io.Writer
-	terminal *os.File // behind out, which then escapes nothing; nil if there is none
+	terminal *os.File // the terminal that out writes to, unescaped; nil if there is none
 	flush    func()
 	length   time.Duration
 	// transient is for a series of runs: a stage erases the block, and without a terminal only stages
@@ -39,14 +39,14 @@ type live struct {
 	phase  string
 	at     time.Duration
 	shown  time.Duration // when the last line was printed
-	sum    figures       // since the last line
-	failed int64         // since the start, so that a single failed call stays in sight
-	last   string        // that line, in a terminal
+	sum    figures       // totals since the last line
+	failed int64         // failures since the start, so that a single one stays visible
+	last   string        // the latest status line, kept for redrawing the terminal
 	rates  []float64
 	faults []string
 }
 
-// figures are those of one or several intervals.
+// figures are the totals of one or more intervals.
 type figures struct {
 	length  float64 // seconds
 	good    int64
@@ -56,7 +56,7 @@ type figures struct {
 func (f *figures) add(i report.Interval) {
 	f.length += i.To - i.From
 	f.good += i.Good
-	h, err := i.Latency.Decode() // of this program's own making
+	h, err := i.Latency.Decode() // this program has encoded the histogram itself
 	switch {
 	case err != nil || h == nil:
 	case f.latency == nil:
@@ -89,7 +89,7 @@ func (l *live) Stage(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.transient && l.drawn > 0 {
-		fmt.Fprintf(l.out, "\x1b[%dA\x1b[J", l.drawn) // up, and erase from there
+		fmt.Fprintf(l.out, "\x1b[%dA\x1b[J", l.drawn) // move the cursor up, and erase everything below
 		l.failed, l.rates, l.faults = 0, nil, nil
 	}
 	l.say("%s", text)
@@ -163,7 +163,7 @@ func micros(us float64) time.Duration {
 	return d.Round(10 * time.Millisecond)
 }
 
-// line is the state in one line; in a terminal, where it could be too long, in two.
+// line formats the status as one line, or as two in a terminal, where one could be too long.
 func (l *live) line() string {
 	separator := "  "
 	if l.terminal != nil {
@@ -190,10 +190,10 @@ func (l *live) draw() {
 	}
 	var b strings.Builder
 	if l.drawn > 0 {
-		fmt.Fprintf(&b, "\x1b[%dA", l.drawn) // up
+		fmt.Fprintf(&b, "\x1b[%dA", l.drawn) // move the cursor up
 	}
 	for _, line := range lines {
-		fmt.Fprintf(&b, "\r%s\x1b[K\n", cut(escape.String(line), width-1)) // and what the line before had beyond goes
+		fmt.Fprintf(&b, "\r%s\x1b[K\n", cut(escape.String(line), width-1)) // \x1b[K erases the rest of the old line
 	}
 	l.drawn = len(lines)
 	io.WriteString(l.out, b.String())

@@ -16,7 +16,7 @@ type outputs[R any] []output[R]
 
 type output[R any] struct {
 	flag  string
-	path  string // with symbolic links followed
+	path  string // check resolves its symbolic links
 	mode  fs.FileMode
 	write func(R, io.Writer) error
 }
@@ -89,7 +89,7 @@ func (o *output[R]) check() error {
 func (o *output[R]) temporary() (*os.File, error) {
 	f, err := os.CreateTemp(filepath.Dir(o.path), "."+filepath.Base(o.path)+".*")
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		return nil, &fs.PathError{Op: "create", Path: o.path, Err: e.Err} // the temporary name says nothing
+		return nil, &fs.PathError{Op: "create", Path: o.path, Err: e.Err} // the temporary name would not help the user
 	}
 	return f, err
 }

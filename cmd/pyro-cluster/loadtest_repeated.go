@@ -35,8 +35,8 @@ func recordSingleFlags(flags *pflag.FlagSet) {
 	}
 }
 
-// warnOfRepeatedFlags names the values that a later one has replaced.  They are no error, because
-// scripts may rely on the last value to override a default of their own.
+// warnOfRepeatedFlags warns of flag values that a later value has replaced.  Repeating a flag is not
+// an error, because scripts may do so to override their own defaults.
 func warnOfRepeatedFlags(w io.Writer, flags *pflag.FlagSet) {
 	for _, name := range singleFlags {
 		given := flags.Lookup(name).Value.(*recordingValue).given
@@ -66,7 +66,8 @@ func droppedConditions(flags *pflag.FlagSet) []string {
 	return dropped
 }
 
-// conditionsOf splits an SLO.  One that was replaced need not be valid, and then stays whole.
+// conditionsOf splits an SLO into its conditions.  An overridden SLO may be invalid, and is then
+// returned unsplit.
 func conditionsOf(text string) []string {
 	slo, err := report.ParseSLO(text)
 	if err != nil {

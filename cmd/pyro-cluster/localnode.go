@@ -12,14 +12,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// adminCommands, with their subcommands, prefer a node on this machine: by default, and under an ACL rule
-// for "local", only that one permits them.
+// adminCommands and their subcommands prefer a node on this machine.  By default, and under an ACL
+// rule for "local", only a local node permits them.
 var adminCommands = []string{
 	"acl", "backup save", "replicate", "ns drain", "ns resume", "events create", "events remove", "events purge",
 	"cluster transfer", "cluster remove", "cluster drain", "cluster undrain", "cluster page",
 }
 
-// localNodeTimeout bounds the search for such a node.
+// localNodeTimeout bounds the search for a node on this machine.
 const localNodeTimeout = 2 * time.Second
 
 func isAdminCommand(cmd *cobra.Command) bool {
@@ -27,7 +27,7 @@ func isAdminCommand(cmd *cobra.Command) bool {
 	return slices.ContainsFunc(adminCommands, func(c string) bool { return strings.HasPrefix(path+" ", c+" ") })
 }
 
-// preferLocalNodes narrows g.nodes to those on this machine, unless they do not work.
+// preferLocalNodes narrows g.nodes to the nodes on this machine, if they answer.
 func (g *globals) preferLocalNodes(ctx context.Context) {
 	if len(g.nodes) < 2 {
 		return
@@ -52,7 +52,7 @@ func (g *globals) preferLocalNodes(ctx context.Context) {
 func localNodes(ctx context.Context, nodes []string) []string {
 	ctx, cancel := context.WithTimeout(ctx, localNodeTimeout)
 	defer cancel()
-	own, _ := net.InterfaceAddrs() // without them only loopback is local
+	own, _ := net.InterfaceAddrs() // after an error, only loopback addresses count as local
 	isRemote := func(ip netip.Addr) bool {
 		return !ip.IsLoopback() && !slices.ContainsFunc(own, func(a net.Addr) bool {
 			network, ok := a.(*net.IPNet)

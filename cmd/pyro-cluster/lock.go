@@ -138,10 +138,12 @@ func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func
 		return err
 	}
 	defer c.Close()
-	stops := make(chan os.Signal, 8) // from here on, so that none is missed between the wait for the lock and the command
+	// Catch signals from here on, so that none is missed between getting the lock and starting the
+	// command.
+	stops := make(chan os.Signal, 8)
 	notifyUnlessIgnored(stops, syscall.SIGINT, syscall.SIGTERM)
 	defer signal.Stop(stops)
-	err = c.Ping(ctx) // within --timeout: from here on it waits for as long as it takes
+	err = c.Ping(ctx) // only this ping is bounded by --timeout
 	switch {
 	case err == nil:
 		err = f(c, stops)
@@ -151,7 +153,7 @@ func (g *globals) withLocks(cmd *cobra.Command, opts *naming.LockOptions, f func
 	if err != errStopped {
 		return namingError(err, g.nodes)
 	}
-	signal.Stop(stops) // now stops has the signal, if there was one
+	signal.Stop(stops) // after Stop returns, any signal that arrived is in stops
 	s := os.Signal(syscall.SIGTERM)
 	select {
 	case s = <-stops:

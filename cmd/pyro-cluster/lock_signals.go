@@ -9,13 +9,13 @@ import (
 	"syscall"
 )
 
-// ignoredAtStart has the signals that this program was started to ignore: SIGHUP by nohup, SIGINT by
-// a shell script's "&".  It is read before main catches any.  Go's runtime replaces the inherited
-// action of all other signals, so those cannot be known.
+// ignoredAtStart lists the signals that were ignored when this program started: SIGHUP under nohup,
+// and SIGINT under a shell script's "&".  It is computed before main catches any signal.  For other
+// signals the inherited action cannot be known, because Go's runtime replaces it.
 var ignoredAtStart = slices.DeleteFunc([]os.Signal{syscall.SIGHUP, syscall.SIGINT}, func(s os.Signal) bool { return !signal.Ignored(s) })
 
-// notifyUnlessIgnored is signal.Notify, but signals that were ignored at the start are ignored again:
-// in this program, and so in the commands that it starts.
+// notifyUnlessIgnored is signal.Notify, except that it keeps ignoring the signals in ignoredAtStart.
+// The commands that this program starts then ignore them too.
 func notifyUnlessIgnored(c chan<- os.Signal, signals ...os.Signal) {
 	for _, s := range signals {
 		if slices.Contains(ignoredAtStart, s) {
@@ -29,7 +29,8 @@ func notifyUnlessIgnored(c chan<- os.Signal, signals ...os.Signal) {
 // forwardedSignals returns the signals for the command of "lock" or "elect": those from stops, the
 // passedSignals, and SIGTERM if ctx is canceled without a signal.  The caller runs stop at the end.
 func forwardedSignals(ctx context.Context, stops <-chan os.Signal, onTerminal bool) (forwarded <-chan os.Signal, stop func()) {
-	passed, out, done := make(chan os.Signal, 8), make(chan os.Signal), make(chan struct{}) // 8: signal.Notify drops what does not fit
+	// passed is buffered, because signal.Notify drops signals that do not fit.
+	passed, out, done := make(chan os.Signal, 8), make(chan os.Signal), make(chan struct{})
 	notifyUnlessIgnored(passed, passedSignals...)
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -41,7 +42,7 @@ func forwardedSignals(ctx context.Context, stops <-chan os.Signal, onTerminal bo
 			case <-canceled:
 				canceled = nil
 				if context.Cause(ctx) != context.Canceled {
-					continue // by a signal, which arrives by itself
+					continue // a signal has canceled ctx, and arrives on its own channel
 				}
 				s = syscall.SIGTERM
 			case <-done:

@@ -17,9 +17,9 @@ import (
 
 func main() {
 	ctx, restore := signal.NotifyContext(context.Background(), stopSignals()...)
-	// The first signal requests a graceful shutdown.  A second later signals get their default effect
-	// back, so that another one ends a slow shutdown.  The delay is for senders such as timeout(1),
-	// which signal both the process and its group.
+	// The first signal requests a graceful shutdown.  One second later the default signal handling
+	// is restored, so that another signal ends a slow shutdown.  The delay is for senders such as
+	// timeout(1), which signal both the process and its group.
 	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second, restore) })
 	// Commands print text from other users and servers, which must not control the terminal.
 	stdout, stderr := escape.Terminal(os.Stdout), outlet.Start(escape.Terminal(os.Stderr))
@@ -36,9 +36,9 @@ func run(ctx context.Context, env environment, args []string, stdin io.Reader, s
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	root.InitDefaultCompletionCmd() // now, since it remembers where to write
+	root.InitDefaultCompletionCmd() // must follow SetOut, because it captures the output writer
 	if c, _, err := root.Find([]string{"completion"}); err == nil {
-		c.Args, c.RunE = subcommandArgs, showHelp // cobra's own says nothing about a shell that it does not know
+		c.Args, c.RunE = subcommandArgs, showHelp // cobra's version does not reject an unknown shell
 	}
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// didYouMean returns advice that names the word most like the one given, or other if none is like
-// it.
+// didYouMean suggests the known word that is closest to word.  It returns other if none is close.
 func didYouMean(word string, known []string, other string) string {
 	near := nearest(word, known)
 	if len(near) == 0 || distance(word, near[0]) > max(1, (len(word)+1)/3) {
@@ -17,15 +16,15 @@ func didYouMean(word string, known []string, other string) string {
 	return fmt.Sprintf("did you mean %q?", near[0])
 }
 
-// nearest returns the words in the order of their likeness to one.
+// nearest returns known, sorted by distance from word.
 func nearest(word string, known []string) []string {
 	return slices.SortedFunc(slices.Values(known), func(a, b string) int {
 		return cmp.Or(cmp.Compare(distance(word, a), distance(word, b)), cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 	})
 }
 
-// distance returns how many letters have to be inserted, deleted or replaced to make b of a
-// (Levenshtein).  Case does not count, nor does "_" for "-".  A beginning counts as near.
+// distance returns the Levenshtein distance from a to b, ignoring case and treating "_" as "-".  If
+// a is a prefix of b and has at least three letters, the distance is 1.
 func distance(a, b string) int {
 	normal := strings.NewReplacer("_", "-")
 	from, to := []rune(normal.Replace(strings.ToLower(a))), []rune(normal.Replace(strings.ToLower(b)))

@@ -200,7 +200,8 @@ func (g *globals) register(cmd *cobra.Command, name, address string, ttl time.Du
 	})
 }
 
-// parseURI reads a URI in any form that people type, as long as a Python program can be given it.
+// parseURI parses a URI as people type it.  It rejects several locations, which Python programs
+// could not use.
 func parseURI(s string) (python.URI, error) {
 	ref, err := python.ParseReference(s)
 	if err != nil {
@@ -212,8 +213,7 @@ func parseURI(s string) (python.URI, error) {
 	return ref.URIs()[0], nil
 }
 
-// badReference says what is wrong with an object's address, without the class that Pyro gives the
-// error.
+// badReference describes an invalid object reference, without the name of Pyro's exception class.
 func badReference(s string, err error) error {
 	if e, ok := errors.AsType[*python.Exception](err); ok {
 		err = errors.New(e.Text())
@@ -271,11 +271,12 @@ func (rm remover) removeName(name string) error {
 	})
 }
 
-// isReplicated reports whether the list has a name as that of a replicated object.  It is for a
-// hint, so an error means no.
+// isReplicated reports whether name is a replicated object.  It only serves a hint, so it returns
+// false on errors.
 func isReplicated(ctx context.Context, c *naming.Client, name string) bool {
 	for e, err := range c.Entries(ctx, naming.Query{Prefix: name}) {
-		return err == nil && e.Name == name && slices.Contains(e.Tags, naming.ReplicatedTag) // it would be the first
+		// The entries are sorted, so an exact match comes first.
+		return err == nil && e.Name == name && slices.Contains(e.Tags, naming.ReplicatedTag)
 	}
 	return false
 }
@@ -311,7 +312,7 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 			if err != nil {
 				return err
 			}
-			if !slices.Contains(e.Tags, naming.ReplicatedTag) { // those stay
+			if !slices.Contains(e.Tags, naming.ReplicatedTag) { // replicated objects are not removed
 				found++
 			}
 		}
@@ -326,7 +327,7 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 	fmt.Fprintf(rm.cmd.ErrOrStderr(), "remove %s? [y/N] ", count(found, "name"))
 	answer, err := bufio.NewReader(rm.cmd.InOrStdin()).ReadString('\n')
 	if err != nil {
-		fmt.Fprintln(rm.cmd.ErrOrStderr()) // the input has ended, and nobody typed the end of the line; no answer is a no
+		fmt.Fprintln(rm.cmd.ErrOrStderr()) // the input ended without a newline, so finish the prompt's line
 	}
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":
@@ -463,7 +464,7 @@ func (g *globals) promises(ctx context.Context, uri python.URI) map[string]expos
 	defer p.Close()
 	meta, err := p.Metadata(ctx)
 	if err != nil {
-		return nil // it may begin to serve only when it has joined
+		return nil // the server may start serving only after it has joined
 	}
 	return naming.ContractOf(meta)
 }

@@ -39,7 +39,8 @@ func (g *globals) setDrained(drained bool, said string) func(*cobra.Command, []s
 		group, member := args[0], args[1]
 		hint := fmt.Sprintf(`see "pyro-cluster ns members %s"`, shellword.Quote(group))
 		return g.withClient(cmd, func(ctx context.Context, c *naming.Client) error {
-			switch known, err := c.SetDrained(ctx, group, member, drained); {
+			known, err := c.SetDrained(ctx, group, member, drained)
+			switch {
 			case errcode.Of(err) == errcode.ConditionFailed:
 				return &failure{exitRefused, err, hint}
 			case err != nil:

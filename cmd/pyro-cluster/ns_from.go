@@ -22,7 +22,7 @@ const stdinName = "-"
 // importer registers the names that a file lists, for "ns register --from".
 type importer struct {
 	g    *globals
-	opts naming.RegisterOptions // for every name
+	opts naming.RegisterOptions // applied to every name
 }
 
 // registerFrom registers the names in a file, one per line, and reports each.  A refused line does not
@@ -37,7 +37,7 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 		defer f.Close()
 		in = f
 	}
-	_, cancel, err := im.g.context(cmd) // each name has one of its own; this one is for a --timeout that is none
+	_, cancel, err := im.g.context(cmd) // only validates --timeout; each name has its own deadline
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,9 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 	ctx, stop := context.WithCancel(cmd.Context())
 	defer stop()
 	lines := make(chan *fromLine, maxFromLines)
-	go im.registerLines(ctx, c, in, lines) // may be reading when this returns: it ends with its input, or the program
+	// The goroutine may still be blocked in a read when this function returns.  It ends with its
+	// input, or with the program.
+	go im.registerLines(ctx, c, in, lines)
 	refused := 0
 	for l := range lines {
 		<-l.done
@@ -90,14 +92,14 @@ type fromLine struct {
 	row    *nameRow // nil if the line has no name
 	last   bool     // nothing can be read after it
 	done   chan struct{}
-	err    error // once done is closed
+	err    error // valid once done is closed
 }
 
-// registerLines registers the names in lines as they come, and hands the lines on in their order.
-// Lines that have a name or a group in common are registered one after the other.
+// registerLines registers the names from in concurrently, and sends them to lines in input order.
+// Lines that share a name or a group are registered one after the other.
 func (im importer) registerLines(ctx context.Context, c *naming.Client, in io.Reader, lines chan<- *fromLine) {
 	defer close(lines)
-	latest := map[string]*fromLine{} // that has a name
+	latest := map[string]*fromLine{} // the latest line for each name or group
 	scanner := textfile.NewScanner(in, maxNameLineBytes)
 	scanner.SkipComments = true
 	for {
@@ -109,8 +111,11 @@ func (im importer) registerLines(ctx context.Context, c *naming.Client, in io.Re
 				return
 			}
 			l.last = true
-			close(l.done)
-		} else if l.row, l.err = parseLine(scanner.Text(), im.opts.Tags); l.err != nil || l.row == nil {
+		} else {
+			l.row, l.err = parseLine(scanner.Text(), im.opts.Tags)
+		}
+
+		if l.err != nil || l.row == nil {
 			close(l.done)
 		} else {
 			var before []*fromLine
@@ -136,7 +141,7 @@ func (im importer) registerLines(ctx context.Context, c *naming.Client, in io.Re
 		if l.last {
 			return
 		}
-		if len(latest) > 64*maxFromLines { // those under way are among the latest few
+		if len(latest) > 64*maxFromLines { // only lines in flight are still needed
 			maps.DeleteFunc(latest, func(_ string, l *fromLine) bool { return isClosed(l.done) })
 		}
 	}
@@ -162,8 +167,8 @@ func (r *nameRow) names() []string {
 	return names
 }
 
-// parseLine returns the name in a line; a blank one or a comment has none.  A # that stands alone
-// begins a comment, too.
+// parseLine returns the name in a line, or nil for a blank line or a comment.  A # that stands alone
+// also begins a comment in the middle of a line.
 func parseLine(line string, tags []string) (*nameRow, error) {
 	words := strings.Fields(textfile.Trim(line))
 	if len(words) == 0 || strings.HasPrefix(words[0], "#") {

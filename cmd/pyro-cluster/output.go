@@ -29,7 +29,7 @@ func (g *globals) print(w io.Writer, value any, table func(w io.Writer)) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	var text strings.Builder
 	table(&text)
-	io.WriteString(t, escape.String(text.String())) // Flush has its error
+	io.WriteString(t, escape.String(text.String())) // Flush reports any error
 	return t.Flush()
 }
 
@@ -95,7 +95,7 @@ func printJSONList[R any](out *bufio.Writer, entries iter.Seq2[naming.Entry, err
 		}
 		before, end = ",\n  ", "\n]\n"
 	}
-	out.WriteString(end) // Flush has its error
+	out.WriteString(end) // Flush reports any error
 	return out.Flush()
 }
 
@@ -113,7 +113,7 @@ func row(w io.Writer, cells ...any) {
 }
 
 func printable(r rune) rune {
-	if unicode.IsControl(r) || errtext.Reorders(r) { // some terminals obey those beyond ASCII, too
+	if unicode.IsControl(r) || errtext.Reorders(r) { // some terminals also obey control characters beyond ASCII
 		return '\uFFFD'
 	}
 	return r
@@ -124,8 +124,8 @@ type stream interface {
 	All(ctx context.Context) iter.Seq2[any, error]
 }
 
-// printResult writes what a call returned: text as it is, everything else as JSON, and of a stream
-// each item when it comes.  Text is data for scripts, so only a terminal gets it escaped (see main).
+// printResult prints a call's result: a string as it is, anything else as JSON, and a stream item by
+// item.  Strings are data for scripts, so they are escaped only on a terminal (see main).
 func (g *globals) printResult(ctx context.Context, w io.Writer, v any) error {
 	if s, ok := v.(stream); ok {
 		for item, err := range s.All(ctx) {
@@ -145,8 +145,9 @@ func (g *globals) printResult(ctx context.Context, w io.Writer, v any) error {
 	return printJSON(w, introspect.JSON(v))
 }
 
-// tagList is how tags are printed: sorted, by commas.
+// tagList formats tags as a sorted, comma-separated list.
 func tagList(tags []string) string {
-	tags = slices.DeleteFunc(slices.Sorted(slices.Values(tags)), naming.IsContractTag) // "contract show" is for that
+	// Contract tags are left to "contract show".
+	tags = slices.DeleteFunc(slices.Sorted(slices.Values(tags)), naming.IsContractTag)
 	return strings.Join(tags, ",")
 }

@@ -23,7 +23,7 @@ func serveProbes(ln net.Listener, ready func() error) (stop func()) {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		_ = server.Serve(ln) // ends by Close; after another error the liveness probe fails
+		_ = server.Serve(ln) // returns at Close; after any other error the liveness probe fails
 	}()
 	return func() {
 		server.Close()

@@ -26,8 +26,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 )
 
-// The commands in this file have packages of their own, which are released API.  Each package declares
-// what it needs in a Program struct, which is filled here from [globals].  New commands need neither.
+// The commands in this file have their own packages, which are released API.  Each package declares
+// its dependencies in a Program struct, which is filled here from [globals].  A new command needs
+// neither a package nor a Program.
 
 func newACL(g *globals) *cobra.Command {
 	return newGroup("acl", "Manage the access control list (ACL)", rights.Long, rights.Commands(rights.Program{
@@ -59,7 +60,7 @@ func newAgent(g *globals) *cobra.Command {
 		HasSecret: func() bool { return g.secureFor(g.nodes).secretFile != "" },
 		Serve: func(clientCA string, opts *core.DaemonOptions) error {
 			own := g.secure
-			own.secretFile = "" // the file has only the host's own secret, so the nodes verify those of its clients
+			own.secretFile = "" // the file has only the host's own secret; the nodes verify the clients' secrets
 			return own.protect(clientCA, opts)
 		},
 	})...)

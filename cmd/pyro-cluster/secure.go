@@ -31,7 +31,8 @@ type security struct {
 	intercept func(ctx context.Context, to python.URI, method string, run func(context.Context) error) error // wraps each call, for tracing; may be nil
 }
 
-// securityFlags are the names of the flags, for commands to which they mean nothing.
+// securityFlags names the flags of [security], so that commands which do not use them can reject
+// them.
 var securityFlags = []string{"tls-ca", "tls-cert", "tls-key", "tls-common-name", "secret-file"}
 
 func (s *security) add(flags *pflag.FlagSet) {
@@ -107,8 +108,8 @@ func (s *security) secret() (string, error) {
 	return firstLine("--secret-file", s.secretFile)
 }
 
-// firstLine returns the first line that is neither blank nor a comment, of a file with a secret that
-// a flag names.
+// firstLine returns the first line of a secret file, skipping blank lines and comments.  flag is
+// used in errors.
 func firstLine(flag, file string) (string, error) {
 	lines, err := secretLines(flag, file)
 	if err != nil {
@@ -117,7 +118,7 @@ func firstLine(flag, file string) (string, error) {
 	return lines[0].Text, nil
 }
 
-// secretLines returns the lines of such a file, at least one.
+// secretLines returns the lines of a secret file.  It fails if there are none.
 func secretLines(flag, file string) ([]textfile.Line, error) {
 	const hint = "name a file with the secret in its first line"
 	content, err := os.ReadFile(file)
@@ -177,7 +178,7 @@ func (s *security) protect(clientCA string, opts *core.DaemonOptions) error {
 	return nil
 }
 
-// tlsFiles reads the files of some flags.
+// tlsFiles opens the TLS files in opts.  flags names their flags in errors.
 func tlsFiles(flags string, opts certs.Options) (*certs.Files, error) {
 	files, err := certs.Open(opts)
 	if err != nil {

@@ -199,7 +199,7 @@ func runServer(cmd *cobra.Command, cfg server.Config, service sdnotify.Service) 
 		switch state {
 		case server.StateServing:
 			loaded()
-			fmt.Fprintf(cmd.OutOrStdout(), "URI = %s\n", n.URI()) // as pyro5-ns does
+			fmt.Fprintf(cmd.OutOrStdout(), "URI = %s\n", n.URI()) // pyro5-ns prints the same line
 			// systemd must not wait for a quorum, which may be started later.
 			err = service.Ready("not ready: no leader yet")
 		case server.StateReady:

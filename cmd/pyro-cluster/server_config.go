@@ -29,7 +29,9 @@ import (
 // config turns the flags into a valid configuration.
 func (f *serverFlags) config(cmd *cobra.Command) (cfg server.Config, err error) {
 	cfg = f.node
-	cfg.Version, cfg.Profile, cfg.LogStore = programVersion(), cluster.Profile(f.profile), cluster.LogStore(f.logStore)
+	cfg.Version = programVersion()
+	cfg.Profile = cluster.Profile(f.profile)
+	cfg.LogStore = cluster.LogStore(f.logStore)
 	if cfg.Consistency, err = parseConsistency(f.consistency); err != nil {
 		return cfg, err
 	}
@@ -150,8 +152,9 @@ func readACL(path string) (string, error) {
 	return string(text), err
 }
 
-// aclRereader lets the status see edits of --acl-file, since the next start would read them.  It returns
-// nil for a pipe, which gives its text only once, and whose second read could block the node's checks.
+// aclRereader returns a function that rereads --acl-file, so that the status can report edits which
+// the next start would apply.  It returns nil for a pipe, where a second read could block the node's
+// checks.
 func aclRereader(path string) func() (string, error) {
 	info, err := os.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
@@ -209,7 +212,7 @@ func (f *serverFlags) readNodeTLS(log *slog.Logger) (*certs.Files, error) {
 		CheckCert: func(c *x509.Certificate) error { return cluster.CheckNodeCertificate(c, f.node.NodeURI) },
 	})
 	if errors.Is(err, cluster.ErrNodeCertificate) {
-		return nil, usageError(err, "") // it says what to do
+		return nil, usageError(err, "") // the error has its own hint
 	}
 	if err != nil {
 		return nil, err

@@ -37,7 +37,7 @@ func (e environment) helpColumns() int {
 	return min(max(cmp.Or(max(n, 0), e.terminalColumns, defaultColumns), minColumns), maxColumns)
 }
 
-// nodeFile is what the packages install.
+// nodeFile is the configuration file that the Linux packages install.
 const nodeFile = "/etc/pyro-cluster/config.yaml"
 
 func systemEnvironment() environment {
@@ -73,11 +73,11 @@ func variable(cmd *cobra.Command, flag string) string {
 
 func isServer(cmd *cobra.Command) bool { return cmd.CommandPath() == cmd.Root().Name()+" server" }
 
-// Notes that are attached to commands and flags.
+// Keys of the annotations on commands and flags.
 const (
-	foreignNote = "foreign" // of a command: global flags that it does not have
-	typedNote   = "typed"   // of a command: global flags that it takes from the command line alone
-	originNote  = "origin"  // of a flag: what its value comes from, if that is neither the command line nor the default
+	foreignNote = "foreign" // lists the global flags that do not apply to a command
+	typedNote   = "typed"   // lists the global flags that a command takes only from the command line
+	originNote  = "origin"  // the source of a flag's value, unless it was typed or is the default
 )
 
 // connectionFlags say which cluster a command talks to, and how.  A context holds values for them.
@@ -102,7 +102,7 @@ func addNote(cmd *cobra.Command, note string, flags []string) {
 	cmd.Annotations[note] = strings.Join(flags, ",")
 }
 
-// origin returns what the value of a flag comes from.
+// origin returns the source of a flag's value.
 func origin(f *pflag.Flag) string {
 	switch note := f.Annotations[originNote]; {
 	case len(note) > 0:
@@ -181,10 +181,10 @@ func (st settingsLoader) load(cmd *cobra.Command) error {
 		if f.Name == "new-contract" && st.g.env.variables[name] == "" {
 			name = newContractVariable
 		}
-		value := strings.TrimRight(st.g.env.variables[name], "\r\n") // from a file with CRLF
-		// A context that was typed stands for the whole connection: variables that are meant for
-		// another cluster must not get into it.
-		if err != nil || f.Changed || value == "" || !settable(cmd, f.Name) || typedContext && slices.Contains(connectionFlags, f.Name) {
+		value := strings.TrimRight(st.g.env.variables[name], "\r\n") // the value may come from a file with CRLF
+		// An explicit --context defines the whole connection.  Variables that are meant for another
+		// cluster must not leak into it.
+		if err != nil || f.Changed || value == "" || !settable(cmd, f.Name) || (typedContext && slices.Contains(connectionFlags, f.Name)) {
 			return
 		}
 		err = set(flags, f.Name, value, name, name)
@@ -280,7 +280,7 @@ func setFromYAML(flags *pflag.FlagSet, e yamlfile.Entry, place string) error {
 	_, takesList := f.Value.(pflag.SliceValue)
 	_, single := e.Text()
 	values, ok := e.List()
-	if !ok || !single && !takesList {
+	if !ok || (!single && !takesList) {
 		return usageError(fmt.Errorf("%s: %s has no plain value", place, f.Name), "write KEY: VALUE; only flags that take several values take a list")
 	}
 	if f.Changed {
@@ -317,7 +317,8 @@ func (st settingsLoader) loadContext(cmd *cobra.Command) error {
 		if f.Changed || !settable(cmd, flag) {
 			continue
 		}
-		// The flag does not count as given: what a scenario file says, for one, goes first.
+		// Value.Set does not mark the flag as changed, so other sources, such as a scenario file,
+		// still take precedence.
 		if err := f.Value.Set(saved[flag]); err != nil {
 			return usageError(fmt.Errorf("context %s: %s is %q: %w", name, flag, saved[flag], err), "correct it in "+st.g.contexts().path())
 		}
@@ -347,7 +348,7 @@ func newConfig(g *globals) *cobra.Command {
 			if err != nil || found != root {
 				return found != root, err
 			}
-			root.FParseErrWhitelist.UnknownFlags = true // they are those of server
+			root.FParseErrWhitelist.UnknownFlags = true // the flags belong to "server"
 			if err := root.ParseFlags(rest); err != nil {
 				return false, usageError(err, `see "pyro-cluster config show --help"`)
 			}
@@ -370,7 +371,7 @@ func newConfig(g *globals) *cobra.Command {
 type setting struct {
 	Flag  string `json:"flag"`
 	Value string `json:"value"`
-	From  string `json:"from,omitempty"` // with --origin
+	From  string `json:"from,omitempty"` // set only with --origin
 }
 
 // printConfig prints the values of all flags of cmd.
@@ -419,7 +420,7 @@ func flagText(f *pflag.Flag) string {
 func (st settingsLoader) unknownVariables(root *cobra.Command) []string {
 	var known []string
 	for _, name := range variables(root) {
-		known = append(known, strings.TrimPrefix(name, variablePrefix)) // which would make all of them alike
+		known = append(known, strings.TrimPrefix(name, variablePrefix)) // the prefix would make all names look similar
 	}
 	var lines []string
 	for _, name := range slices.Sorted(maps.Keys(st.g.env.variables)) {

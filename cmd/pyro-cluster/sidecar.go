@@ -78,7 +78,8 @@ func (f *sidecarFlags) check(cmd *cobra.Command, name string, uri python.URI) er
 	case len(f.state) == 0 && (f.overwrite || cmd.Flags().Changed("drain-timeout")):
 		return usageError(errors.New("--overwrite and --drain-timeout are for a replicated object"), "add --state, or leave them out")
 	case len(f.state) > 0 && f.newContract && origin(cmd.Flags().Lookup("new-contract")) != newContractVariable:
-		// That variable may be set for a whole deployment, and no contract refuses a replica.
+		// The variable is tolerated, because it may be set for a whole deployment.  It is harmless
+		// here, since a replica is never refused for its contract.
 		return usageError(errors.New("--new-contract is for groups that are not replicated"), "leave it out")
 	case f.drainTimeout <= 0:
 		return usageError(fmt.Errorf("--drain-timeout is %v", f.drainTimeout), "give a time above zero, such as 20s")
@@ -95,7 +96,8 @@ func (f *sidecarFlags) run(cmd *cobra.Command, g *globals, c *naming.Client, nam
 	}
 	s := &sidecar.Sidecar{Group: name, Server: uri, Proxy: withoutSecret(proxy), Names: c, NewContract: f.newContract, TTL: f.ttl, Timeout: g.timeout, Logger: g.log}
 	if len(f.state) == 2 {
-		// Under the object's own name, clients would call the server directly until the object exists.
+		// The group needs another name than the object.  Otherwise clients would call the server
+		// directly until the object exists.
 		s.Group = name + ".members"
 		d := conductor.Definition{Get: f.state[0], Set: f.state[1], Mode: conductor.ModePrimary, Group: s.Group}
 		replicator := replicate.Program{Usage: usageError, Ask: func(cmd *cobra.Command, ask func(context.Context, []string, core.ProxyOptions) error) error {

@@ -83,7 +83,7 @@ damaged, and the error says what to do.`,
 // recovery is what "recover" does, or would do.
 type recovery struct {
 	Directories []stoppedRow `json:"directories"`
-	Chosen      string       `json:"chosen"` // that with the latest entry
+	Chosen      string       `json:"chosen"` // the directory with the latest entry
 	// Missing are the voters whose directories were not given.  Their machines may have changes
 	// that the chosen one lacks, unless Complete is set.
 	Missing  []string `json:"missing"`
@@ -91,7 +91,7 @@ type recovery struct {
 	// BadSegments counts the files of events that are missing or incomplete in the chosen directory.
 	BadSegments int    `json:"bad_segments,omitempty"`
 	DryRun      bool   `json:"dry_run"`
-	Node        string `json:"node,omitempty"` // new, as is the cluster
+	Node        string `json:"node,omitempty"` // Node and Cluster are the new ids
 	Cluster     string `json:"cluster,omitempty"`
 	OldData     string `json:"old_data,omitempty"`
 }
@@ -166,9 +166,9 @@ func planRecovery(dirs []string) (*recovery, error) {
 	return r, nil
 }
 
-// chooseDirectory returns the directory with the latest entry, as raft compares logs when it elects a
-// leader.  It refuses to choose between the latest entries and the events that a full disk has kept off
-// that node.
+// chooseDirectory returns the directory with the latest entry, comparing logs as a Raft election
+// does.  It fails if that node's disk was full and another directory has more of the events, since
+// either choice could lose data.
 func chooseDirectory(all []*cluster.Stopped) (*cluster.Stopped, error) {
 	best := slices.MaxFunc(all, func(a, b *cluster.Stopped) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Last, b.Last), cmp.Compare(b.BadSegments, a.BadSegments))

@@ -7,5 +7,6 @@ import (
 	"syscall"
 )
 
-// passedSignals go on to the command of "lock" and "elect", beside those that ask for a stop.
+// passedSignals are forwarded to the command of "lock" and "elect", in addition to SIGINT and
+// SIGTERM.
 var passedSignals = []os.Signal{syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2}

@@ -41,8 +41,8 @@ var flagSections = map[string][]section{
 
 // help prints the help of commands.
 type help struct {
-	sections []section // for the top-level commands
-	width    int       // in columns
+	sections []section // the groups of top-level commands
+	width    int       // line width in columns
 }
 
 // printHelp prints a command's description and usage.
@@ -95,7 +95,7 @@ func (h help) writeCommands(w io.Writer, cmd *cobra.Command) {
 	for _, s := range inSections(all, sections, others) {
 		h.paragraph(w, s.title+":")
 		for _, name := range s.names {
-			c, _, _ := cmd.Find([]string{name}) // one of its own
+			c, _, _ := cmd.Find([]string{name}) // cannot fail: name is a subcommand of cmd
 			text, label := c.Short, fmt.Sprintf("  %-*s ", c.NamePadding(), name)
 			if len(c.Aliases) > 0 {
 				text += " (also: " + strings.Join(c.Aliases, ", ") + ")"

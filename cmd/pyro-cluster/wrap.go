@@ -7,10 +7,10 @@ import (
 )
 
 const (
-	defaultColumns = 100 // for output that is no terminal
+	defaultColumns = 100 // the width if the output is not a terminal
 	minColumns     = 40
 	maxColumns     = 140 // longer lines are hard to read
-	minTextColumns = 30  // for the second column of a list
+	minTextColumns = 30  // minimum width of a list's second column
 )
 
 // listItem splits an indented line into its term, with the spaces around it, and its description.

@@ -1,4 +1,4 @@
-// Package agents has the command "agent" and those below it.
+// Package agents has the command "agent" and its subcommands.
 package agents
 
 import (

@@ -135,7 +135,7 @@ func runner(ctx context.Context, socket string) *exec.Cmd {
 	return cmd
 }
 
-// run returns the command of that process.
+// run returns the hidden command "agent run", which runner starts.
 func (p Program) run() *cobra.Command {
 	return p.Without(&cobra.Command{
 		Use:     "run SOCKET",
@@ -144,12 +144,12 @@ func (p Program) run() *cobra.Command {
 		Hidden:  true, // "agent host" starts it
 		Args:    p.Exactly("SOCKET"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var cache string // for compiled modules, which other processes of this user find there, too
+			var cache string // directory for compiled modules, shared by this user's processes
 			if dir, err := os.UserCacheDir(); err == nil {
 				cache = filepath.Join(dir, "pyro-cluster", "agents")
 			}
-			// Only the host stops it.  A terminal's signals reach both processes, and the host must
-			// stop its agents gracefully first.
+			// Only the host may stop this process.  A terminal's signals reach both processes, and
+			// the host must stop its agents gracefully first.
 			return agents.RunAgents(context.WithoutCancel(cmd.Context()), args[0], cache, cmd.InOrStdin(), cmd.OutOrStdout())
 		},
 	}, "ns", "output", "timeout")

@@ -31,8 +31,8 @@ type Program struct {
 	Exactly func(names ...string) cobra.PositionalArgs
 	URI     func(text string) (python.URI, error)
 	Count   func(n int, noun string) string
-	Answer  func(err error) error // says what the name server answered
-	File    func(err error) error // says what to do about a file
+	Answer  func(err error) error // reduces an error to the name server's answer
+	File    func(err error) error // adds a hint to a file error
 	Failed  func(err error, hint string) error
 }
 
@@ -41,11 +41,11 @@ type exportRow struct {
 	Name    string         `json:"name"`
 	URI     string         `json:"uri,omitempty"` // empty for a group
 	Tags    []string       `json:"tags"`
-	Lease   string         `json:"lease,omitempty"` // that keeps the name
+	Lease   string         `json:"lease,omitempty"` // the lease that the name is bound to
 	Members []exportMember `json:"members,omitempty"`
 }
 
-// exportMember is a member that joined by itself.  The others are names with the tag group:NAME.
+// exportMember is a member that joined explicitly.  Other members are names with the tag group:NAME.
 type exportMember struct {
 	Member  string `json:"member"`
 	URI     string `json:"uri"`
@@ -164,7 +164,7 @@ members with a lease are left out: their servers register them by themselves.`,
 			if err != nil {
 				return err
 			}
-			if len(rows) == 0 { // as a failed export leaves it
+			if len(rows) == 0 { // a failed export leaves an empty file
 				fmt.Fprintln(cmd.ErrOrStderr(), "warning: the input has no names")
 			}
 			i := &importer{Program: p, cmd: cmd, force: force}
@@ -178,7 +178,7 @@ members with a lease are left out: their servers register them by themselves.`,
 	return cmd
 }
 
-// importer registers what a file has, and counts.
+// importer registers the rows of a file, and counts the results.
 type importer struct {
 	Program `json:"-"`
 	cmd     *cobra.Command
@@ -188,8 +188,8 @@ type importer struct {
 	Names     int `json:"names"`
 	Groups    int `json:"groups"`
 	Unchanged int `json:"unchanged"` // names that were there already
-	Leased    int `json:"leased"`    // names and members that were left out
-	Refused   int `json:"refused"`   // names that stand for something else
+	Leased    int `json:"leased"`    // names and members that were skipped because they have a lease
+	Refused   int `json:"refused"`   // names that exist with another URI or other tags
 }
 
 func (i *importer) run(rows []exportRow) error {
@@ -297,7 +297,7 @@ func (i *importer) joinAll(ctx context.Context, c *naming.Client, r exportRow) e
 	if !errors.Is(err, naming.ErrUnknownName) {
 		return err
 	}
-	// All of its members have leases, or the line is a name that lacks its URI.
+	// The group does not exist: all its members have leases, or the line is a name without a URI.
 	if len(r.Members) == 0 {
 		i.mu.Lock()
 		defer i.mu.Unlock()

@@ -176,7 +176,7 @@ func readStock(path string) ([]exportRow, error) {
 	}
 	var rows []exportRow
 	for _, n := range names {
-		if n.Name != naming.ObjectID { // the old name server's own
+		if n.Name != naming.ObjectID { // skip the old name server's own entry
 			rows = append(rows, exportRow{Name: n.Name, URI: n.URI, Tags: n.Tags})
 		}
 	}

@@ -124,7 +124,7 @@ func (p Program) flag(w io.Writer, cmd *cobra.Command, f *pflag.Flag) {
 	fmt.Fprintf(w, ".TP\n%s\n%s\n", name, escape(usage))
 	var notes []string
 	switch f.DefValue {
-	case "", "false", "0", "0s", "[]": // as in the help
+	case "", "false", "0", "0s", "[]": // zero defaults are omitted, as in --help
 	default:
 		notes = append(notes, "Default: "+strings.Trim(f.DefValue, "[]")+".")
 	}

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	maxQueued = 1 << 20                // bytes that wait for a reader who stands still; what comes then is lost
-	wait      = 20 * time.Millisecond  // for the reader, before Write goes on without
-	goodbye   = 500 * time.Millisecond // for the reader, at the end of the program
+	maxQueued = 1 << 20                // bytes queued for a stalled reader; further writes are dropped
+	wait      = 20 * time.Millisecond  // how long Write waits for the reader
+	goodbye   = 500 * time.Millisecond // how long Close waits for the reader
 )
 
 // Outlet is an asynchronous writer.  The reader of a log (journald, tee, a terminal, a full disk) may
@@ -23,22 +23,22 @@ const (
 // are counted, and the count is written as soon as possible.
 type Outlet struct {
 	w     io.Writer
-	wake  chan struct{} // of size 1: there is something to write, or the end
+	wake  chan struct{} // size 1; signals a new message, or Close
 	ended chan struct{} // closed when all is written after Close
 
 	mu     sync.Mutex             // guards what follows
-	lost   func(count int) []byte // makes the line about texts that were lost
-	queue  []message              // in the order of writing
-	queued int                    // bytes in queue, and in what is being written
-	missed int                    // texts lost since the last one in queue
+	lost   func(count int) []byte // formats the notice about dropped writes
+	queue  []message              // oldest first
+	queued int                    // bytes in queue, plus the message being written
+	missed int                    // writes dropped since the last queued message
 	behind bool                   // the reader lags, so Write does not wait for it
 	closed bool
 }
 
 type message struct {
 	text    []byte
-	missed  int           // texts that were lost just before
-	written chan struct{} // closed when it is written, or cannot be
+	missed  int           // writes dropped just before this message
+	written chan struct{} // closed when the write has succeeded or failed
 }
 
 // Start returns an Outlet that writes to w until Close is called.
@@ -51,15 +51,15 @@ func Start(w io.Writer) *Outlet {
 	return o
 }
 
-// DescribeLost replaces the function that makes the line about lost texts.
+// DescribeLost replaces the function that formats the notice about dropped writes.
 func (o *Outlet) DescribeLost(f func(count int) []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.lost = f
 }
 
-// Write implements io.Writer.  It always succeeds: a service has nothing better to do than to go
-// on.
+// Write implements io.Writer.  It always succeeds, because a service must keep running even if its
+// log fails.
 func (o *Outlet) Write(p []byte) (int, error) {
 	t := message{text: append([]byte(nil), p...), written: make(chan struct{})}
 	o.mu.Lock()
@@ -104,7 +104,7 @@ func closedWithin(c <-chan struct{}, d time.Duration) bool {
 // run writes what is queued until Close.
 func (o *Outlet) run() {
 	defer close(o.ended)
-	missed := 0 // texts lost since the last one that was written
+	missed := 0 // writes lost since the last successful one
 	for range o.wake {
 		for {
 			t, ok := o.next()
@@ -145,8 +145,8 @@ func (o *Outlet) next() (t message, ok bool) {
 	return t, true
 }
 
-// write writes a text, after the line about those that were lost, and returns how many are lost
-// now.
+// write writes text, preceded by a notice if missed writes were lost.  It returns the number of lost
+// writes that remain unreported.
 func (o *Outlet) write(text []byte, missed int) int {
 	if missed > 0 {
 		o.mu.Lock()
@@ -162,7 +162,7 @@ func (o *Outlet) write(text []byte, missed int) int {
 	return 0
 }
 
-// Close writes what is queued, as far as the reader takes it within half a second.
+// Close flushes the queue.  It gives up after half a second.
 func (o *Outlet) Close() {
 	o.mu.Lock()
 	o.closed = true

@@ -48,7 +48,8 @@ saves its state to a file, and then ends it.  In primary mode the members that a
 				if file, err = p.rescue(cmd, name, cmp.Or(file, defaultFile(name))); err != nil {
 					return err
 				}
-				params, result["file"] = append(params, true), file
+				params = append(params, true)
+				result["file"] = file
 			}
 			var ended bool
 			err = p.call(cmd, "end", &ended, params...)
@@ -75,13 +76,16 @@ saves its state to a file, and then ends it.  In primary mode the members that a
 	return cmd
 }
 
-// isOfPackage reports whether servers of pc.serve have created an object.  It returns an error if the
-// caller may not read the state of such an object, which rescue would find out only after the suspension.
+// isOfPackage reports whether servers of pc.serve have created an object.  It fails if the caller
+// may not read such an object's state.  Otherwise rescue would notice that only after suspending the
+// object.
 func (p Program) isOfPackage(cmd *cobra.Command, name string) (bool, error) {
 	var text string
 	err := p.call(cmd, "status", &text, name)
 	if errors.Is(err, python.PermissionError) {
-		return false, nil // that is enough to end stock servers, and the nodes refuse a plain end of others
+		// Fall back to a plain end.  That works for stock servers, and the nodes refuse it for other
+		// objects.
+		return false, nil
 	}
 	if err != nil {
 		return false, err
@@ -90,7 +94,7 @@ func (p Program) isOfPackage(cmd *cobra.Command, name string) (bool, error) {
 	if err := json.Unmarshal([]byte(text), &status); err != nil {
 		return false, fmt.Errorf("status: %w", err)
 	}
-	if status.OfPackage == nil { // the leader is of an earlier release
+	if status.OfPackage == nil { // the leader runs an earlier release
 		return status.Group == name && p.hasStateOfPackage(cmd, name), nil
 	}
 	if !*status.OfPackage {
@@ -118,14 +122,15 @@ func (p Program) hasStateOfPackage(cmd *cobra.Command, name string) bool {
 	return hasPickle && json.Unmarshal(line, &header) == nil && header.Format > 0
 }
 
-// warnOfSuspension is for an end that was cut off, as by Ctrl-C, and so does not know how far it has got.
+// warnOfSuspension warns that the object may be left suspended.  An interrupted "replicate end", as
+// by Ctrl-C, cannot know how far it got.
 func warnOfSuspension(cmd *cobra.Command, name string) {
 	fmt.Fprintf(cmd.ErrOrStderr(), "%s may be suspended: repeat this command, or start it again with \"pyro-cluster replicate resume %s\"\n", name, shellword.Quote(name))
 }
 
 // rescue suspends an object and writes its state.  It returns the path, or "" if there is no state.
 func (p Program) rescue(cmd *cobra.Command, name, path string) (string, error) {
-	// A file that cannot be written must not cost the object its availability.
+	// Test the file first, so that an unwritable path does not leave the object suspended.
 	if err := p.write(cmd, name, new(savedState), path); err != nil {
 		return "", fmt.Errorf("%s was not ended, since its state cannot be saved first (--file names another file): %w", name, err)
 	}

@@ -47,7 +47,7 @@ func (p Program) EnsureMember(cmd *cobra.Command, name string, d conductor.Defin
 	return fmt.Errorf("not in sync: %s", cmp.Or(reason, "waiting for the state"))
 }
 
-// Member returns the object name as the sidecar of the server at uri uses it.
+// Member returns a sidecar's handle on the named object.  uri is the sidecar's server.
 func (p Program) Member(cmd *cobra.Command, name string, d conductor.Definition, uri python.URI) sidecar.Object {
 	return member{p, cmd, name, d, uri}
 }
@@ -68,7 +68,8 @@ func (m member) Ensure(seedSize int) error {
 func (m member) SeedSize() (size int, exists bool, err error) {
 	var text string
 	var s conductor.Status
-	switch err = m.program.call(m.cmd, "status", &text, m.name); {
+	err = m.program.call(m.cmd, "status", &text, m.name)
+	switch {
 	case errors.Is(err, ErrUnknownObject):
 		return 0, false, nil
 	case err == nil:

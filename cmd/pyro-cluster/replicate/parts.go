@@ -13,18 +13,20 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// A state with tables is read and written in parts, so that it is never in memory whole.  In its file, the
-// first marshal value is the tuple ("pyro-cluster parts", [bytes, ...]).  partsHead is that up to the length
-// of the list.
+// A state with tables is read and written in parts, so that it is never in memory whole.  In its
+// file, the first marshal value is the tuple ("pyro-cluster parts", [bytes, ...]).  partsHead is the
+// encoding of that tuple, up to the length of the list.
 const partsHead = ")\x02z\x12pyro-cluster parts["
 
-// sendBytes bounds a part in a call.  The smallest limit of a node admits it.
+// sendBytes bounds the part that one call carries.  It fits the smallest message limit that a node
+// can have.
 const sendBytes = 1 << 20
 
-// readAttempts is how often a state is read while checkpoints replace it.
+// readAttempts bounds the attempts to read a state that checkpoints keep replacing.
 const readAttempts = 5
 
-// copyParts passes the parts of a state to take.  After begin, they start anew.
+// copyParts passes the parts of a state to take.  It starts over if the state is replaced meanwhile,
+// and calls begin before each attempt.
 func (p Program) copyParts(cmd *cobra.Command, name string, s *savedState, begin func() error, take func([]byte) error) error {
 	for attempt := 1; ; attempt++ {
 		err := begin()
@@ -34,7 +36,8 @@ func (p Program) copyParts(cmd *cobra.Command, name string, s *savedState, begin
 				Cursor []byte `pyro:"cursor"`
 			}
 			if err = p.call(cmd, "read_part", &next, name, cursor); err == nil {
-				cursor, err = next.Cursor, take(next.Part)
+				cursor = next.Cursor
+				err = take(next.Part)
 			}
 		}
 		if !errors.Is(err, python.KeyError) || attempt == readAttempts {
@@ -83,7 +86,8 @@ func hasParts(r *bufio.Reader) bool {
 
 var errDamagedParts = errors.New("the file of the state is cut off or damaged")
 
-// readParts passes the state in a file for which hasParts holds to take, in pieces of at most sendBytes.
+// readParts reads a state file, and passes its content to take in pieces of at most sendBytes.  The
+// file must satisfy hasParts.
 func readParts(r io.Reader, take func([]byte) error) error {
 	read := func(n uint32) ([]byte, error) {
 		b := make([]byte, n)
@@ -122,7 +126,7 @@ func readParts(r io.Reader, take func([]byte) error) error {
 	return err
 }
 
-// loadParts replaces the state of an object by that in a file for which hasParts holds.
+// loadParts replaces an object's state with the content of file, which must satisfy hasParts.
 func (p Program) loadParts(cmd *cobra.Command, name string, file io.Reader) error {
 	var upload any
 	err := readParts(file, func(part []byte) error {

@@ -70,7 +70,7 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 			case cmd.Flags().Changed("mode") && d.Mode != conductor.ModePrimary && d.Mode != conductor.ModeActive:
 				return p.Usage(fmt.Errorf("--mode is %q", d.Mode), "choose primary or active")
 			case len(args) == 1 && d.Mode != "" && len(state)+len(d.Read) == 0 && d.Group+d.From == "": // a switch of modes
-			case len(args) == 0 || len(args) == 1 && d.Group == "":
+			case len(args) == 0 || (len(args) == 1 && d.Group == ""):
 				return p.Usage(errors.New("want a NAME, and the URI of each member or --group"), help)
 			case d.Group != "" && (len(args) > 1 || d.From != ""):
 				return p.Usage(errors.New("--group takes the place of URIs and --from"), help)
@@ -89,7 +89,7 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 				return err
 			}
 			method := "replicate"
-			if d.Mode != "" || d.Group+d.From != "" { // which a node of an earlier release would ignore
+			if d.Mode != "" || d.Group+d.From != "" { // an earlier release's "replicate" would ignore these fields
 				method = "define"
 			}
 			return p.status(cmd, method, args[0], string(definition))
@@ -126,7 +126,8 @@ the members are in sync.  A second replicate with the same NAME changes the memb
 	return cmd
 }
 
-// contracts mark the methods that may be retried at another node: all but skip and those that load.
+// contracts mark the methods that may be retried at another node.  These are all except skip and the
+// methods that load a state.
 var contracts = map[string]expose.Contract{
 	"replicate": expose.Idempotent, "define": expose.Idempotent, "status": expose.ReadOnly, "list": expose.ReadOnly, "end": expose.Idempotent,
 	"suspend": expose.Idempotent, "resume": expose.Idempotent, "state": expose.Idempotent, "save": expose.Idempotent, "leave": expose.Idempotent,
@@ -151,7 +152,7 @@ func (p Program) callNodes(ctx context.Context, nodes []string, proxy core.Proxy
 		uris[i] = uri
 	}
 	options := failover.Options{Contracts: contracts, CallTimeout: -1, NoHedging: true, Proxy: proxy}
-	if method != "status" && method != "list" { // the others wait for members
+	if method != "status" && method != "list" { // the other methods wait for members
 		options.AttemptTimeout = conductor.BeginTimeout + time.Second
 		if end, ok := ctx.Deadline(); ok {
 			options.AttemptTimeout = time.Until(end)
@@ -169,7 +170,7 @@ func (p Program) callNodes(ctx context.Context, nodes []string, proxy core.Proxy
 	return err
 }
 
-// isOnlyLoading reports whether no member is in sync yet, and one is on its way.
+// isOnlyLoading reports whether no member is in sync yet, but at least one is loading the state.
 func isOnlyLoading(members []conductor.MemberStatus) bool {
 	serves := slices.ContainsFunc(members, func(m conductor.MemberStatus) bool { return m.InStep })
 	return !serves && slices.ContainsFunc(members, func(m conductor.MemberStatus) bool { return m.Loading })

@@ -17,8 +17,8 @@ import (
 
 // savedState is the answer of the method state.
 type savedState struct {
-	State   []byte   `pyro:"state"`   // in Python's marshal format
-	Cursor  []byte   `pyro:"cursor"`  // in place of State, for one that is read in parts
+	State   []byte   `pyro:"state"`   // encoded in Python's marshal format
+	Cursor  []byte   `pyro:"cursor"`  // set instead of State if the state is read in parts
 	Calls   [][]byte `pyro:"calls"`   // Pyro messages that the state lacks
 	Trouble string   `pyro:"trouble"` // why the state may not be the latest
 }

@@ -79,7 +79,7 @@ func (p Program) set() *cobra.Command {
 	return cmd
 }
 
-// read returns the text of a file with rules, which it checks.
+// read reads and validates a file of ACL rules, and returns its text.
 func (p Program) read(cmd *cobra.Command, file string) (string, error) {
 	in := cmd.InOrStdin()
 	if file != "-" {
@@ -105,7 +105,7 @@ func (p Program) read(cmd *cobra.Command, file string) (string, error) {
 	return string(text), nil
 }
 
-// warn prints the items of rules that are unlikely to match what was meant.
+// warn prints warnings about ACL entries that probably do not match what was intended.
 func warn(cmd *cobra.Command, text string) {
 	if r, err := acl.Parse(text); err == nil {
 		for _, warning := range r.Warnings() {
@@ -236,7 +236,7 @@ func (p Program) badAction(do string, err error) error {
 	return p.Usage(err, "give --do call:bank.deposit, for instance")
 }
 
-// decide answers a question by the text of rules.
+// decide evaluates q against the ACL rules in text, and prints the decision.
 func (p Program) decide(cmd *cobra.Command, text string, q question) error {
 	r, err := acl.Parse(text)
 	if err != nil {

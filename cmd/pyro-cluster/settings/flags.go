@@ -37,7 +37,8 @@ func UseParsers(f *pflag.Flag) {
 	default:
 		return
 	}
-	// The help leaves out a default of zero, but recognizes these two only for pflag's own types.
+	// pflag omits zero defaults from the help, but recognizes "0s" and "[]" as zero only for its own
+	// types.
 	if f.DefValue == "0s" || f.DefValue == "[]" {
 		f.DefValue = ""
 	}

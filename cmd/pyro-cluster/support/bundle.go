@@ -82,7 +82,8 @@ machines stay.  Review the file before you share it.`,
 			if len(args) == 1 {
 				path = args[0]
 			}
-			f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // before anybody is asked
+			// Create the file first, so that a bad path fails before any node is queried.
+			f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
 				return p.Usage(err, "name a file that does not exist yet, in a directory where you may write")
 			}
@@ -122,14 +123,14 @@ const maxFileBytes = 16 << 20
 
 // bundle is what was gathered so far.
 type bundle struct {
-	timeout  func() (context.Context, context.CancelFunc) // for each part
+	timeout  func() (context.Context, context.CancelFunc) // returns the context for one part
 	redactor *support.Redactor
 	asking   sync.WaitGroup
-	silence  error // why no node told anything about the cluster
+	silence  error // the error if no node answered
 
 	mu      sync.Mutex // guards what follows
 	files   []file
-	missing []string // what could not be had, and why
+	missing []string // the parts that could not be collected, with reasons
 }
 
 // add fetches a part concurrently, so that an unresponsive node delays no other part.
@@ -148,7 +149,7 @@ func (b *bundle) add(name, about string, get func(ctx context.Context) ([]byte, 
 	})
 }
 
-// addJSON is add for what becomes JSON.
+// addJSON is add for a value that is stored as JSON.
 func (b *bundle) addJSON(name, about string, get func(ctx context.Context) (any, error)) {
 	b.add(name, about, func(ctx context.Context) ([]byte, error) {
 		value, err := get(ctx)
@@ -177,7 +178,7 @@ func (p Program) gather(cmd *cobra.Command, logs []string, hide bool) (*bundle, 
 	defer names.Close()
 	secret, _ := proxy.Handshake.(string)
 	b := &bundle{missing: []string{}, redactor: support.NewRedactor([]string{secret}), timeout: func() (context.Context, context.CancelFunc) {
-		ctx, cancel, _ := p.Context(cmd) // its error is that of a flag, which was looked at above
+		ctx, cancel, _ := p.Context(cmd) // fails only for a bad --timeout, which was checked above
 		return ctx, cancel
 	}}
 	for _, path := range logs {
@@ -204,7 +205,7 @@ const historyTail = 500
 func (p Program) addState(b *bundle, names *naming.Client) []diagnosis.Node {
 	ctx, cancel := b.timeout()
 	defer cancel()
-	ctx, stop := context.WithTimeout(ctx, 3*time.Second) // a node waits 2 s for one that does not answer
+	ctx, stop := context.WithTimeout(ctx, 3*time.Second) // a node waits 2 s for an unresponsive peer
 	defer stop()
 	views, err := names.Views(ctx)
 	b.silence = err
@@ -296,7 +297,7 @@ func (b *bundle) hideNames(names *naming.Client, withEvents func(ctx context.Con
 	if err != nil {
 		return err
 	}
-	for _, c := range changes { // names that are gone
+	for _, c := range changes { // the history also has removed names
 		all = append(all, c.Name)
 		if uri, err := python.ParseURI(c.URI); err == nil {
 			all = append(all, uri.Object)
@@ -324,7 +325,7 @@ func (b *bundle) write(w io.Writer, directory string, at time.Time) error {
 	zipped := gzip.NewWriter(w)
 	archive := tar.NewWriter(zipped)
 	for _, f := range append([]file{{name: "README.txt", data: b.readme(at)}}, b.files...) {
-		if !strings.HasSuffix(f.name, ".pprof") { // has names of functions alone
+		if !strings.HasSuffix(f.name, ".pprof") { // a profile contains only function names
 			f.data = []byte(b.redactor.Redact(string(f.data)))
 		}
 		f.data = f.data[:min(len(f.data), maxFileBytes)]

@@ -88,7 +88,7 @@ const (
 // local are the names by which programs on the same machine reach a server.
 var local = []string{"localhost", "127.0.0.1", "::1"}
 
-// issue is what "tls issue" is to make.
+// issue holds the flags of "tls issue".
 type issue struct {
 	use     string
 	hosts   []string
@@ -276,7 +276,7 @@ func (p Program) lifetime(days int) (time.Duration, error) {
 	return time.Duration(days) * day, nil
 }
 
-// certificate is one as it is printed.
+// certificate is a certificate as it is printed.
 type certificate struct {
 	Name  string    `json:"name"`
 	For   string    `json:"for"`
@@ -293,7 +293,7 @@ func (p Program) print(cmd *cobra.Command, entries []authority.Entry) error {
 		rows[i] = certificate{Name: e.Name, For: use(e.Certificate), Hosts: hosts(e.Certificate), Until: e.Certificate.NotAfter, State: state(e, time.Now()), File: e.File, Key: e.Key()}
 	}
 	return p.Print(cmd.OutOrStdout(), rows, func(w io.Writer) {
-		if len(rows) == 0 { // of "renew"
+		if len(rows) == 0 { // only "renew" can have no rows
 			fmt.Fprintln(w, "no certificate expires soon")
 			return
 		}
@@ -304,7 +304,7 @@ func (p Program) print(cmd *cobra.Command, entries []authority.Entry) error {
 	})
 }
 
-// use returns the use of a certificate.  Only those of nodes have a URI.
+// use returns the purpose of a certificate.  Only node certificates have a URI.
 func use(c *x509.Certificate) string {
 	switch {
 	case c.IsCA:

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-const maxMemberRows = 12 // on a screen, which also has the methods
+const maxMemberRows = 12 // leaves room on the screen for the methods
 
 var memberColumns = []column{
 	{"GROUP", true}, {"MEMBER", true}, {"CALLS/S", false}, {"ERRORS/S", false}, {"REFUSED/S", false}, {"MEAN MS", false},

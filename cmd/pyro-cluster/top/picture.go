@@ -21,7 +21,8 @@ type picture struct {
 	Clients []clientRow `json:"clients"`
 	// ClientsTrouble is the error that left the list of clients incomplete, or empty.
 	ClientsTrouble string `json:"clients_trouble"`
-	// Members are those that report to the nodes, and MembersTrouble says why they are missing.
+	// Members has the statistics that group members report to the nodes.  MembersTrouble is the
+	// error if they could not be read.
 	Members        []naming.MemberStats `json:"members"`
 	MembersTrouble string               `json:"members_trouble"`
 }
@@ -31,11 +32,11 @@ type serverRow struct {
 	Name    string  `json:"name"`
 	Address string  `json:"address"`
 	Role    string  `json:"role"`
-	Trouble string  `json:"trouble"` // why there are no figures; empty if there are
-	Clients int     `json:"clients"` // that are connected
+	Trouble string  `json:"trouble"` // the polling error, or empty
+	Clients int     `json:"clients"` // number of connected clients
 	Calls   float64 `json:"calls_per_second"`
 	Failed  float64 `json:"failed_per_second"`
-	CPU     float64 `json:"cpu_percent"` // of one processor
+	CPU     float64 `json:"cpu_percent"` // 100 means one full processor
 	Memory  int64   `json:"memory_bytes"`
 }
 
@@ -68,15 +69,15 @@ type looked struct {
 	clients    []naming.ClientInfo
 	clientsErr error
 
-	members    []naming.MemberStats // of the whole cluster; only the first server has them
+	members    []naming.MemberStats // cluster-wide statistics; set only for the first server
 	membersErr error
 }
 
 // options say what a picture shows.
 type options struct {
-	waiting  bool // also calls that wait
+	waiting  bool // include long polls
 	byObject bool // one row for all methods of an object
-	byClient bool // rows for clients instead
+	byClient bool // show clients instead of methods
 	sort     order
 }
 
@@ -84,7 +85,7 @@ type options struct {
 // figures yet.
 func compare(before, now []looked, o options) picture {
 	p := picture{At: time.Now(), Servers: []serverRow{}, Methods: []methodRow{}, Clients: []clientRow{}, Members: []naming.MemberStats{}}
-	methods := map[method]*counts{} // per second
+	methods := map[method]*counts{} // rates per second
 	for _, s := range now {
 		p.Members = append(p.Members, worstFirst(s.members)...)
 		if s.membersErr != nil && !errors.Is(s.membersErr, naming.ErrOldNodes) {
@@ -219,7 +220,7 @@ func (c *counts) quantile(part float64) float64 {
 // order is what rows are sorted by.
 type order string
 
-// The orders, as --sort takes them.  Their first letters are keys.
+// The values of --sort.  The first letter of each is its keyboard shortcut.
 const (
 	byCalls   order = "calls"
 	byTime    order = "time"

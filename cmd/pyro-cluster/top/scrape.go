@@ -25,9 +25,9 @@ const passedOn = "(passed on)"
 // counts are the counters of a method, since the server's start or within an interval.
 type counts struct {
 	calls, failed  float64
-	seconds        float64             // that the calls took together
+	seconds        float64             // total duration of the calls
 	sent, received float64             // bytes
-	within         map[float64]float64 // calls by the time that they took at most, in seconds
+	within         map[float64]float64 // cumulative histogram, keyed by upper bound in seconds
 }
 
 // scraped holds the metrics of one server.
@@ -69,7 +69,7 @@ func scrape(ctx context.Context, c *http.Client, address string) (*scraped, erro
 	return read(families), nil
 }
 
-// read takes from metrics what is shown.
+// read extracts the metrics that top shows.
 func read(families map[string]*dto.MetricFamily) *scraped {
 	s := &scraped{at: time.Now(), methods: map[method]*counts{}}
 	for name, add := range map[string]func(c *counts, m *dto.Metric){
@@ -125,7 +125,7 @@ func label(m *dto.Metric, name string) string {
 	return ""
 }
 
-// value returns that of a metric without labels.
+// value returns the value of a metric without labels, or 0 if it is missing.
 func value(families map[string]*dto.MetricFamily, name string) float64 {
 	if all := families[name].GetMetric(); len(all) > 0 {
 		return all[0].GetCounter().GetValue() + all[0].GetGauge().GetValue()

@@ -7,13 +7,13 @@ import (
 	"unicode/utf8"
 )
 
-// size is that of a terminal, in characters.
+// size is the size of a terminal, in characters.
 type size struct{ width, height int }
 
-// column is one of a table.
+// column describes a table column.
 type column struct {
 	title string
-	left  bool // for texts; numbers are aligned on the right
+	left  bool // text is aligned left, numbers right
 }
 
 var (
@@ -83,8 +83,8 @@ func (p *picture) clientLines() []string {
 // widest is the maximum width of a cell.
 const widest = 40
 
-// table returns a heading and a line for each row.  The last cell of a short row takes what room
-// there is.
+// table returns a heading and a line for each row.  The last cell of a short row may overflow its
+// column.
 func table(columns []column, rows [][]string) []string {
 	widths := make([]int, len(columns))
 	for i, c := range columns {
@@ -123,7 +123,7 @@ func table(columns []column, rows [][]string) []string {
 // clean escapes and truncates a name, which is untrusted input.
 func clean(s string) string {
 	s = strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7f && r < 0xa0 {
+		if r < ' ' || (r >= 0x7f && r < 0xa0) {
 			return '\uFFFD'
 		}
 		return r

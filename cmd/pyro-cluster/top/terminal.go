@@ -12,20 +12,20 @@ import (
 
 // screen is a terminal that shows one picture at a time.
 type screen struct {
-	keys <-chan byte // that are pressed; closed at the end
+	keys <-chan byte // key presses; closed when reading ends
 
 	out      *os.File
 	in       *os.File
 	restore  func()
-	canceled bool // reading from in can be ended
+	canceled bool // a deadline can interrupt reads from in
 }
 
-// openScreen takes over the terminal that out is, until close.
+// openScreen takes over the terminal out until close is called.
 func openScreen(out *os.File) (*screen, error) {
 	if !term.IsTerminal(int(out.Fd())) {
 		return nil, errors.New("no terminal")
 	}
-	in, err := os.OpenFile("/dev/tty", os.O_RDWR, 0) // not standard input, whose reads cannot be ended
+	in, err := os.OpenFile("/dev/tty", os.O_RDWR, 0) // reads from standard input could not be interrupted
 	if err != nil {
 		return nil, err
 	}
@@ -34,10 +34,10 @@ func openScreen(out *os.File) (*screen, error) {
 		in.Close()
 		return nil, err
 	}
-	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // another page, without a cursor
+	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // switch to the alternate screen, and hide the cursor
 	keys := make(chan byte)
 	s.keys = keys
-	go func() { // ends with close
+	go func() { // screen.close ends this goroutine
 		defer close(keys)
 		key := make([]byte, 1)
 		for {
@@ -52,7 +52,7 @@ func openScreen(out *os.File) (*screen, error) {
 
 // raw puts the terminal into raw mode.
 func (s *screen) raw() error {
-	c, err := s.in.SyscallConn() // Fd would end the deadlines
+	c, err := s.in.SyscallConn() // calling Fd would disable deadlines
 	if err != nil {
 		return err
 	}
@@ -67,14 +67,14 @@ func (s *screen) raw() error {
 	return errors.Join(err, failed)
 }
 
-// draw shows what lines returns for the room that there is.
+// draw calls lines with the terminal's size, and shows the result.
 func (s *screen) draw(lines func(room size) []string) {
 	width, height, err := term.GetSize(int(s.out.Fd()))
 	if err != nil {
 		width, height = 80, 24
 	}
 	var b strings.Builder
-	b.WriteString("\x1b[H") // from the top, over what is there: no flicker
+	b.WriteString("\x1b[H") // overwrite from the top instead of clearing, to avoid flicker
 	for i, line := range lines(size{width, height}) {
 		if i > 0 {
 			b.WriteString("\r\n")
@@ -89,7 +89,7 @@ func (s *screen) draw(lines func(room size) []string) {
 func (s *screen) close() {
 	if s.canceled {
 		s.in.SetReadDeadline(time.Now())
-		for range s.keys { // until its goroutine has ended
+		for range s.keys { // wait for the reading goroutine to end
 		}
 	}
 	fmt.Fprint(s.out, "\x1b[?25h\x1b[?1049l")

@@ -151,7 +151,7 @@ func (t *top) live(ctx context.Context, l *poller, s *screen) error {
 	var looking sync.WaitGroup
 	defer looking.Wait()
 	defer cancel()
-	looks := make(chan []looked) // no look is missed, and none is older than the one that is shown next
+	looks := make(chan []looked) // unbuffered, so that no poll is dropped or goes stale in a queue
 	looking.Go(func() {
 		tick := time.NewTicker(t.every)
 		defer tick.Stop()
@@ -192,7 +192,7 @@ func (t *top) live(ctx context.Context, l *poller, s *screen) error {
 // press handles a key.  It returns false to quit.
 func (o *options) press(key byte) bool {
 	switch key {
-	case 'q', 'Q', 3, 4: // also Ctrl-C and Ctrl-D, which are no signals here
+	case 'q', 'Q', 3, 4: // 3 and 4 are Ctrl-C and Ctrl-D, which raw mode delivers as bytes
 		return false
 	case 'o':
 		o.byObject = !o.byObject
@@ -214,7 +214,7 @@ type server struct {
 }
 
 const (
-	findTimeout   = 3 * time.Second // for the list of nodes: a node waits 2 s for one that does not answer
+	findTimeout   = 3 * time.Second // limit for listing the nodes; a node waits 2 s for an unresponsive peer
 	scrapeTimeout = 2 * time.Second
 )
 
@@ -225,10 +225,10 @@ type poller struct {
 	authenticated *authenticated // transport for nodes; nil without credentials
 	targets       []string
 
-	nodes   []server // that were known last
+	nodes   []server // the latest known nodes
 	found   chan []server
-	finding sync.WaitGroup // the goroutine that asks for newer ones, which ends with the context
-	asking  bool           // it runs
+	finding sync.WaitGroup // the goroutine that refreshes nodes; it ends with the context
+	asking  bool           // a refresh was started, and its result is not taken yet
 }
 
 // look polls all servers concurrently.  It fails only if there are none.

@@ -35,8 +35,7 @@ func formatAge(d time.Duration) string {
 	return d.String()
 }
 
-// formatTime writes the time of an event, with the date if the time alone could be that of another
-// day.
+// formatTime formats the time of an event, with the date if it is a day old or more.
 func formatTime(t time.Time) string {
 	if time.Since(t) < day {
 		return t.Format("15:04:05.000")

@@ -111,7 +111,7 @@ func (f *publication) lines(ctx context.Context, c *events.Client, in io.Reader)
 				}
 				return c.Flush(ctx)
 			}
-			// Among values, a blank line is white space.  With --string it is a line of text like any other.
+			// Blank lines are skipped, except with --string, where they are messages too.
 			if !f.allText && strings.TrimSpace(line) == "" {
 				continue
 			}

@@ -37,7 +37,7 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 			if durable == "" {
 				return p.Usage(errors.New("got no --durable"), "name the consumer group whose jobs have failed: --durable billing")
 			}
-			return p.nonEmpty(cmd, "id") // it would requeue all letters
+			return p.nonEmpty(cmd, "id") // an empty id would requeue all dead letters
 		},
 		SuggestFor: []string{"retry", "dead"},
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -47,7 +47,7 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 			}
 			defer cancel()
 			return p.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
-				topic, err := c.TopicStatus(beginning, args[0]) // Requeue would try for ever
+				topic, err := c.TopicStatus(beginning, args[0]) // fail early, since Requeue retries for ever
 				if err != nil {
 					return err
 				}
@@ -71,7 +71,7 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 	return cmd
 }
 
-// describeGroups helps somebody who has named a group that the topic lacks.
+// describeGroups lists a topic's consumer groups, for the error about an unknown group.
 func describeGroups(groups []events.SubscriptionStatus) string {
 	if len(groups) == 0 {
 		return "it has no groups; name the topic of the jobs, not that of their dead letters"

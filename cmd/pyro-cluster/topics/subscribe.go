@@ -164,7 +164,7 @@ func (f *subFlags) follow(ctx context.Context, s *events.DurableSubscription, ou
 	close(printed)
 	ackErr := <-acked
 	if ctx.Err() != nil {
-		return ackErr // interrupted, as it is meant to be
+		return ackErr // an interrupt is the normal way to stop
 	}
 	return errors.Join(err, ackErr)
 }
@@ -211,7 +211,7 @@ event of each key, and none without a key.  A dead letter is followed by its id,
 			}
 			defer cancel()
 			return p.Connect(cmd.Context(), func(ctx context.Context, c *events.Client) error {
-				if _, err := c.TopicStatus(beginning, args[0]); err != nil { // Replay would try for ever
+				if _, err := c.TopicStatus(beginning, args[0]); err != nil { // fail early, since Replay retries for ever
 					return err
 				}
 				if latest {
@@ -246,22 +246,23 @@ event of each key, and none without a key.  A dead letter is followed by its id,
 type printed struct {
 	Time    time.Time `json:"time"`
 	Topic   string    `json:"topic"`
-	Number  uint64    `json:"number,omitempty"` // these three are of durable topics
+	Number  uint64    `json:"number,omitempty"` // Number, ID and Key are set only for durable topics
 	ID      string    `json:"id,omitempty"`
 	Key     string    `json:"key,omitempty"`
-	Lost    uint64    `json:"lost,omitempty"` // of a durable subscription
+	Lost    uint64    `json:"lost,omitempty"` // events that a durable subscription has lost
 	Message any       `json:"message"`
 	Letter  *letter   `json:"letter,omitempty"`
 }
 
-// letter is why an event is in a dead-letter topic.
+// letter says why an event is in a dead-letter topic.
 type letter struct {
-	ID       string `json:"id"` // of the job
+	ID       string `json:"id"` // the job's id
 	Attempts int    `json:"attempts"`
 	Error    string `json:"error"`
 }
 
-// printEvent writes one line, and in the text form further ones for a dead letter.
+// printEvent prints an event on one line.  In text form, a dead letter's details follow on further
+// lines.
 func (p Program) printEvent(w io.Writer, e *events.Event) error {
 	v, err := e.Message()
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package topics has the command "events" and those below it.
+// Package topics has the command "events" and its subcommands.
 package topics
 
 import (
@@ -109,8 +109,10 @@ func (p Program) done(cmd *cobra.Command, what, name string) error {
 
 // status is a durable topic as it is printed.
 type status struct {
-	Topic         string         `json:"topic"`
-	Keep          string         `json:"keep"` // as --keep takes it; empty for no limit, as zero of the others
+	Topic string `json:"topic"`
+	// Keep has the format of --keep.  An empty Keep, or a zero MaxBytes or MaxEvents, means no
+	// limit.
+	Keep          string         `json:"keep"`
 	MaxBytes      int64          `json:"max_bytes"`
 	MaxEvents     int64          `json:"max_events"`
 	First         uint64         `json:"first"`
@@ -171,8 +173,8 @@ DEAD letters. Subscriptions that are stuck or have lost events are listed with t
 	}
 }
 
-// problems returns those of a topic's subscriptions. If they are unknown it warns, since the rest of
-// the status is still of use.
+// problems returns the problems of a topic's subscriptions.  A failure is only a warning, since the
+// rest of the status is still useful.
 func (p Program) problems(ctx context.Context, c *events.Client, topic string, stderr io.Writer) (list []problem) {
 	all, err := c.Problems(ctx)
 	if err != nil {
@@ -269,7 +271,7 @@ func (p Program) remove() *cobra.Command {
 		Example: `  pyro-cluster events remove orders --durable billing
   pyro-cluster events remove orders`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if err := p.nonEmpty(cmd, "durable"); err != nil { // it would remove the whole topic
+			if err := p.nonEmpty(cmd, "durable"); err != nil { // an empty name would remove the whole topic
 				return err
 			}
 			return p.Exactly("TOPIC")(cmd, args)
@@ -298,7 +300,7 @@ func (p Program) remove() *cobra.Command {
 	return cmd
 }
 
-// nonEmpty refuses an empty value, such as that of a variable which a script has not set.
+// nonEmpty rejects a flag that was given with an empty value, as from an unset shell variable.
 func (p Program) nonEmpty(cmd *cobra.Command, flag string) error {
 	if f := cmd.Flags().Lookup(flag); f.Changed && f.Value.String() == "" {
 		return p.Usage(fmt.Errorf("--%s is empty", flag), "give a name, or leave the flag out")
