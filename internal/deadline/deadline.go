@@ -31,9 +31,9 @@ func At(ctx context.Context, deadline time.Time) (context.Context, context.Cance
 	return c, c.stop
 }
 
-// Parts returns what [After] or [At] made ctx of, for code that has a cheaper timer, such as the
-// deadline of a socket.  Such code does not see the CancelFunc.  For any other context, Parts
-// returns ctx itself and the zero time.
+// Parts returns the parent and the deadline of a context from [After] or [At].  It is for code that
+// has a cheaper timer, such as a socket deadline.  Such code does not notice a call of the
+// CancelFunc.  For any other context, Parts returns ctx itself and the zero time.
 func Parts(ctx context.Context) (parent context.Context, deadline time.Time) {
 	if c, ok := ctx.(*lazyContext); ok {
 		return c.Context, c.deadline
@@ -72,7 +72,7 @@ func (c *lazyContext) Deadline() (time.Time, bool) {
 
 func (c *lazyContext) Done() <-chan struct{} { return c.started().Done() }
 
-// Err is never nil after the deadline, so it agrees with the timers of those who use [Parts].
+// Err is never nil after the deadline, so it agrees with the timers that callers of [Parts] set.
 func (c *lazyContext) Err() error {
 	c.mu.Lock()
 	untouched := c.timed == nil && !c.canceled
@@ -86,7 +86,7 @@ func (c *lazyContext) Err() error {
 	return c.started().Err()
 }
 
-// Value asks the context with the timer if there is one: that is how package context finds the
+// Value delegates to the timed context once that exists.  Package context uses Value to find the
 // cause of a cancellation, and the parent to register a child with.
 func (c *lazyContext) Value(key any) any {
 	c.mu.Lock()
