@@ -27,7 +27,8 @@ func TooLong(age string) string {
 	return fmt.Sprintf("the delay is longer than its retention of %s, which would drop the job before it is due", age)
 }
 
-// TooMany explains why a topic refuses a delay at its limit, or at that of a group if one is named.
+// TooMany explains that a topic has reached its limit of delayed events.  If group is not empty, it
+// explains the limit of that consumer group instead.
 func TooMany(group string, limit int) string {
 	if group == "" {
 		return fmt.Sprintf("at most %d of its events can be delayed at a time: wait until some are due", limit)
