@@ -16,7 +16,8 @@ var outages = []string{
 // IsOutage reports whether calls or writes fail under a condition.
 func IsOutage(c naming.Condition) bool { return c.Outage || slices.Contains(outages, c.Kind) }
 
-// explains lists the conditions of one object.  Each explains those after it.
+// explains lists conditions of a single object, in causal order: each entry explains the later
+// entries.
 var explains = []string{
 	ReplicasDown, ReplicatedDown, GroupExpired, GroupMissing, ReplicatedStalled, ReplicatedError, ServiceHung, ServiceOverloaded,
 }
@@ -25,8 +26,9 @@ var explains = []string{
 // they may be about different members.
 var memberSymptoms = []string{MemberFailing, MemberHung, MemberSlow}
 
-// findCauses marks the problems that another one explains.  They get its remedy, because their own
-// would be wrong: a restart does not help a member that waits for a full disk.
+// findCauses marks the problems that are symptoms of another problem.  A symptom gets the remedy of
+// its cause, because its own would be wrong: a restart does not help a member that waits for a full
+// disk.
 func (s *Status) findCauses() {
 	// The problems are in the order of Kinds, so a cause is settled before its symptoms.
 	for i := range s.Problems {
@@ -41,7 +43,7 @@ func (s *Status) findCauses() {
 	}
 }
 
-// putOutagesFirst keeps the order among the outages, and among the other problems.
+// putOutagesFirst moves the outages to the front of the problems.  The sort is stable.
 func (s *Status) putOutagesFirst() {
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int {
 		switch {
@@ -76,7 +78,7 @@ func (s *Status) causeOf(p *Problem) *Problem {
 	return nil
 }
 
-// find returns a problem that is no symptom itself, or nil.
+// find returns the problem with the given kind and object, or nil.  It skips symptoms.
 func (s *Status) find(kind, object string) *Problem {
 	i := slices.IndexFunc(s.Problems, func(p Problem) bool { return p.Condition == kind && p.Object == object && p.Cause == "" })
 	if i < 0 {

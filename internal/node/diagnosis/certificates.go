@@ -7,7 +7,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// How long before their expiry certificates get a note.  deploy/prometheus/alerts.yaml has the same.
+// A certificate gets a note this long before it expires.  deploy/prometheus/alerts.yaml has the same
+// thresholds.
 const (
 	CertificateWarning = 14 * 24 * time.Hour
 	AuthorityWarning   = 30 * 24 * time.Hour
@@ -15,7 +16,7 @@ const (
 
 // Certificate is a certificate that a node uses, or a CA that it trusts.
 type Certificate struct {
-	Flag      string // that names its file
+	Flag      string // the flag that names the certificate's file
 	Subject   string
 	Expires   time.Time
 	Authority bool

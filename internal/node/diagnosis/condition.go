@@ -62,14 +62,15 @@ const (
 	HandshakesRefused         = "handshakes_refused"
 )
 
-// LargeStateBytes is the size from which a state that each change saves whole is [StateLarge].
+// LargeStateBytes is the threshold for [StateLarge].  It applies to state that is saved in full at
+// each change.
 const LargeStateBytes = 1 << 20
 
 // GroupDownAdvice is the fix for [GroupDown].
 const GroupDownAdvice = `"pyro-cluster ns members NAME" says whether each is dead, unready or drained.  Fix or resume one, or start another`
 
 // Kind is a kind of condition, with the alert in deploy/prometheus/alerts.yaml that fires for it.
-// Some notes have none.
+// Some notes have no alert.
 type Kind struct{ Name, Alert string }
 
 // Kinds are all kinds, the worst first.  docs/status.md explains them.
@@ -131,18 +132,18 @@ func rank(c naming.Condition) int {
 	return len(Kinds)
 }
 
-// Thresholds of [Vitals].  The alerts have the same.
+// Thresholds of [Vitals].  The Prometheus alerts use the same values.
 const (
 	writesWait  = 10 * time.Second
-	backupLate  = 1.1              // in backup intervals
-	backupFirst = 15 * time.Minute // after the start of the node
+	backupLate  = 1.1              // a backup is overdue after this many intervals
+	backupFirst = 15 * time.Minute // grace period after the node starts
 )
 
 // Vitals are the figures that every release of a node reports to the web UI.
 type Vitals struct {
 	Started      time.Time
 	WritesWait   time.Duration // time without a commit, at the leader
-	LacksEvents  bool          // that no other node has
+	LacksEvents  bool          // the node lacks events that no other node has
 	BackupEvery  time.Duration // 0 if the node saves no backups
 	BackupLatest time.Time
 	Certificates []Certificate
@@ -177,8 +178,8 @@ func (s *Status) addConditions(rows []Node) {
 	split := slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Condition == ForeignCluster })
 	for _, c := range all {
 		switch p := problemOf(c); {
-		case c.Kind == Forming: // judgeQuorum knows whether that still holds
-		case c.Kind == GroupDown && (c.Object != "" || c.More > 0): // AddGroups has all that are not redacted
+		case c.Kind == Forming: // judgeQuorum knows whether the cluster is still forming
+		case c.Kind == GroupDown && (c.Object != "" || c.More > 0): // AddGroups reports the unredacted groups
 		case c.Kind == ForeignCluster && split: // judgeQuorum has listed the clusters
 		case c.Warning && c.Cause != "": // the problem that causes it says more
 		case c.Warning:

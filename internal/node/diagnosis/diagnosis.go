@@ -27,8 +27,8 @@ type Node struct {
 	Conditions []naming.Condition `json:"-"`
 	Checked    bool               `json:"-"`
 
-	unreachedWhy []string // the reasons of UnreachedBy
-	called       string   // its [Title]; set by Judge
+	unreachedWhy []string // unreachedWhy[i] is the reason that UnreachedBy[i] gives
+	called       string   // the node's [Title]; set by Judge
 }
 
 func (r *Node) title() string { return cmp.Or(r.called, r.Name, r.ID) }
@@ -46,7 +46,7 @@ func Merge(views []naming.NodeView) []Node {
 				r = &Node{NodeHealth: n, UnreachedBy: []string{}, Knows: []string{}}
 				byID[n.ID] = r
 			}
-			if v.ID == n.ID || n.Alive && !r.Alive {
+			if v.ID == n.ID || (n.Alive && !r.Alive) {
 				r.NodeHealth = n
 			}
 			if !n.Alive {
@@ -72,7 +72,8 @@ func Merge(views []naming.NodeView) []Node {
 		if r.Alive {
 			r.Lag = furthest - r.Applied
 		}
-		// The node itself knows whether it leads; others may still believe in one that is gone.
+		// Trust only the node's own claim to lead.  Other nodes may still name a leader that is
+		// gone.
 		switch leads := r.Alive && r.Leader == r.ID; {
 		case leads:
 			r.Role = naming.RoleLeader
@@ -110,7 +111,8 @@ func Troubles(rows []Node) []string {
 	return slices.Concat(all, differing("the leader", leaders), differing("the nodes", members))
 }
 
-// differing lists what the nodes say, by answer, if they do not all say the same.
+// differing returns one line per answer if the nodes disagree.  said maps each answer to the nodes
+// that gave it.
 func differing(what string, said map[string][]string) []string {
 	if len(said) < 2 {
 		return nil
@@ -135,7 +137,7 @@ type Status struct {
 	Alive    int       `json:"alive"`    // number of live voters
 	MayFail  int       `json:"may_fail"` // how many more voters may fail before writes stop; -1 without a quorum
 	Problems []Problem `json:"problems"` // the worst first
-	Notes    []string  `json:"notes"`    // what is no problem, or not yet
+	Notes    []string  `json:"notes"`    // findings that are not problems, or not yet
 }
 
 // Problem is something that needs an operator.
@@ -158,7 +160,8 @@ func Judge(rows []Node) *Status {
 	s := &Status{Problems: []Problem{}, Notes: []string{}}
 	rows = withTitles(rows)
 	s.judgeQuorum(rows)
-	if slices.ContainsFunc(rows, Node.IsDrained) && !slices.ContainsFunc(rows, func(r Node) bool { return r.Ready }) && s.MayFail >= 0 {
+	isReady := func(r Node) bool { return r.Ready }
+	if slices.ContainsFunc(rows, Node.IsDrained) && !slices.ContainsFunc(rows, isReady) && s.MayFail >= 0 {
 		s.addOutage("", "No node is ready, so load balancers and broadcast lookups find none", `Undrain one with "pyro-cluster cluster undrain NODE"`)
 	}
 	versions := map[string]bool{}
@@ -175,7 +178,7 @@ func Judge(rows []Node) *Status {
 	return s
 }
 
-// withTitles returns a copy of the rows, in which each knows its title.
+// withTitles returns a copy of the rows with their titles set.
 func withTitles(rows []Node) []Node {
 	rows, infos := slices.Clone(rows), Infos(rows)
 	for i := range rows {
@@ -206,7 +209,7 @@ func (s *Status) addOutage(condition, what, do string) {
 	s.Problems = append(s.Problems, Problem{What: what, Do: do, Condition: condition, Outage: true})
 }
 
-// Drained is the prefix of the reason of a node that is not ready because it was drained.
+// Drained begins the reason that a drained node gives for not being ready.
 const Drained = "drained by "
 
 // AwaitsQuorum is the reason of a node that delays its shutdown.  Other nodes recognize the text.
@@ -221,7 +224,7 @@ func (s *Status) addNode(r *Node, rows []Node) {
 	unreachedBy := strings.Join(s.witnesses(r, rows), ", ")
 	checkNetwork := "Check the network between them, port " + r.RaftAddress
 	switch {
-	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has said it
+	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has reported these cases
 	case r.Reason == AwaitsQuorum:
 		s.add(name+" was told to stop, and waits until the other nodes have a quorum without it",
 			"If a node is down, bring it back before --quorum-wait ends.  One that has just got a new IP address counts after 35 s")

@@ -48,7 +48,7 @@ func Find(all []naming.NodeInfo, text string) int {
 	return i
 }
 
-// Infos returns what identifies the nodes of some rows.
+// Infos returns the NodeInfo of each row.
 func Infos(rows []Node) []naming.NodeInfo {
 	infos := make([]naming.NodeInfo, len(rows))
 	for i, r := range rows {

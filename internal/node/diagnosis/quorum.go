@@ -10,8 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// noLeader is the condition of a cluster without a quorum or a leader.  It is no kind of
-// [naming.Condition], because it follows from the views of all nodes.
+// noLeader is the condition of a cluster without a quorum or a leader.  No node reports it as a
+// [naming.Condition], because it is derived from the views of all nodes.
 const noLeader = "no_leader"
 
 // quorum counts the voters of one cluster.
@@ -90,7 +90,7 @@ func (r *Node) otherProtocol() string {
 	return ""
 }
 
-// addForming is for nodes of which none belongs to a cluster.
+// addForming reports that none of the nodes belongs to a cluster yet.
 func (s *Status) addForming(rows []Node) {
 	for _, r := range rows {
 		for _, c := range r.Conditions {
@@ -126,7 +126,8 @@ func clusters(rows []Node) (all [][]Node) {
 	return all
 }
 
-// addSplit handles nodes of several clusters.  MayFail is that of the weakest one.
+// addSplit reports that the nodes form several clusters.  It sets MayFail to the lowest value among
+// them.
 func (s *Status) addSplit(all [][]Node) {
 	var lists []string
 	s.MayFail = s.Voters
