@@ -112,7 +112,7 @@ func compile(pkg string) (string, error) {
 	defer flock.Unlock(lock)
 	build := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-w -X main.version="+Version, "-o", program, "./"+pkg)
 	build.Dir = root
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as in "make build", whose compiled packages this reuses
+	build.Env = append(os.Environ(), "CGO_ENABLED=0") // matches "make build", to reuse its compiled packages
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
 	}

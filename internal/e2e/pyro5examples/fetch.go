@@ -21,7 +21,7 @@ const (
 	sourceName     = "pyro5-5.17.tar.gz"
 	sourceRequired = "Pyro5==5.17"
 	sourceSum      = "cfac69638d80943aff9cc5f1466755dd0fef8aed0bb4bda41b5eb045818ce6fc" // SHA-256
-	maxSourceBytes = 64 << 20                                                           // unpacked
+	maxSourceBytes = 64 << 20                                                           // limit on the unpacked size
 )
 
 // fetchSource returns the path of the source package in the folder, where pip puts it if it is not
@@ -84,7 +84,7 @@ func unpackAll(root *os.Root, in *tar.Reader) error {
 		if err != nil {
 			return err
 		}
-		_, name, _ := strings.Cut(header.Name, "/") // without the package's own folder
+		_, name, _ := strings.Cut(header.Name, "/") // strip the package's own folder
 		wanted := strings.HasPrefix(name, "examples/") || strings.HasPrefix(name, "certs/")
 		if !wanted || header.Typeflag != tar.TypeReg {
 			continue

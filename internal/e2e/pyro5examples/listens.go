@@ -34,7 +34,7 @@ func (a *actor) listens() *actor {
 // isListening reports whether a process has a TCP socket that listens, by proc(5).
 func isListening(pid int) (bool, error) {
 	proc := fmt.Sprint("/proc/", pid)
-	sockets := map[string]bool{} // that listen, as the links in fd name them
+	sockets := map[string]bool{} // listening sockets, named as in the links in /proc/PID/fd
 	for _, table := range []string{"tcp", "tcp6"} {
 		text, err := os.ReadFile(filepath.Join(proc, "net", table))
 		if err != nil && !errors.Is(err, os.ErrNotExist) { // without IPv6 there is no tcp6

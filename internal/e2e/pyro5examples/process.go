@@ -35,7 +35,7 @@ func startProcess(name string, cmd *exec.Cmd) (*process, error) {
 	p := &process{name: name, cmd: cmd, done: make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = &p.out, &p.errs
 	cmd.SysProcAttr = spawn.NoOrphan()
-	cmd.WaitDelay = 5 * time.Second // for what it started and that holds its output
+	cmd.WaitDelay = 5 * time.Second // child processes may keep the output pipes open
 	var err error
 	if p.stdin, err = cmd.StdinPipe(); err == nil {
 		err = cmd.Start()
@@ -54,7 +54,7 @@ func startProcess(name string, cmd *exec.Cmd) (*process, error) {
 // group, or all of the match if there is none.
 func (p *process) await(ctx context.Context, pattern *regexp.Regexp) (string, error) {
 	for {
-		ended := p.ended() // before looking, so that nothing comes after the look
+		ended := p.ended() // check before reading, or the last output could be missed
 		news, errNews := p.out.news.Channel(), p.errs.news.Channel()
 		for _, text := range []string{p.out.String(), p.errs.String()} {
 			if m := pattern.FindStringSubmatch(text); m != nil {

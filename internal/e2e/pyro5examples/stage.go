@@ -20,15 +20,15 @@ import (
 // reads as what is meant to happen.
 type stage struct {
 	ctx      context.Context
-	dir      string   // of the example
-	env      []string // of its programs
+	dir      string   // the example's folder
+	env      []string // the environment of the example's programs
 	python   string
 	goServer string // the program that takes the place of the Python servers; empty if those run
 
 	names *naming.Client
 
 	err    error
-	why    string // it cannot play here
+	why    string // why the example cannot run here
 	actors []*actor
 }
 

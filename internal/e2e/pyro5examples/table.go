@@ -359,7 +359,7 @@ func unlessRoot() string {
 func playMessages(s *stage, storage string) *actor {
 	if storage != "" {
 		s.server("-m", "messagebus.server", "-s", storage).prints("Server running")
-	} else if _, err := s.names.Remove(s.ctx, naming.BusID); err != nil { // that the example's server left
+	} else if _, err := s.names.Remove(s.ctx, naming.BusID); err != nil { // the example's server has left this name
 		s.fail(err)
 	}
 	publisher := s.run("publisher.py").types("Groningen")

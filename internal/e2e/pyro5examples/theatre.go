@@ -109,8 +109,8 @@ func (t *theatre) environ() []string {
 // result is what became of an example.
 type result struct {
 	name   string
-	server string // its language
-	why    string // it did not play
+	server string // the server's language
+	why    string // why the example was skipped
 	took   time.Duration
 	err    error
 	report string // what the programs printed
@@ -118,7 +118,7 @@ type result struct {
 
 // playAll plays what was chosen, and returns the results in the order of the table.
 func (t *theatre) playAll(ctx context.Context) ([]result, error) {
-	var folders [][]*example // those of a folder use the same names and files, so they play one after the other
+	var folders [][]*example // examples in one folder share names and files, so they run in sequence
 	var alone []*example
 	for i := range examples {
 		e := &examples[i]

@@ -20,14 +20,14 @@ import (
 type sharedCall struct {
 	id     string
 	method string
-	number int    // add
-	text   string // swap
+	number int    // the argument of add
+	text   string // the argument of swap
 	move   [3]int // from, to, amount
 }
 
 // sharedAnswer is what the caller was told.
 type sharedAnswer struct {
-	unknown  bool // whether it ran
+	unknown  bool // the call may or may not have run
 	refused  bool // move: there was too little money
 	number   int
 	text     string

@@ -75,7 +75,7 @@ type Clients struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 	all     []*client
-	enough  map[string]func() bool // for AwaitEnough
+	enough  map[string]func() bool // the conditions that AwaitEnough waits for
 	checks  []func()
 }
 

@@ -32,11 +32,11 @@ type delayedJobs struct {
 	config Config
 
 	mu        sync.Mutex           // guards what follows
-	due       map[string]time.Time // by id; no job may come before, even if its publisher got an error
+	due       map[string]time.Time // keyed by id; no job may arrive earlier, even if its publisher got an error
 	published []string
 	rejected  map[string]bool
 	worked    map[groupJob]bool
-	acked     map[groupJob]time.Time // when the cluster confirmed it
+	acked     map[groupJob]time.Time // when the cluster confirmed the acknowledgement
 }
 
 // StartDelayedJobs publishes jobs with delays to two groups, and requeues those that one of them rejects.

@@ -15,7 +15,7 @@ type Gaps struct {
 	last    time.Time
 	longest time.Duration
 	rounds  []time.Duration
-	answers int       // good ones
+	answers int       // number of good answers
 	more    sync.Cond // tells that answers has grown
 }
 

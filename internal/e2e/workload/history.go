@@ -15,7 +15,7 @@ import (
 
 // history is what the clients of a workload did and saw.
 type history struct {
-	path  string // of its files, without an extension
+	path  string // path of the history's files, without an extension
 	start time.Time
 
 	mu      sync.Mutex // guards what follows

@@ -36,7 +36,7 @@ type jobs struct {
 	mu        sync.Mutex        // guards what follows
 	published []int             // the numbers of the jobs
 	worked    map[int]bool      // jobs whose work was completed
-	outcomes  map[int][]outcome // those that the cluster has confirmed
+	outcomes  map[int][]outcome // the outcomes that the cluster has confirmed
 }
 
 // outcome is the confirmed end of an attempt.

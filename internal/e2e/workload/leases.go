@@ -44,7 +44,7 @@ type leaseRequest struct {
 	action leaseAction
 	room   int
 	lease  leaseID
-	name   int // below roomNames
+	name   int // an index below roomNames
 	port   int // what is registered, never the same twice and never 0
 }
 
@@ -53,10 +53,10 @@ type leaseID struct{ client, n int }
 
 // room is the state of leaseModel.
 type room struct {
-	leases [lessees]leaseID // that have not ended
+	leases [lessees]leaseID // the leases that have not ended
 	names  [roomNames]keptName
-	holder leaseID // of the lock
-	fence  uint64  // the highest that a client was told
+	holder leaseID // the lease that holds the lock
+	fence  uint64  // the highest fencing token that a client has received
 }
 
 // keptName is what is registered; the zero value is nothing.
@@ -156,7 +156,7 @@ type lessee struct {
 	room  int
 	id    leaseID
 	lease *naming.Lease
-	lock  *naming.Lock // the latest that the lease got
+	lock  *naming.Lock // the latest lock that the lease got
 }
 
 // run uses one lease after the other until ctx ends, as one client.

@@ -21,7 +21,7 @@ const lockTTL = 2 * time.Second
 type locks struct {
 	mu      sync.Mutex // guards what follows
 	holders map[string]*holder
-	fences  map[string]uint64 // the highest of each lock
+	fences  map[string]uint64 // the highest fencing token of each lock
 	taken   int
 	writes  []write
 	errs    []error

@@ -51,13 +51,13 @@ type seen struct {
 // response is what the client was told.
 type response struct {
 	unknown bool  // an error that leaves open whether the operation ran
-	err     error // that error
+	err     error // the error, if unknown is set
 	refused bool  // registerSafe: the name exists; lookup and remove: it does not
 	port    int   // lookup
 	seen    seen  // lookup: what an exchange can ask for
 
 	ended bool   // leaseModel: the lease has ended
-	fence uint64 // leaseModel: of the lock that the client got
+	fence uint64 // leaseModel: the fencing token of the lock that the client got
 }
 
 // model is the name server as clients are promised it: each name is a register of its own, and

@@ -20,7 +20,7 @@ import (
 // replicated is the state of a node.
 type replicated struct {
 	index, revision uint64
-	sum             [sha256.Size]byte // of all that the state machine has
+	sum             [sha256.Size]byte // hash of the state machine's whole content
 }
 
 // stateOf reads the state of the one node that c knows, by way of a backup in the file path.  With
@@ -87,9 +87,9 @@ type Samples struct {
 	stop func() // returns when no more samples come
 
 	mu       sync.Mutex        // guards what follows
-	first    map[uint64]sample // by the index of the log
+	first    map[uint64]sample // keyed by log index
 	taken    int
-	compared int // with one of another node
+	compared int // samples that were compared with another node's
 	errs     []error
 }
 

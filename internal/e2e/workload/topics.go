@@ -22,7 +22,7 @@ var retention = events.TopicOptions{Keep: time.Hour}
 type durables struct {
 	topic string
 	mu    sync.Mutex        // guards what follows
-	acked map[string]uint64 // the offsets of those that were acknowledged, by their texts
+	acked map[string]uint64 // offsets of the acknowledged events, keyed by their text
 }
 
 // StartTopic creates [Topic], and has clients append to it.

@@ -77,9 +77,9 @@ type Waits struct {
 	// depends on several proxies of the nodes, and each finds out by itself that a node is silent.
 	Twice *regexp.Regexp
 
-	Pause     time.Duration // between two operations of a client
+	Pause     time.Duration // pause between a client's operations
 	Threshold time.Duration // an operation that takes this long has waited
-	Period    time.Duration // for which operations are counted
+	Period    time.Duration // how long operations are counted
 
 	// Control, if not nil, is quick and avoids the sick node.  While it is slow, the machine is, and that
 	// time counts for no client.
@@ -95,7 +95,7 @@ func (w *Waits) Check(t *testing.T, inject func()) {
 	all := maps.Clone(w.Busy)
 	maps.Copy(all, w.Idle)
 	for name, operation := range all {
-		for range 3 { // so that a client has connections to several nodes
+		for range 3 { // give the client connections to several nodes
 			if _, err := timed(t.Context(), operation); err != nil {
 				t.Fatalf("%s fails before the fault: %v", name, err)
 			}
@@ -131,7 +131,7 @@ func (w *Waits) count(t *testing.T, name string, operation Operation) {
 	for end := time.Now().Add(w.Period); time.Now().Before(end); time.Sleep(w.Pause) {
 		starvedBefore := w.starvedSoFar()
 		took, err := timed(t.Context(), operation)
-		time.Sleep(controlPeriod) // so that the control has ended its pause
+		time.Sleep(controlPeriod) // let the control finish its pause
 		took -= w.starvedSoFar() - starvedBefore
 		operations++
 		if took >= w.Threshold {

@@ -15,7 +15,7 @@ import (
 // watchedName is the state of a name in [watchedModel].
 type watchedName struct {
 	last    seen // the registration that holds; zero for none
-	changes int  // how many have happened
+	changes int  // number of changes so far
 	heard   int  // how many of the changes the watchers have got
 	removes int  // how many of the changes were made by removes of unknown outcome
 	ended   bool // hearAll has happened
@@ -57,7 +57,7 @@ func watchedModel(ops []porcupine.Operation, changes []heard) (porcupine.Model, 
 			add(int64(c.at), request{action: hear, name: c.Name, seen: change, nth: len(told[c.Name])})
 		}
 	}
-	for name := range names { // after all operations but those of unknown outcome
+	for name := range names { // hearAll follows all operations whose outcome is known
 		add(math.MaxInt64-1, request{action: hearAll, name: name})
 	}
 	watched := model
@@ -81,7 +81,9 @@ func (s watchedName) step(told []seen, in request, out response) (bool, watchedN
 	switch {
 	case s.ended: // only operations of unknown outcome are left, and they ran too late or never
 		return true, s
-	case in.action == hear: // in order, or Porcupine tries all subsets of those with the same time
+	// Changes are heard in order, or Porcupine would try all subsets of the changes with the same
+	// time.
+	case in.action == hear:
 		s.heard++
 		return in.nth == s.heard && s.heard <= s.changes, s
 	case in.action == hearAll:

@@ -21,7 +21,7 @@ const watchers = 2
 // watches is what programs saw that followed all changes from the same revision on, and a checker of
 // it.
 type watches struct {
-	start  time.Time // of the clients' history
+	start  time.Time // when the clients' history began
 	after  uint64
 	first  map[string]string // the URI of each name at that revision
 	seen   [watchers][]heard
@@ -130,7 +130,7 @@ func (w *watches) check(t *testing.T, config Config, h *history) {
 		t.Errorf("watches: %v", err)
 	}
 	var watched porcupine.Model
-	watched, h.ops = watchedModel(h.ops, changes) // so that a kept history has the changes too
+	watched, h.ops = watchedModel(h.ops, changes) // a saved history then has the changes too
 	h.check(t, watched)
 }
 

@@ -35,7 +35,7 @@ func New(t testing.TB, seed uint64, latency time.Duration) *Disk {
 // Fault affects the files whose path on the disk begins with Prefix.
 type Fault struct {
 	Prefix string
-	Delay  time.Duration // of each sync
+	Delay  time.Duration // the most time that the fault adds to each sync
 	Hang   bool          // writes and syncs wait until the fault ends
 	Low    bool          // the disk reports that it is nearly full
 	Full   bool          // writes fail
