@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Code identifies a kind of error.  The empty Code is that of all other errors.
+// Code identifies a kind of error.  It is empty for errors that have no code.
 type Code string
 
 // Attribute is the attribute of an exception that carries its code.
@@ -57,7 +57,8 @@ var ErrKeyExpired = KeyExpired.New("it may have run before, and was not run agai
 // Its class keeps the connection open, and clients without codes retry it until their deadline.
 var ErrOverloaded = Overloaded.New("the call cannot finish before its deadline, and was not run")
 
-// releasedKeyExpired is what name servers and Go replicas without codes say for [ErrKeyExpired].
+// releasedKeyExpired is the message for [ErrKeyExpired] from name servers and Go replicas that
+// predate error codes.
 const releasedKeyExpired = "this call was answered before, and the answer is forgotten"
 
 // New returns an exception with the code.  The formatted details follow the code's prefix.

@@ -2,16 +2,17 @@ package errcode
 
 import "github.com/pyro-cluster/pyro-cluster/core/python"
 
-// OfMethod returns the error to send for one that a method has returned.
+// OfMethod converts the error that a method has returned into the error to send to its caller.
 //
-// Callers take a NamingError, and a DaemonError about an unknown object, to mean that their own call did
-// not run.  So if a nested call has failed with the first, it becomes a plain PyroError, and the second gets
-// another message.  An exception that the method has made itself stays as it is.
+// Callers take a NamingError, or a DaemonError about an unknown object, to mean that their own call
+// did not run.  That would be wrong if the error came from a nested call.  So a nested NamingError
+// becomes a plain PyroError, and a nested DaemonError gets another message.  An exception that the
+// method has created itself is not changed.
 func OfMethod(err error) error {
 	e := python.ExceptionOf(err)
 	_, isBare := err.(*python.Exception)
-	// The clients of names and groups wrap what they have received, which has a traceback.  A service
-	// that relays an exception on purpose returns it bare.
+	// The naming and group clients wrap the exceptions that they receive, and a received exception
+	// has a traceback.  A service that relays an exception on purpose returns it unwrapped.
 	isNestedNaming := e.Is(python.NamingError) && !isBare && e.Traceback != nil
 	isNestedRefusal := e.Is(python.DaemonError) && e.NotExecuted
 	switch {
