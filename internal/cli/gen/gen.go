@@ -8,9 +8,9 @@
 //		Add(ctx context.Context, a, b int) (int, error)
 //	}
 //
-// becomes CalculatorProxy, NewCalculatorProxy and CalculatorServant.  From the bottom up: load.go
-// reads a package, marks.go the directives above methods, model.go what the interface says,
-// gocode.go and stub.go print it, write.go writes files.
+// becomes CalculatorProxy, NewCalculatorProxy and CalculatorServant.  load.go loads the package,
+// marks.go parses the directives above methods, and model.go builds a model of the interface.
+// gocode.go and stub.go print the code, and write.go writes the files.
 package gen
 
 import (
@@ -30,8 +30,8 @@ type Options struct {
 	Stub string // the Python file, name.pyi; empty: none
 }
 
-// Generate writes the files, or none of them if there is an error, which is one line.  Files that
-// would not change are left alone.
+// Generate writes the files.  After an error, whose message is one line, it writes none of them.
+// Files that would not change are left alone.
 func Generate(ctx context.Context, o Options) error {
 	files, err := generate(ctx, o)
 	if err != nil {
@@ -40,7 +40,7 @@ func Generate(ctx context.Context, o Options) error {
 	return write(files)
 }
 
-// generate makes the files.
+// generate returns the files without writing them.
 func generate(ctx context.Context, o Options) ([]file, error) {
 	if err := o.check(); err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func generate(ctx context.Context, o Options) ([]file, error) {
 	return files, nil
 }
 
-// check looks for what would not work and fills in the defaults.
+// check validates the options and fills in the defaults.
 func (o *Options) check() error {
 	if o.Dir == "" {
 		o.Dir = "."

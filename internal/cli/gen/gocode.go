@@ -23,7 +23,7 @@ type goWriter struct {
 	bytes.Buffer
 	s        *service
 	imports  map[string]string // names of packages, by path
-	receiver string            // of the methods of the proxy
+	receiver string            // the receiver name in the proxy's methods
 }
 
 // goCode returns the Go file.
@@ -46,10 +46,11 @@ func goCode(s *service) ([]byte, error) {
 	return code, nil
 }
 
-// f prints; the lines of a text are indented by gofmt later.
+// f prints formatted code.  gofmt indents it later.
 func (w *goWriter) f(text string, args ...any) { fmt.Fprintf(w, text, args...) }
 
-// head is what stands above the code, which has to be known by then.
+// head returns the file's header and imports.  Call it after printing the code, which collects the
+// imports.
 func (w *goWriter) head() []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "// %s\n\npackage %s\n\nimport (\n", generatedBy(w.s), w.s.pkg.Name())
@@ -77,7 +78,7 @@ func generatedBy(s *service) string {
 	return fmt.Sprintf(`%s --type %s". DO NOT EDIT.`, generated, s.name)
 }
 
-// isForeign reports whether a package is not of the standard library.
+// isForeign reports whether a package is outside the standard library.
 func isForeign(importPath string) bool {
 	first, _, _ := strings.Cut(importPath, "/")
 	return strings.Contains(first, ".")
@@ -123,21 +124,21 @@ func (w *goWriter) proxy() {
 	w.f("func %s(invoker core.Invoker) *%s {\nreturn &%s{invoker}\n}\n", s.newProxyName(), s.proxyName(), s.proxyName())
 }
 
-// basicNames are those of the language that generated code may use.
+// basicNames are Go's predeclared identifiers that generated code may use.
 var basicNames = slices.DeleteFunc(types.Universe.Names(), func(name string) bool {
 	_, isBuiltin := types.Universe.Lookup(name).(*types.Builtin)
 	return isBuiltin && name != "append"
 })
 
-// scope has the names that variables of a method must not have: those that its types and the code
-// around them use.
+// scope returns the names that a method's variables must avoid, because its types or the surrounding
+// code use them.
 func (w *goWriter) scope(m *method, own ...string) names {
 	n := make(names)
 	for _, name := range slices.Concat(basicNames, own) {
 		n[name] = true
 	}
 	for _, v := range slices.Concat(m.params, m.results) {
-		w.typeName(v.typ) // imports
+		w.typeName(v.typ) // called only to register the type's imports
 	}
 	if m.stream != nil {
 		w.typeName(m.iterator)
@@ -153,8 +154,8 @@ func (w *goWriter) scope(m *method, own ...string) names {
 	return n
 }
 
-// named returns names for variables; those without one are called like other, with a number if
-// there are several.
+// named returns a unique name for each variable.  Unnamed variables get the name in other, with a
+// number if there are several variables.
 func named(scope names, variables []variable, other string) []string {
 	list := make([]string, len(variables))
 	for i, v := range variables {
@@ -246,7 +247,7 @@ func (w *goWriter) proxyMethod(m *method) {
 	w.f("return %s, call.Result.Err()\n}\n", strings.Join(results, ", "))
 }
 
-// arguments prints how the parameters of a method get into its call.
+// arguments prints the code that adds a method's arguments to its call.
 func (w *goWriter) arguments(m *method, scope names, params []string) {
 	if m.keywords && len(params) > 0 {
 		w.f("call.Kwargs(python.Kwargs{\n")
@@ -275,7 +276,7 @@ func (w *goWriter) arguments(m *method, scope names, params []string) {
 	}
 }
 
-// encode prints how a value is written.
+// encode prints the code that encodes a value.
 func (w *goWriter) encode(encoder, name string, t types.Type) {
 	method, conversion := encoding(t)
 	if conversion != "" {
@@ -284,9 +285,9 @@ func (w *goWriter) encode(encoder, name string, t types.Type) {
 	w.f("%s.%s(%s)\n", encoder, method, name)
 }
 
-// encoding returns the method of expose.Encoder for a type, and what the value has to be converted
-// to.  Named types go through Value, since they may travel as what they are registered as, as their
-// text, or otherwise.
+// encoding returns the expose.Encoder method for a type, and the type to convert the value to first,
+// if any.  Named types use Value, since they may have their own wire form, such as a registered
+// class or text.
 func encoding(t types.Type) (method, conversion string) {
 	if method := decoding(t); method != "Value" {
 		return method, ""
@@ -330,7 +331,7 @@ func isByte(t types.Type) bool {
 	return ok && basic.Kind() == types.Byte
 }
 
-// decode prints the declaration of a variable with what is read.
+// decode prints the code that declares a variable and decodes a value into it.
 func (w *goWriter) decode(decoder, name string, t types.Type) {
 	if method := decoding(t); method != "Value" {
 		w.f("%s := %s.%s()\n", name, decoder, method)
@@ -507,7 +508,8 @@ func (w *goWriter) decodeRest(scope names, name string, t types.Type) {
 	w.f("%s = append(%s, %s)\n}\n", name, name, item)
 }
 
-// contracts prints what callers may declare of servers that do not do so themselves.
+// contracts prints a function that returns the methods' contracts.  Callers use it with servers that
+// do not declare contracts themselves.
 func (w *goWriter) contracts() {
 	s := w.s
 	if !slices.ContainsFunc(s.methods, func(m *method) bool { return m.contract() != "" }) {

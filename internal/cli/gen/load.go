@@ -41,9 +41,9 @@ type listed struct {
 	Error             *struct{ Err string }
 }
 
-// load reads a package, which go finds in dir by its pattern.  The file skip is left out: it is
-// about to be replaced.  Packages that are imported are compiled if need be; the package itself
-// need not compile, since what is generated may be missing in it.
+// load loads the package that "go list" finds for pattern in dir.  It ignores the file skip, which
+// is about to be replaced.  Imported packages are compiled if necessary.  The package itself need
+// not compile, since it may refer to code that is not generated yet.
 func load(ctx context.Context, dir, pattern, skip string) (*source, error) {
 	packages, err := goList(ctx, dir, "-json=Dir,ImportPath,Name,GoFiles,CgoFiles,Imports,Error", pattern)
 	if err != nil {
@@ -127,7 +127,7 @@ func (s *source) addFields(n ast.Node) bool {
 	return true
 }
 
-// check finds the types.
+// check type-checks the package.
 func (s *source) check(ctx context.Context, p listed) error {
 	exports, err := s.exports(ctx, p.Imports)
 	if err != nil {
@@ -153,7 +153,8 @@ func (s *source) check(ctx context.Context, p listed) error {
 	return nil
 }
 
-// exports returns the files with the types of packages, which go compiles unless it has them.
+// exports maps import paths to their export data files.  The go command compiles the packages that
+// are not cached.
 func (s *source) exports(ctx context.Context, paths []string) (map[string]string, error) {
 	files := make(map[string]string)
 	args := []string{"-export", "-json=ImportPath,Export", "--"}
@@ -179,7 +180,7 @@ func (s *source) field(ctx context.Context, m *types.Func) *ast.Field {
 	}
 	named, ok := m.Signature().Recv().Type().(*types.Named)
 	if m.Pkg() == nil || !ok {
-		return nil // error's method
+		return nil // the Error method of the predeclared type error
 	}
 	other, ok := s.others[m.Pkg().Path()]
 	if !ok {
@@ -196,13 +197,13 @@ func (s *source) field(ctx context.Context, m *types.Func) *ast.Field {
 	return other.fields[declared.Pos()]
 }
 
-// at is the beginning of an error about a place in the package.
+// at returns "file:line" for use in an error message.
 func (s *source) at(pos token.Pos) string {
 	p := s.fset.Position(pos)
 	return fmt.Sprintf("%s:%d", filepath.Base(p.Filename), p.Line)
 }
 
-// oneLine joins what others wrote into an error.
+// oneLine joins the lines of another tool's error message.
 func oneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(strings.TrimSpace(text), func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
 }

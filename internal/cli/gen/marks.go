@@ -13,7 +13,7 @@ import (
 
 // marks are the //pyro: directives above a method.
 type marks struct {
-	name     string // for callers; empty: made from the Go name
+	name     string // the name that callers use; empty means derived from the Go name
 	oneway   bool
 	keywords bool   // the proxy sends arguments as keywords
 	repeat   string // ReadOnly, Idempotent, Once or none
@@ -21,8 +21,8 @@ type marks struct {
 	within   time.Duration // 0: no deadline
 }
 
-// contract returns the contract in Go, without its package; empty if no mark says anything about
-// it.
+// contract returns the contract as a Go expression without the package name.  It is empty if no
+// directive sets a contract.
 func (m *marks) contract() string {
 	c := m.repeat
 	if m.hedged {
@@ -114,7 +114,8 @@ func (m *marks) setName(name string) error {
 	return nil
 }
 
-// misspelt returns the mark that a comment with a space in front of it was meant to be.
+// misspelt detects a comment that was meant as a directive but is malformed, as by a leading space.
+// It returns the intended directive, or "".
 func misspelt(comment string) string {
 	text := strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(comment, "//"), "/*"), "*/")
 	rest, ok := strings.CutPrefix(strings.TrimSpace(text), "pyro:")

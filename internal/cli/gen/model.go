@@ -18,10 +18,10 @@ type service struct {
 	name    string
 	doc     string
 	pkg     *types.Package
-	methods []*method // in the order of the source
+	methods []*method // sorted by position in the source
 }
 
-// method is one of its methods.
+// method is a method of a service.
 type method struct {
 	marks
 	goName   string
@@ -30,15 +30,15 @@ type method struct {
 	params   []variable
 	variadic bool       // the last of params is a slice
 	kwargs   bool       // the last of params is a python.Kwargs
-	results  []variable // without the error
-	stream   types.Type // in place of results: of the items that it returns an iterator of; nil if it does not
-	iterator types.Type // then
+	results  []variable // all results except the final error
+	stream   types.Type // the item type if the method returns an iterator instead of results, else nil
+	iterator types.Type // the iterator's type, if stream is set
 }
 
 // variable is a parameter or a result.
 type variable struct {
-	name    string // in Go; may be empty or _
-	keyword string // in Python; empty if it has none
+	name    string // the Go name; may be empty or _
+	keyword string // the Python name; empty if there is none
 	typ     types.Type
 }
 
@@ -72,7 +72,7 @@ func newService(ctx context.Context, src *source, name string) (*service, error)
 	return s, nil
 }
 
-// iface finds an interface that has methods alone.
+// iface looks up an interface, and checks that it is a plain, non-empty method set.
 func (s *source) iface(name string) (*types.Interface, error) {
 	obj := s.types.Scope().Lookup(name)
 	if obj == nil {
@@ -96,7 +96,7 @@ func (s *source) iface(name string) (*types.Interface, error) {
 	return iface, nil
 }
 
-// hasInvalid reports whether an interface embeds what could not be understood.
+// hasInvalid reports whether an interface embeds a type that failed to type-check.
 func hasInvalid(i *types.Interface) bool {
 	for embedded := range i.EmbeddedTypes() {
 		switch u := embedded.Underlying().(type) {
@@ -113,7 +113,7 @@ func hasInvalid(i *types.Interface) bool {
 	return false
 }
 
-// errInvalid is a type that the type checker did not understand, for a reason that it has told.
+// errInvalid means that a type failed to type-check.  The reason is in source.broken.
 var errInvalid = fmt.Errorf("a type is not known")
 
 // orBroken replaces errInvalid by its reason.
@@ -166,7 +166,7 @@ func (s *source) checkStrayMarks(f *ast.File, t *ast.TypeSpec) error {
 	return nil
 }
 
-// What is generated is named after the interface, and exported if that is.
+// Generated declarations are named after the interface, and are exported if the interface is.
 func (s *service) proxyName() string     { return s.name + "Proxy" }
 func (s *service) servantName() string   { return s.name + "Servant" }
 func (s *service) contractsName() string { return s.name + "Contracts" }
@@ -179,7 +179,7 @@ func (s *service) newProxyName() string {
 	return "new" + string(unicode.ToUpper(first)) + s.name[size:] + "Proxy"
 }
 
-// checkNames looks for names of the package that those of the generated code would collide with.
+// checkNames returns an error if the package declares a name that the generated code needs.
 func (s *service) checkNames(src *source) error {
 	for _, name := range []string{s.proxyName(), s.newProxyName(), s.servantName(), s.contractsName()} {
 		if other := s.pkg.Scope().Lookup(name); other != nil {
@@ -242,7 +242,7 @@ func (m *method) addParams(own *types.Package, params *types.Tuple) error {
 	return nil
 }
 
-// named returns the parameters but for the one that takes what is left.
+// named returns the parameters without a final variadic or Kwargs parameter.
 func (m *method) named() []variable {
 	if m.variadic || m.kwargs {
 		return m.params[:len(m.params)-1]
@@ -250,8 +250,8 @@ func (m *method) named() []variable {
 	return m.params
 }
 
-// takesAnything reports whether the last parameter is one of type ...any, which takes a
-// python.Kwargs behind the other arguments.
+// takesAnything reports whether the last parameter is ...any, which accepts a python.Kwargs after
+// the other arguments.
 func (m *method) takesAnything() bool {
 	if !m.variadic {
 		return false
@@ -300,13 +300,14 @@ func (m *method) hasParam(name string) bool {
 
 var errorType = types.Universe.Lookup("error").Type()
 
-// isStream reports whether a method that has this result alone is an item stream.
+// isStream reports whether t is iter.Seq2[T, error].  A method with t as its only result is an item
+// stream.
 func isStream(t types.Type) bool {
 	return isNamed(t, "iter", "Seq2") && types.Identical(types.Unalias(t).(*types.Named).TypeArgs().At(1), errorType)
 }
 
-// checkType returns why values of a type cannot be serialized, or why the package own cannot name
-// it.  What shows only at run time, such as the fields of a struct, is left to the serializers.
+// checkType returns an error if values of t cannot be serialized, or if the package own cannot refer
+// to t.  The serializers check the rest at run time, such as the fields of a struct.
 func checkType(own *types.Package, t types.Type) error {
 	if isNamed(t, "context", "Context") {
 		return fmt.Errorf("a context is the first parameter, or none")
@@ -360,13 +361,13 @@ func checkNamed(own *types.Package, t *types.Named) error {
 
 func packageName(p *types.Package) string { return p.Name() }
 
-// isNamed reports whether t is the type of that name, whatever its arguments.
+// isNamed reports whether t is the type path.name, with any type arguments.
 func isNamed(t types.Type, path, name string) bool {
 	named, ok := types.Unalias(t).(*types.Named)
 	return ok && named.Obj().Name() == name && named.Obj().Pkg() != nil && named.Obj().Pkg().Path() == path
 }
 
-// wrap says what an error is about; errInvalid stays what it is.
+// wrap prefixes err with what and name.  It returns nil and errInvalid unchanged.
 func wrap(what, name string, err error) error {
 	if err == nil || err == errInvalid {
 		return err

@@ -12,7 +12,7 @@ func snakeCase(s string) string {
 	var b strings.Builder
 	r := []rune(s)
 	for i, c := range r {
-		if i > 0 && unicode.IsUpper(c) && r[i-1] != '_' && (!unicode.IsUpper(r[i-1]) || i+1 < len(r) && unicode.IsLower(r[i+1])) {
+		if i > 0 && unicode.IsUpper(c) && r[i-1] != '_' && (!unicode.IsUpper(r[i-1]) || (i+1 < len(r) && unicode.IsLower(r[i+1]))) {
 			b.WriteByte('_')
 		}
 		b.WriteRune(unicode.ToLower(c))
@@ -37,14 +37,14 @@ func isPythonName(s string) bool {
 	return s != "" && !slices.Contains(pythonKeywords, s)
 }
 
-// keywordName is the name under which Python gives a parameter; empty if it has none in Go.
+// keywordName returns the Python keyword for a parameter, or "" if the parameter has no name in Go.
 func keywordName(goName string) string {
 	if goName == "" || goName == "_" {
 		return ""
 	}
 	name := snakeCase(goName)
 	if slices.Contains(pythonKeywords, name) || name == "self" {
-		return name + "_" // as in Python (PEP 8)
+		return name + "_" // the convention of PEP 8
 	}
 	return name
 }
@@ -52,7 +52,7 @@ func keywordName(goName string) string {
 // names gives out identifiers of one scope, each once.
 type names map[string]bool
 
-// take returns name, with as many underscores behind it as make it new.
+// take reserves and returns name, with underscores appended until it is unique.
 func (n names) take(name string) string {
 	for n[name] {
 		name += "_"

@@ -15,15 +15,15 @@ import (
 // stubWriter prints the Python file.
 type stubWriter struct {
 	s       *service
-	imports map[string]bool // of modules
+	imports map[string]bool // the modules to import
 	typing  map[string]bool // names from typing
 	classes names
-	structs map[types.Type]string // classes of structs
-	dicts   []string              // their definitions, in the order of first use
-	within  []*types.Named        // types whose hints are being made
+	structs map[types.Type]string // the class name for each struct
+	dicts   []string              // the TypedDict definitions, in the order of first use
+	within  []*types.Named        // stack of the types being expanded, to detect recursion
 }
 
-// pythonTypes are names of types that hints have, which no class may take.
+// pythonTypes are the names that type hints use.  No generated class may shadow them.
 var pythonTypes = []string{"bool", "builtins", "bytes", "complex", "dict", "float", "int", "list", "str", "tuple", "Exception"}
 
 func newStubWriter(s *service) *stubWriter {
@@ -76,7 +76,8 @@ func stubCode(s *service, module string) []byte {
 	return b.Bytes()
 }
 
-// usage is the comment for a class, a module and a variable.
+// usage is the format of the stub's header comment.  Its arguments are the class, the module and a
+// variable name.
 const usage = `# Type hints for programs that call a %[1]s, or serve one, with Pyro:
 #
 #     from typing import TYPE_CHECKING
@@ -88,12 +89,12 @@ const usage = `# Type hints for programs that call a %[1]s, or serve one, with P
 
 `
 
-// variableName is a name for a value of a class that is not that of a keyword.
+// variableName returns a variable name for an instance of a class.  It is never a Python keyword.
 func variableName(class string) string { return keywordName(class) }
 
 func docstring(text, indent string) string {
 	text = strings.TrimSpace(text)
-	body := strings.TrimRight(text, `"`) // what is behind it must not end the string
+	body := strings.TrimRight(text, `"`) // trailing quotes must be escaped, or they would end the string
 	text = strings.NewReplacer(`\`, `\\`, `"""`, `\"\"\"`).Replace(body) + strings.Repeat(`\"`, len(text)-len(body))
 	lines := strings.Split(strings.ReplaceAll(text, "\t", "    "), "\n")
 	if len(lines) == 1 {
@@ -107,8 +108,8 @@ func docstring(text, indent string) string {
 	return indent + `"""` + strings.Join(lines, "\n") + "\n" + indent + "\"\"\"\n"
 }
 
-// params returns the parameters of a method.  Those in front of one without a name can only be
-// given by position.
+// params returns the Python parameters of a method.  An unnamed parameter, and all before it, are
+// positional-only.
 func (w *stubWriter) params(m *method) []string {
 	list := []string{"self"}
 	positional := 0
@@ -159,8 +160,8 @@ func (w *stubWriter) results(m *method) string {
 	return w.builtin("tuple") + "[" + strings.Join(list, ", ") + "]"
 }
 
-// knownHints are those of types that do not travel as what they are made of, as docs/values.md
-// says.
+// knownHints has the hints for types whose wire form differs from their underlying type.  See
+// docs/values.md.
 var knownHints = map[string]string{
 	"time.Time":                "datetime.datetime | str", // text with most serializers
 	"time.Duration":            "float",
@@ -183,14 +184,14 @@ var knownHints = map[string]string{
 	pythonPath + ".Ellipsis":   "Any",
 }
 
-// hint returns the type of what Python sees.
+// hint returns the Python type hint for a Go type.
 func (w *stubWriter) hint(t types.Type) string {
 	if named, ok := types.Unalias(t).(*types.Named); ok {
 		if hint, ok := w.namedHint(named); ok {
 			return hint
 		}
 		if slices.ContainsFunc(w.within, func(t *types.Named) bool { return types.Identical(t, named) }) {
-			return w.any() // a type that has itself in it
+			return w.any() // the type is recursive
 		}
 		w.within = append(w.within, named)
 		defer func() { w.within = w.within[:len(w.within)-1] }()
@@ -217,8 +218,8 @@ func (w *stubWriter) any() string {
 	return "Any"
 }
 
-// builtin returns the name of a builtin type, which is a longer one if a method of the class is
-// called like it.
+// builtin returns the name of a builtin type, qualified with "builtins." if a method of the class
+// shadows it.
 func (w *stubWriter) builtin(name string) string {
 	if slices.ContainsFunc(w.s.methods, func(m *method) bool { return m.name == name }) {
 		w.imports["builtins"] = true
@@ -249,8 +250,8 @@ func (w *stubWriter) pointerHint(p *types.Pointer) string {
 	return hint + " | None"
 }
 
-// itemHint is hint for what is in a list or dict, where Go has pointers for other reasons than that
-// they may be nil.
+// itemHint is hint for the items of a list or dict.  It does not add "| None" for pointers, because
+// Go code has other reasons to use pointers there.
 func (w *stubWriter) itemHint(t types.Type) string {
 	if p, ok := types.Unalias(t).(*types.Pointer); ok {
 		return w.hint(p.Elem())
@@ -265,10 +266,10 @@ func (w *stubWriter) listHint(elem types.Type) string {
 	return w.builtin("list") + "[" + w.itemHint(elem) + "]"
 }
 
-// namedHint is hint for types with a name that says more than what they are made of.
+// namedHint returns the hint for a named type, or false if the hint of its underlying type applies.
 func (w *stubWriter) namedHint(t *types.Named) (hint string, ok bool) {
 	if t.Obj().Pkg() == nil {
-		return "Exception | None", true // error
+		return "Exception | None", true // the predeclared type error
 	}
 	if hint, ok := knownHints[t.Obj().Pkg().Path()+"."+t.Obj().Name()]; ok {
 		return w.expand(hint), true
@@ -298,7 +299,7 @@ func (w *stubWriter) expand(hint string) string {
 	})
 }
 
-// dict returns the class of a struct, which it defines.
+// dict returns the name of the TypedDict for a struct, and defines it on first use.
 func (w *stubWriter) dict(t *types.Named, u *types.Struct) string {
 	for known, class := range w.structs {
 		if types.Identical(known, t) {
@@ -306,7 +307,7 @@ func (w *stubWriter) dict(t *types.Named, u *types.Struct) string {
 		}
 	}
 	class := w.classes.take(t.Obj().Name())
-	w.structs[t] = class // before its fields, which may be of the same type
+	w.structs[t] = class // register first, because a field may refer to the same type
 	w.typing["TypedDict"] = true
 	place := len(w.dicts)
 	w.dicts = append(w.dicts, "")
@@ -327,7 +328,8 @@ func (w *stubWriter) dict(t *types.Named, u *types.Struct) string {
 	return class
 }
 
-// functionalDict is a TypedDict with keys that are no identifiers.
+// functionalDict defines a TypedDict in the functional syntax, which allows keys that are not
+// identifiers.
 func functionalDict(class string, keys, values []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s = TypedDict(%q, {\n", class, class)
@@ -361,7 +363,7 @@ func (w *stubWriter) fields(u *types.Struct, seen map[*types.Struct]bool) (keys,
 			tag = snakeCase(f.Name())
 		}
 		if i := slices.Index(keys, tag); i >= 0 {
-			keys, values = slices.Delete(keys, i, i+1), slices.Delete(values, i, i+1) // the outer one counts
+			keys, values = slices.Delete(keys, i, i+1), slices.Delete(values, i, i+1) // the outer field wins
 		}
 		keys, values = append(keys, tag), append(values, w.hint(f.Type()))
 	}

@@ -1,3 +1,3 @@
-// Package calls tests generated code by calling it.  It is apart from package gen, whose tests
-// write that code anew, so that these do not need it.
+// Package calls tests generated code by calling it.  It is separate from package gen, so that the
+// tests which regenerate that code do not depend on it.
 package calls
