@@ -1,8 +1,8 @@
 // Package host is the seam between a node and its machine: the network, the disk and the wall clock.
 // Outside of internal/e2e/simulation every machine is the operating system.
 //
-// A simulated machine is found by path, as a mounted file system is.  That takes a table for the whole
-// process.  In return the seam is no part of the public API, and code that has a file needs no further
+// A simulated machine is found by path, like a mounted file system.  This needs a process-wide
+// table, but it keeps the seam out of the public API, and code that has a file needs no extra
 // parameter.
 package host
 
@@ -33,7 +33,8 @@ type Disk interface {
 	WriteAt(f *os.File, b []byte, offset int64) (int, error)
 	// Sync makes the content of a file, or the names in a directory, durable.
 	Sync(f *os.File) error
-	// Commit precedes a transaction of a library that writes and syncs the file at path itself.
+	// Commit is called before each transaction of a library that writes and syncs the file at path
+	// by itself.
 	Commit(path string) error
 	// Space returns the size of the disk and its free bytes.
 	Space() (size, free int64)
@@ -44,7 +45,8 @@ var (
 	simulates atomic.Bool // spares real nodes the lookups in mounts
 )
 
-// Mount makes dir, which is a clean path, and the node whose data directory it is, belong to m.
+// Mount puts dir on the machine m, along with the node that has its data there.  dir must be a clean
+// path.
 func Mount(dir string, m *Simulated) (unmount func()) {
 	simulates.Store(true)
 	mounts.Store(dir, m)
