@@ -24,7 +24,8 @@ type Query struct {
 // Source has the consumer groups of a cluster.  Its methods have the permissions of the caller of ctx.
 type Source interface {
 	ConsumerGroup(ctx context.Context, q Query) (*Group, error)
-	// Requeue gives back the dead letter with that id, or all if the id is empty, and counts the jobs.
+	// Requeue requeues the dead letter with the given id, or all dead letters if id is empty.  It
+	// returns the number of requeued jobs.
 	Requeue(ctx context.Context, topic, group, id string) (int, error)
 }
 
@@ -36,45 +37,45 @@ type Group struct {
 	// as ready.
 	Work *Work
 
-	Ready, Delayed uint64 // jobs that wait for a worker, and for their time
-	Waiting        []Job  // the first of each kind
+	Ready, Delayed uint64 // Ready jobs wait for a worker; Delayed jobs are not due yet
+	Waiting        []Job  // the first ready jobs and the first delayed jobs
 
 	DeadTopic    string
 	DeadLetters  uint64
 	Letters      []Letter // the latest first
 	HidesLetters bool     // the caller may not subscribe to DeadTopic
-	OlderLetters uint64   // the Query.LettersBefore that has the next ones, or 0
+	OlderLetters uint64   // Query.LettersBefore for the next page, or 0
 }
 
-// Work is what only the leader knows.  It is sent to other nodes as JSON, so fields may be added but must
-// keep their meaning.
+// Work is the part of a group's state that only the leader knows.  It is sent to other nodes as
+// JSON, so fields may be added but must keep their meaning.
 type Work struct {
 	WorkerCount int      `json:"worker_count"`
 	Workers     []Worker `json:"workers"`
-	Running     []Job    `json:"running"` // the longest first
-	// Offsets are those of all running jobs, in order.
+	Running     []Job    `json:"running"` // longest-running first
+	// Offsets lists the offsets of all running jobs, in order.
 	Offsets []uint64 `json:"offsets"`
 }
 
 // Worker is a subscriber of a consumer group.
 type Worker struct {
-	Name      string        `json:"name"`    // as it calls itself; empty for releases before 0.6
+	Name      string        `json:"name"`    // chosen by the worker; empty before release 0.6
 	Address   string        `json:"address"` // where it connects from, or the URI of a callback
 	Identity  string        `json:"identity"`
-	Connected time.Duration `json:"connected"` // for how long, to the present leader
-	Away      bool          `json:"away"`      // it has lost its connection, and its jobs are kept for a moment
-	Silent    bool          `json:"silent"`    // it is connected, but has sent nothing for its ack_wait
+	Connected time.Duration `json:"connected"` // time connected to the current leader
+	Away      bool          `json:"away"`      // disconnected; its jobs stay assigned for a moment
+	Silent    bool          `json:"silent"`    // connected, but has sent nothing for its ack_wait
 	Running   int           `json:"running"`
 }
 
 // Job is an event that its consumer group has not finished.
 type Job struct {
 	Offset  uint64 `json:"offset"`
-	Attempt int    `json:"attempt"` // that runs, or comes next; from 1
+	Attempt int    `json:"attempt"` // the running or next attempt, counted from 1
 
-	Worker string        `json:"worker"` // of a running job; empty if it runs since before this leader's time
-	Age    time.Duration `json:"age"`    // for how long it has run, or has waited for a worker
-	DueIn  time.Duration `json:"-"`      // of a delayed job
+	Worker string        `json:"worker"` // who runs the job; empty if it began under an earlier leader
+	Age    time.Duration `json:"age"`    // time spent running, or waiting for a worker
+	DueIn  time.Duration `json:"-"`      // time until a delayed job is due
 
 	Content `json:"-"`
 }
@@ -91,7 +92,7 @@ type Letter struct {
 // Content is what a job was published with.
 type Content struct {
 	ID string
-	// Message is the decoded message.  The broker leaves it out if Omitted says why.
+	// Message is the decoded message.  If the broker has left it out, Omitted gives the reason.
 	Message any
 	Omitted string
 }
