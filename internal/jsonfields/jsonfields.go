@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// Omitted returns the paths of the fields, at any depth, that may hold data and that json.Marshal does
-// not write: unexported ones, and those whose name another field takes.  It skips fields with the tag
-// json:"-", types that marshal themselves, and the content of interfaces.  A type that occurs in several
-// places is reported at the first.
+// Omitted returns the paths of the fields, at any depth, that may hold data but that json.Marshal
+// does not write: unexported fields, and fields that lose a name conflict.  It skips fields with the
+// tag json:"-", types that marshal themselves, and the content of interfaces.  A type that occurs in
+// several places is reported only for the first.
 func Omitted(t reflect.Type) []string {
 	w := walker{seen: map[value]bool{}}
 	w.walk(value{t, false}, "")
@@ -95,8 +95,8 @@ func (f field) yieldsTo(other field) bool {
 	return other.isTagged || !f.isTagged
 }
 
-// flatten returns the fields of a struct that should be saved, with those of its embedded structs.
-// outer has the structs that embed it.
+// flatten returns the fields of the struct v that should be saved, including the fields of embedded
+// structs.  outer lists the structs that embed v.
 func flatten(v value, path string, outer []reflect.Type) (fields []field) {
 	for declared := range v.Fields() {
 		tag := declared.Tag.Get("json")
@@ -128,7 +128,7 @@ func holdsNoData(t reflect.Type) bool {
 	if t.Size() == 0 {
 		return true
 	}
-	// A named container may contain itself, so the loop stops at one.
+	// Stop at a named type, because a named container may contain itself.
 	for t.Name() == "" && slices.Contains(containers, t.Kind()) {
 		t = t.Elem()
 	}
