@@ -44,7 +44,7 @@ func TCP(ctx context.Context, address string) (net.Listener, error) {
 	}
 }
 
-// Closing is a listener whose Close is idempotent, and that records it.
+// Closing is a listener that remembers whether it was closed.  Its Close is idempotent.
 type Closing struct {
 	net.Listener
 	closed atomic.Bool
@@ -72,7 +72,7 @@ func listen(ctx context.Context, address string) (net.Listener, error) {
 	return config.Listen(ctx, "tcp", address)
 }
 
-// lookup returns the addresses of a name, those of IPv4 first.
+// lookup resolves a host name.  IPv4 addresses come first.
 func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if strings.EqualFold(host, "localhost") { // whatever the hosts file says, programs expect both
@@ -85,7 +85,7 @@ func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	return slices.Compact(found), err
 }
 
-// all listens at each of the addresses.  Those that are not this machine's are left out.
+// all listens at each of the addresses that belongs to this machine.
 func all(ctx context.Context, addresses []netip.Addr, port string) (net.Listener, error) {
 	var open []net.Listener
 	var elsewhere error
@@ -121,7 +121,7 @@ type joint struct {
 	start     sync.Once
 	end       sync.Once
 	accepting sync.WaitGroup
-	err       error // of closing
+	err       error // the result of Close
 }
 
 type accepted struct {
@@ -144,8 +144,7 @@ func (j *joint) Accept() (net.Conn, error) {
 	}
 }
 
-// acceptFrom hands on what one listener accepts, and its errors, until the joint listener is
-// closed.
+// acceptFrom forwards the connections and errors of l to Accept, until j is closed.
 func (j *joint) acceptFrom(l net.Listener) {
 	for {
 		conn, err := l.Accept()
@@ -167,7 +166,7 @@ func (j *joint) Close() error {
 		for _, l := range j.listeners {
 			j.err = errors.Join(j.err, l.Close())
 		}
-		j.start.Do(func() {}) // an Accept that comes later starts nothing
+		j.start.Do(func() {}) // keeps a later Accept from starting goroutines
 		j.accepting.Wait()
 	})
 	return j.err
