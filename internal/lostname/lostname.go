@@ -34,8 +34,8 @@ func Is(err error) bool {
 	return ok && e.Attributes[attribute] == true
 }
 
-// Await calls lookUp, and repeats that while the name may return.  If ctx ends first, the error is
-// that of the unknown name.
+// Await calls lookUp, and retries while the name may return.  If ctx ends first, Await returns the
+// unknown-name error.
 func Await(ctx context.Context, lookUp func() error) error {
 	err := lookUp()
 	for Is(err) && deadline.Sleep(ctx, pause) {
@@ -48,8 +48,9 @@ func Await(ctx context.Context, lookUp func() error) error {
 	return err
 }
 
-// hasEnded also checks the deadline, because the timer of a socket may be faster than that of ctx.
+// hasEnded reports whether ctx is done or past its deadline.  A socket's timer may fire before the
+// context's timer, so ctx.Err alone is not enough.
 func hasEnded(ctx context.Context) bool {
 	end, bounded := ctx.Deadline()
-	return ctx.Err() != nil || bounded && !time.Now().Before(end)
+	return ctx.Err() != nil || (bounded && !time.Now().Before(end))
 }
