@@ -13,7 +13,7 @@ const loadingPercent = 400
 var loading struct {
 	mu     sync.Mutex
 	count  int // calls of Loading that are not done
-	before int // GOGC
+	before int // the GOGC value to restore
 }
 
 // Loading makes the collector run less often until done is called, unless GOGC is set.

@@ -16,16 +16,16 @@ import (
 // has become idle collects at once, and releases the memory.
 const (
 	idleInterval = 500 * time.Millisecond
-	idleBytes    = 2 << 20  // allocated in an interval at most
-	wasteBytes   = 16 << 20 // at least, and a quarter of the live data
+	idleBytes    = 2 << 20  // an idle program allocates at most this much per interval
+	wasteBytes   = 16 << 20 // minimum waste to release, or a quarter of the live data if larger
 )
 
 // usage is a sample of the runtime's heap metrics.
 type usage struct {
-	allocated uint64 // bytes, ever
-	live      uint64 // at the last collection
-	objects   uint64 // in use now, garbage included
-	free      uint64 // kept for new objects
+	allocated uint64 // total bytes ever allocated
+	live      uint64 // live bytes at the last collection
+	objects   uint64 // bytes in objects now, garbage included
+	free      uint64 // free bytes that the runtime keeps for new objects
 }
 
 // isWasteful reports whether the program was idle since before, and has enough garbage to collect.
