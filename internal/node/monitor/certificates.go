@@ -23,7 +23,8 @@ type expiringServers struct {
 
 type seenCertificate struct{ expires, seen time.Time }
 
-// SawCertificate records when the certificate expires that a member's server has shown to a probe.
+// SawCertificate records the expiry of the certificate that a member's server has presented to a
+// probe.
 func (m *Monitor) SawCertificate(member python.URI, expires time.Time) {
 	_, address := member.Address()
 	e := &m.expiring
@@ -46,9 +47,9 @@ func (e *expiringServers) current() map[string]seenCertificate {
 	return maps.Clone(e.servers)
 }
 
-// checkMemberCertificates notes for each group the certificate that expires first.  The members of a
-// group usually got theirs together, so they would all be marked dead at once.  It is a problem
-// once that certificate has expired.
+// checkMemberCertificates adds a note for each group about the certificate that expires first.  The
+// members' certificates were usually issued together, so all members would be marked dead at once.
+// The note becomes a problem when that certificate has expired.
 func (c *checker) checkMemberCertificates(v *fsm.View) {
 	servers := c.expiring.current()
 	if len(servers) == 0 {

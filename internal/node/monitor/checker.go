@@ -16,17 +16,17 @@ type checker struct {
 	node    Node
 	started time.Time
 
-	found           []naming.Condition // in this round
+	found           []naming.Condition // the conditions found in this round
 	before, pending map[suspicion]time.Time
 
 	ended           *endedGroups
 	crashes         crashes
 	expiring        *expiringServers
 	replicatedCalls memberstats.Table
-	partlyCounted   map[string]bool // in this round: the groups in which many members send no reports
+	partlyCounted   map[string]bool // groups in which many members send no reports, as of this round
 
 	ages    backlog.Ages
-	lagsAt  time.Time // of the latest look at the lags
+	lagsAt  time.Time // when the lags were last computed
 	lagging []backlog.Lag
 }
 
@@ -38,7 +38,8 @@ type suspicion struct {
 
 // check runs one round.  The leader alone checks objects, topics and subscriptions.
 func (c *checker) check(ctx context.Context) []naming.Condition {
-	c.found, c.before, c.pending = nil, c.pending, map[suspicion]time.Time{}
+	c.found = nil
+	c.before, c.pending = c.pending, map[suspicion]time.Time{}
 	stats := c.node.Stats()
 	c.checkNode(stats)
 	c.noteHeldFormat()
@@ -70,7 +71,7 @@ func (c *checker) check(ctx context.Context) []naming.Condition {
 
 func (c *checker) report(conditions ...naming.Condition) { c.found = append(c.found, conditions...) }
 
-// blame marks those conditions of an object that are among the symptoms as explained by cause.
+// blame sets cause on each condition of the object whose kind is in symptoms.
 func (c *checker) blame(object string, symptoms []string, cause string) {
 	for i, x := range c.found {
 		if x.Object == object && slices.Contains(symptoms, x.Kind) {
@@ -79,8 +80,8 @@ func (c *checker) blame(object string, symptoms []string, cause string) {
 	}
 }
 
-// reportAfter reports a condition once every round of the grace period has found it with the same
-// progress, which is any number that changes while the thing still moves.
+// reportAfter reports a condition once every round of the grace period has found it.  progress is
+// any number that changes while the subject makes progress.  A change restarts the grace period.
 func (c *checker) reportAfter(grace time.Duration, progress uint64, condition naming.Condition) {
 	key := suspicion{condition.Kind, condition.Object, condition.Topic, condition.Subscription, progress}
 	since, ok := c.before[key]

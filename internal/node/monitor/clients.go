@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// allNames is the object of a condition that names a client.  The ACL then shows it only to those who may
-	// look up everything, as it does the list of clients.
+	// allNames is the Object of a condition that names a client.  The ACL shows such a condition,
+	// like the list of clients, only to callers who may look up all names.
 	allNames = "*"
 
 	// clientMemory is how long a certificate counts after its last connection.  It covers a daily job.
 	clientMemory = 25 * time.Hour
-	maxClients   = 10_000 // names
+	maxClients   = 10_000 // limit on remembered client names
 )
 
 // Clients is a daemon's observer that remembers the certificates of its clients, and its refusals.
@@ -30,14 +30,14 @@ type Clients struct {
 	refusals refusals
 
 	mu     sync.Mutex                    // guards what follows
-	byName map[string]*clientCertificate // that of the latest handshake, at any node
-	unsent map[string]time.Time          // the expiries that this node has seen, by name
+	byName map[string]*clientCertificate // each client's certificate in its latest handshake with any node
+	unsent map[string]time.Time          // expiries seen here and not yet shared, by client name
 }
 
 type clientCertificate struct {
 	expires     time.Time
 	used        time.Time // when a connection of that name last began or ended
-	connections int       // that are open at this node
+	connections int       // number of open connections at this node
 }
 
 // ObserveConn implements core.Observer.
@@ -86,8 +86,8 @@ func (c *Clients) seeLocked(name string, expires time.Time) *clientCertificate {
 	return known
 }
 
-// Sighting is the certificate in a handshake.  The nodes tell each other, because a client may show its
-// renewed certificate to another node than the old one.
+// Sighting is a certificate seen in a handshake.  The nodes share their sightings, because a client
+// may present its old certificate to one node and the renewed certificate to another.
 type Sighting struct {
 	Name    string
 	Expires time.Time
@@ -111,8 +111,8 @@ func (c *Clients) Add(s Sighting) {
 	c.seeLocked(s.Name, s.Expires)
 }
 
-// conditions returns the refusals of the named node, and the certificates that expire soon.  The latter have
-// the same words on all nodes, so the status shows each once.
+// conditions returns the refusals of the named node, and the certificates that expire soon.  All
+// nodes word a certificate's note alike, so the status shows it only once.
 func (c *Clients) conditions(node string) []naming.Condition {
 	all := c.refusals.conditions(node)
 	c.mu.Lock()

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// A service is in a crash loop when servers that started after a death have died too, on
-	// minRelapses occasions.  Deaths within sameOccasion are one, as when a machine fails.
+	// A service is in a crash loop when replacement servers have died too, on minRelapses occasions.
+	// Deaths within sameOccasion count as one occasion, as when a machine fails.
 	minRelapses  = 3
 	sameOccasion = 3 * time.Second
 
@@ -25,15 +25,16 @@ const (
 	maxQuiet    = 2 * time.Minute
 )
 
-// episode is a series of deaths in one service.  Only those of replacements count, so that it is no
-// crash loop if each server is killed once, as in a deployment of servers that do not leave.
+// episode is a series of server deaths in one service.  Only the deaths of replacements count toward
+// a crash loop.  Otherwise a deployment that kills each server once, without letting it leave its
+// group, would look like a loop.
 type episode struct {
 	replacements map[string]bool // the servers that have started during the episode, and still live
 	deaths       int
 	relapses     int // the occasions on which replacements have died
 
 	began, lastDeath, lastRelapse time.Time
-	lastMember                    string // the URI of the one that died last
+	lastMember                    string // the URI of the member that died last
 }
 
 func (e *episode) isLoop() bool { return e.relapses >= minRelapses }
@@ -50,9 +51,9 @@ func (e *episode) isOver(now time.Time) bool {
 // crashes finds the services whose servers keep dying.  A process that dies sends no statistics, so
 // the evidence is what the nodes see of it.
 type crashes struct {
-	episodes map[string]*episode         // by service
-	revision uint64                      // up to which the history of the registry was read
-	listed   map[string]conductor.Status // of the previous round, by object
+	episodes map[string]*episode         // keyed by service
+	revision uint64                      // the registry's history has been read up to this revision
+	listed   map[string]conductor.Status // each object's status in the previous round
 }
 
 func (c *crashes) died(service, server, uri string, at time.Time) {
@@ -82,7 +83,8 @@ func (c *crashes) started(service, server string) {
 // serverOf identifies the process behind a member, as far as the registry can.
 func serverOf(m *fsm.Member) string { return cmp.Or(m.Lease, m.URI) }
 
-// followGroups reads the registry's history.  Each node does, so a new leader knows the episodes.
+// followGroups reads the registry's history.  It runs on every node, so that a new leader knows the
+// episodes.
 func (c *crashes) followGroups(v *fsm.View) {
 	changes, _ := v.Since(max(c.revision, v.Oldest())) // it fails only if there is no history yet
 	for i := range changes {
@@ -115,7 +117,7 @@ func (c *crashes) follow(change *fsm.Change) {
 	}
 }
 
-// followListed follows the replicated objects that list their members, and so have no group.
+// followListed tracks the replicated objects that have a fixed list of members instead of a group.
 func (c *crashes) followListed(objects []conductor.Status) {
 	previous := c.listed
 	c.listed = map[string]conductor.Status{}
@@ -140,7 +142,7 @@ func (c *crashes) followListed(objects []conductor.Status) {
 
 // compare infers what has happened to a listed member between two rounds.
 func (c *crashes) compare(object string, before, now conductor.MemberStatus) {
-	// The time of a member that hangs is computed anew in each round, and varies a little.
+	// A hung member's Since is recomputed in each round, so small changes are ignored.
 	hasChanged := before.InStep != now.InStep || now.Since.Sub(before.Since) > period/4
 	if !hasChanged {
 		return

@@ -10,7 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// expireJobs runs on each node, because each may become the leader.
+// expireJobs forgets the tracked jobs that no longer fail.  It runs on every node, because any node
+// may become the leader.
 func (c *checker) expireJobs(v *fsm.View) {
 	c.Outcomes.ExpireJobs(func(s outcomes.Subject, a outcomes.Attempt) bool {
 		t, _ := v.Topic(s.Topic)

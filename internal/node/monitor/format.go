@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// noteHeldFormat notes that this node holds the log format below the one that its release could use.
-// Each node reports its own hold, because the leader may run a release that knows of none.
+// noteHeldFormat notes that this node holds the log format below the newest that its release
+// supports.  Each node reports for itself, because the leader's release may not know --hold-format.
 func (c *checker) noteHeldFormat() {
 	format := c.node.LocalView().Format()
 	if !c.HoldsFormat || format == 0 || format >= fsm.Format {

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
-const maxJobSeries = 1000 // consumer groups
+const maxJobSeries = 1000 // limit on consumer groups that have series
 
 var (
 	jobLabels   = []string{"subscription", "topic"}
@@ -36,14 +36,14 @@ func NewJobMetrics(view func() *fsm.View) *JobMetrics {
 func (m *JobMetrics) Count(group outcomes.Subject, c outcomes.Counts) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.totals) >= 2*maxJobSeries { // many of them were removed, or have no series
+	if len(m.totals) >= 2*maxJobSeries { // many of these groups were removed, or have no series
 		m.totals = m.currentLocked()
 	}
 	m.totals[group] = m.totals[group].Plus(c)
 }
 
-// currentLocked returns the totals of the groups that have series.  Those begin at zero, or Prometheus
-// would miss the first dead letter.
+// currentLocked returns the totals of the groups that have series.  Groups without failures are
+// included with zeros, or Prometheus would miss the first dead letter.
 func (m *JobMetrics) currentLocked() map[outcomes.Subject]outcomes.Counts {
 	current := map[outcomes.Subject]outcomes.Counts{}
 	v := m.view()

@@ -33,7 +33,7 @@ func (c *checker) checkMembers(v *fsm.View) {
 	}
 }
 
-const maxMemberSeries = 1000 // members
+const maxMemberSeries = 1000 // limit on members that have series
 
 var (
 	memberLabels  = []string{"group", "member"}

@@ -13,27 +13,30 @@ import (
 )
 
 const (
-	endedMemory = 24 * time.Hour // for which a group that has ended is remembered
-	maxEnded    = 10_000         // such groups
+	endedMemory = 24 * time.Hour // how long an ended group is remembered
+	maxEnded    = 10_000         // limit on remembered groups
 
-	// Clients still ask for a group if they have done so minAsks times over askingFor, with no pause
-	// of askMemory.  So neither a quick restart nor one lookup by an operator is a problem.
+	// A group is still in demand if clients have looked it up minAsks times over at least askingFor,
+	// with no gap longer than askMemory.  So neither a quick restart nor one lookup by an operator
+	// is a problem.
 	minAsks   = 3
 	askingFor = 10 * time.Second
 	askMemory = time.Minute
-	// They also do if they report minFailedCalls, one of them when the group has been gone for askingFor.
+	// A group is also in demand if clients report minFailedCalls failed calls, at least one of them
+	// after the group has been gone for askingFor.
 	minFailedCalls = 2
 
-	// idlePolling is how long the polls for a group's members prove nothing.  The Python client
-	// goes on with them for 30 s after its last call.
+	// idlePolling is how long member polls are ignored after a group has ended.  The Python client
+	// keeps polling for 30 s after its last call.
 	idlePolling = 35 * time.Second
 )
 
-// endedGroups has the groups whose last member has left, and the requests for them that this node
-// has refused.  The history of the registry tells which those are, so clients cannot add to them.
+// endedGroups tracks the groups whose last member has left, and counts the lookups for them that
+// this node has refused.  The groups come from the registry's history, so lookups cannot grow the
+// table.
 type endedGroups struct {
 	mu       sync.Mutex // guards what follows
-	revision uint64     // up to which the history was read
+	revision uint64     // the registry's history has been read up to this revision
 	groups   map[string]*endedGroup
 }
 
@@ -108,7 +111,7 @@ func (e *endedGroups) follow(v *fsm.View) {
 
 func (e *endedGroups) add(name string, ended time.Time) {
 	if len(e.groups) >= maxEnded {
-		// Programs that make up names fill the table, and nobody asks for those again.
+		// Programs that generate names can fill the table.  Drop the groups that nobody asks for.
 		maps.DeleteFunc(e.groups, func(_ string, g *endedGroup) bool { return time.Since(g.lastAsk) > askMemory })
 	}
 	if len(e.groups) < maxEnded {

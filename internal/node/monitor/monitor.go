@@ -26,13 +26,13 @@ import (
 )
 
 const (
-	period = 2 * time.Second // between two rounds of checks
+	period = 2 * time.Second // interval between rounds of checks
 	// maxJoinPeriod is the longest pause between two probes of --join.  They are frequent at first,
 	// when the other nodes may be starting.
 	maxJoinPeriod = 16 * time.Second
-	staleAfter    = time.Minute // without a round
-	// maxPerKind bounds the conditions of one kind, and with them the series of the metric.  One
-	// more summarizes the rest.
+	staleAfter    = time.Minute // the checks count as stalled after this long without a round
+	// maxPerKind bounds the conditions of one kind, and thus the metric's series.  One extra
+	// condition summarizes the rest.
 	maxPerKind = 20
 )
 
@@ -50,26 +50,27 @@ type Node interface {
 
 // Options name the other parts of the node.
 type Options struct {
-	Name          string                  // of the node; empty means its host
-	Replicated    func() conductor.Stats  // of replicated Python objects
-	Subscriptions func() []events.Problem // of durable subscriptions
+	Name          string                  // the node's name; empty means its host
+	Replicated    func() conductor.Stats  // returns the statistics of replicated Python objects
+	Subscriptions func() []events.Problem // returns the problems of durable subscriptions
 	// ReplicatedCalls counts the calls of each replicated Python object.  It may be nil.
 	ReplicatedCalls func() map[string]memberstats.Message
-	Outcomes        *outcomes.Table // of all services and consumer groups
+	Outcomes        *outcomes.Table // the records of all services and consumer groups
 	// HasWorker returns a test of which consumer groups have a worker now.  It may be nil.
 	HasWorker func() func(topic, subscription string) bool
-	// InProgress returns the events that workers handle.  A long job is no lag.  It may be nil.
+	// InProgress returns the offsets of the events that workers are handling, so that a long job
+	// does not count as lag.  It may be nil.
 	InProgress   func(topic, subscription string) []uint64
 	Certificates func() []metricsnode.Certificate // nil if there are none
-	Members      func() []naming.MemberStats      // of all groups; may be nil
-	Services     func() []memberstats.Verdict     // of all groups; may be nil
+	Members      func() []naming.MemberStats      // returns the statistics of all members; may be nil
+	Services     func() []memberstats.Verdict     // returns the verdicts on all groups; may be nil
 	Clients      *Clients                         // the observer of the node's daemon
 	// Backup returns the Unix time of the latest backup.  It is nil if the node saves none.
 	Backup      func() int64
 	BackupEvery time.Duration
 	HoldsFormat bool // see cluster.Options.HoldFormat
-	// ACLDiffers reports whether the node's next start would replace the ACL by other rules, or the error
-	// with which it would refuse them.  It may be nil.
+	// ACLDiffers reports whether the node's next start would replace the ACL with other rules.  It
+	// returns an error if that start would reject the rules.  It may be nil.
 	ACLDiffers func() (bool, error)
 }
 
@@ -116,7 +117,8 @@ func (m *Monitor) Run(ctx context.Context, n Node) {
 	}
 }
 
-// probeJoin runs apart from the other checks, since it waits for the network.
+// probeJoin polls whether the nodes of --join form one cluster.  It has its own goroutine, since it
+// waits for the network.
 func (m *Monitor) probeJoin(ctx context.Context, n Node) {
 	delays := backoff.New(period/2, maxJoinPeriod)
 	for pause := period / 4; ; {
@@ -153,7 +155,7 @@ func (m *Monitor) Local() []naming.Condition {
 // bounded keeps the first conditions of each kind, and summarizes the others.
 func bounded(all []naming.Condition) (kept []naming.Condition) {
 	counts := map[string]int{}
-	hidesProblem := map[string]bool{} // by kind; a summary of notes alone is a note
+	hidesProblem := map[string]bool{} // keyed by kind; a summary that hides only notes is a note
 	for _, c := range all {
 		counts[c.Kind]++
 		if counts[c.Kind] <= maxPerKind {

@@ -13,7 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-const repairGrace = 5 * time.Minute // in which no missing segment arrives
+// repairGrace is how long the repair of missing segments may make no progress before it is reported.
+const repairGrace = 5 * time.Minute
 
 // checkNode checks what concerns this node alone.
 func (c *checker) checkNode(s cluster.Stats) {

@@ -20,8 +20,8 @@ const (
 	resyncGrace  = 3 * time.Second  // a new leader resyncs all members of a replicated object
 	errorGrace   = 5 * time.Second  // a save that has failed is retried each second
 	unreadyGrace = 10 * time.Second // a member may be unready while it starts
-	callGrace    = time.Minute      // for one call, behind which all others wait
-	restartGrace = time.Minute      // for a Go replica, which replays its log before it joins its group
+	callGrace    = time.Minute      // one slow call may block all others
+	restartGrace = time.Minute      // a Go replica replays its log before it joins its group
 )
 
 // checkGroups finds object groups without a live member, and warns of a common cause: Pyro's daemons
@@ -67,7 +67,8 @@ func (c *checker) checkUnready(g *fsm.Group) {
 // checkExpired finds the groups that have ended because their servers died.
 func (c *checker) checkExpired(v *fsm.View) {
 	for g := range v.ExpiredGroups(time.Now().UnixNano()) {
-		if _, replicated := v.Topic(naming.ReplicatedPrefix + g.Name); !replicated { // checkReplicated has those
+		// checkReplicated covers replicated objects.
+		if _, replicated := v.Topic(naming.ReplicatedPrefix + g.Name); !replicated {
 			c.report(naming.Condition{
 				Kind: diagnosis.GroupExpired, Object: g.Name,
 				What: fmt.Sprintf("All servers of %s have died; the last, %.200s, expired at %s", g.Name, g.LastMember, time.Unix(0, g.Since).UTC().Format(time.RFC3339)),
@@ -132,8 +133,8 @@ func (c *checker) checkWaitingEvents(all []conductor.WaitingEvents) {
 
 const rollBackAdvice = "Roll the deployment back, or deploy a version that can load the state (docs/class-changes.md).  Nothing is lost"
 
-// refusalOfState returns the error of a member whose version of the class cannot load the state, or "".
-// The Python package has begun that error with these words in every release.
+// refusalOfState returns the error of a member whose version of the class cannot load the state, or
+// "".  It matches words that every release of the Python package uses in that error.
 func refusalOfState(members []conductor.MemberStatus) string {
 	for _, m := range members {
 		if !m.InStep && strings.Contains(m.Trouble, "cannot load the state as ") {

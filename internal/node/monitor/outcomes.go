@@ -16,14 +16,15 @@ import (
 )
 
 const (
-	// reportGrace lets the members' successes arrive, which their callers' failures may have overtaken.
+	// reportGrace gives the members time to report their successes, since the callers' failure
+	// reports may arrive first.
 	reportGrace = 2 * period
-	// workerGrace is for workers that restart, or look for a new leader.
+	// workerGrace gives workers time to restart, or to find a new leader.
 	workerGrace = 20 * time.Second
 )
 
-// checkOutcomes notes the services and consumer groups that have begun to fail.  It runs
-// after the checks that may know why.
+// checkOutcomes notes the services and consumer groups that have begun to fail.  It must run after
+// the checks for outages, because it skips services whose failures an outage explains.
 func (c *checker) checkOutcomes(v *fsm.View) {
 	for _, f := range c.Outcomes.Faults() {
 		t, _ := v.Topic(f.Topic)
@@ -93,7 +94,7 @@ func (c *checker) checkWorkers(v *fsm.View) {
 	hasWorker := c.HasWorker()
 	now := max(time.Now().UnixNano(), v.Time())
 	for t := range v.Topics("") {
-		if topic.IsCluster(t.Name) { // its cursor is no subscription
+		if topic.IsCluster(t.Name) { // the cursor of such a topic is not a subscription
 			continue
 		}
 		for group := range t.Cursors() {

@@ -12,7 +12,7 @@ import (
 
 const (
 	question   = "monitor conditions" // the answer is a JSON list of [naming.Condition]
-	askTimeout = 2 * time.Second      // the same as for the health of a node
+	askTimeout = 2 * time.Second      // the same timeout as for a node's health check
 )
 
 // messageFunc is the type of cluster.Options.Message.
@@ -54,7 +54,7 @@ func (m *Monitor) Conditions(ctx context.Context) (conditions []naming.Condition
 			var theirs []naming.Condition
 			body, err := r.node.Send(ctx, peer.ID, []byte(question))
 			if err != nil || json.Unmarshal(body, &theirs) != nil {
-				return // it is down, or of a release without a monitor; checked tells the caller
+				return // the peer is down or too old to have a monitor, so it is left out of checked
 			}
 			mu.Lock()
 			defer mu.Unlock()

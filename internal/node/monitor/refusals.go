@@ -19,14 +19,15 @@ import (
 )
 
 const (
-	refusalMemory = time.Minute // for which a refused client is reported
+	refusalMemory = time.Minute // how long a refusal is still reported
 
-	// Handshakes are refused repeatedly if that happens minRefusals times over refusingFor, with no pause of
-	// refusalMemory.  So one command with a wrong flag makes no note, although it tries several times.
+	// Refused handshakes are reported after minRefusals refusals over at least refusingFor, with no
+	// gap longer than refusalMemory.  So one command with a wrong flag causes no note, although it
+	// retries several times.
 	minRefusals = 5
 	refusingFor = 10 * time.Second
 
-	maxRefusalReasons = 100 // strangers choose the names in them
+	maxRefusalReasons = 100 // reasons contain names that unauthenticated clients choose
 )
 
 // refusals remembers why a node has refused clients.  The zero value is ready.
@@ -72,8 +73,8 @@ func (r *refusals) addHandshake(err error) {
 	r.episodes[reason].count++
 }
 
-// reasonOf returns what was wrong with a client's credentials.  Its fault is empty for other errors, such as
-// those of a load balancer that only opens the port.
+// reasonOf returns what was wrong with a client's credentials.  The fault is empty for unrelated
+// errors, such as when a load balancer only opens the port.
 func reasonOf(err error) refusalReason {
 	if unverified, ok := errors.AsType[*tls.CertificateVerificationError](err); ok && len(unverified.UnverifiedCertificates) > 0 {
 		leaf := unverified.UnverifiedCertificates[0]

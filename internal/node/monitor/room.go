@@ -36,7 +36,8 @@ func (c *checker) roomOf(ctx context.Context, id string) (r room) {
 	return r
 }
 
-// shortfall says how much to free at a full node.  Its reserve makes it full while df still shows room.
+// shortfall says how much space to free on a full node.  A node keeps a reserve, so it counts as
+// full while df still shows free space.
 func (r room) shortfall(node string) string {
 	if r.Wanted <= r.Free {
 		return ""

@@ -13,8 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// checkServices judges each group as a whole.  A comparison of its members cannot find what hits
-// them all alike.
+// checkServices evaluates each group as a whole.  Comparing its members cannot find a fault that
+// affects all of them.
 func (c *checker) checkServices(v *fsm.View) {
 	if c.Services == nil {
 		return
@@ -35,7 +35,8 @@ func replicasAdvice(object string) string {
 	return fmt.Sprintf(`"pyro-cluster replicate status %s" shows its members`, shellword.Quote(object))
 }
 
-// checkReplicatedCalls does the same for replicated Python objects, whose calls the leader counts.
+// checkReplicatedCalls is checkServices for replicated Python objects, whose calls the leader
+// counts.
 func (c *checker) checkReplicatedCalls() {
 	if c.ReplicatedCalls == nil {
 		return
@@ -43,7 +44,7 @@ func (c *checker) checkReplicatedCalls() {
 	c.replicatedCalls.Expire()
 	reports := c.ReplicatedCalls()
 	for _, object := range slices.Sorted(maps.Keys(reports)) {
-		const leader = "" // it stands for the only member
+		const leader = "" // the leader stands in as the object's only member
 		message := reports[object]
 		growth, err := c.replicatedCalls.Put(object, leader, &message.Report)
 		if err != nil {
@@ -75,7 +76,7 @@ func (c *checker) reportVerdict(v memberstats.Verdict, details string) {
 		condition.What += fmt.Sprintf(", at %.200s", v.OnlyMember)
 	}
 	// Both the members of a replicated Python object and the leader count its calls.  The leader's
-	// verdict comes later, and has seen them all.
+	// verdict comes second and covers all calls, so it replaces the members' verdict.
 	c.found = slices.DeleteFunc(c.found, func(x naming.Condition) bool { return x.Kind == condition.Kind && x.Object == v.Object })
 	c.report(condition)
 }
@@ -87,8 +88,7 @@ var diskSymptoms = []string{
 	diagnosis.MemberFailing, diagnosis.MemberHung, diagnosis.MemberSlow,
 }
 
-// blameFullDisk marks the outage in which durable topics refuse writes, and what replicated objects
-// suffer from it.
+// blameFullDisk marks TopicsFull as an outage, and as the cause of the replicated objects' symptoms.
 func (c *checker) blameFullDisk(v *fsm.View) {
 	full := slices.IndexFunc(c.found, func(x naming.Condition) bool { return x.Kind == diagnosis.TopicsFull })
 	if full < 0 || !v.HasTopics() {

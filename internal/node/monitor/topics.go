@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	maxLag    = 15 * time.Minute // as in the alert PyroSubscriptionLags
-	lagPeriod = 30 * time.Second // between two looks at the lags, which may read events
+	maxLag    = 15 * time.Minute // the same threshold as in the alert PyroSubscriptionLags
+	lagPeriod = 30 * time.Second // interval between lag checks, which may have to read events
 )
 
-// makeRoom is the advice for a full disk.  The nodes refuse a purge that a replicated object could not
-// do without.
+// makeRoom is the advice for a full disk.  It is safe, because the nodes refuse to purge events that
+// a replicated object needs.
 const makeRoom = `Free disk space there, or enlarge the disk.  "pyro-cluster events purge TOPIC --before PLACE" drops old events of your own topics for good`
 
 // checkTopics checks that durable topics take events, and that all nodes store them.
@@ -88,7 +88,8 @@ func (c *checker) checkSubscriptions(ctx context.Context, v *fsm.View) {
 			Do:   fmt.Sprintf(`See "pyro-cluster events info %s", and the log of %s`, shellword.Quote(p.Topic), c.Name),
 		})
 	}
-	// While one lags, each round looks, so that the condition ends as soon as it is fixed.
+	// While a subscription lags, check in every round, so that the condition ends as soon as it is
+	// fixed.
 	if len(c.lagging) > 0 || time.Since(c.lagsAt) >= lagPeriod {
 		c.lagging = slices.DeleteFunc(c.ages.All(ctx, c.node, v), func(l backlog.Lag) bool { return l.Age <= maxLag })
 		c.lagsAt = time.Now()
