@@ -1,4 +1,4 @@
-// Package nodetitle says what people call a node, so that errors and the status use the same word.
+// Package nodetitle chooses the display name of a node, so that errors and the status agree on it.
 package nodetitle
 
 import (
@@ -10,8 +10,8 @@ import (
 // Node is what identifies a node.
 type Node struct{ ID, Name, PyroAddress string }
 
-// Of returns the title of a node: its name if it has one, else its host.  Nodes that share a host go by
-// their address, and one that has published none by its id.
+// Of returns the title of a node: its name if it has one, else its host.  If nodes share a host, the
+// title is the address.  If the node has published no address, the title is its id.
 func Of(node Node, all []Node) string {
 	host := node.Host()
 	isAmbiguous := slices.ContainsFunc(all, func(other Node) bool {
