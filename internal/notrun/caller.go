@@ -15,11 +15,13 @@ func WithFailover(annotations map[string][]byte) map[string][]byte {
 	return declared
 }
 
-// Caller says what a refusal costs the client of a served call.
+// Caller describes how the client of a served call copes with a refusal.
 type Caller struct {
-	// KeepsConnection is set if the connection is multiplexed.  Any other ends with a CommunicationError.
+	// KeepsConnection is set if the connection is multiplexed.  A CommunicationError ends any other
+	// connection.
 	KeepsConnection bool
-	// FailsOver is set if the client has sent [FailoverAnnotation].  Any other may give up after a refusal.
+	// FailsOver is set if the client has sent [FailoverAnnotation].  Other clients may give up after
+	// a refusal.
 	FailsOver bool
 }
 
