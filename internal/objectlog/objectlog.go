@@ -2,7 +2,8 @@
 // the nodes must know it.  Replicas trim these topics with the same request as an operator, so a node
 // can only tell by the content whether a purge is safe.
 //
-// Package replica writes the records.  What is read here has not changed since release 0.2.
+// Package replica writes the records.  The fields that this package reads have not changed since
+// release 0.2.
 package objectlog
 
 import (
@@ -11,15 +12,15 @@ import (
 )
 
 const (
-	// Prefix begins the names of both topics, and SnapshotsSuffix ends that of the second.
+	// Prefix begins the names of both topics.  SnapshotsSuffix ends the name of the snapshot topic.
 	Prefix          = "replica."
 	SnapshotsSuffix = ".snapshots"
 
 	// EventKey is the key of the events that replicas write.  They ignore all others.
 	EventKey = "replica"
-	// KindState is the first byte of a record in the log that has a part of a primary's state.
+	// KindState is the first byte of a log record that holds a part of a primary's state.
 	KindState = 7
-	// DeltaFormat is the first byte of a state that is useless without the one before it.
+	// DeltaFormat is the first byte of a state that is a delta against the previous state.
 	DeltaFormat = 2
 )
 

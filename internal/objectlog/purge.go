@@ -18,8 +18,8 @@ func MayPurgeLog(log, snapshots Records, before uint64) bool {
 	return before <= newestSnapshot(snapshots, 1)+1 || beginsState(log, before)
 }
 
-// MayPurgeSnapshots reports whether the snapshots before an offset are superseded by a later one.  One
-// that is still being written counts too, since its writer is about to purge the log.
+// MayPurgeSnapshots reports whether a later snapshot supersedes all snapshots before an offset.  An
+// incomplete snapshot must be superseded too, since its writer is about to purge the log.
 func MayPurgeSnapshots(snapshots Records, before uint64) bool {
 	kept := newestSnapshot(snapshots, before)
 	for offset, record := range snapshots(1) {
@@ -35,22 +35,23 @@ func MayPurgeSnapshots(snapshots Records, before uint64) bool {
 
 // part is a piece of a snapshot or of a state, which may be larger than an event.
 type part struct {
-	of           uint64 // the last event of the log in a snapshot, or the epoch of a state
+	of           uint64 // the last log offset that a snapshot covers, or the epoch of a state
 	place, parts uint64
 	data         []byte
 }
 
 var errNoPart = errors.New("objectlog: not a part")
 
-// readPart returns false for the other records among the snapshots, such as heartbeats.
+// readPart decodes a part.  It returns false for other records in the snapshot topic, such as
+// heartbeats.
 func readPart(record []byte) (part, bool) {
 	r := varint.NewReader(record, errNoPart)
 	p := part{r.Uint(), r.Uint(), r.Uint(), r.Rest()}
 	return p, r.Err() == nil && p.place < p.parts
 }
 
-// newestSnapshot returns the last event of the log that a complete snapshot covers, or 0.  It looks
-// at the snapshots from an offset on, whose parts may be interleaved.
+// newestSnapshot returns the last log offset that a complete snapshot covers, or 0.  It reads the
+// snapshot topic starting at from.  The parts of different snapshots may be interleaved.
 func newestSnapshot(snapshots Records, from uint64) (covered uint64) {
 	nextPlace := map[uint64]uint64{}
 	for _, record := range snapshots(from) {
