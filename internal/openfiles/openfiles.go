@@ -1,9 +1,9 @@
-// Package openfiles keeps a reserve of file descriptors, so that connections cannot take those
-// that a node needs for its disk and its peers.
+// Package openfiles keeps a reserve of file descriptors, so that a node with many connections still
+// has descriptors for its disk and its peers.
 //
-// It counts nothing.  The system gives each new socket the lowest free descriptor, so a high number
-// proves that all below it are in use, whatever for.  A connection whose number lies in the reserve
-// is closed.  Windows has no such limit, and there the package does nothing.
+// The package does not count descriptors.  The system gives each new socket the lowest free
+// descriptor, so a high number proves that all lower ones are in use.  A connection whose number
+// lies in the reserve is closed.  Windows has no such limit, and there the package does nothing.
 package openfiles
 
 import (
@@ -15,14 +15,15 @@ import (
 	"time"
 )
 
-// Use is what a connection is for.  Each later one may take another quarter of the reserve, so
-// that a node that is full of clients still answers its probes.  The last quarter is for files.
+// Use is the purpose of a connection.  Each Use may take one more quarter of the reserve than the
+// Use before it, so that a node that is full of clients still answers its probes.  The last quarter
+// is for files.
 type Use int
 
 // The uses.
 const (
 	Client   Use = iota // a Pyro client has connected
-	HTTP                // a probe, a scrape, a browser or a client of the gateway has
+	HTTP                // a probe, a scraper, a browser or a gateway client has connected
 	Outgoing            // the node connects to a server: for the router, a callback or a probe
 	Peer                // somebody has connected to the port for nodes
 )
@@ -36,8 +37,8 @@ func (l Limit) reserve() int { return min(max(int(l)/8, 128), 1024, int(l)/2) }
 // ceiling returns the lowest descriptor that a connection must not have.
 func (l Limit) ceiling(use Use) int { return int(l) - l.reserve()*(4-int(use))/4 }
 
-// Connections returns how many connections of clients fit beside what an idle node has open.  It is
-// at most wanted.  A daemon takes an eighth more than it is told, and that fits too.
+// Connections returns how many client connections fit beside the descriptors of an idle node, up to
+// wanted.  It leaves room for the extra eighth that a daemon accepts above its limit.
 func (l Limit) Connections(wanted int) int {
 	const idle = 40
 	if l == 0 {
@@ -54,7 +55,7 @@ func (l Limit) Admit(c net.Conn, use Use) error {
 	}
 	raw, err := socket.SyscallConn()
 	if err != nil {
-		return nil // its first use fails too
+		return nil // the first read or write will fail too
 	}
 	var number uintptr
 	if raw.Control(func(fd uintptr) { number = fd }) != nil || int(number) < l.ceiling(use) {
@@ -90,7 +91,7 @@ type listener struct {
 	limit  Limit
 	use    Use
 	log    *slog.Logger
-	logged atomic.Int64 // the minute of the last line
+	logged atomic.Int64 // Unix time of the last warning, in minutes
 }
 
 // Accept implements net.Listener.
@@ -100,7 +101,9 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil || l.limit.Admit(c, l.use) == nil {
 			return c, err
 		}
-		if minute := time.Now().Unix() / 60; l.logged.Swap(minute) != minute {
+		minute := time.Now().Unix() / 60
+		lastLogged := l.logged.Swap(minute)
+		if lastLogged != minute {
 			l.log.Warn("connections are refused: raise the limit of open files (ulimit -n, LimitNOFILE)",
 				"address", l.Addr().String(), "limit", int(l.limit))
 		}
