@@ -24,7 +24,8 @@ func newClient(collector *url.URL, v variables) (otlptrace.Client, *transport, e
 	if err != nil {
 		return nil, nil, err
 	}
-	if user := collector.User; user != nil && headers["Authorization"] == "" { // the exporter drops it from the URL
+	// The exporter drops credentials from the URL, so send them in a header.
+	if user := collector.User; user != nil && headers["Authorization"] == "" {
 		password, _ := user.Password()
 		headers["Authorization"] = "Basic " + base64.StdEncoding.EncodeToString([]byte(user.Username()+":"+password))
 	}
@@ -39,17 +40,18 @@ func newClient(collector *url.URL, v variables) (otlptrace.Client, *transport, e
 		otlptracehttp.WithEndpointURL(collector.String()),
 		otlptracehttp.WithHeaders(headers),
 		otlptracehttp.WithRetry(retries),
-		otlptracehttp.WithTLSClientConfig(nil), // with one from the variables, the exporter refuses an http URL
+		// With a TLS configuration from the environment, the exporter would refuse an http URL.
+		otlptracehttp.WithTLSClientConfig(nil),
 		otlptracehttp.WithHTTPClient(&http.Client{Transport: t, Timeout: v.timeout(), CheckRedirect: followRedirect}),
 	), t, nil
 }
 
-// transport sends the exporter's requests, and remembers why the latest one failed.  The exporter tells
-// that only after its last retry, when a command has long ended.
+// transport sends the exporter's requests, and remembers why the latest one failed.  The exporter
+// reports an error only after its last retry, long after a command has exited.
 type transport struct {
 	next      http.RoundTripper
 	closeIdle func()
-	query     string // of the collector's URL, which the exporter drops
+	query     string // the query of the collector's URL, which the exporter drops
 	failed    atomic.Pointer[error]
 }
 
@@ -72,8 +74,8 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return reply, err
 }
 
-// followRedirect follows the redirects that keep the request's body.  After any other one the
-// collector would answer a GET with success, and have no spans.
+// followRedirect follows only redirects that keep the request's body.  Other redirects turn the POST
+// into a GET, which would succeed without delivering any spans.
 func followRedirect(r *http.Request, via []*http.Request) error {
 	if r.Method != http.MethodPost {
 		return http.ErrUseLastResponse

@@ -145,7 +145,7 @@ func (t *Traces) Stop() {
 	defer cancel()
 	if err := t.provider.Shutdown(ctx); err != nil {
 		if why := t.transport.failed.Load(); why != nil && ctx.Err() != nil {
-			err = *why // the SDK says only that the time is over
+			err = *why // the SDK's error says only that the deadline has passed
 		}
 		t.exporter.tell(err)
 	}

@@ -8,17 +8,17 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// queue bounds the spans that wait for the exporter, and counts those that it drops.  The SDK's
-// batch processor would drop them without telling anybody.  With a queue of the same size in front
-// of it, it never has to.
+// queue bounds the spans that wait for the exporter, and counts the dropped spans.  The SDK's batch
+// processor would drop spans silently.  This queue sits in front of it and has the same size, so the
+// processor never overflows.
 type queue struct {
 	sdk.SpanProcessor // the batch processor
 	size              int64
 	waiting, dropped  atomic.Int64
 }
 
-// newQueue returns the queue in front of e.  size is the value of OTEL_BSP_MAX_QUEUE_SIZE; as in the
-// SDK, one that is not valid means the default.
+// newQueue returns the queue in front of e.  size is the value of OTEL_BSP_MAX_QUEUE_SIZE.  As in
+// the SDK, an invalid value means the default.
 func newQueue(e *exporter, size string) *queue {
 	n, err := strconv.Atoi(size)
 	if err != nil || n < 1 {

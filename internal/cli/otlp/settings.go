@@ -23,8 +23,8 @@ const (
 	defaultTimeout  = 10 * time.Second
 )
 
-// variables are the program's environment.  The exporter reads some of them itself, but goes on without
-// one that is wrong, and ignores those about TLS and timeouts when it is given an HTTP client.
+// variables are the program's environment.  The exporter reads some variables itself, but it skips
+// invalid values, and it ignores the TLS and timeout variables when it is given an HTTP client.
 type variables map[string]string
 
 // exporter returns the name and value of a setting of the exporter.  The variable for traces takes
@@ -41,7 +41,8 @@ func (v variables) isDisabled() bool {
 	return strings.EqualFold(strings.TrimSpace(v["OTEL_SDK_DISABLED"]), "true")
 }
 
-// collectorURL returns the URL that the variables send spans to, or nil if they ask for none.
+// collectorURL returns the collector URL that the variables configure, or nil if they do not enable
+// tracing.
 func (v variables) collectorURL() (*url.URL, error) {
 	name, endpoint := v.exporter("ENDPOINT")
 	exporters := strings.ToLower(strings.ReplaceAll(v["OTEL_TRACES_EXPORTER"], " ", ""))
@@ -58,7 +59,7 @@ func (v variables) collectorURL() (*url.URL, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if name != "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT" { // which is used as it is
+	if name != "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT" { // the traces endpoint is used unchanged
 		u.Path = strings.TrimSuffix(u.Path, "/") + tracesPath
 	}
 	return u, nil
@@ -69,7 +70,7 @@ func endpointURL(endpoint string) (*url.URL, error) {
 	if !strings.Contains(endpoint, "://") {
 		if _, _, err := net.SplitHostPort(endpoint); err != nil {
 			if e, ok := errors.AsType[*net.AddrError](err); ok && strings.Contains(endpoint, "@") {
-				return nil, errors.New(e.Err) // without the address, which has a password
+				return nil, errors.New(e.Err) // omit the address, which contains a password
 			}
 			return nil, err
 		}
@@ -100,7 +101,8 @@ func parseURL(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// headers returns those for the collector.  Its error shows none of them, since they hold credentials.
+// headers returns the HTTP headers for the collector.  Its error never quotes them, since they hold
+// credentials.
 func (v variables) headers() (map[string]string, error) {
 	// The names are spelled out for the list of released variables, which is read from the source.
 	list := cmp.Or(v["OTEL_EXPORTER_OTLP_TRACES_HEADERS"], v["OTEL_EXPORTER_OTLP_HEADERS"])
@@ -120,7 +122,8 @@ func (v variables) headers() (map[string]string, error) {
 	return headers, nil
 }
 
-// timeout returns that of one request.  As in the specification, an invalid value means the default.
+// timeout returns the timeout of one request.  As in the specification, an invalid value means the
+// default.
 func (v variables) timeout() time.Duration {
 	_, value := v.exporter("TIMEOUT")
 	millis, err := strconv.ParseUint(value, 10, 31)
