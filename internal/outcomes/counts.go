@@ -1,5 +1,6 @@
-// Package outcomes keeps one record for each service and each consumer group, and finds those that
-// mostly fail.  A service must also have succeeded before.  Members, callers and nodes each add what they see.
+// Package outcomes records the successes and failures of each service and consumer group, and
+// detects when most of its calls or jobs fail.  A service is reported only if it used to succeed.
+// Members, callers and nodes each add the outcomes that they see.
 //
 // The records are only in the nodes' memory.  They have the classes of errors, and never their messages.
 package outcomes
@@ -27,10 +28,11 @@ type Counts struct {
 	Unreadable float64 `json:",omitempty"`
 
 	Timed   float64 `json:",omitempty"` // calls whose duration is known
-	Seconds float64 `json:",omitempty"` // that those took together
+	Seconds float64 `json:",omitempty"` // total duration of the Timed calls
 }
 
-// Failures is a lower bound.  It takes the larger of two counts where both may have the same failure.
+// Failures returns a lower bound on the number of failures.  Where two counts may include the same
+// failure, it takes the larger count instead of their sum.
 func (c Counts) Failures() float64 { return max(c.Raised+max(c.Rejected, c.Reported), c.Dead) }
 
 // Calls is the number of all outcomes.
@@ -64,14 +66,14 @@ func (c Counts) plus(factor float64, o Counts) Counts {
 	}
 }
 
-// Update is what somebody has seen of a subject since its last update.
+// Update holds the outcomes that one observer has seen for a subject since its last update.
 type Update struct {
 	Counts
-	Classes         Tally `json:",omitempty"` // of Raised and Rejected
+	Classes         Tally `json:",omitempty"` // error classes of the Raised and Rejected calls
 	ReportedClasses Tally `json:",omitempty"`
-	Callers         Tally `json:",omitempty"` // the authenticated names of those whose calls have failed
+	Callers         Tally `json:",omitempty"` // authenticated names of the callers whose calls have failed
 
-	LateAttempts []Attempt `json:",omitempty"` // the part of Raised that may show a job to keep failing
+	LateAttempts []Attempt `json:",omitempty"` // the Raised attempts with a high attempt number
 }
 
 // Merge adds another update to u.

@@ -7,15 +7,16 @@ import (
 	"time"
 )
 
-// One job that fails for ever does not show in the counts of its group, so the table follows such jobs one by
-// one.  The number of the attempt is not enough, because a job that postpones itself also uses up attempts.
+// A single job that fails for ever does not show in the counts of its group, so the table tracks
+// such jobs individually.  A high attempt number alone proves nothing, because a job that postpones
+// itself also uses up attempts.
 const (
 	// A job keeps failing if it has had minAttempts, and the last minStreak of them have failed.
 	minAttempts = 10
 	minStreak   = 3
 
-	maxFollowedJobs = 20  // of one consumer group
-	maxLateAttempts = 256 // in one update
+	maxFollowedJobs = 20  // limit per consumer group
+	maxLateAttempts = 256 // limit per update
 
 	// sharingDelay is how long the table and the cluster's state may disagree about the latest attempt.
 	sharingDelay = 10 * time.Second
@@ -24,8 +25,8 @@ const (
 // Attempt is a failed attempt at a job.
 type Attempt struct {
 	Offset uint64
-	Number int    // from 1
-	Class  string `json:",omitempty"` // of the error; empty if the worker has named none
+	Number int    // the first attempt is 1
+	Class  string `json:",omitempty"` // error class; empty if the worker has named none
 }
 
 // AddFailure counts a failed attempt.
@@ -48,10 +49,11 @@ func (u *Update) addLate(attempts ...Attempt) {
 // followedJob is a job that has failed in a late attempt.
 type followedJob struct {
 	failures  []Attempt // up to minStreak, the latest first
-	confirmed time.Time // when the first of those was last known to be the job's latest outcome
+	confirmed time.Time // when failures[0] was last known to be the job's latest outcome
 }
 
-// add takes failures in any order and more than once, since they come through different nodes.
+// add records a failure.  Failures may arrive out of order or twice, since they come through
+// different nodes.
 func (j *followedJob) add(a Attempt) {
 	place, isKnown := slices.BinarySearchFunc(j.failures, a, func(x, y Attempt) int { return cmp.Compare(y.Number, x.Number) })
 	if isKnown || place == minStreak {
@@ -95,7 +97,8 @@ func (t *Table) ExpireJobs(isLatest func(Subject, Attempt) bool) {
 	}
 }
 
-// FailingJobs returns the latest failure of some jobs of a consumer group that keep failing, by offset.
+// FailingJobs returns the latest failure of each tracked job of a consumer group that keeps failing.
+// The result is sorted by offset.
 func (t *Table) FailingJobs(s Subject) (latest []Attempt) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -8,32 +8,33 @@ import (
 
 const (
 	slotLength = 2 * time.Second
-	maxSlots   = 24 // earlier ones count only in what is usual
+	maxSlots   = 24 // older slots are folded into the baseline, record.usual
 
-	// "Now" is the last shortWindow in which there were outcomes.  If those are too few to judge, it reaches
-	// back for up to longWindow, or further for jobs.
+	// The recent outcomes are those of the last shortWindow that had any.  If they are too few to
+	// evaluate, the window grows up to longWindow, or further for jobs.
 	shortWindow = 12 * time.Second
 	longWindow  = 10 * time.Minute
 
-	// usualDecay is applied for each slot, so what is usual covers about half an hour of activity.  A pause
-	// does not wear it away.
+	// usualDecay is applied once per slot, so the baseline covers about half an hour of activity.
+	// The baseline does not decay while the subject is idle.
 	usualDecay = 0.999
 	// namesHalfLife makes the classes and the callers of the latest failures outweigh earlier ones.
 	namesHalfLife = 10 * time.Second
 
-	// minEvidence is the logarithm of a likelihood ratio.  Chance gives that much in about one of a
-	// hundred million comparisons, and a busy subject has some every second.
+	// minEvidence is the log-likelihood ratio from which a drop in successes is significant.  Chance
+	// reaches it in about one of a hundred million tests, and a busy subject is tested several times
+	// a second.
 	minEvidence = 16
 )
 
-// limits are those of the rule for one kind of subject.
+// limits are the thresholds of fault detection for one kind of subject.
 type limits struct {
 	minFailures float64
-	// memory is how long a verdict outlasts the last failure.
+	// memory is how long a fault is still reported after the last failure.
 	memory time.Duration
-	// window is how far back the rule may reach.
+	// window is how far back findFault may look.
 	window time.Duration
-	// mustSucceed says that a failure is never the right answer, unlike the exception of a method.
+	// mustSucceed is set if a failure is never a valid result.  A method's exception can be one.
 	mustSucceed bool
 }
 
@@ -46,19 +47,20 @@ var (
 // record is what a node knows about one subject.
 type record struct {
 	limits
-	all     Update // the totals, with the names of the latest failures
-	usual   Counts // before the slots
-	slots   []slot // the oldest first; times without outcomes have none
+	all     Update // the totals, with the classes and callers of the latest failures
+	usual   Counts // the baseline: decayed outcomes from before the oldest slot
+	slots   []slot // oldest first; a period without outcomes has no slot
 	updated time.Time
-	failed  time.Time // the latest
+	failed  time.Time // time of the latest failure
 
-	jobs map[uint64]*followedJob // by offset
+	jobs map[uint64]*followedJob // keyed by offset
 }
 
 type slot struct {
 	Counts
 	begun time.Time
-	// isUnusual keeps a fault out of what is usual.  Otherwise one that lasts would end its own note.
+	// isUnusual keeps the slot out of the baseline.  Otherwise a lasting fault would become the
+	// baseline, and would no longer be reported.
 	isUnusual bool
 }
 
@@ -105,7 +107,8 @@ func (r *record) beginSlot(now time.Time) {
 	r.slots = append(r.slots, slot{begun: now})
 }
 
-// findFault applies the rule.  If the subject has begun to fail, it returns the first of the slots that show it.
+// findFault reports whether the subject has begun to fail.  If so, first is the index of the oldest
+// slot that shows the fault.
 func (r *record) findFault() (first int, isFailing bool) {
 	var recent Counts
 	for i, s := range slices.Backward(r.slots) {
@@ -131,8 +134,8 @@ func (r *record) findFault() (first int, isFailing bool) {
 	return 0, false
 }
 
-// failsThroughout reports whether the failures clearly outnumber the successes in the whole window.  Without the
-// margin, chance would give notes to a group in which a third of the attempts fail.
+// failsThroughout reports whether the failures clearly outnumber the successes in the whole window.
+// Without the margin, a group in which a third of the attempts fail would be reported by chance.
 func (r *record) failsThroughout() bool {
 	var all Counts
 	for _, s := range r.slots {
@@ -153,8 +156,8 @@ func (r *record) usualBefore(end int) Counts {
 	return usual
 }
 
-// isWorse reports whether a subject used to succeed, and its share of successes has fallen to less than
-// half of that, beyond what chance explains (a G-test).
+// isWorse reports whether a subject used to succeed, and its success rate has fallen below half of
+// the usual rate.  The drop must be significant in a G-test.
 func isWorse(recent, usual Counts) bool {
 	if usual.successes() <= usual.Failures() {
 		return false
@@ -165,7 +168,7 @@ func isWorse(recent, usual Counts) bool {
 	return hasHalved && apart-together >= minEvidence
 }
 
-// logLikelihood is that of the outcomes, if each has the probability of its own share.
+// logLikelihood returns the log-likelihood of the counts under their own observed success rate.
 func logLikelihood(successes, failures float64) float64 {
 	if successes <= 0 || failures <= 0 {
 		return 0
@@ -178,8 +181,8 @@ func logLikelihood(successes, failures float64) float64 {
 type Fault struct {
 	Subject
 	Recent  Counts
-	Class   string   // of the most frequent error; empty if nobody has named one
-	Callers []string // the names of those who suffer most, if they are known
+	Class   string   // the most frequent error class; empty if none was reported
+	Callers []string // the callers with the most failures, if their names are known
 }
 
 const maxCallersNamed = 3
@@ -193,7 +196,8 @@ func (r *record) fault() (f Fault, isFailing bool) {
 		f.Recent = f.Recent.Plus(s.Counts)
 	}
 
-	// A name that has faded to a small part of the failures belongs to earlier or usual ones.
+	// Name only callers with more than a tenth of the top class's weight.  Lower counts come from
+	// earlier or routine failures.
 	var weight float64
 	for _, classes := range []Tally{r.all.Classes, r.all.ReportedClasses} {
 		if ranked := classes.ranked(); len(ranked) > 0 && classes[ranked[0]] > weight {

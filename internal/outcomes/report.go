@@ -17,7 +17,8 @@ const (
 	ReportInterval = time.Second
 
 	maxReportBytes = 1024
-	// maxReportAge is how long failures wait for a request.  Later they would be mistaken for new ones.
+	// maxReportAge is how long failures wait for a request to carry them.  Older failures are
+	// dropped, because a node would mistake them for new ones.
 	maxReportAge = 30 * time.Second
 )
 
@@ -67,7 +68,7 @@ func callerTally(caller string, count float64) (t Tally) {
 type Failures struct {
 	mu       sync.Mutex // guards what follows
 	pending  report
-	failed   time.Time // the latest
+	failed   time.Time // time of the latest failure
 	reported time.Time
 	isWanted bool // the resolver of the group takes reports
 }
@@ -84,7 +85,7 @@ func (f *Failures) Add(class string, isUnreadable bool) {
 	}
 }
 
-// AwaitRequest reports whether there are failures that the next request for the members would take along.
+// AwaitRequest reports whether failures are waiting to be sent with the next member lookup.
 func (f *Failures) AwaitRequest() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,12 +101,14 @@ func (f *Failures) dropStaleLocked() {
 
 type failuresKey struct{}
 
-// WithFailures returns the context of a request for the members of the group that f is about.
+// WithFailures returns a context for a member lookup, from which [TakeReport] takes the failures in
+// f.  The lookup must be for the same group as f.
 func WithFailures(ctx context.Context, f *Failures) context.Context {
 	return context.WithValue(ctx, failuresKey{}, f)
 }
 
-// TakeReport returns the report that a request should carry, or nil.  No later one has the same failures.
+// TakeReport returns the report that a request should carry, or nil.  Each failure is reported only
+// once.
 func TakeReport(ctx context.Context) []byte {
 	f, ok := ctx.Value(failuresKey{}).(*Failures)
 	if !ok {

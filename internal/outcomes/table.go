@@ -22,7 +22,7 @@ type Table struct {
 	unsent  map[Subject]*Update
 }
 
-// Add records an update that the other nodes get by themselves.
+// Add records an update without sharing it, because the other nodes receive it too.
 func (t *Table) Add(s Subject, u Update) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -46,8 +46,8 @@ func (t *Table) Share(s Subject, u Update) {
 	t.unsent[s].Merge(u)
 }
 
-// AddPast records outcomes from before this node has heard of a member, unless the record has a
-// past of its own.
+// AddPast adds to the baseline the outcomes that a member had before this node heard of it.  It does
+// nothing if the record already has a full history.
 func (t *Table) AddPast(s Subject, past Counts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -87,8 +87,9 @@ func (t *Table) TakeUnsent() (all []Shared) {
 	return all
 }
 
-// Expire forgets the subjects of which nothing is heard any more.  Those that no longer exist are kept only
-// as long as a deployment may take, so that programs which make up names do not fill the table.
+// Expire forgets the subjects that are no longer updated.  A subject that no longer exists is kept
+// only as long as a deployment may take, so that programs which generate names do not fill the
+// table.
 func (t *Table) Expire(exists func(Subject) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -105,14 +106,15 @@ func (t *Table) Has(s Subject) bool {
 	return t.records[s] != nil
 }
 
-// Subjects returns all that have a record.
+// Subjects returns the subjects that have a record, sorted.
 func (t *Table) Subjects() []Subject {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.SortedFunc(maps.Keys(t.records), compare)
 }
 
-// Totals returns the outcomes since the record began.  For a period, take [Counts.Since] before anything else.
+// Totals returns the outcomes since the record began.  To evaluate a period, first subtract the
+// earlier totals with [Counts.Since], and then call the other methods of Counts.
 func (t *Table) Totals(s Subject) Counts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,7 +124,8 @@ func (t *Table) Totals(s Subject) Counts {
 	return Counts{}
 }
 
-// Since returns the outcomes that have arrived after a time, as far as they are among the latest.
+// Since returns the outcomes that have arrived after a time.  It covers only the last maxSlots
+// slots.
 func (t *Table) Since(s Subject, after time.Time) (c Counts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -136,7 +139,7 @@ func (t *Table) Since(s Subject, after time.Time) (c Counts) {
 	return c
 }
 
-// Faults returns the subjects that mostly fail, except for the services that always have.
+// Faults returns the subjects that mostly fail, except for services that have always failed.
 func (t *Table) Faults() (all []Fault) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

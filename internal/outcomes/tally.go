@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	maxNames = 8   // in a tally
-	maxCount = 1e9 // of one class in one report
+	maxNames = 8   // limit of names per tally
+	maxCount = 1e9 // highest count of one class in one report
 )
 
-// The classes that stand for failures without an exception, and that of a denial.
+// The error classes for denials, and for failures that have no exception.
 const (
 	Denied          = "PermissionError"
 	Late            = "TimeoutError"
@@ -25,7 +25,8 @@ const (
 	otherClass      = "Exception"
 )
 
-// isClass admits nothing that could be a message.  The Python package has the same expression.
+// isClass matches only identifiers, so that an error message cannot pass for a class.  The Python
+// package has the same expression.
 var isClass = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]{0,63}$`).MatchString
 
 // Class returns the name of a class of errors without its module, or "Exception" if it is no plain name.
@@ -34,14 +35,15 @@ func Class(name string) string {
 	if !isClass(name) {
 		return otherClass
 	}
-	return strings.Clone(name) // it may be a part of a long message
+	return strings.Clone(name) // a substring could keep a long message in memory
 }
 
 // Tally counts by name, and keeps only a few names.  The zero value is ready.
 type Tally map[string]float64
 
-// Add counts a name.  In a full tally it takes the place and the count of the rarest one, so that the sum
-// stays right and a frequent name cannot be crowded out (Metwally's Space-Saving algorithm).
+// Add counts a name.  In a full tally, a new name replaces the rarest name and inherits its count.
+// So the sum stays right, and a frequent name cannot be crowded out (Metwally's Space-Saving
+// algorithm).
 func (t *Tally) Add(name string, count float64) {
 	if count <= 0 {
 		return
