@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Each method has its own allowance, so that one that always panics does not hide the others.
+// The limit is per method, so that a method that always panics does not hide the others.
 const (
 	window     = time.Minute
 	perMethod  = 5  // records in a window
@@ -45,7 +45,7 @@ func (l *Log) admit(method string) (suppressed int, ok bool) {
 	if time.Since(l.began) >= window {
 		l.began, l.logged = time.Now(), make(map[string]int)
 	}
-	if n := l.logged[method]; n == perMethod || n == 0 && len(l.logged) == maxMethods {
+	if n := l.logged[method]; n == perMethod || (n == 0 && len(l.logged) == maxMethods) {
 		l.suppressed++
 		return 0, false
 	}
