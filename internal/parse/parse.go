@@ -29,7 +29,7 @@ func Bool(s string) (bool, error) {
 func Choice(s string, allowed ...string) (string, error) {
 	s = textfile.Trim(s)
 	for _, word := range allowed {
-		if strings.EqualFold(s, word) || word == "warn" && strings.EqualFold(s, "warning") {
+		if strings.EqualFold(s, word) || (word == "warn" && strings.EqualFold(s, "warning")) {
 			return word, nil
 		}
 	}
