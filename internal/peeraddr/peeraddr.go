@@ -1,9 +1,9 @@
 // Package peeraddr decides from the two ends of a connection whether its client runs on this machine.
 //
-// The source address alone does not tell.  The sidecar of a service mesh forwards the connections of
-// other machines from an address of the loopback interface: Istio uses 127.0.0.6 and ::6.  It dials
-// the address that the client dialed, while a local program that dials that address has it as its
-// source, too.
+// The source address alone is not enough.  A service mesh sidecar forwards remote connections from
+// an address on the loopback interface: Istio uses 127.0.0.6 and ::6.  The sidecar dials the address
+// that the remote client dialed, so source and destination differ.  When a local program dials that
+// address, they are equal.
 package peeraddr
 
 import (
@@ -39,7 +39,8 @@ func IsLocal(source, dialed net.Addr) bool {
 	return to.IsLoopback() || !mayBeOnLoopbackInterface(from)
 }
 
-// mayBeOnLoopbackInterface reports whether the loopback interface has an address, or cannot be read.
+// mayBeOnLoopbackInterface reports whether ip belongs to the loopback interface.  It also returns
+// true if the interfaces cannot be read.
 func mayBeOnLoopbackInterface(ip netip.Addr) bool {
 	interfaces, err := net.Interfaces()
 	if err != nil {
