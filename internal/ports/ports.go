@@ -18,7 +18,8 @@ import (
 	"syscall"
 )
 
-// The locks follow the ports.  The ports of pyro_cluster.testing end where these begin.
+// The range of lock ports comes right after this range.  The range that pyro_cluster.testing uses
+// comes right before it.
 const (
 	first = 20000
 	count = 6000
