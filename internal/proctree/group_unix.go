@@ -13,8 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
-// group is a tree as far as a process group reaches.  On a terminal the group is the caller's, and
-// may hold the caller's shell script, so only the command is controlled.
+// group implements tree with a process group.  On a terminal the command shares the caller's group,
+// which may include the caller's shell script, so only the command itself is signaled.
 type group struct {
 	cmd      *exec.Cmd
 	terminal bool
@@ -28,7 +28,7 @@ func startGroup(cmd *exec.Cmd, terminal bool) (*group, error) {
 }
 
 func (g *group) signalCommand(s syscall.Signal) {
-	// Either fails if the processes have just ended.
+	// Errors are ignored, because the processes may have just exited.
 	if g.terminal {
 		_ = g.cmd.Process.Signal(s)
 	} else {
@@ -60,7 +60,7 @@ func (g *group) listens(port int) bool {
 func (g *group) wait(exited chan<- int) {
 	_ = g.cmd.Wait() // the outcome is in ProcessState
 	exited <- exitCode(g.cmd.ProcessState.Sys().(syscall.WaitStatus))
-	// Zombies that nobody reaps keep a group alive, so the wait ends with SIGKILL.
+	// Stop waiting once SIGKILL was sent, because unreaped zombies would keep the group alive.
 	for !g.terminal && !g.killed.Load() && syscall.Kill(-g.cmd.Process.Pid, 0) == nil {
 		time.Sleep(10 * time.Millisecond)
 	}

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// group is a tree in a job object.  Windows kills its processes when the last handle is closed, so also
-// when the caller dies.  There are no signals: each one kills.
+// group implements tree with a job object.  Windows kills the job's processes when its last handle
+// is closed, which includes the caller's death.  Windows has no signals, so every signal kills.
 type group struct {
 	cmd *exec.Cmd
 

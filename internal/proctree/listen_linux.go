@@ -30,7 +30,7 @@ func listeningSockets(port int) map[string]bool {
 	suffix := fmt.Sprintf(":%04X", port)
 	sockets := map[string]bool{}
 	for _, path := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		table, _ := os.ReadFile(path) // a kernel without IPv6 lacks the second
+		table, _ := os.ReadFile(path) // a kernel without IPv6 has no tcp6
 		for line := range strings.Lines(string(table)) {
 			fields := strings.Fields(line)
 			if len(fields) > inode && fields[state] == listening && strings.HasSuffix(fields[localAddress], suffix) {

@@ -38,7 +38,7 @@ func (g *group) listens(port int) bool {
 // listenerRows returns the rows of the system's table of listening sockets, or nil if it has no such table.
 func listenerRows(family, rowSize int) []byte {
 	const tcpTableOwnerPIDListener = 3
-	const headerSize = 4 // the number of rows
+	const headerSize = 4 // the header holds the number of rows
 	size := uint32(4096)
 	for {
 		table := make([]byte, size)

@@ -42,7 +42,7 @@ type Options struct {
 	// which now get SIGTERM.
 	Leftover func()
 
-	linger, leftoverGrace time.Duration // for tests; see settings
+	linger, leftoverGrace time.Duration // tests override the settings of the same names
 }
 
 // Result says how a command ended.
@@ -62,7 +62,7 @@ var ErrSupervisorEnded = errors.New("the supervisor of the command ended")
 // kills every descendant of the caller that was started after the supervisor.
 func Run(cmd *exec.Cmd, opts Options) (Result, error) { return run(cmd, opts, newSupervisor) }
 
-// supervisor is the caller's handle on what runs [supervise].
+// supervisor is the caller's handle on the process or goroutine that runs [supervise].
 type supervisor interface {
 	// send never blocks for long.  It drops the request if the supervisor has ended.
 	send(request)

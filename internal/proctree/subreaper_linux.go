@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// init turns a process that was started as the supervisor into one.  Doing so here covers every
-// binary that can call Run, test binaries included.  It also keeps the code on the main thread, whose
-// end is what triggers the command's parent-death signal.
+// init runs the supervisor if this process was started as one.  Doing so in init covers every binary
+// that can call Run, test binaries included.  It also keeps the code on the main thread: the command
+// gets its parent-death signal when the thread that started it exits.
 func init() {
 	if len(os.Args) != 2 || os.Args[0] != supervisorName {
 		return
@@ -34,9 +34,9 @@ func serve(descriptor string) error {
 	if err := becomeSubreaper(); err != nil {
 		return err
 	}
-	_ = os.WriteFile("/proc/self/comm", []byte(supervisorName), 0) // for ps, which would show "exe"
-	// The caller forwards signals, and this process must survive them.  Unlike an ignored signal, a
-	// caught one has its default action again in the command.
+	_ = os.WriteFile("/proc/self/comm", []byte(supervisorName), 0) // otherwise ps would show "exe"
+	// The caller forwards signals, and this process must survive them.  They are caught instead of
+	// ignored, because the command would inherit an ignored signal.
 	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGABRT} {
 		if !signal.Ignored(s) {
 			signal.Notify(make(chan os.Signal, 1), s)
@@ -107,7 +107,9 @@ func (t subtree) signalCommand(s syscall.Signal) {
 func (t subtree) signalAll(s syscall.Signal, butCommand bool) {
 	for _, p := range descendants(os.Getpid(), func(process) bool { return true }) {
 		if !butCommand || p.group != t.command {
-			_ = syscall.Kill(p.pid, s) // fails if it has just ended, or belongs to another user; wait waits for it
+			// Kill fails if the process has just exited, or belongs to another user.  The wait
+			// method still waits for such a process.
+			_ = syscall.Kill(p.pid, s)
 		}
 	}
 }
@@ -115,12 +117,14 @@ func (t subtree) signalAll(s syscall.Signal, butCommand bool) {
 func (t subtree) wait(exited chan<- int) {
 	for {
 		var status syscall.WaitStatus
-		switch pid, err := syscall.Wait4(-1, &status, unix.WALL, nil); {
+		pid, err := syscall.Wait4(-1, &status, unix.WALL, nil)
+		switch {
 		case err == syscall.ECHILD: // a subreaper without children has no descendants
 			return
 		case pid == t.command:
 			exited <- exitCode(status)
-			t.command = 0 // in this copy: a later orphan may get the same id
+			// A later orphan may reuse the pid.  This changes only the local copy of t.
+			t.command = 0
 		}
 	}
 }

@@ -18,8 +18,8 @@ type settings struct {
 
 // request is a message to the supervisor.  It has a deadline, a signal, or Stop.
 type request struct {
-	Deadline time.Duration  // when the lease is lost without another renewal, by monotonic
-	Signal   syscall.Signal // to forward
+	Deadline time.Duration  // when the lease expires unless renewed, on the monotonic clock
+	Signal   syscall.Signal // the signal to forward
 	All      bool           // the signal is for every process
 	Stop     bool           // the lease is lost
 }
@@ -28,7 +28,8 @@ type request struct {
 type tree interface {
 	// signalCommand signals the command, or its process group if it has one of its own.
 	signalCommand(syscall.Signal)
-	// signalAll signals every process.  With butCommand it spares those that signalCommand reaches.
+	// signalAll signals every process.  If butCommand is set, it skips the processes that
+	// signalCommand reaches.
 	signalAll(s syscall.Signal, butCommand bool)
 	// wait sends the command's exit code when it has ended, and returns when all processes have.
 	wait(exited chan<- int)
@@ -83,7 +84,8 @@ func supervise(start func() (tree, error), s settings, requests <-chan request, 
 				terminated = terminated || r.Signal == syscall.SIGTERM
 			}
 		case result.Code = <-exited:
-			ended, linger = true, time.After(s.Linger)
+			ended = true
+			linger = time.After(s.Linger)
 		case <-linger:
 			if lost == nil {
 				t.signalAll(syscall.SIGTERM, terminated) // many programs take a second SIGTERM for an order to abort

@@ -48,7 +48,7 @@ func monotonic() time.Duration {
 // subprocess is the caller's end of a supervisor process.
 type subprocess struct {
 	cmd     *exec.Cmd
-	started uint64 // see process
+	started uint64 // start time in clock ticks since boot
 	socket  *os.File
 	encoder *gob.Encoder
 	decoder *gob.Decoder
@@ -60,7 +60,7 @@ var starting sync.Mutex
 
 // newSupervisor starts a supervisor, and returns when it is ready.
 func newSupervisor(cmd *exec.Cmd, s settings) (supervisor, error) {
-	// Without /proc, or with that of another PID namespace, descendants cannot be found.
+	// Descendants cannot be found if /proc is missing, or belongs to another PID namespace.
 	if self, _ := os.Readlink("/proc/self"); self != strconv.Itoa(os.Getpid()) || becomeSubreaper() != nil {
 		return newInProcess(cmd, s)
 	}
@@ -76,7 +76,7 @@ func newSupervisor(cmd *exec.Cmd, s settings) (supervisor, error) {
 	p := &subprocess{socket: socket, encoder: gob.NewEncoder(socket), decoder: gob.NewDecoder(socket), cmd: &exec.Cmd{
 		Path: "/proc/self/exe", Args: []string{supervisorName, strconv.Itoa(theirs)},
 		Env: cmd.Env, Stdin: cmd.Stdin, Stdout: cmd.Stdout, Stderr: cmd.Stderr,
-		WaitDelay: time.Second, // for streams that are no files, and that orphans keep open
+		WaitDelay: time.Second, // orphans may keep the pipes of non-file streams open
 	}}
 	err = p.cmd.Start()
 	unix.Close(theirs)
@@ -94,9 +94,10 @@ func newSupervisor(cmd *exec.Cmd, s settings) (supervisor, error) {
 	return p, nil
 }
 
-// socketPair returns this process's end, and a descriptor that a child inherits.  That one is not
-// passed by exec.Cmd.ExtraFiles, which would replace descriptor 3: the command may expect one from the
-// caller's shell.  It has a high number, since os/exec uses the numbers just above those that it passes.
+// socketPair returns this process's end, and a descriptor that a child inherits.  The descriptor is
+// not passed in exec.Cmd.ExtraFiles, because that would replace descriptor 3, which the command may
+// expect from the caller's shell.  It gets a high number, since os/exec itself uses the numbers just
+// above the descriptors that it passes.
 func socketPair() (ours *os.File, theirs int, err error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -113,7 +114,7 @@ func socketPair() (ours *os.File, theirs int, err error) {
 	return os.NewFile(uintptr(fds[0]), supervisorName), theirs, nil
 }
 
-func (p *subprocess) send(r request) { _ = p.encoder.Encode(r) } // wait learns of a supervisor that has ended
+func (p *subprocess) send(r request) { _ = p.encoder.Encode(r) } // wait detects a dead supervisor
 
 func (p *subprocess) wait(leftover func()) (Result, error) {
 	for {
@@ -138,11 +139,11 @@ func (p *subprocess) wait(leftover func()) (Result, error) {
 // reap waits for the end of the supervisor.
 func (p *subprocess) reap() {
 	p.socket.Close()
-	_ = p.cmd.Wait() // its report counts, not its exit code
+	_ = p.cmd.Wait() // the outcome comes from the last report, not the exit code
 }
 
-// killOrphans kills the processes that this one has adopted from a dead supervisor.  Children that
-// are older than the supervisor stay: a shell that has replaced itself by this program started them.
+// killOrphans kills the processes that this process has adopted from a dead supervisor.  It spares
+// children that are older than the supervisor: a shell started them before it exec'ed this program.
 func (p *subprocess) killOrphans() {
 	self := os.Getpid()
 	adopted := func(child process) bool { return p.started > 0 && child.started >= p.started }

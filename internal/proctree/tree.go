@@ -11,7 +11,7 @@ import (
 const forever = 100 * 365 * 24 * time.Hour
 
 // Tree is a command that runs without a lease, and all processes that it has started.  They are
-// supervised as those of [Run] are.  Its methods are safe for concurrent use.
+// supervised as in [Run].  Its methods are safe for concurrent use.
 type Tree struct {
 	supervisor supervisor
 	ended      chan struct{}
