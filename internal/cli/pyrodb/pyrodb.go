@@ -18,7 +18,7 @@ import (
 	"slices"
 )
 
-// Name is what is registered under a name.
+// Name is an entry of the name server.
 type Name struct {
 	Name, URI string
 	Tags      []string // sorted
@@ -30,7 +30,7 @@ var ErrFormat = errors.New("no sound database of a Pyro name server")
 // magic begins every SQLite file.
 const magic = "SQLite format 3\x00"
 
-const headerBytes = 100 // of the file, on its first page
+const headerBytes = 100 // size of the file header, at the start of page 1
 
 // Is reports whether a file begins as an SQLite database.
 func Is(path string) bool {
@@ -87,7 +87,7 @@ func parse(b []byte) ([]Name, error) {
 	if !ok {
 		return nil, errors.New("it has no table pyro_names")
 	}
-	tags := map[int64][]string{} // by the id of the name
+	tags := map[int64][]string{} // keyed by the name's row id
 	tagged, hasIDs := roots["pyro_metadata"]
 	if hasIDs {
 		// Columns: id of the name, tag.
@@ -103,8 +103,7 @@ func parse(b []byte) ([]Name, error) {
 		}
 	}
 	var names []Name
-	// Columns: id, which is the number of the row, name, URI.  Before there were tags, there was no
-	// id.
+	// Columns: id (the row id), name, URI.  Databases that predate tags have no id column.
 	err = d.table(root, func(id int64, row []value) error {
 		if hasIDs && len(row) > 0 {
 			row = row[1:]
@@ -203,8 +202,8 @@ func (d *database) table(root uint32, f func(id int64, row []value) error) error
 	return nil
 }
 
-// row reads the row in a cell: its size, its number, and the record, which goes on in other pages
-// if it is long.
+// row reads the row in a cell: its size, its row id, and the record.  A long record continues in
+// overflow pages.
 func (d *database) row(cell []byte, f func(id int64, row []value) error) error {
 	r := &reader{b: cell}
 	size, id := r.varint(), r.varint()
@@ -249,7 +248,7 @@ func (d *database) local(size int) int {
 	return least
 }
 
-// value is that of one column: a number or bytes.
+// value is the value of one column: a number or bytes.
 type value struct {
 	number int64
 	bytes  []byte
@@ -275,7 +274,7 @@ func values(record []byte) ([]value, error) {
 			return nil, fmt.Errorf("column of type %d", t)
 		case t == 9:
 			row = append(row, value{number: 1})
-		default: // 0 is NULL, 7 a float, which no column has, 8 is the number 0
+		default: // types 1 to 6 are integers, 0 is NULL, 7 is a float (unused here), 8 is the integer 0
 			row = append(row, value{number: body.integer([]uint64{0, 1, 2, 3, 4, 6, 8, 8, 0}[t])})
 		}
 	}
@@ -285,7 +284,7 @@ func values(record []byte) ([]value, error) {
 	return row, nil
 }
 
-// reader takes bytes from the beginning of b.  After failed is set, what it returned means nothing.
+// reader consumes bytes from the start of b.  If failed is set, its results are invalid.
 type reader struct {
 	b      []byte
 	failed bool
@@ -314,8 +313,8 @@ func (r *reader) integer(n uint64) int64 {
 	return v
 }
 
-// varint reads a number of one to nine bytes: seven bits of each, the highest first, and all eight
-// of the ninth.
+// varint reads an SQLite varint of one to nine bytes, big-endian.  The first eight bytes contribute
+// seven bits each, and the ninth contributes eight.
 func (r *reader) varint() uint64 {
 	var v uint64
 	for i := range 9 {
