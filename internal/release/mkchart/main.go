@@ -46,7 +46,7 @@ func run(dir, text string) (path string, err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	path = filepath.Join(dir, "pyro-cluster-"+v.Chart()+".tgz") // as Helm names it
+	path = filepath.Join(dir, "pyro-cluster-"+v.Chart()+".tgz") // Helm's naming convention
 	return path, os.WriteFile(path, archive(files), 0o644)
 }
 
@@ -76,7 +76,7 @@ func readFiles(chart fs.FS) (map[string]string, error) {
 	return files, err
 }
 
-// archive packs the files as Helm does, without times: the same source makes the same bytes.
+// archive packs the files as Helm does, but without timestamps, so that the result is reproducible.
 func archive(files map[string]string) []byte {
 	var b bytes.Buffer
 	zipped := gzip.NewWriter(&b)
@@ -88,7 +88,7 @@ func archive(files map[string]string) []byte {
 		errs = append(errs, err)
 	}
 	if err := errors.Join(append(errs, w.Close(), zipped.Close())...); err != nil {
-		panic(err) // into memory, which does not fail
+		panic(err) // writing to memory cannot fail
 	}
 	return b.Bytes()
 }

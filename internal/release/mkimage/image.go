@@ -55,7 +55,7 @@ func newImage(o options, program []byte) (v1.Image, error) {
 		WorkingDir: "/",
 		ExposedPorts: map[string]struct{}{
 			"9090/tcp": {}, // clients
-			"9091/udp": {}, // their broadcasts
+			"9091/udp": {}, // broadcast lookups
 			"9092/tcp": {}, // the other nodes
 			"9093/tcp": {}, // probes and metrics
 		},
@@ -95,8 +95,8 @@ func addFile(w *tar.Writer, path string, mode int64, modified time.Time, content
 	return err
 }
 
-// writeArchive writes the image as a tar of an OCI image layout with, beside it, the manifest.json
-// that engines look for which are older than that format.
+// writeArchive writes the image as a tar of an OCI image layout.  It adds a manifest.json for
+// engines that predate that format.
 func writeArchive(w io.Writer, img v1.Image, tag name.Tag) error {
 	index, docker, blobs, err := contents(img, tag)
 	if err != nil {
@@ -121,7 +121,7 @@ type file struct {
 	content []byte
 }
 
-// contents returns both tables of contents and the blobs that they point to.
+// contents returns the OCI index, Docker's manifest, and the blobs that they refer to.
 func contents(img v1.Image, tag name.Tag) (index, docker []byte, blobs []file, err error) {
 	manifest, err := img.Manifest()
 	if err != nil {

@@ -29,7 +29,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/release/sbom"
 )
 
-// options are what the user says.
+// options are the command-line options.
 type options struct {
 	tag     name.Tag
 	arch    string
@@ -94,8 +94,7 @@ func bill(o options, built []byte) ([]byte, error) {
 	return sbom.New(sbom.Product{Type: cdx.ComponentTypeContainer, Name: o.tag.Name(), Version: o.version, Created: o.created}, built)
 }
 
-// architectures are those for which Go and container engines have the same name, of the 64-bit
-// ones.
+// architectures are the 64-bit architectures that have the same name in Go and in container engines.
 var architectures = []string{"amd64", "arm64", "loong64", "ppc64le", "riscv64", "s390x"}
 
 func parseOptions(args []string, getenv func(string) string, stderr io.Writer) (options, error) {
@@ -122,7 +121,7 @@ func parseOptions(args []string, getenv func(string) string, stderr io.Writer) (
 	return o, nil
 }
 
-// check refuses what cannot work, and completes the options.
+// check validates and completes the options.
 func (o *options) check(args []string, tag string, toRegistry bool, epoch string) error {
 	switch {
 	case len(args) > 0:
@@ -149,12 +148,12 @@ func (o *options) check(args []string, tag string, toRegistry bool, epoch string
 	return nil
 }
 
-// writeFile writes a file that is either complete or not there.
+// writeFile writes a file atomically.
 func writeFile(path string, write func(io.Writer) error) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
 		if e, ok := errors.AsType[*os.PathError](err); ok {
-			return fmt.Errorf("write %s: %w", path, e.Err) // the temporary name says nothing
+			return fmt.Errorf("write %s: %w", path, e.Err) // the temporary name would not help the user
 		}
 		return err
 	}

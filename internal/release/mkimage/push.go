@@ -17,14 +17,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/release/program"
 )
 
-// pushed are the processors that a pushed image is for.
+// pushed lists the architectures of a pushed image.
 var pushed = []string{"amd64", "arm64"}
 
 // billType is the type of a bill of materials in a registry.
 const billType types.MediaType = "application/vnd.cyclonedx+json"
 
-// push pushes an image for each processor under one name, so that each machine gets the one for it.
-// A bill of materials refers to each image, where scanners look for it.  Docker's logins are used.
+// push pushes a multi-architecture image.  It attaches a bill of materials to each architecture's
+// image, where scanners look for it.  It uses Docker's registry credentials.
 func push(ctx context.Context, o options, build func(context.Context, program.Target) ([]byte, error), stdout io.Writer) error {
 	access := []remote.Option{remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain)}
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
@@ -66,7 +66,7 @@ func push(ctx context.Context, o options, build func(context.Context, program.Ta
 	return err
 }
 
-// billOf returns the bill of materials as something that refers to an image.
+// billOf returns the bill of materials as an OCI artifact whose subject is img.
 func billOf(o options, img v1.Image, built []byte) (v1.Image, error) {
 	text, err := bill(o, built)
 	if err != nil {

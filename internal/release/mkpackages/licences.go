@@ -17,8 +17,8 @@ import (
 
 var licenceFile = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([.-].*)?$`)
 
-// licences returns the licence of the program, and those of all modules that are in it: most ask
-// that their text goes with the program.
+// licences returns the licences of the program and of all modules in it.  Most licences require that
+// their text is shipped with the program.
 func licences(ctx context.Context, modules []debug.Module) ([]byte, error) {
 	own, err := os.ReadFile("LICENSE")
 	if err != nil {
@@ -71,8 +71,8 @@ func sources(ctx context.Context, modules []debug.Module) (map[string]string, er
 	}
 }
 
-// licenceTexts returns the files with licences and notices at the top of a module.  A module
-// without any is an error: nobody may pass it on.
+// licenceTexts returns the licence and notice files in a module's root.  It fails if there are none,
+// because such a module may not be redistributed.
 func licenceTexts(dir string) ([]byte, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

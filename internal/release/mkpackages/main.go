@@ -27,11 +27,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/release/version"
 )
 
-// options are what the user says.
+// options are the command-line options.
 type options struct {
-	dir            string // for the packages
-	version        string // of the program
-	packageVersion string // of the packages
+	dir            string // the output directory
+	version        string // the program's version
+	packageVersion string
 	architectures  []string
 	created        time.Time
 }
@@ -120,7 +120,7 @@ func makePackage(config *nfpm.Config, format, dir string) (path string, err erro
 		return "", err
 	}
 	if err := errors.Join(packager.Package(info, f), f.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(path)) // half a package is none
+		return "", errors.Join(err, os.Remove(path)) // do not leave a partial package
 	}
 	return path, nil
 }
@@ -148,10 +148,10 @@ func parseOptions(args []string, getenv func(string) string, stderr io.Writer) (
 	return o, nil
 }
 
-// architectures are those for which Go and the packages have names in common, of the 64-bit ones.
+// architectures are the 64-bit architectures whose names Go and the packages share.
 var architectures = []string{"amd64", "arm64"}
 
-// check refuses what cannot work, and completes the options.
+// check validates and completes the options.
 func (o *options) check(args []string, epoch string) error {
 	if len(args) > 0 {
 		return fmt.Errorf("got the argument %q, want flags alone", args[0])

@@ -18,12 +18,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/release/sbom"
 )
 
-// texts are the files that the program makes itself, the same for all processors: by their paths
-// below the directory of a stage.
+// texts holds the architecture-independent files that the program generates, keyed by their paths in
+// the staging directory.
 type texts map[string][]byte
 
-// completions says where shells look for their scripts.  That of zsh is not the same in all
-// distributions, so nfpm.yaml says where it goes.
+// completions maps each shell to the path of its completion script.  The path for zsh differs
+// between distributions, so nfpm.yaml sets it.
 var completions = map[string]string{
 	"bash": "usr/share/bash-completion/completions/pyro-cluster",
 	"fish": "usr/share/fish/vendor_completions.d/pyro-cluster.fish",
@@ -65,7 +65,7 @@ func makeTexts(ctx context.Context, b *builder) (texts, error) {
 	}
 	run := func(args ...string) ([]byte, error) {
 		cmd := exec.CommandContext(ctx, path, args...)
-		cmd.Env = []string{} // no settings of whoever makes the packages
+		cmd.Env = []string{} // keep the packager's own settings out
 		out, err := cmd.Output()
 		if err != nil {
 			return nil, fmt.Errorf("pyro-cluster %v: %w", args, err)
@@ -100,14 +100,14 @@ func makeTexts(ctx context.Context, b *builder) (texts, error) {
 	return all, nil
 }
 
-// compress returns text as gzip does without a name and a time.
+// compress gzips text, without a file name or timestamp in the header.
 func compress(text []byte) []byte {
 	var b bytes.Buffer
 	w, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
 	if err != nil {
 		panic(err) // the level exists
 	}
-	w.Write(text) // into memory, which does not fail
+	w.Write(text) // writing to memory cannot fail
 	w.Close()
 	return b.Bytes()
 }

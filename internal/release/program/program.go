@@ -12,11 +12,11 @@ import (
 
 // Target says what to build.
 type Target struct {
-	OS, Arch string // in Go's words
-	Version  string // that the program says it has
+	OS, Arch string // GOOS and GOARCH
+	Version  string // the version that the program reports
 }
 
-// Build compiles the program.  It is static, and the same wherever the source lies.
+// Build compiles the program.  The binary is static, and does not depend on the path of the source.
 func Build(ctx context.Context, t Target) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "pyro-cluster-build-*")
 	if err != nil {
@@ -24,7 +24,8 @@ func Build(ctx context.Context, t Target) ([]byte, error) {
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "pyro-cluster")
-	// Without the state of the working tree: it is no input, and Version says what was built.
+	// Omit VCS information: the working tree's state is not an input, and Version says what was
+	// built.
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.version="+t.Version,
 		"-o", path, "github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+t.OS, "GOARCH="+t.Arch, "GOFLAGS=")

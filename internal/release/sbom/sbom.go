@@ -15,7 +15,7 @@ import (
 	cdx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// Product is what the program is delivered in, or as.
+// Product is the artifact that delivers the program, such as an image or a package.
 type Product struct {
 	Type    cdx.ComponentType
 	Name    string
@@ -55,14 +55,14 @@ func New(p Product, program []byte) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// Modules returns the modules of others that are in a Go program, sorted by path.  The standard
-// library is one of them, as "std".
+// Modules returns the dependencies of a Go program, sorted by path.  They include the standard
+// library, as "std".
 func Modules(program []byte) ([]debug.Module, error) {
 	info, err := buildinfo.Read(bytes.NewReader(program))
 	if err != nil {
 		return nil, fmt.Errorf("modules of the program: %w", err)
 	}
-	version, _, _ := strings.Cut(strings.TrimPrefix(info.GoVersion, "go"), " ") // experiments follow
+	version, _, _ := strings.Cut(strings.TrimPrefix(info.GoVersion, "go"), " ") // drop the list of experiments
 	all := []debug.Module{{Path: "std", Version: version}}
 	for _, m := range info.Deps {
 		if m.Replace != nil {

@@ -82,13 +82,13 @@ func (v Version) Chart() string {
 	return text + v.build()
 }
 
-// build returns what comes after a tag.
+// build returns the suffix for changes since the tag, or "".
 func (v Version) build() string {
 	switch {
 	case v.since != "":
 		return "+" + v.since + "." + v.commit + v.changed()
 	case v.isDirty:
-		return "+0" + v.changed() // before the next commit
+		return "+0" + v.changed() // sorts before the next commit
 	}
 	return ""
 }
