@@ -28,8 +28,8 @@ type session[ID any] struct {
 // Next numbers a request.  Numbers begin with 1.  The caller calls end when it will not send the
 // request again; calling it twice is harmless.
 //
-// Next starts a session, whose identifier it gets from newID, at its first call and whenever one
-// slow request has held the floor for a whole window.  So it never waits for that request.
+// Next starts a new session at its first call, and whenever one slow request has held the floor for
+// a whole window.  So it never waits for that request.  newID supplies the session's identifier.
 func (s *Source[ID]) Next(newID func() ID) (id ID, sequence, floor uint64, end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,7 +46,7 @@ func (s *Source[ID]) Next(newID func() ID) (id ID, sequence, floor uint64, end f
 func (s *Source[ID]) end(c *session[ID], n uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if n >= c.floor { // at a second call, the slot may belong to a later request
+	if n >= c.floor { // if end is called twice, the slot may belong to a later request
 		c.inflight[n%Window] = false
 	}
 	for c.floor <= c.last && !c.inflight[c.floor%Window] {
