@@ -1,5 +1,5 @@
-// Package servedname tells an interceptor that several objects share which of them was called.
-// naming.Serve sets the name, and the guard of package acl reads it.
+// Package servedname tells a shared interceptor which object was called.  naming.Serve sets the
+// name, and the guard of package acl reads it.
 package servedname
 
 import "context"
