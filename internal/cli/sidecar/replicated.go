@@ -19,7 +19,8 @@ type Object interface {
 	// Ensure creates the object with that seed size if it does not exist, and returns why the server
 	// is not in sync, or nil.
 	Ensure(seedSize int) error
-	// SeedSize returns what the object was created with; zero if that was not by a sidecar.
+	// SeedSize returns the seed size that the object was created with, or zero if no sidecar created
+	// it.
 	SeedSize() (size int, exists bool, err error)
 	// State returns the object's state.
 	State() (any, error)
@@ -29,13 +30,15 @@ type Object interface {
 
 // joinObject joins unless that would destroy data: the nodes overwrite the state of a new member.
 func (s *Sidecar) joinObject(ctx context.Context, meta core.Metadata) error {
-	// Sidecars that start together take turns, so that each sees the object of the first.
-	switch lock, err := s.Names.Lock(ctx, s.Group, naming.LockOptions{Value: s.Server.String()}); {
+	// Sidecars that start together take turns, so that each sees the object that the first has
+	// created.
+	lock, err := s.Names.Lock(ctx, s.Group, naming.LockOptions{Value: s.Server.String()})
+	switch {
 	case err == nil:
 		defer func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 			defer cancel()
-			lock.Unlock(ctx) // or else its lease expires
+			lock.Unlock(ctx) // if this fails, the lock's lease expires
 		}()
 	case !errors.Is(err, python.PermissionError):
 		return err
@@ -45,7 +48,8 @@ func (s *Sidecar) joinObject(ctx context.Context, meta core.Metadata) error {
 			return err
 		}
 	}
-	// Without a contract: the leader follows that of the primary, so versions may differ.
+	// Join without a contract.  The leader uses the primary's contract, so the members' versions may
+	// differ.
 	if err := s.joinGroup(ctx, nil); err != nil {
 		return err
 	}
@@ -61,7 +65,7 @@ func (s *Sidecar) checkState(ctx context.Context) error {
 	}
 	seedSize, exists, err := s.Object.SeedSize()
 	isMember := slices.ContainsFunc(members, func(m naming.MemberHealth) bool { return m.URI == s.Server.String() })
-	if err != nil || isMember || exists && seedSize == 0 {
+	if err != nil || isMember || (exists && seedSize == 0) {
 		return err
 	}
 	opts := s.Proxy
@@ -89,8 +93,8 @@ func (s *Sidecar) checkState(ctx context.Context) error {
 // emptySize is the size of a state without data.  Zero stands for an unknown size.
 const emptySize = 1
 
-// sizeOf measures the data in a state.  One that the class has encoded counts by its length, unless it
-// is JSON.
+// sizeOf measures the data in a state.  If the class has encoded its state, other than as JSON, the
+// length of the encoding counts.
 func sizeOf(state any) int {
 	if text, ok := state.(string); ok {
 		state = []byte(text)

@@ -33,7 +33,7 @@ type Sidecar struct {
 	Server      python.URI
 	Proxy       core.ProxyOptions // options for connections to Server
 	Names       *naming.Client
-	NewContract bool          // as in [naming.JoinOptions]
+	NewContract bool          // see [naming.JoinOptions]
 	TTL         time.Duration // TTL of the member's lease
 	Timeout     time.Duration // limit for each check, and for leaving
 	Logger      *slog.Logger
@@ -41,9 +41,9 @@ type Sidecar struct {
 	Object       Object        // nil for a plain group
 	Get          string        // method that returns the server's state
 	Overwrite    bool          // join even if the server has data of its own
-	DrainTimeout time.Duration // for the server's running calls, when it leaves
+	DrainTimeout time.Duration // time for the server's running calls to finish when it leaves
 
-	size    int // of the server's state when it joined; only Run uses it
+	size    int // sizeOf the server's state when it joined; only Run uses it
 	problem atomic.Pointer[error]
 	leave   func(context.Context) error // nil until the server has joined; only Run uses it
 }
@@ -57,7 +57,8 @@ func (s *Sidecar) Ready() error {
 }
 
 // Run joins the group as soon as the server and the nodes answer, and leaves it when ctx ends.
-// Failures are logged, reported by [Sidecar.Ready] and retried.  The error is that of leaving.
+// Failures are logged, reported by [Sidecar.Ready] and retried.  Run returns an error only if
+// leaving fails.
 func (s *Sidecar) Run(ctx context.Context) error {
 	pause := backoff.New(firstPause, longestPause)
 	for ok := true; ok; ok = deadline.Sleep(ctx, pause.Next()) {
