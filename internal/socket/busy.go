@@ -9,7 +9,7 @@ import (
 const (
 	busyReads  = 16 // this many reads within busyWithin make a process busy
 	busyWithin = 2 * time.Millisecond
-	busyPeriod = 10 * time.Millisecond // the longest that the monitor of a busy process sleeps
+	busyPeriod = 10 * time.Millisecond // the longest that sysmon sleeps in a busy process
 )
 
 // activity keeps a timer running while a process reads from its sockets continuously.  The timer
@@ -17,12 +17,12 @@ const (
 type activity struct {
 	timedCalls atomic.Int32 // calls of [Timed] that have not ended
 	timed      atomic.Bool  // the timer runs
-	used       atomic.Bool  // there was a read since it was set
-	reads      atomic.Int64 // counted while the timer does not run
-	since      atomic.Int64 // when the latest busyReads of them began, in nanoseconds since 1970
+	used       atomic.Bool  // there was a read since the timer was set
+	reads      atomic.Int64 // number of reads while the timer was not running
+	since      atomic.Int64 // start of the current batch of busyReads reads, in Unix nanoseconds
 }
 
-// process counts the reads of all sockets, since a process has one monitor.
+// process counts the reads of all sockets, since a process has only one sysmon.
 var process activity
 
 // Timed declares that, until end is called, the process always has a timer due within a fraction of
@@ -50,11 +50,12 @@ func (a *activity) read() bool {
 	}
 	if a.reads.Add(1)%busyReads == 0 {
 		now := time.Now().UnixNano()
-		if now-a.since.Swap(now) < int64(busyWithin) && !a.timed.Swap(true) {
+		elapsed := now - a.since.Swap(now)
+		if elapsed < int64(busyWithin) && !a.timed.Swap(true) {
 			time.AfterFunc(busyPeriod, a.look)
 		}
 	}
-	return false // an ordinary read wakes the monitor, which then learns of the timer
+	return false // an ordinary read wakes sysmon, which then sees the timer
 }
 
 // look sets the timer again if there were reads.

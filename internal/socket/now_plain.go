@@ -4,8 +4,8 @@ package socket
 
 import "syscall"
 
-// ReadNow and WriteNow are ordinary system calls here.  The race detector learns from those that a
-// read of a socket happens after the write.
+// ReadNow and WriteNow are ordinary system calls in this build.  The race detector needs ordinary
+// calls to see that a socket read happens after the matching write.
 func ReadNow(fd uintptr, b []byte) (int, error)  { return syscall.Read(int(fd), b) }
 func WriteNow(fd uintptr, b []byte) (int, error) { return syscall.Write(int(fd), b) }
 

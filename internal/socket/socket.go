@@ -44,7 +44,7 @@ type conn struct {
 	out *Writer
 }
 
-// NetConn returns the connection inside, as that of a tls.Conn does.
+// NetConn returns the underlying connection, like the method of tls.Conn.
 func (c *conn) NetConn() net.Conn { return c.Conn }
 
 func (c *conn) Read(b []byte) (int, error) { return c.in.Read(b) }

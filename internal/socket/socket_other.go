@@ -11,7 +11,7 @@ func NewWriter(net.Conn) *Writer { return &Writer{} }
 
 func (*Writer) Push([]byte) int { return 0 }
 
-// Reader reads as its connection does on this system.
+// Reader delegates to its connection on this system.
 type Reader struct {
 	conn net.Conn
 }

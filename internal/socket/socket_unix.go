@@ -11,7 +11,7 @@ import (
 // Writer writes to a connection with raw system calls.  One goroutine at a time may use it.
 type Writer struct {
 	raw  syscall.RawConn
-	step func(fd uintptr) bool // kept, so that it is not allocated anew
+	step func(fd uintptr) bool // stored to avoid allocating a closure per write
 	out  []byte
 	sent int
 }
@@ -43,9 +43,9 @@ func (w *Writer) Push(b []byte) int {
 type Reader struct {
 	conn net.Conn
 	raw  syscall.RawConn
-	step func(fd uintptr) bool // kept, so that it is not allocated anew
+	step func(fd uintptr) bool // stored to avoid allocating a closure per read
 
-	send func() // of ReadAfter, until it was called
+	send func() // ReadAfter's argument; nil once it has been called
 	in   []byte
 	got  int
 	err  error
@@ -81,16 +81,16 @@ func (r *Reader) ReadAfter(send func(), b []byte) (int, error) {
 	switch {
 	case r.got > 0:
 		return r.got, nil
-	case r.err != nil: // the system reports it only once
+	case r.err != nil: // the system reports a socket error only once
 		return 0, &net.OpError{
 			Op: "read", Net: r.conn.LocalAddr().Network(), Source: r.conn.LocalAddr(), Addr: r.conn.RemoteAddr(),
 			Err: os.NewSyscallError("read", r.err),
 		}
 	}
-	return r.conn.Read(b) // finds the end, a deadline that has passed, or that it is closed
+	return r.conn.Read(b) // reports EOF, an expired deadline or a closed connection
 }
 
-// sendOnce calls send if that is still to be done, and reports whether it was.
+// sendOnce calls r.send if it is still pending, and reports whether it did.
 func (r *Reader) sendOnce() bool {
 	send := r.send
 	r.send = nil
@@ -100,7 +100,8 @@ func (r *Reader) sendOnce() bool {
 	return send != nil
 }
 
-// next sends, or else reads.  It reports whether there is nothing to wait for.
+// next is the callback for RawConn.Read.  It sends the pending request if there is one, and
+// otherwise reads.  It returns false to wait until the socket is readable.
 func (r *Reader) next(fd uintptr) bool {
 	if r.sendOnce() {
 		return false
