@@ -16,14 +16,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/ports"
 )
 
-// Cluster is a cluster whose nodes are processes on loopback addresses of their own, 127.0.0.1 and
-// up, with the same ports on each, as on machines of a network.  Where 127.0.0.1 is the only such
-// address, as on macOS, each node has ports of its own.
+// Cluster runs its nodes as child processes.  Each node has its own loopback address, from 127.0.0.1
+// up, and all use the same ports, like machines on a network.  If 127.0.0.1 is the only loopback
+// address, as on macOS, each node has its own ports instead.
 type Cluster struct {
-	Program string // pyro-cluster
-	Dir     string // for the nodes' data directories
+	Program string // path of the pyro-cluster executable
+	Dir     string // parent of the nodes' data directories
 	Profile string // timeout profile; empty means lan
-	Logs    string // a directory for files with all that the nodes print; empty means none
+	Logs    string // directory for the nodes' log files; empty means no files
 	// Flags are more flags for the nodes that are launched from now on.
 	Flags []string
 	// NodeFlags, if not nil, returns further flags for node i, each time that it is launched.
@@ -34,7 +34,7 @@ type Cluster struct {
 	// Machines are addresses of machines, see package machines: one for each node, and one more for
 	// LaunchCopy.  Without them all nodes run on loopback addresses of this machine.
 	Machines []string
-	// Command returns what runs a program on one of Machines.
+	// Command returns a command that runs a program on one of Machines.
 	Command func(machine string, args ...string) *exec.Cmd
 
 	layout layout
@@ -50,8 +50,11 @@ func (c *Cluster) Start(ctx context.Context, size int) error {
 	var err error
 	if c.Machines != nil {
 		c.layout = onHosts(c.Machines[:size], 9090)
-	} else if c.layout, err = onLoopback(size); err != nil {
-		return err
+	} else {
+		c.layout, err = onLoopback(size)
+		if err != nil {
+			return err
+		}
 	}
 	for i, at := range c.layout.nodes {
 		f := at.front()
@@ -192,7 +195,7 @@ func (c *Cluster) Addresses() []string {
 	return a
 }
 
-// Index returns which node has an address for clients; -1 if none has.
+// Index returns the index of the node with the given client address, or -1.
 func (c *Cluster) Index(address string) int { return slices.Index(c.Addresses(), address) }
 
 // PyroEnv is what a stock Pyro5 program needs in its environment to find any living node: plain

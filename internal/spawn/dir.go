@@ -9,8 +9,9 @@ import (
 	"runtime"
 )
 
-// Dir is a temporary directory that is removed when this program ends, however it does: a small
-// process waits for EOF on a pipe, and then removes it.  On Windows only Remove does.
+// Dir is a temporary directory that is removed even if this program is killed: a small guard process
+// waits for EOF on a pipe, and then removes it.  Windows has no guard, so there the directory stays
+// unless Remove is called.
 type Dir struct {
 	Path  string
 	guard *exec.Cmd
@@ -31,7 +32,7 @@ func TempDir(prefix string) (*Dir, error) {
 		return &Dir{Path: path}, nil
 	}
 	d := &Dir{Path: path, guard: exec.Command("sh", "-c", guardScript, "sh", path)}
-	d.guard.SysProcAttr = OwnGroup() // not among those that Ctrl-C ends
+	d.guard.SysProcAttr = OwnGroup() // Ctrl-C must not end the guard
 	if d.pipe, err = d.guard.StdinPipe(); err == nil {
 		err = d.guard.Start()
 	}

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// Windows has no signals that stop a process for a while: to send one is an error.
+// Windows cannot pause or resume a process with a signal.  Sending these signals is an error.
 const (
 	Pause  = syscall.Signal(0x13)
 	Resume = syscall.Signal(0x12)

@@ -41,7 +41,7 @@ type layout struct {
 	held        []io.Closer // reservations of ports, and a lookupRelay
 }
 
-// onHosts gives each node a host of its own, and all the same ports.
+// onHosts gives each node its own host.  All nodes use the same ports.
 func onHosts(hosts []string, port int) layout {
 	l := layout{lookupHosts: hosts, lookupPort: port + udpOffset}
 	for _, host := range hosts {

@@ -33,7 +33,7 @@ type Process struct {
 	done chan struct{} // closed when the child has ended and its output was read
 
 	mu    sync.Mutex       // guards the following
-	lines []string         // of the standard output, not taken by Line yet
+	lines []string         // stdout lines that Line has not consumed yet
 	tail  []byte           // the end of standard output and standard error
 	news  notify.Broadcast // woken when lines grows
 }
@@ -48,7 +48,7 @@ func Start(name string, cmd *exec.Cmd) (*Process, error) {
 		cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "PCLUSTER_") })
 	}
 	cmd.SysProcAttr = NoOrphan()
-	cmd.WaitDelay = 5 * time.Second // for grandchildren that hold the pipe
+	cmd.WaitDelay = 5 * time.Second // grandchildren may keep the pipe open
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -73,8 +73,8 @@ func (p *Process) read(out io.Reader) {
 		p.news.Wake()
 		p.mu.Unlock()
 	}
-	io.Copy(io.Discard, out) // after a line that is too long
-	p.cmd.Wait()             // how it ended is in ProcessState
+	io.Copy(io.Discard, out) // drain the pipe if an overlong line has stopped the scanner
+	p.cmd.Wait()             // the outcome is in ProcessState
 }
 
 // Write keeps the end of the output.
@@ -82,7 +82,7 @@ func (p *Process) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.all != nil {
-		p.all.Write(b) // what is missing there is no fault of the child
+		p.all.Write(b) // a failed log write must not affect the child
 	}
 	p.tail = append(p.tail, b...)
 	if len(p.tail) > 2*maxTail {
@@ -102,6 +102,8 @@ func (p *Process) Tail() string {
 // lines before it are skipped.
 func (p *Process) Line(ctx context.Context, prefix string) (string, error) {
 	for {
+		// Check for the exit before taking lines.  In the other order, a line that the child prints
+		// just before it exits could be missed.
 		ended := p.ended()
 		line, news, ok := p.take(prefix)
 		switch {
@@ -161,7 +163,7 @@ func (p *Process) take(prefix string) (rest string, news <-chan struct{}, ok boo
 // PID is the child's process id.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Signal sends a signal; to a child that has ended it is an error.
+// Signal sends a signal to the child.  It fails if the child has exited.
 func (p *Process) Signal(s syscall.Signal) error {
 	if err := p.cmd.Process.Signal(s); err != nil {
 		return fmt.Errorf("%s: %v: %w", p.Name, s, err)
@@ -169,14 +171,14 @@ func (p *Process) Signal(s syscall.Signal) error {
 	return nil
 }
 
-// End sends a signal and waits for the child's end; one that takes more than 20 s is killed, which
-// is an error.  So is an exit code other than 0 after a SIGTERM.  Windows has no signals, so there
-// the child is killed at once.
+// End sends a signal and waits for the child to exit.  After 20 s it kills the child and returns an
+// error.  A non-zero exit code after SIGTERM is an error too.  Windows has no signals, so there the
+// child is killed at once.
 func (p *Process) End(s syscall.Signal) error {
 	if runtime.GOOS == "windows" {
 		s = syscall.SIGKILL
 	}
-	_ = p.cmd.Process.Signal(s) // one that has ended already is no error here
+	_ = p.cmd.Process.Signal(s) // the child may have exited already
 	late := time.NewTimer(20 * time.Second)
 	defer late.Stop()
 	select {
@@ -192,7 +194,7 @@ func (p *Process) End(s syscall.Signal) error {
 	return nil
 }
 
-// EndAll ends several at the same time.
+// EndAll calls [Process.End] on all processes concurrently.  It skips nil entries.
 func EndAll(s syscall.Signal, ps ...*Process) error {
 	errs := make([]error, len(ps))
 	var wg sync.WaitGroup

@@ -8,8 +8,9 @@ import (
 	"sync"
 )
 
-// lookupRelay passes stock Pyro's UDP lookups on to nodes that share one address.  Pyro asks many
-// addresses, but only one port, so without the relay it would find no node while the first is down.
+// lookupRelay forwards stock Pyro's UDP lookups to nodes that share one address.  Pyro queries many
+// addresses but only one port, so without the relay it would find no node while the first node is
+// down.
 type lookupRelay struct {
 	conn    *net.UDPConn
 	nodes   []netip.AddrPort
@@ -28,8 +29,8 @@ func startLookupRelay(nodes []netip.AddrPort) (*lookupRelay, error) {
 
 func (r *lookupRelay) port() int { return r.conn.LocalAddr().(*net.UDPAddr).Port }
 
-// run sends each question to all nodes, and the first answer to all who wait, since they all ask the same.
-// It ignores failures to send, because a client repeats its question.
+// run sends each query to all nodes.  All queries are the same, so the first reply goes to every
+// waiting client.  Send errors are ignored, because clients retry.
 func (r *lookupRelay) run() {
 	waiting := map[netip.AddrPort]bool{}
 	datagram := make([]byte, 512)

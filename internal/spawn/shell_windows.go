@@ -7,8 +7,9 @@ import (
 	"os/exec"
 )
 
-// Shell returns a command that runs a line in cmd.  Where the PATH has sh, as in Git Bash, that runs the
-// line, as it did in release 0.6.  The command's process group is its own, so Ctrl-C does not reach it.
+// Shell returns a command that runs a line in cmd.exe.  If sh is on the PATH, as in Git Bash, sh
+// runs the line instead, as in release 0.6.  The command has its own process group, so Ctrl-C does
+// not reach it.
 func Shell(ctx context.Context, line string) *exec.Cmd {
 	sh := exec.CommandContext(ctx, "sh", "-c", line)
 	if sh.Err == nil {
