@@ -140,7 +140,7 @@ func latest(text []byte) []byte {
 		return text
 	}
 	text = text[len(text)-tailBytes:]
-	return text[bytes.IndexByte(text, '\n')+1:] // a whole line
+	return text[bytes.IndexByte(text, '\n')+1:] // drop the partial first line
 }
 
 // TailFile returns the last lines of a file.
@@ -150,11 +150,16 @@ func TailFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	if info, err := f.Stat(); err != nil {
+
+	info, err := f.Stat()
+	if err != nil {
 		return nil, err
-	} else if !info.Mode().IsRegular() {
+	}
+	if !info.Mode().IsRegular() {
 		return nil, errors.New("is no ordinary file")
-	} else if _, err := f.Seek(max(0, info.Size()-tailBytes-1), io.SeekStart); err != nil {
+	}
+
+	if _, err := f.Seek(max(0, info.Size()-tailBytes-1), io.SeekStart); err != nil {
 		return nil, err
 	}
 	text, err := io.ReadAll(io.LimitReader(f, tailBytes+1))

@@ -31,7 +31,7 @@ var secrets = []struct {
 
 // Redactor removes secrets, and optionally names, from text that leaves a cluster.
 type Redactor struct {
-	known   *strings.Replacer // secrets
+	known   *strings.Replacer // removes the known secrets
 	names   map[string]string // pseudonym of each name; nil keeps the names
 	phrases *strings.Replacer // names that are not single words
 }
@@ -93,7 +93,7 @@ func (c *Redactor) Redact(text string) string {
 		if hidden, ok := c.names[w]; ok {
 			return hidden
 		}
-		if hidden, ok := c.names[strings.TrimRight(w, ".")]; ok { // at the end of a sentence
+		if hidden, ok := c.names[strings.TrimRight(w, ".")]; ok { // the name may end a sentence
 			return hidden
 		}
 		return w
