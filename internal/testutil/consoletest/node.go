@@ -31,7 +31,7 @@ type Node struct {
 	done []string
 	// events are those of all durable topics.
 	events map[string][]fsm.Event
-	pages  map[string]*console.Page // of the other nodes that have one
+	pages  map[string]*console.Page // the web UIs of the other nodes that have one
 	looks  int                      // how often the page asked how the nodes are
 }
 

@@ -21,10 +21,10 @@ import (
 type Member struct {
 	Save       func() ([]byte, error)
 	Restore    func([]byte) error
-	PieceBytes int // of a snapshot
+	PieceBytes int // size of each piece of a snapshot
 
 	Received  int // bytes that the leader has sent
-	Snapshots int // that the leader has begun to send
+	Snapshots int // snapshots that the leader has begun to send
 
 	committed, mark []byte
 	sent            []sentState

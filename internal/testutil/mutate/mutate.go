@@ -13,7 +13,7 @@ const Inputs = 10000
 // Mutator spoils messages.
 type Mutator struct {
 	*rand.Rand
-	Sources [][]byte // unspoilt ones
+	Sources [][]byte // the unspoilt messages
 }
 
 // Next returns one of the sources with some changes.

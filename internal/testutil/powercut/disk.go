@@ -20,7 +20,7 @@ type disk struct {
 
 	mu      sync.Mutex // guards what follows, and all inodes
 	last    uint64     // number of the newest inode
-	changes []change   // of directories, not synced, in their order
+	changes []change   // unsynced directory changes, in order
 	off     chan struct{}
 }
 
@@ -29,9 +29,9 @@ type inode struct {
 	number uint64
 	mode   uint32
 
-	names, syncedNames map[string]*inode // of a directory
+	names, syncedNames map[string]*inode // the entries, if this is a directory
 
-	data, synced []byte // of a file
+	data, synced []byte // the content, if this is a file
 	writes       []write
 }
 
@@ -232,7 +232,7 @@ func (d *disk) survivor(random *rand.Rand) (left *disk, lost string) {
 // survivor returns what is left of a file.
 func (i *inode) survivor(random *rand.Rand) []byte {
 	f := fate(random.IntN(fates))
-	sector := int64(512 << (3 * random.IntN(2))) // or 4096
+	sector := int64(512 << (3 * random.IntN(2))) // 512 or 4096 bytes
 	length, size := int64(len(i.synced)), int64(len(i.synced))
 	most := size
 	for n, until := 0, f.moment(random, len(i.writes)); n < len(i.writes); n++ {
@@ -243,7 +243,7 @@ func (i *inode) survivor(random *rand.Rand) []byte {
 		}
 	}
 	b := resize(bytes.Clone(i.synced), most)
-	moments := map[int64]int{} // of each sector: how many writes it has seen
+	moments := map[int64]int{} // how many writes each sector has seen
 	for n, w := range i.writes {
 		data := w.data
 		if data == nil {

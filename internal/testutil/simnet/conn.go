@@ -34,7 +34,7 @@ type conn struct {
 	stalledUntil                time.Time
 	trappedUntil                time.Time // holds back what this end writes
 	readDeadline, writeDeadline time.Time
-	waiting                     bool // the reader
+	waiting                     bool // the reader is waiting
 	closed, reset, silent       bool
 }
 

@@ -28,11 +28,11 @@ type Network struct {
 	random    *rand.Rand
 	listeners map[string]*listener
 	conns     map[*conn]bool // open ends
-	port      uint16         // the latest ephemeral one
+	port      uint16         // the latest ephemeral port
 	cuts      map[Path]int
 	delays    map[Path]time.Duration
 	links     map[Path]*link
-	traffic   map[Path]*Traffic // by the path of the dial
+	traffic   map[Path]*Traffic // keyed by the path of the dial
 	traps     []*Trap
 }
 
@@ -125,7 +125,7 @@ type Trap struct {
 	Paths  []Path
 	Marker string
 	Passes float64       // the share of the write that arrives in time
-	Delay  time.Duration // of the rest, and of later writes
+	Delay  time.Duration // delay for the rest of the write, and for later writes
 
 	caught chan struct{}
 }

@@ -6,7 +6,7 @@ type Traffic struct {
 	Lookups  int // dials of a host name, for which a real dialer asks the DNS
 	Open     int // connections that the dialing end has not closed
 	Requests int // writes of the dialing end
-	Bytes    int // in both directions
+	Bytes    int // bytes in both directions
 }
 
 // Traffic returns the sum over the connections that were dialed along the selected paths.
