@@ -99,7 +99,7 @@ func ReadFile(path string, limit int) ([]byte, error) {
 
 // Line is a line of a file, without the white space around it.
 type Line struct {
-	Number int // from 1
+	Number int // the first line is 1
 	Text   string
 }
 

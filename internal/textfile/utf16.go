@@ -56,7 +56,7 @@ type utf16Reader struct {
 }
 
 func (u *utf16Reader) Read(p []byte) (int, error) {
-	for u.err == nil && (u.pending.Len() == 0 || u.pending.Len() < len(p) && u.r.Buffered() >= 4) {
+	for u.err == nil && (u.pending.Len() == 0 || (u.pending.Len() < len(p) && u.r.Buffered() >= 4)) {
 		var r rune
 		r, u.err = u.next()
 		if u.err == nil {
