@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Long leaves a test to "make test-long".  It is for tests that fill a real limit, kill processes, wait for a
-// real timeout, or simulate many runs.
+// Long skips a test under -short, so only "make test-long" runs it.  It is for tests that fill a
+// real limit, kill processes, wait for a real timeout, or simulate many runs.
 func Long(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
@@ -16,8 +16,8 @@ func Long(t testing.TB) {
 	}
 }
 
-// Linux leaves a test out on other systems, which lack what it needs.  There "make test" ends with a list
-// of the tests whose own function calls Linux.
+// Linux skips a test on other systems.  needs names the feature that they lack.  On those systems
+// "make test" ends with a list of the tests whose own function calls Linux.
 func Linux(t testing.TB, needs string) {
 	t.Helper()
 	if runtime.GOOS != "linux" {
