@@ -40,7 +40,7 @@ type Reader struct {
 // which must not be nil.
 func NewReader(b []byte, malformed error) *Reader { return &Reader{b: b, malformed: malformed} }
 
-// Fail marks the message as malformed, for a check of the caller's own.
+// Fail marks the message as malformed.  Callers use it when their own validation fails.
 func (r *Reader) Fail() { r.b, r.err = nil, r.malformed }
 
 // Err returns the error so far.
