@@ -6,8 +6,9 @@ import "encoding/json"
 // Python method takes a Decimal from it, and all other servers ignore it.
 const DigitsAnnotation = "PCDG"
 
-// Digits returns the data of [DigitsAnnotation], or nil if the arguments have no [Number].  It is a
-// JSON list with an entry for each of them: the indexes and keys that lead to it, and then its text.
+// Digits returns the data of [DigitsAnnotation], or nil if the arguments contain no [Number].  The
+// data is a JSON list with one entry per Number: the indexes and keys that lead to it, and then its
+// text.
 func Digits(args []any, kwargs map[string]any) []byte {
 	var entries [][]any
 	for i, arg := range args {
@@ -24,7 +25,8 @@ func Digits(args []any, kwargs map[string]any) []byte {
 }
 
 func appendNumbers(entries [][]any, path []any, value any) [][]any {
-	path = path[:len(path):len(path)] // or the paths of siblings would share their last element
+	// Clip the capacity, or the paths of siblings would share their last element.
+	path = path[:len(path):len(path)]
 	switch value := value.(type) {
 	case Number:
 		return append(entries, append(path, string(value)))

@@ -1,4 +1,5 @@
-// Package verbatim lets the gateway and the command line pass on a number of JSON as it was written.
+// Package verbatim lets the gateway and the command line forward a JSON number exactly as it was
+// written.
 package verbatim
 
 import "strconv"
@@ -11,5 +12,6 @@ type Number string
 func (n Number) MarshalPython() (any, error) { return strconv.ParseFloat(string(n), 64) }
 
 // ParseJSON reads JSON as core/python does with the option Ordered, but returns a Number for each
-// float that would be written with other digits.  That package sets it, and so need not export it.
+// float whose digits would change in a round trip.  core/python sets this variable, so that it need
+// not export the function.
 var ParseJSON func(data []byte) (any, error)
