@@ -42,5 +42,6 @@ const (
 	NewerProtocol = "this peer runs a newer protocol: stop all nodes, then start the new version"
 )
 
-// EndHold ends the advice to upgrade all nodes, in the error of a feature that needs a newer log format.
+// EndHold is appended to the advice to upgrade all nodes, in the error of a feature that needs a
+// newer log format.
 const EndHold = ", and restart those that have --hold-format without it"
