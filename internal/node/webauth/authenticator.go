@@ -98,8 +98,8 @@ type caller struct {
 	identity authn.Identity
 }
 
-// caller identifies the author of a request by its session cookie, or by its Authorization header and
-// certificate.
+// caller identifies the sender of a request by its session cookie, or by its Authorization header
+// and certificate.
 func (a *Authenticator) caller(r *http.Request) (caller, error) {
 	secret, given := credentials(r)
 	if !given && !mayBeForged(r) {
@@ -120,7 +120,7 @@ func (a *Authenticator) caller(r *http.Request) (caller, error) {
 // Sec-Fetch-Site only by TLS or to localhost.
 func mayBeForged(r *http.Request) bool {
 	if !isGateway(r) {
-		return false // no GET changes anything there
+		return false // outside the gateway, a GET changes nothing
 	}
 	site := r.Header.Get("Sec-Fetch-Site")
 	return site != "same-origin" && site != "none"

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	firstByteTimeout = 5 * time.Second // for a client's first byte
-	maxPending       = 1000            // connections that have sent nothing yet
+	firstByteTimeout = 5 * time.Second
+	maxPending       = 1000 // connections that have sent nothing yet
 	acceptPause      = 50 * time.Millisecond
 	tlsHandshake     = 0x16 // the first byte of a TLS connection
 )
@@ -50,7 +50,7 @@ type sniffingListener struct {
 	config  *tls.Config
 	decided chan net.Conn
 	closed  chan struct{}
-	err     error // of accepting; set before closed is closed
+	err     error // the error that Accept returns; set before closed is closed
 	once    sync.Once
 	running sync.WaitGroup
 
@@ -65,7 +65,7 @@ func (b *sniffingListener) run() {
 		case errors.Is(err, net.ErrClosed):
 			b.end(err)
 			return
-		case err != nil: // such as too many open files
+		case err != nil: // for example, too many open files
 			if !b.pause() {
 				return
 			}
@@ -123,6 +123,7 @@ func (b *sniffingListener) look(conn net.Conn) {
 	n, err := conn.Read(first)
 	b.remove(conn)
 	close(stop)
+	// Wait for the goroutine, or it could set its deadline after the deadline is cleared below.
 	closing.Wait()
 	if n == 0 || err != nil || conn.SetReadDeadline(time.Time{}) != nil {
 		conn.Close()

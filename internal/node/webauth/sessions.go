@@ -9,7 +9,7 @@ import (
 const (
 	sessionTTL  = 12 * time.Hour
 	ticketTTL   = 2 * time.Minute
-	maxSessions = 1000 // after which the oldest ends
+	maxSessions = 1000 // at this limit, the oldest session is evicted
 )
 
 // sessions stores sessions and tickets.  It is safe for concurrent use.
@@ -53,7 +53,8 @@ func (s *sessions) add(to map[string]session, c caller, lasts time.Duration) str
 	return id
 }
 
-// isValid may read the secret file, so it runs outside the lock.
+// isValid reports whether the session is neither expired nor revoked.  It may read the secret file,
+// so call it without the lock.
 func (x session) isValid() bool { return time.Now().Before(x.ends) && !x.caller.identity.Revoked() }
 
 func (s *sessions) find(id string) (caller, bool) {
@@ -61,7 +62,7 @@ func (s *sessions) find(id string) (caller, bool) {
 	x, ok := s.byID[id]
 	s.mu.Unlock()
 	if ok && !x.isValid() {
-		s.end(id) // for good, even if the secret comes back
+		s.end(id) // the session stays ended even if the secret is restored
 		return caller{}, false
 	}
 	return x.caller, ok
