@@ -65,7 +65,7 @@ func (e *events) replicas(ctx context.Context, name string) ([]console.Replica, 
 }
 
 // serve returns when ctx and all calls have ended.
-func (e *events) serve(ctx context.Context) { e.daemon.Serve(ctx) } // its error is that ctx ended
+func (e *events) serve(ctx context.Context) { e.daemon.Serve(ctx) } // the error only says that ctx has ended
 
 // client returns a client with the identity of ctx's caller.
 func (e *events) client(ctx context.Context) (*pyroevents.Client, error) {
@@ -82,7 +82,7 @@ func (e *events) Topics(ctx context.Context) ([]console.Topic, error) {
 	infos, err := c.Topics(ctx)
 	var topics []console.Topic
 	for _, i := range infos {
-		if i.Kind != "durable" { // the registry knows more about those
+		if i.Kind != "durable" { // the registry knows more about durable topics
 			topics = append(topics, console.Topic{Name: i.Pattern, Subscribers: i.Streams + i.Callbacks, Published: i.Published})
 		}
 	}

@@ -32,9 +32,9 @@ type Options struct {
 	Events, Objects *expose.Servant
 	// Broker is the broker behind Events.  With nil, the pages of consumer groups are missing.
 	Broker *broker.Broker
-	// Replicated returns the statistics of that service; it may be nil.
+	// Replicated returns the statistics of replicated objects.  It may be nil.
 	Replicated func() conductor.Stats
-	// Members is that of console.Options.
+	// Members is passed on as console.Options.Members.
 	Members func(group string) []naming.MemberStats
 	// Traffic counts the node's calls.
 	Traffic *Traffic
@@ -85,7 +85,11 @@ func New(opts Options) (*Page, error) {
 		return nil, err
 	}
 	c := opts.Console
-	c.Facts, c.Traffic, c.Events, c.Replicas, c.Logger = p.tell, opts.Traffic.total, p.events, p.events.replicas, opts.Logger
+	c.Facts = p.tell
+	c.Traffic = opts.Traffic.total
+	c.Events = p.events
+	c.Replicas = p.events.replicas
+	c.Logger = opts.Logger
 	c.Load, c.Members = p.load, opts.Members
 	if opts.Broker != nil {
 		c.Events = &jobs{p.events, opts.Broker}
@@ -124,7 +128,9 @@ func (p *Page) tell() console.Facts {
 	f := console.Facts{Started: p.started}
 	if n := p.node.Load(); n != nil {
 		s := (*n).Stats()
-		f.Disk, f.Free, f.Data, f.WritesWait, f.LostEvents = s.DiskBytes, s.DiskFreeBytes, s.DataBytes, s.WritesWaiting, s.SegmentsLost
+		f.Disk, f.Free, f.Data = s.DiskBytes, s.DiskFreeBytes, s.DataBytes
+		f.WritesWait = s.WritesWaiting
+		f.LostEvents = s.SegmentsLost
 	}
 	if p.opts.Certificates != nil {
 		f.Certificates = certificates(p.opts.Certificates())
@@ -184,7 +190,7 @@ type load struct {
 	stage *atomic.Pointer[string]
 	out   atomic.Pointer[string] // the stage that Drain made
 	check func() error           // may be nil
-	mu    chanlock.Mutex         // serializes Drain, so that none sees a drain that is then taken back
+	mu    chanlock.Mutex         // serializes Drain, so that no call sees a drain that is then rolled back
 }
 
 // Out implements console.Load.
@@ -195,8 +201,8 @@ func (l *load) Out() string {
 	return ""
 }
 
-// Drain implements console.Load.  It checks again once the node is unready, so that of two nodes that
-// are drained at the same time, at least one sees the other.
+// Drain implements console.Load.  It checks again after it has marked the node unready.  If two
+// nodes are drained at the same time, at least one of them then sees the other.
 func (l *load) Drain(reason string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
