@@ -57,7 +57,7 @@ var causes = []struct {
 	{regexp.MustCompile(`escape character|hexdecimal`), regexp.MustCompile(`"[^"\n]*\\`), "has a backslash in double quotes: use single quotes"},
 }
 
-// SyntaxError makes one line of an error of the YAML parser, and adds the likely cause.
+// SyntaxError turns an error of the YAML parser into one line, and adds the likely cause.
 func SyntaxError(err error, text []byte) error {
 	message := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n  ", " "), "yaml: ")
 	for _, c := range causes {
@@ -76,7 +76,7 @@ func IsNull(n *yaml.Node) bool { return n == nil || n.ShortTag() == "!!null" }
 
 // Entry is a key of a mapping with its value.
 type Entry struct {
-	Key   string // as it was written
+	Key   string // the spelling in the file
 	Line  int
 	Value *yaml.Node // never an alias
 }
@@ -138,11 +138,11 @@ func Settings(n *yaml.Node) ([]Entry, error) {
 	return entries, err
 }
 
-// Text returns the value, and whether it is a single one.
+// Text returns the value, and reports whether it is a scalar.
 func (e Entry) Text() (string, bool) { return scalar(e.Value) }
 
-// List returns the items of a list of single values, and whether it is one.  A single value counts
-// as a list of one.
+// List returns the items of a list of scalars, and false for any other value.  A single scalar
+// counts as a list with one item.
 func (e Entry) List() ([]string, bool) {
 	items := []*yaml.Node{e.Value}
 	if e.Value.Kind == yaml.SequenceNode {
