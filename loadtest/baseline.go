@@ -34,10 +34,10 @@ var baselineNames = []string{baselineRawTCP, baselinePyro5}
 // Baselines returns the valid values of [Settings.Baseline].
 func Baselines() []string { return baselineNames }
 
-// baselineTime is how long each is measured, if the run itself is not shorter.
+// baselineTime is the duration of each baseline, unless the run itself is shorter.
 const baselineTime = 3 * time.Second
 
-// baselines measures what was asked for, one after the other, before the load begins.
+// baselines measures the configured baselines one after the other, before the load begins.
 func (r *run) baselines(ctx context.Context) ([]report.Baseline, error) {
 	var all []report.Baseline
 	for _, name := range r.cfg.Baseline {
@@ -126,7 +126,7 @@ func (r *run) stockPyro5(ctx context.Context) ([]traffic.Work, func() error, err
 	return works, stop, nil
 }
 
-// serving waits for the line in which a servant says under which URI it serves.
+// serving waits for a servant to print its URI.
 func (r *run) serving(ctx context.Context, p *spawn.Process) (python.URI, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -137,8 +137,8 @@ func (r *run) serving(ctx context.Context, p *spawn.Process) (python.URI, error)
 	return python.ParseURI(line)
 }
 
-// rawTCP starts a server that answers bytes with bytes, and passes as many to and fro as each
-// work's messages have.
+// rawTCP starts a raw TCP server.  Its workloads exchange as many bytes as the requests and replies
+// of the run's workloads have.
 func (r *run) rawTCP(ctx context.Context) (works []traffic.Work, stop func() error, err error) {
 	p, err := spawn.Start(baselineRawTCP, exec.Command(r.cfg.Program, "loadtest", "rawtcp"))
 	if err != nil {
@@ -174,7 +174,7 @@ func (r *run) rawTCP(ctx context.Context) (works []traffic.Work, stop func() err
 	return works, stop, nil
 }
 
-// messageBytes measures how many bytes the request and the reply of a work have.
+// messageBytes measures the sizes of a workload's request and reply.
 func (r *run) messageBytes(ctx context.Context, w Work) (request, reply int, err error) {
 	kind := w.kind()
 	members, err := r.target.members(ctx)
@@ -195,7 +195,8 @@ func (r *run) messageBytes(ctx context.Context, w Work) (request, reply int, err
 	on := endpoints{object: &bounded{p, r.cfg.Timeout}, method: r.cfg.method, args: r.cfg.args}
 	call := kind.make(w, on)
 	var before [2]int64
-	for range 2 { // the first one connects
+	// Only the second call counts, since the first includes the handshake.
+	for range 2 {
 		before = [2]int64{sent.Load(), received.Load()}
 		if err := call(core.WithCorrelationID(ctx, ledger.ID{}), ledger.ID{}); err != nil {
 			return 0, 0, err
@@ -267,11 +268,11 @@ func serveRaw(ctx context.Context, conn net.Conn) {
 	}
 }
 
-// rawClient is the other side: a pool of connections, as the proxies have.
+// rawClient is the client of the raw baseline.  It pools connections, as a proxy does.
 type rawClient struct {
 	address        string
 	request, reply int
-	slots          chan struct{} // nil without a bound
+	slots          chan struct{} // semaphore for connections; nil if they are unlimited
 	idle           chan *rawConn
 }
 

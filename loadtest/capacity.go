@@ -34,8 +34,10 @@ type CapacityOptions struct {
 }
 
 const (
-	maxOverload   = 10
-	minTrialCalls = 20 // of a trial below one call per second, so that a growing backlog shows
+	maxOverload = 10
+	// minTrialCalls is the fewest calls in a trial below one call per second.  With fewer, a
+	// growing backlog would not show.
+	minTrialCalls = 20
 )
 
 func (o CapacityOptions) search(c *Config) search.Options {
@@ -92,7 +94,7 @@ func FindCapacity(ctx context.Context, cfg *Config, opts CapacityOptions, progre
 	if err := opts.Check(cfg); err != nil {
 		return nil, err
 	}
-	withFaults, _ := cfg.slo.ForCapacity(len(cfg.faults) > 0) // Check has seen its error
+	withFaults, _ := cfg.slo.ForCapacity(len(cfg.faults) > 0) // Check has already tested for an error
 	if err := errors.Join(cfg.checkWorksOfSLO(), cfg.checkPhasesOfSLO(withFaults)); err != nil {
 		return nil, err
 	}
@@ -182,7 +184,8 @@ func (c *capacitySearch) search(faults []fault.Spec, opts search.Options) error 
 	return err
 }
 
-// searchWithFaults adds the second search.  Faults add no capacity, so it stays within the first's.
+// searchWithFaults adds the second search.  Faults add no capacity, so the result of the first
+// search is its upper bound.
 func (c *capacitySearch) searchWithFaults(opts search.Options) error {
 	without := c.result.Searches[0]
 	opts.Start, opts.Max = without.Rate, without.Rate
@@ -227,8 +230,8 @@ func (c *capacitySearch) trial(cfg Config, title string, rate float64) (report.T
 	return t, nil
 }
 
-// measure makes the run of a trial.  Overload only fails the trial.  Anything else that fails the run
-// is an error: a search must not hide a lost call by settling for a lower rate.
+// measure runs one trial.  Overload only fails the trial.  Anything else that fails the run is an
+// error: a search must not hide a lost call by settling for a lower rate.
 func (c *capacitySearch) measure(cfg Config, rate float64) (report.Trial, error) {
 	cfg.steps = []traffic.Step{{Rate: rate, For: cfg.Length()}}
 	cfg.trial = c.trials

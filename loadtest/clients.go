@@ -20,7 +20,7 @@ const (
 
 var clientNames = []string{clientGo, clientThreads, clientAsyncio}
 
-// caller makes the calls of works.
+// caller makes the calls of the workloads.
 type caller interface {
 	Call(ctx context.Context, method string, out any, args ...any) error
 }
@@ -63,7 +63,7 @@ func (c *Config) checkClients() error {
 	return errors.Join(errs...)
 }
 
-// startClients returns what makes the calls of the run.
+// startClients starts the clients of --client, and returns a caller that uses them in turn.
 func (r *run) startClients(ctx context.Context, nodes []string) (caller, error) {
 	c := r.cfg
 	if !c.pythonClients() {
@@ -82,7 +82,8 @@ func (r *run) startClients(ctx context.Context, nodes []string) (caller, error) 
 		if err != nil {
 			return nil, err
 		}
-		r.pythons, turns.callers = append(r.pythons, p), append(turns.callers, p)
+		r.pythons = append(r.pythons, p)
+		turns.callers = append(turns.callers, p)
 	}
 	return turns, nil
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
-// checkWorksOfSLO refuses a condition on a workload that the run does not have.  It accepts all as long
-// as a script has not been imported.
+// checkWorksOfSLO refuses a condition on a workload that the run does not have.  It accepts every
+// condition until a script has been imported, since its tasks are unknown before.
 func (c *Config) checkWorksOfSLO() error {
 	if c.SLO == "" || len(c.works) == 0 {
 		return nil
@@ -33,7 +33,7 @@ func (c *Config) checkPhasesOfSLO(slo report.SLO) error {
 	return slo.CheckPhases(names)
 }
 
-// faultPhases returns all that the faults may add to the name of a phase.
+// faultPhases returns every suffix that the faults may add to the name of a phase.
 func (c *Config) faultPhases() []string {
 	if len(c.faults) == 0 {
 		return []string{""}
@@ -50,7 +50,7 @@ func (c *Config) faultPhases() []string {
 	return names
 }
 
-// possibleFaults returns what a fault may turn out to be when it is injected.
+// possibleFaults returns the faults that may be drawn for a random fault, or else f itself.
 func possibleFaults(f fault.Spec) []fault.Spec {
 	if f.Kind != fault.Random {
 		return []fault.Spec{f}

@@ -25,14 +25,14 @@ type Config struct {
 	DroppedSLO []string
 
 	spawn    *Spawn     // nil: the target is ref
-	programs []*program // of the user, in the order of --spawn
+	programs []*program // the user's programs, in the order of --spawn
 	ref      python.Reference
-	method   string // of --call
+	method   string // the method that --call names
 	args     *arguments.List
 	works    []Work
 	steps    []traffic.Step
 	faults   []fault.Spec
-	exec     commands // that break what runs elsewhere
+	exec     commands // the commands of --fault-exec
 	slo      report.SLO
 
 	proxied bool // use the fault-injecting proxy even without network faults
@@ -46,7 +46,7 @@ func (c *Config) object() core.ProxyOptions {
 	return opts
 }
 
-// load is what the generator is asked to do.
+// load returns the settings for the traffic generator.
 func (c *Config) load() traffic.Load {
 	return traffic.Load{Callers: c.Callers, Steps: c.steps, For: c.Duration, Warmup: c.Warmup, Drain: c.Drain, Seed: c.Seed}
 }
@@ -54,7 +54,7 @@ func (c *Config) load() traffic.Load {
 // Length is the duration of the recorded load.
 func (c *Config) Length() time.Duration { return c.load().Duration() }
 
-// Bounds of the interval that is chosen when none was.
+// Bounds of the default reporting interval.
 const (
 	minInterval   = 100 * time.Millisecond
 	maxInterval   = 10 * time.Second
@@ -78,7 +78,7 @@ func (c *Config) linkFaults() bool {
 	return c.proxied
 }
 
-// The words for targets of faults, and the beginnings of names.
+// The keywords for fault targets, and the prefixes of process names.
 const (
 	targetReplica  = "replica"
 	targetPrimary  = "primary"

@@ -26,15 +26,17 @@ import (
 const ControlObject = "loadtest.control"
 
 const (
-	maxMarks       = 1000 // phases that can be begun from outside; each is kept, with some kilobytes
+	// maxMarks limits the phases that the control object may begin, since each takes some
+	// kilobytes.
+	maxMarks       = 1000
 	maxMarkRunes   = 100
-	controlGoodbye = time.Second // for the answer to stop
+	controlGoodbye = time.Second // time to send the reply to stop()
 )
 
-// errStopped ends a load that was told to stop.
+// errStopped is the cause with which the control object's stop() cancels the load.
 var errStopped = errors.New("told to stop")
 
-// control is the object, and the daemon that serves it.
+// control is the control object and its daemon.
 type control struct {
 	daemon *core.Daemon
 	begun  <-chan struct{} // closed when recording has begun
@@ -42,8 +44,8 @@ type control struct {
 	stop   func()
 }
 
-// listenControl binds the address, so that one that cannot be is found out before anything starts.
-// Those who connect wait until it serves.
+// listenControl binds the address early, so that a bad address fails before anything starts.
+// Clients that connect wait until serve is called.
 func listenControl(address string) (*control, error) {
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
@@ -56,7 +58,7 @@ func listenControl(address string) (*control, error) {
 	return &control{daemon: d}, nil
 }
 
-// serve serves until the function that it returns has been called.
+// serve serves the control object in the background until end is called.
 func (c *control) serve() (end func(), err error) {
 	if _, err := c.daemon.Register(ControlObject, c.servant(), expose.Options{}); err != nil {
 		return nil, err
@@ -64,7 +66,7 @@ func (c *control) serve() (end func(), err error) {
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
-		_ = c.daemon.Serve(context.Background()) // ended by Shutdown; who cannot connect any more sees it
+		_ = c.daemon.Serve(context.Background()) // Shutdown ends it; clients notice any other failure
 	}()
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), controlGoodbye)
@@ -110,7 +112,7 @@ func checkMark(name string) error {
 	return nil
 }
 
-// phaseDict is a phase for callers in any language, under the names that it has in the report.
+// phaseDict converts a phase to a dict with the keys that it has in the JSON report.
 func phaseDict(p report.Phase) map[string]any {
 	errs := map[string]any{}
 	for kind, n := range p.Errors {
@@ -127,7 +129,7 @@ func phaseDict(p report.Phase) map[string]any {
 	}
 }
 
-// checkControl says what is wrong with the address of --control.
+// checkControl validates the address of --control.
 func checkControl(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	_, portErr := strconv.ParseUint(port, 10, 16)

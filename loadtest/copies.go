@@ -27,20 +27,20 @@ const minStopTimeout = 30 * time.Second
 // programCopy is one of the copies of a program.
 type programCopy struct {
 	program  *program
-	number   int // from 1
+	number   int // starts at 1
 	name     string
 	logPath  string
 	latest   atomic.Pointer[launch] // nil before the first start
-	runsNext atomic.Bool            // a rollout has given it the command of --next
+	runsNext atomic.Bool            // true while a rollout has deployed the command of --next
 }
 
-// launch is the life of a copy from one start to its end.
+// launch is one execution of a copy, from start to exit.
 type launch struct {
 	*proctree.Tree
 	at          time.Time
 	stopTimeout time.Duration
-	ending      atomic.Bool   // the run has asked it to end
-	judged      chan struct{} // closed when it is gone, and the world knows whether that was a failure
+	ending      atomic.Bool   // true once the run has asked the process to exit
+	judged      chan struct{} // closed when the process is gone and any failure is recorded
 }
 
 // programEnv returns the variables that lead a program to the spawned nodes.  The empty ones override
@@ -101,7 +101,7 @@ func (w *world) launch(ctx context.Context, c *programCopy) error {
 	}
 	cmd := spawn.Shell(context.WithoutCancel(ctx), forCopy(command, c.number))
 	cmd.Stdout, cmd.Stderr = log, log
-	// Python buffers what it prints to a file, and a killed process would take those lines with it.
+	// Python buffers output to a file, so a killed process would lose its last lines.
 	cmd.Env = slices.Concat(os.Environ(), w.programEnv(), []string{"PYTHONUNBUFFERED=1"})
 	l := &launch{at: time.Now(), stopTimeout: max(minStopTimeout, w.cfg.FaultTimeout), judged: make(chan struct{})}
 	if l.Tree, err = proctree.Start(cmd, l.stopTimeout); err != nil {
@@ -186,7 +186,8 @@ func (w *world) endPrograms(ctx context.Context, sig syscall.Signal) error {
 	return errors.Join(errs...)
 }
 
-// stopPrograms shuts the programs down at the end of a run, which fails if one has exited by itself.
+// stopPrograms shuts the programs down at the end of a run.  The run fails if a program has exited
+// by itself.
 func (r *run) stopPrograms(ctx context.Context) {
 	if err := r.world.endPrograms(ctx, syscall.SIGTERM); err != nil {
 		r.problem(false, "%v", err)

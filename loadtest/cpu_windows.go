@@ -14,6 +14,6 @@ func cpuTime() time.Duration {
 	if err := syscall.GetProcessTimes(process, &created, &ended, &kernel, &user); err != nil {
 		return 0
 	}
-	ticks := func(f syscall.Filetime) int64 { return int64(f.HighDateTime)<<32 + int64(f.LowDateTime) } // of 100 ns
+	ticks := func(f syscall.Filetime) int64 { return int64(f.HighDateTime)<<32 + int64(f.LowDateTime) } // a tick is 100 ns
 	return time.Duration(100 * (ticks(kernel) + ticks(user)))
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// canApplyElsewhere refuses faults that a target which runs elsewhere cannot have.
+// canApplyElsewhere refuses faults that cannot be injected into an external target.
 func (c *Config) canApplyElsewhere() error {
 	var errs []error
 	var err error
@@ -41,7 +41,8 @@ func (c *Config) canApplyElsewhere() error {
 			errs = append(errs, fmt.Errorf("--fault %s: %s has no name server that knows the nodes: call it by its name (PYRONAME:…)", f, c.ref))
 		default:
 			do, undo := actionsOf(f)
-			ofProcesses, needed = append(ofProcesses, f.String()), append(needed, do, undo)
+			ofProcesses = append(ofProcesses, f.String())
+			needed = append(needed, do, undo)
 		}
 	}
 	switch {
@@ -55,17 +56,17 @@ func (c *Config) canApplyElsewhere() error {
 	return errors.Join(errs...)
 }
 
-// elsewhere breaks a target that runs elsewhere: its connections to this generator, and its
-// processes by commands.
+// elsewhere injects faults into an external target.  Network faults affect this generator's
+// connections, and process faults run the commands of --fault-exec.
 type elsewhere struct {
 	*target
 	exec    commands
-	timeout time.Duration // of a command
+	timeout time.Duration // limit for each command
 
 	mu        sync.Mutex // protects what follows
 	processes map[string]process
-	broken    map[string]bool // by name: killed, stopped or paused by this run
-	abandoned map[string]bool // those of broken that this run will not start again
+	broken    map[string]bool // names of the processes that this run has killed, stopped or paused
+	abandoned map[string]bool // the broken processes that this run will not restart
 }
 
 var _ fault.Injector = (*elsewhere)(nil)
@@ -84,21 +85,21 @@ func (e *elsewhere) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) (
 		return nil, err
 	}
 	if one(s.Target) {
-		return oneOf(names, rng, "") // there are some
+		return oneOf(names, rng, "") // names is not empty
 	}
 	return names, nil
 }
 
-// one reports whether a word stands for one of several targets.
+// one reports whether a target keyword selects a single process out of several.
 func one(target string) bool {
 	return target == targetReplica || target == targetLeader || target == targetFollower
 }
 
-// candidates returns the names of those that a fault may be applied to now: at least one, or an
-// error.
+// candidates returns the names of the processes that a fault may hit now.  It returns at least one
+// name, or an error.
 func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, error) {
 	if s.Kind.IsRolling() {
-		return []string{s.Target}, nil // only the user's command knows what it stands for
+		return []string{s.Target}, nil // only the user's command can resolve the target
 	}
 	var found []process
 	if !slices.Contains([]string{targetLeader, targetFollower, targetNodes}, s.Target) {
@@ -113,12 +114,15 @@ func (e *elsewhere) candidates(ctx context.Context, s fault.Spec) ([]string, err
 		primary, hasPrimary := primaryOf(members)
 		anyone := s.Target == targetReplica || s.Target == targetReplicas || s.Target == targetAll
 		for _, m := range members {
-			if anyone && m.Alive || s.Target == m.ID || s.Target == targetPrimary && hasPrimary && m.ID == primary {
+			isWantedPrimary := s.Target == targetPrimary && hasPrimary && m.ID == primary
+			if (anyone && m.Alive) || s.Target == m.ID || isWantedPrimary {
 				found = append(found, process{m.ID, processServer, m.URI.Host, m.URI.Port})
 			}
 		}
 	}
-	if s.Target == targetAll || len(found) == 0 && !s.Kind.OnLink() && s.Target != targetReplica && s.Target != targetReplicas {
+
+	onlyServers := s.Target == targetReplica || s.Target == targetReplicas
+	if s.Target == targetAll || (len(found) == 0 && !s.Kind.OnLink() && !onlyServers) {
 		nodes, err := e.nodes(ctx, s.Target)
 		if err != nil {
 			return nil, err
@@ -158,7 +162,7 @@ func (e *elsewhere) nodes(ctx context.Context, target string) ([]process, error)
 		if err != nil {
 			return nil, fmt.Errorf("node %s: %w", n.ID, err)
 		}
-		number, _ := strconv.Atoi(port) // 0 is no port, either
+		number, _ := strconv.Atoi(port) // an invalid port becomes 0
 		found = append(found, process{n.ID, processNode, host, number})
 	}
 	return found, nil
@@ -196,8 +200,8 @@ func (e *elsewhere) noticeRestarts(ctx context.Context, found []process) {
 	wg.Wait()
 }
 
-// intact remembers where processes are, and returns the names of those that this run has not
-// broken, in order.
+// intact records the addresses of the processes.  It returns the sorted names of the processes that
+// this run has not broken.
 func (e *elsewhere) intact(found []process) []string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -227,7 +231,8 @@ func (e *elsewhere) Inject(ctx context.Context, s fault.Spec, name string) (func
 		return nil, e.act(ctx, do, name)
 	}
 	e.mark(name, do != actionRestart)
-	// A command that failed may have done its work all the same: what can be undone is undone.
+	// A command that failed may still have taken effect, so the undo function is returned along
+	// with the error.
 	err := e.act(ctx, do, name)
 	if undo == "" {
 		e.mu.Lock()
@@ -244,9 +249,9 @@ func (e *elsewhere) Inject(ctx context.Context, s fault.Spec, name string) (func
 	}, err
 }
 
-// act does something to a process, and returns when the command has ended.  The end of the run does
-// not break the command off, which could leave the process down; it has a time of its own.  A rollout
-// or rollback may take minutes, however, so an abort ends it.
+// act runs the command for an action on a process, and waits for it.  Only the command's own
+// timeout interrupts it, since canceling it with the run could leave the process down.  A rollout
+// or rollback may take minutes, however, so ctx does cancel it.
 func (e *elsewhere) act(ctx context.Context, a action, name string) error {
 	p := e.process(name)
 	command, err := e.exec.fill(a, p)
@@ -259,7 +264,7 @@ func (e *elsewhere) act(ctx context.Context, a action, name string) error {
 	return execute(ctx, command, e.timeout)
 }
 
-// process returns what is known of a target.  That of a rollout has only its name.
+// process looks a target up by name.  For the target of a rollout, only the name is set.
 func (e *elsewhere) process(name string) process {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -282,10 +287,10 @@ func (t *target) uri(id string) python.URI {
 // Step is an action that a run would take against an external target.
 type Step struct {
 	Fault   string `json:"fault"`
-	At      string `json:"at"` // since the start of recording
+	At      string `json:"at"` // time since the start of recording
 	Target  string `json:"target"`
 	OneOf   int    `json:"one_of"`  // number of candidates that the target is drawn from; 1: it is certain
-	Command string `json:"command"` // empty: connections of the generator are broken
+	Command string `json:"command"` // empty for a network fault
 }
 
 // DryRun resolves the targets of all faults, and returns what a run would do to them.  It generates
@@ -299,7 +304,7 @@ func DryRun(ctx context.Context, cfg *Config) ([]Step, error) {
 	return newElsewhere(t).steps(ctx)
 }
 
-// steps returns what the faults of the run would do if they came now.
+// steps returns the steps that the run's faults would take if they were injected now.
 func (e *elsewhere) steps(ctx context.Context) ([]Step, error) {
 	var steps []Step
 	var errs []error
@@ -325,7 +330,7 @@ func (e *elsewhere) steps(ctx context.Context) ([]Step, error) {
 	return steps, errors.Join(errs...)
 }
 
-// stepsOf returns what a fault does to one target, and what undoes it.
+// stepsOf returns the step that injects a fault into one target, and the step that undoes it.
 func (e *elsewhere) stepsOf(f fault.Spec, name string) ([]Step, error) {
 	step := Step{Fault: f.String(), At: f.At.String(), Target: name}
 	if f.Kind.OnLink() {

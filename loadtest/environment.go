@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
-// environment tells what machine this is.
+// environment describes this machine for the report.
 func environment(ctx context.Context, cfg *Config) report.Environment {
 	e := report.Environment{
 		OS: runtime.GOOS, Arch: runtime.GOARCH, CPUs: runtime.GOMAXPROCS(0), CPU: cpuModel(), Kernel: kernel(),
@@ -45,8 +45,8 @@ func pythonVersion(ctx context.Context, python string) string {
 }
 
 // quietGC lets the collector run less often while calls are measured: the generator's heap is
-// small, and each collection costs callers that share its CPUs some latency.  It returns what sets
-// it back.
+// small, and each collection costs callers that share its CPUs some latency.  The returned function
+// restores the previous setting.
 func quietGC() (restore func()) {
 	old := debug.SetGCPercent(400)
 	return func() { debug.SetGCPercent(old) }

@@ -32,8 +32,8 @@ const (
 	actionRollback = action(fault.Rollback)
 )
 
-// signals are the names of the signals by which an action can be done, as kill(1) and systemctl(1)
-// take them.  Starting needs more.
+// signals maps an action to the name of its signal, as kill(1) and systemctl(1) take it.  No signal
+// can start a process.
 var signals = map[action]string{actionKill: "KILL", actionStop: "TERM", actionPause: "STOP", actionResume: "CONT"}
 
 var actions = []action{actionKill, actionStop, actionStart, actionRestart, actionPause, actionResume, actionRollout, actionRollback}
@@ -54,11 +54,11 @@ func actionsOf(f fault.Spec) (do, undo action) {
 	return action(f.Kind), ""
 }
 
-// commands are the shell commands of --fault-exec, with placeholders.  The one for "" does every
-// action that has none of its own, except for a rollout or rollback.
+// commands are the shell commands of --fault-exec, with placeholders.  The key "" holds the default
+// command, which covers every action except rollout and rollback.
 type commands map[action]string
 
-// process is what a command is aimed at.
+// process is the target of a command.
 type process struct {
 	name string // id of the member, or of the node
 	kind string // processServer or processNode
@@ -71,7 +71,7 @@ const (
 	processNode   = "node"
 )
 
-// placeholders are what can be filled into a command.
+// placeholders lists the placeholders that a command may contain.
 var placeholders = []struct {
 	name  string
 	value func(p process, a action) string
@@ -92,7 +92,7 @@ func placeholderNames() string {
 	return strings.Join(names, ", ")
 }
 
-// exampleCommands are flags by which systemd does some actions.
+// exampleCommands returns sample --fault-exec flags for the needed actions, for an error message.
 func exampleCommands(needed []action) string {
 	var flags []string
 	if slices.ContainsFunc(needed, func(a action) bool { return a != "" && !a.isRolling() }) {
@@ -113,7 +113,7 @@ func exampleCommands(needed []action) string {
 
 const exampleCommand = "ssh {host} systemctl kill -s {signal} pyro"
 
-// placeholder matches {word}, and ${word}, which is the shell's.
+// placeholder matches {word}.  It also matches the shell's ${word}, so that callers can skip it.
 var placeholder = regexp.MustCompile(`\$?\{[a-z]+\}`)
 
 // parseCommands parses entries of the form [ACTION=]COMMAND.
@@ -149,7 +149,7 @@ func parseCommands(entries []string) (commands, error) {
 	return c, errors.Join(errs...)
 }
 
-// check returns an error that joins why some of the needed actions cannot be done.
+// check returns an error for each needed action that has no usable command, joined.
 func (c commands) check(needed []action) error {
 	var errs []error
 	for _, a := range actions {
@@ -175,11 +175,11 @@ func (c commands) of(a action) (command string, ok bool) {
 	return command, ok
 }
 
-// safe are the texts that mean the same to every shell, quoted or not, and are no options: names
-// and addresses come from the name server, where others registered them.
+// safe matches values that need no shell quoting and cannot be taken for an option.  Names and
+// addresses are untrusted, since others register them in the name server.
 var safe = regexp.MustCompile(`^[A-Za-z0-9_:][A-Za-z0-9_.:@/-]*$`)
 
-// fill returns the command that does a to p.
+// fill returns the command for action a, with its placeholders filled in from p.
 func (c commands) fill(a action, p process) (string, error) {
 	command, _ := c.of(a)
 	var err error
@@ -199,20 +199,22 @@ func (c commands) fill(a action, p process) (string, error) {
 	return filled, err
 }
 
-// maxOutput is how much of the output of a command that failed is kept: its end.
+// maxOutput is how many bytes are kept from the end of a failed command's output.
 const maxOutput = 2 << 10
 
 // outputWait is how long to wait for the output of processes that a command left behind.
 const outputWait = time.Second
 
-// execute runs a shell command in a process group of its own, all of which ends when the time is
-// over.  If ctx ends first, the group gets SIGTERM, so that it can clean up.
+// execute runs a shell command in its own process group, and kills the group after timeout.  If ctx
+// ends first, the group gets SIGTERM, so that it can clean up.
 func execute(ctx context.Context, command string, timeout time.Duration) error {
 	timedOut := fmt.Errorf("timed out after %v (--fault-timeout)", timeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, timedOut)
 	defer cancel()
 	var out tail
-	cmd := spawn.Shell(ctx, command) // Ctrl-C has faults undone, and must not end the command that does it
+	// The separate process group shields the command from Ctrl-C, which would otherwise kill a
+	// command that undoes a fault.
+	cmd := spawn.Shell(ctx, command)
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = &out, &out, outputWait
 	cmd.Cancel = func() error {
 		if errors.Is(context.Cause(ctx), timedOut) {

@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// worldInjector breaks what the run started.
+// worldInjector injects faults into the processes that the run has spawned.
 type worldInjector struct {
 	*world
 	loadEnded <-chan struct{}
@@ -67,7 +67,7 @@ func someOf(names []string, none string) ([]string, error) {
 	return names, nil
 }
 
-// running returns those that are neither down nor paused.
+// running returns the names of the processes that are neither down nor paused.
 func (w *world) running(names []string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -108,7 +108,8 @@ func (w worldInjector) Inject(ctx context.Context, s fault.Spec, name string) (f
 	return breakLinks(ctx, s, w.linksOf(name), w.outgoing(name))
 }
 
-// endAndStart ends a process and returns how it is started again.
+// endAndStart ends a process.  It returns a function that restarts the process, or nil if the fault
+// is permanent.
 func (w worldInjector) endAndStart(ctx context.Context, s fault.Spec, name string, sig syscall.Signal) (func(context.Context) error, error) {
 	w.mark(w.down, name, true)
 	if err := w.end(ctx, name, sig); err != nil {
@@ -149,8 +150,8 @@ func (w worldInjector) start(ctx context.Context, name string) error {
 	return w.startServer(ctx, w.server(name))
 }
 
-// awaitNode waits until a node is ready.  Its time counts only from the end of the load, since other
-// faults may deny it a quorum until then.
+// awaitNode waits until a node is ready.  The timeout starts only at the end of the load, since
+// other faults may deny it a quorum until then.
 func (w worldInjector) awaitNode(ctx context.Context, i int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -169,7 +170,7 @@ func (w worldInjector) awaitNode(ctx context.Context, i int) error {
 // restart starts a copy of a program again, and waits until it serves.
 func (w worldInjector) restart(ctx context.Context, c *programCopy) error {
 	if w.programExit() != nil {
-		return nil // the run has failed, and says why
+		return nil // the exit has already failed the run
 	}
 	if err := w.launch(ctx, c); err != nil {
 		return err
@@ -208,7 +209,7 @@ func (w worldInjector) pause(name string) (func(context.Context) error, error) {
 	}, nil
 }
 
-// linksOf are the proxies in front of a process: that of its clients first.
+// linksOf returns the proxies in front of a process.  The proxy for its clients comes first.
 func (w worldInjector) linksOf(name string) []*link.Proxy {
 	if i, ok := numbered(name, prefixNode); ok {
 		return []*link.Proxy{w.nodeLink[i-1].clients, w.nodeLink[i-1].nodes}
@@ -216,7 +217,7 @@ func (w worldInjector) linksOf(name string) []*link.Proxy {
 	return []*link.Proxy{w.server(name).link}
 }
 
-// outgoing cuts what a node sends to the other nodes.
+// outgoing returns a function that partitions a node's outgoing connections to the other nodes.
 func (w worldInjector) outgoing(name string) func() []func() {
 	return func() (heals []func()) {
 		if _, ok := numbered(name, prefixNode); !ok {
@@ -275,9 +276,9 @@ const (
 	connectedPoll    = 2 * time.Millisecond
 )
 
-// whenConnected applies f to all links and is content if it worked for one: a node may have clients
-// and no other nodes, or the reverse.  A target that nobody is connected to at the moment, because
-// callers just lost their connections, gets some time.
+// whenConnected applies f to all links, and succeeds if f succeeds for any: a node may have clients
+// but no peers, or the reverse.  It retries for up to connectedTimeout, since the callers may just
+// have lost their connections.
 func whenConnected(ctx context.Context, links []*link.Proxy, f func(*link.Proxy) error) error {
 	ctx, cancel := context.WithTimeout(ctx, connectedTimeout)
 	defer cancel()

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// checkPython returns an error unless c.Python has what the run needs.  If the default lacks that, it
-// sets c.Python to a fallback that has it.
+// checkPython returns an error unless c.Python has the packages that the run needs.  If the default
+// Python lacks them, it sets c.Python to a fallback that has them.
 func (c *Config) checkPython(ctx context.Context) error {
 	if !c.needsPython() {
 		return nil

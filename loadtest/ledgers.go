@@ -17,27 +17,28 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/servant"
 )
 
-// markTimeout bounds by how long a new member that hangs delays a fault.
+// markTimeout limits how long a new member that hangs can delay a fault.
 const markTimeout = time.Second
 
-// remoteLedgers are the ledgers of test servers that run elsewhere.
+// remoteLedgers are the ledgers of external test servers.
 //
 // Neither a member's id nor its address identifies its ledger: a restarted server may change both, and
 // keep the file.  So each member gets one call whose id is a mark, which it writes to its ledger like
 // any other.  The marks in a ledger then name the members that have used it.  This needs no support
 // from the servers, so it works with those of every release.
 type remoteLedgers struct {
-	run  uint64 // in the ids of marks; not that of the calls
+	run  uint64 // the run id in marks, which differs from the run id in calls
 	open func(python.URI) core.Caller
 
-	mu      sync.Mutex     // protects what follows
-	members []ledgerMember // in the order in which they were met; the index is in the mark
+	mu sync.Mutex // protects what follows
+	// members is in order of discovery.  A member's mark contains its index.
+	members []ledgerMember
 }
 
 type ledgerMember struct {
 	id     string
 	uri    python.URI
-	marked bool // it has acknowledged its mark
+	marked bool // true if the member has acknowledged its mark
 }
 
 // meet marks the ledgers of the members that are new.
@@ -74,7 +75,7 @@ func (l *remoteLedgers) read(ctx context.Context) iter.Seq2[ledger.ID, error] {
 		missing := make([]error, len(l.members))
 		var torn []error
 		tried := map[python.URI]error{}
-		for i, m := range slices.Backward(l.members) { // the latest are the ones that still run
+		for i, m := range slices.Backward(l.members) { // newest first, since those members still run
 			if found[uint32(i)] {
 				continue
 			}

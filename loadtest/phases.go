@@ -14,16 +14,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
-// phases gives the spans of a run their names: the step of the load, what was said from outside,
-// and before, during or after which fault.
+// phases names the phases of a run.  A name combines the step of the load, the mark set through the
+// control object, and "before", "during" or "after" a fault.
 type phases struct {
 	begin  func(name string) (traffic.Phase, error)
 	settle time.Duration // how long a fault that is over still counts as active
-	faulty bool          // there will be faults
-	marked bool          // phases may be begun from outside
+	faulty bool          // true if the run has faults
+	marked bool          // true if the control object may begin phases
 
 	mu     sync.Mutex // protects what follows
-	step   string     // empty if there is only one
+	step   string     // empty if the load has only one step
 	mark   string
 	marks  int
 	fault  string
@@ -32,7 +32,7 @@ type phases struct {
 	ended  bool
 }
 
-// nameLocked is what the phase is called now.
+// nameLocked returns the name of the current phase.
 func (p *phases) nameLocked() string { return phaseName(p.step, p.mark, p.fault) }
 
 func phaseName(step, mark, fault string) string {
@@ -62,7 +62,7 @@ func (p *phases) nextStep(step string) {
 	p.beginLocked()
 }
 
-// begun is called when someone outside begins a phase.
+// begun begins a phase for the control object, and returns the phase that has ended.
 func (p *phases) begun(mark string) (traffic.Phase, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,8 +80,8 @@ func (p *phases) begun(mark string) (traffic.Phase, error) {
 	return ended, nil
 }
 
-// begins is called when a fault is about to be applied: callers may feel it before it is in effect
-// everywhere.
+// begins starts the phase of a fault.  It must run before the injection, because callers may notice
+// the fault before it is fully in effect.
 func (p *phases) begins(label string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,19 +91,19 @@ func (p *phases) begins(label string) {
 	p.beginLocked()
 }
 
-// onFault is called for what the schedule did.
+// onFault is called when a fault has been injected or undone.
 func (p *phases) onFault(e fault.Event) {
-	if e.Err != nil || !e.Healed && e.Spec.Duration > 0 {
+	if e.Err != nil || (!e.Healed && e.Spec.Duration > 0) {
 		return
 	}
-	// It is over, or there to stay.
+	// The fault is over, or is permanent.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.active--
 	p.settleLocked(label(e.Spec, e.Round))
 }
 
-// settleLocked ends the phase of a fault a while after the last one in effect ended.
+// settleLocked schedules the "after" phase to begin in p.settle, unless a fault is still active.
 func (p *phases) settleLocked(label string) {
 	if p.active > 0 {
 		return
@@ -148,16 +148,16 @@ func label(s fault.Spec, round int) string {
 	return text
 }
 
-// watched is an injector that tells when a fault is about to be applied.
+// watched is an injector that calls begins just before each fault is injected.
 type watched struct {
 	fault.Injector
 	begins func(s fault.Spec, round int, targets []string)
 
 	mu     sync.Mutex         // protects what follows
-	rounds map[fault.Spec]int // how often each came
+	rounds map[fault.Spec]int // number of rounds so far
 }
 
-// Resolve implements [fault.Injector]: it is called once for each round, right before.
+// Resolve implements [fault.Injector].  It is called once per round, just before the injection.
 func (w *watched) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) ([]string, error) {
 	targets, err := w.Injector.Resolve(ctx, s, rng)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
 
-// checkPlatform refuses a fault of spawned processes that this operating system cannot have.
+// checkPlatform refuses a fault of spawned processes that this operating system does not support.
 func (c *Config) checkPlatform(f fault.Spec) error {
 	needsSignals := f.Kind != fault.Kill && !f.Kind.OnLink()
 	if needsSignals && runtime.GOOS == "windows" {

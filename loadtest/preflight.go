@@ -15,9 +15,9 @@ import (
 
 const (
 	preflightTries     = 20
-	preflightSlowTries = 3 // if they outlast the timeout
+	preflightSlowTries = 3 // limit once the attempts have outlasted the timeout
 	preflightPause     = 25 * time.Millisecond
-	askTimeout         = 2 * time.Second // so that a member that hangs does not hold up the start
+	askTimeout         = 2 * time.Second // keeps a hanging member from delaying the start
 )
 
 // hopeless reports whether a later successful call would not make up for err.
@@ -27,7 +27,8 @@ func hopeless(err error) bool {
 
 var errIterator = errors.New("the method returns an iterator, whose items a load test does not read: call a method that returns its whole result")
 
-// noIterators discards results, and fails if one is an iterator: its work is only done when it is read.
+// noIterators discards results, and fails if a result is an iterator.  An iterator does its work
+// only when it is read.
 type noIterators struct{ caller }
 
 // Call implements caller.
@@ -40,8 +41,8 @@ func (c noIterators) Call(ctx context.Context, method string, _ any, args ...any
 	return errIterator
 }
 
-// preflight makes a call until it succeeds, so that a target that fails some of its calls can be
-// measured, and one that fails all is an error before the load starts.
+// preflight retries a call until it succeeds.  A target that fails only some calls can thus be
+// measured, while a target that fails all calls is an error before the load starts.
 func preflight(ctx context.Context, timeout time.Duration, call func(context.Context, ledger.ID) error) error {
 	start := time.Now()
 	for try := 1; ; try++ {
@@ -65,7 +66,7 @@ func preflight(ctx context.Context, timeout time.Duration, call func(context.Con
 	}
 }
 
-// doubtOneway warns if the first member that answers sends no reply to the method.
+// doubtOneway warns if the method is one-way, according to the first member that answers.
 func (r *run) doubtOneway(ctx context.Context, members []failover.Member) {
 	for _, m := range members {
 		asking, cancel := context.WithTimeout(ctx, askTimeout)

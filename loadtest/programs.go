@@ -16,9 +16,9 @@ import (
 type program struct {
 	name    string
 	copies  int
-	command string // for the shell
+	command string // a shell command
 	next    string // the command that a rollout deploys; empty if that is the same
-	ready   string // a URL; empty if the nodes know when it serves
+	ready   string // URL of the readiness probe; empty to ask the nodes
 }
 
 // copyPlaceholder stands for the number of a copy in a command and in a URL.
@@ -183,7 +183,7 @@ func (p *program) checkReady() error {
 	return nil
 }
 
-// isReadyURL reports whether askURL can ask a URL.
+// isReadyURL reports whether askURL can probe a URL.
 func isReadyURL(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" {
@@ -195,8 +195,8 @@ func isReadyURL(text string) bool {
 	return u.Scheme == "http" || u.Scheme == "https"
 }
 
-// canApplyWithoutTestServers refuses a fault that nodes and the user's programs cannot have.  It
-// leaves faults of nodes alone.
+// canApplyWithoutTestServers refuses a fault that needs test servers.  It does not check faults
+// that target only nodes.
 func (c *Config) canApplyWithoutTestServers(f fault.Spec) error {
 	isSet := slices.Contains([]string{targetReplica, targetReplicas, targetPrimary, fault.Any}, f.Target)
 	hitsProgram := isSet || c.isProgramTarget(f.Target) || (f.Target == targetAll && c.hasPrograms())

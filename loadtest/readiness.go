@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	readyTimeout = time.Minute // for a program to serve
+	readyTimeout = time.Minute // time for a program to become ready
 	readyPoll    = 100 * time.Millisecond
-	probeTimeout = 2 * time.Second // of one question to a node or program
+	probeTimeout = 2 * time.Second // limit for one request to a node or program
 )
 
 // awaitPrograms returns when every copy of a program serves, except those that a fault keeps down.
@@ -110,7 +110,8 @@ func (w *world) checkCopies(ctx context.Context, p *program, copies []*programCo
 	return copies[0], fmt.Errorf("waited for %d servers or workers of the group, replicated object or consumer group %q, and %s", len(copies), p.name, found)
 }
 
-// knownReasons returns what the nodes know of why servers are not ready, as a part of an error text.
+// knownReasons returns the nodes' reasons why servers are not ready, formatted for an error
+// message.
 func (w *world) knownReasons(ctx context.Context, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -199,7 +200,7 @@ func askURL(ctx context.Context, url string) error {
 
 // service is what the nodes know of the servers behind a name.
 type service struct {
-	members    []failover.Member // for a replicated object, those that are in sync count as alive
+	members    []failover.Member // a replica counts as alive if it is in sync
 	hasPrimary bool              // one member at a time runs the calls
 }
 

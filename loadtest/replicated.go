@@ -24,11 +24,11 @@ import (
 
 // CounterOptions configure [ServeCounter].
 type CounterOptions struct {
-	Nodes        []string // host:port of each
-	Port         int      // on 127.0.0.1
-	Advertise    string   // host:port under which clients reach it, if not that
+	Nodes        []string // host:port of each node
+	Port         int      // listening port on 127.0.0.1
+	Advertise    string   // host:port for clients, if it differs from the listening address
 	Primary      bool     // see [replica.Options]
-	PaddingBytes int      // added to the state
+	PaddingBytes int      // bytes added to the state
 }
 
 // ServeCounter serves a Go replica of the counter that "--spawn replicated=3" calls, until ctx
@@ -49,10 +49,11 @@ func ServeCounterAs(ctx context.Context, name string, opts replica.Options) erro
 	return counter.Serve(ctx, new(counter.Counter), name, opts)
 }
 
-// checkReplicated refuses what the counter cannot do, and works that only the counter can do.
+// checkReplicated refuses settings that the replicated counter does not support, and workloads that
+// need the counter when the target is something else.
 func (c *Config) checkReplicated() error {
 	if c.Spawn != "" && c.spawn == nil {
-		return nil // an error of its own
+		return nil // parseSpawn has reported the error
 	}
 	var errs []error
 	if c.Replicated && (c.Spawn != "" || c.Call != "") {
@@ -72,11 +73,11 @@ func (c *Config) checkReplicated() error {
 	return errors.Join(errs...)
 }
 
-// statusPoll is the time between two questions about the counter's members.
+// statusPoll is the interval for polling the status of the counter's members.
 const statusPoll = 20 * time.Millisecond
 
-// replicate makes one object of the Python servers, and waits until all of them are in sync.
-// Servers with pyro_cluster have made it themselves.
+// replicate combines the Python servers into one replicated object, and waits until all of them are
+// in sync.  Servers that use pyro_cluster define the object themselves.
 func (w *world) replicate(ctx context.Context) error {
 	if !w.cfg.spawn.Package {
 		d := conductor.Definition{Get: counter.GetState, Set: counter.SetState, Read: counter.ReadOnly(), Mode: conductor.Mode(w.cfg.spawn.Mode)}
@@ -108,7 +109,8 @@ func (w *world) replicate(ctx context.Context) error {
 	})
 }
 
-// askReplicator calls a method of any node that returns the status of an object.
+// askReplicator calls a method of the replicator on any node.  The method must return the status of
+// an object.
 func (w *world) askReplicator(ctx context.Context, method string, args ...any) (*conductor.Status, error) {
 	return callReplicator(ctx, w.nodes.Addresses(), core.ProxyOptions{}, method, args...)
 }
@@ -136,7 +138,7 @@ func callReplicator(ctx context.Context, addresses []string, proxy core.ProxyOpt
 func (t *target) servers(ctx context.Context) ([]failover.Member, error) {
 	members, err := t.members(ctx)
 	c := t.cfg
-	if err != nil || c.ref.Protocol != "PYRONAME" || !c.Replicated && c.Call == "" && !c.hasScript() {
+	if err != nil || c.ref.Protocol != "PYRONAME" || (!c.Replicated && c.Call == "" && !c.hasScript()) {
 		return members, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
@@ -178,7 +180,7 @@ func primaryOf(members []failover.Member) (id string, ok bool) {
 }
 
 // poll calls try until it succeeds, for up to startTimeout.  It returns the last error that is not
-// due to the end of that time.
+// caused by that timeout.
 func poll(ctx context.Context, try func(context.Context) error) (last error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

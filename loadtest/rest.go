@@ -12,16 +12,17 @@ import (
 const (
 	restSamples  = 3                      // calls that measure the unloaded latency
 	restSlack    = 50 * time.Millisecond  // a call is prompt within twice the unloaded latency, plus this
-	restPause    = 100 * time.Millisecond // at least, after a call that was not
-	restPatience = 5 * time.Minute        // at least
+	restPause    = 100 * time.Millisecond // minimum pause after a slow or failed call
+	restPatience = 5 * time.Minute        // minimum timeout for the recovery
 )
 
-// rest lets a target work off the calls that one trial abandoned, before the next one is judged.
+// rest is the cooldown between trials, in which the target works off the calls that the previous
+// trial abandoned.
 type rest struct {
 	patience time.Duration
-	waiting  func()                 // hears that the target is still busy
+	waiting  func()                 // called if the target is still busy
 	unloaded map[Work]time.Duration // latency before the first trial
-	members  int                    // of the target at that time
+	members  int                    // number of members before the first trial
 }
 
 func newRest(cfg *Config, progress Progress) *rest {
@@ -40,7 +41,7 @@ func newFinalRest(cfg *Config, progress Progress) *rest {
 	}}
 }
 
-// learn measures the unloaded latency of a work, unless it is known.
+// learn measures the unloaded latency of a workload, unless it is known.
 func (r *rest) learn(ctx context.Context, timeout time.Duration, w Work, members int, call func(context.Context, ledger.ID) error) error {
 	// Each trial has its own topic, and removes the names that it registers.
 	if _, known := r.unloaded[w]; known || w.Kind == workPublish || w.Kind == workRegister {
@@ -61,14 +62,16 @@ func (r *rest) learn(ctx context.Context, timeout time.Duration, w Work, members
 	return nil
 }
 
-// await returns when the target answers promptly again: two to four calls, by the number of members,
-// with no slow one between them.  It returns at once if the work's unloaded latency is not known.
+// await returns when the target answers promptly again.  That takes two to four prompt calls,
+// depending on the number of members, with no slow call between them.  It returns at once if the
+// workload's unloaded latency is unknown.
 func (r *rest) await(ctx context.Context, w Work, call func(context.Context, ledger.ID) error) error {
 	unloaded, known := r.unloaded[w]
 	if !known {
 		return nil
 	}
-	deadline, told := time.Now().Add(r.patience), false
+	deadline := time.Now().Add(r.patience)
+	told := false
 	for prompt := 0; prompt <= min(r.members, restSamples); {
 		start := time.Now()
 		err := call(ctx, ledger.ID{})
@@ -95,7 +98,7 @@ func (r *rest) await(ctx context.Context, w Work, call func(context.Context, led
 			told = true
 		}
 		select {
-		case <-time.After(max(restPause, 4*unloaded)): // or these calls would keep the backlog up
+		case <-time.After(max(restPause, 4*unloaded)): // without a pause, the probes would sustain the backlog
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

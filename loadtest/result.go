@@ -58,7 +58,7 @@ func (r *run) report(ctx context.Context, m *measurement, members []failover.Mem
 	return rep
 }
 
-// doubts notes what was wrong with the load itself.
+// doubts records the problems of the load itself.
 func (r *run) doubts(m *measurement) {
 	for _, p := range r.pythons {
 		if err := p.Err(); err != nil {
@@ -181,7 +181,7 @@ func phase(p traffic.Phase) report.Phase {
 		first = millis(p.FirstGood)
 	}
 	if p.Good == 0 && len(p.Errors) > 0 {
-		p.Gap = max(p.Gap, p.To-p.From) // a wait that went on after it
+		p.Gap = max(p.Gap, p.To-p.From) // the gap continued past the end of the phase
 	}
 	return report.Phase{
 		Name: p.Name, From: p.From.Seconds(), To: p.To.Seconds(), Rate: p.Rate, Counts: countsOf(p.Counts), FirstGoodMS: first,
@@ -205,8 +205,7 @@ func countsOf(c traffic.Counts) report.Counts {
 	return report.Counts{Good: c.Good, Errors: errs, Latency: l, GapMS: gap}
 }
 
-// compareBaselines sets the run's first phase, in which nothing was broken yet, against each
-// baseline.
+// compareBaselines compares each baseline with the run's first phase, which precedes all faults.
 func compareBaselines(baselines []report.Baseline, phases []report.Phase) []report.Baseline {
 	if len(phases) == 0 {
 		return baselines

@@ -17,7 +17,8 @@ import (
 // and any other fault of the same process take turns, since both would stop and start it.
 type deployer struct {
 	worldInjector
-	// onReplace is called before a process is stopped, and its result when the new one is ready.
+	// onReplace is called before a process is stopped.  The function that it returns is called when
+	// the new process is ready.
 	onReplace func(s fault.Spec, name string) (onReady func())
 
 	turns     sync.Mutex      // protects what follows

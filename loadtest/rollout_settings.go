@@ -10,8 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
 
-// checkRollouts refuses rollouts and rollbacks that would not do what they say, and a --next that
-// would never run.
+// checkRollouts refuses rollouts and rollbacks that have no valid target, and a --next that would
+// never run.
 func (c *Config) checkRollouts() error {
 	var errs []error
 	var rolledOut []string

@@ -25,20 +25,24 @@ import (
 // Progress receives the progress of a run.  Its methods are called one at a time and must not block
 // for long.
 type Progress interface {
-	Stage(text string)                        // what is being done
-	Interval(i report.Interval, phase string) // an interval of the load is over
-	Fault(e fault.Event)                      // a fault was applied or undone
-	Baseline(b report.Baseline)               // a baseline was measured
+	// Stage reports the current activity.
+	Stage(text string)
+	// Interval reports a completed interval of the load.
+	Interval(i report.Interval, phase string)
+	// Fault reports that a fault was injected or undone.
+	Fault(e fault.Event)
+	// Baseline reports a measured baseline.
+	Baseline(b report.Baseline)
 }
 
 // run is the state of one run.
 type run struct {
 	cfg      *Config
 	progress Progress
-	id       uint64                  // of the run, in the ids of its calls
+	id       uint64                  // part of every call id
 	abort    context.CancelCauseFunc // cuts the run short
 
-	world   *world // nil: the target runs elsewhere
+	world   *world // the testbed; nil if the target is external
 	target  *target
 	client  caller // makes the calls to target
 	pythons []*pyclient.Process
@@ -49,7 +53,7 @@ type run struct {
 	events  *events.Client  // nil unless the workload is publish
 	topic   *topic.Topic
 	phases  *phases
-	control *control // nil: nobody steers the run
+	control *control // nil without --control
 	rest    *rest    // nil unless the run is one of several trials on the same target
 
 	mu         sync.Mutex // protects what follows, and orders calls of progress
@@ -93,7 +97,7 @@ func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
 	ctx, r.abort = context.WithCancelCause(ctx)
 	defer r.abort(nil)
 	defer func() {
-		if err != nil && ctx.Err() != nil { // what was cut off has nothing more to say
+		if err != nil && ctx.Err() != nil { // the error is only a consequence of the cancellation
 			err = fmt.Errorf("stopped before calls could be recorded: %w", context.Cause(ctx))
 		}
 		err = errors.Join(err, r.removeTopic(ctx), r.close())
@@ -165,7 +169,8 @@ func (r *run) problem(fatal bool, format string, args ...any) {
 func (r *run) overload(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.problems, r.overloaded = append(r.problems, fmt.Sprintf(format, args...)), true
+	r.problems = append(r.problems, fmt.Sprintf(format, args...))
+	r.overloaded = true
 }
 
 // start starts the target, or connects to it.
@@ -201,7 +206,7 @@ func (r *run) start(ctx context.Context) error {
 	return err
 }
 
-// check tries every kind of call, so that what cannot work is an error before the load starts.
+// check tries every kind of call, so that a broken workload is an error before the load starts.
 func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 	t := r.target
 	on := endpoints{
@@ -283,15 +288,17 @@ func (r *run) checkLedger(ctx context.Context, members []failover.Member) error 
 	return nil
 }
 
-// measurement is what came out of the load.
+// measurement is the raw result of the load.
 type measurement struct {
 	record  traffic.Record
 	summary traffic.Summary
-	cpu     time.Duration // that this process used meanwhile
-	short   error         // why the run ended before its time, or is worth nothing: a fault that could not be applied or undone
+	cpu     time.Duration // CPU time of this process and of the script, if any
+	// short is why the run ended early or is invalid, such as a fault that could not be injected or
+	// undone.
+	short error
 }
 
-// measure makes the load and the faults side by side.
+// measure generates the load and injects the faults concurrently.
 func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 	c := r.cfg
 	defer quietGC()()
@@ -347,7 +354,7 @@ func (r *run) measure(ctx context.Context, on endpoints) (*measurement, error) {
 	return m, nil
 }
 
-// serveControl lets the run be steered, until the function that it returns has been called.
+// serveControl serves the control object, if the run has one, until end is called.
 func (r *run) serveControl(rec *traffic.Recorder, cancel context.CancelCauseFunc) (end func(), err error) {
 	if r.control == nil {
 		return func() {}, nil
@@ -414,12 +421,12 @@ func (r *run) close() error {
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// needsPython reports whether a Python is started.
+// needsPython reports whether the run starts a Python process.
 func (c *Config) needsPython() bool {
 	for _, b := range c.Baseline {
 		if b == baselinePyro5 {
 			return true
 		}
 	}
-	return c.hasScript() || c.pythonClients() || c.spawn != nil && c.spawn.Python > 0
+	return c.hasScript() || c.pythonClients() || (c.spawn != nil && c.spawn.Python > 0)
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
-// breakThings follows the schedule from the start of recording on, and tells the phases apart.  A
-// fault that cannot be applied ends the run.  Faults begin until load ends, and only the end of ctx
-// cuts one short.
+// breakThings runs the fault schedule from the start of recording, and begins a phase for each step
+// and fault.  A fault that cannot be injected ends the run.  No fault begins after load has ended,
+// but only the end of ctx interrupts a running fault.
 func (r *run) breakThings(ctx, load context.Context, rec *traffic.Recorder, cancel context.CancelCauseFunc) error {
 	select {
 	case <-rec.Started():
@@ -102,7 +102,7 @@ func (r *run) doubtSchedule(loadLength time.Duration) {
 		}
 		rounds := slices.DeleteFunc(slices.Clone(r.faults), func(f report.Fault) bool { return f.Spec != s.String() })
 		if len(rounds) == 0 {
-			// A run must not vouch for a version or a way back that it has not tried.
+			// A run must not pass with a rollout or rollback that it has not tried.
 			isFatal := s.Kind.IsRolling()
 			r.problem(isFatal, "the fault %s never began, because the load ended before its turn: run for longer", s)
 			continue

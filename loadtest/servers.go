@@ -33,10 +33,11 @@ func writeScripts(dir string) error {
 	return errors.Join(errs...)
 }
 
-// command returns what runs an object server.
+// command returns the command that runs an object server.
 func (w *world) command(s *server) *exec.Cmd {
 	c := w.cfg
-	nodes, padding := strings.Join(w.nodes.Addresses(), ","), strconv.Itoa(c.spawn.StateBytes)
+	nodes := strings.Join(w.nodes.Addresses(), ",")
+	padding := strconv.Itoa(c.spawn.StateBytes)
 	script := func(name string, args ...string) []string {
 		return append([]string{c.Python, "-B", filepath.Join(w.dir.Path, name)}, args...)
 	}

@@ -27,7 +27,7 @@ type Settings struct {
 	Name         string        `yaml:"name"`
 	Target       string        `yaml:"target"`
 	Script       string        `yaml:"script"`
-	Processes    int           `yaml:"processes"` // that run the script; 0 means 1
+	Processes    int           `yaml:"processes"` // number of script processes; 0 means 1
 	Call         string        `yaml:"call"`
 	Spawn        string        `yaml:"spawn"`
 	Commands     []string      `yaml:"command"`
@@ -66,8 +66,9 @@ type Settings struct {
 	// nodes and objects.
 	Nodes   core.ProxyOptions `yaml:"-"`
 	Objects core.ProxyOptions `yaml:"-"`
-	// PythonEnv are variables for Python clients, as NAME=VALUE.  Of Nodes and Objects these clients get
-	// only a secret that is Nodes.Handshake, and else use PCLUSTER_TLS_* and PCLUSTER_SECRET_FILE.
+	// PythonEnv are variables for Python clients, as NAME=VALUE.  These clients ignore Nodes and
+	// Objects, except for a secret in Nodes.Handshake.  They read PCLUSTER_TLS_* and
+	// PCLUSTER_SECRET_FILE instead.
 	PythonEnv []string `yaml:"-"`
 }
 
@@ -92,7 +93,7 @@ func Defaults() Settings {
 // it.
 func NewSeed() uint64 { return 1 + rand.Uint64N(999_999_999) }
 
-// The words for contracts.
+// The values of --contract.
 const (
 	contractPlain      = "plain"
 	contractIdempotent = "idempotent"
@@ -109,7 +110,7 @@ func Contracts() []string {
 	return []string{contractPlain, contractIdempotent, contractReadOnly, contractOnce}
 }
 
-// maxCallers is what still makes sense on one machine.
+// maxCallers is the practical limit for one machine.
 const maxCallers = 65_536
 
 // ParseRate parses "5000" or steps, "1000:10s,5000:10s".  A rate alone lasts for the duration.
@@ -147,7 +148,7 @@ func (s Settings) Config(value func(string) any) (*Config, error) {
 	return c, nil
 }
 
-// shortestInterval is the least that can be told apart.
+// shortestInterval is the minimum of --interval.
 const shortestInterval = 10 * time.Millisecond
 
 func (s Settings) checkNumbers() error {
@@ -181,7 +182,7 @@ func (s Settings) checkNumbers() error {
 	return errors.Join(errs...)
 }
 
-// checkSecurity refuses TLS and a secret for servers that know of neither.
+// checkSecurity refuses TLS and a secret for spawned servers, which support neither.
 func (c *Config) checkSecurity() error {
 	if c.Spawn != "" && (c.Nodes.TLSSource != nil || c.Nodes.Handshake != nil) {
 		return errors.New("--spawn starts servers without TLS and secret: leave out --tls-ca and --secret-file")
@@ -206,7 +207,7 @@ func (c *Config) parseTarget(value func(string) any) error {
 	case c.hasPrograms() && (c.Call == "" || c.Target != ""):
 		return errors.New("--spawn starts your programs: name a script, or say what to call with --call 'PYRONAME:NAME METHOD [ARG...]', and give no TARGET")
 	case c.hasPrograms():
-	case given == 0 && !strings.Contains(c.Work, workPublish): // even if its size is invalid
+	case given == 0 && !strings.Contains(c.Work, workPublish): // publish needs no target, even with an invalid size
 		return errors.New("there is no target: name a script (bank_load.py), an object or a group (PYRONAME:bank), or start one with --spawn nodes=3,replicas=3")
 	case given > 1:
 		return errors.New("TARGET, --call and the test servers of --spawn exclude each other: give one of them, or start your own program with --spawn NAME=3 --command 'NAME=COMMAND'")
@@ -256,7 +257,8 @@ func (c *Config) parseLoad() error {
 			errs = append(errs, fmt.Errorf("--serializer is %q: give serpent, marshal, json or msgpack", c.Serializer))
 		}
 	}
-	if len(errs) == 0 && c.checkNumbers() == nil { // which says the same in the words of the flags
+	// Validate would repeat the errors of checkNumbers, without naming the flags.
+	if len(errs) == 0 && c.checkNumbers() == nil {
 		errs = append(errs, c.load().Validate())
 	}
 	return errors.Join(errs...)
@@ -264,7 +266,7 @@ func (c *Config) parseLoad() error {
 
 func (c *Config) parseFaults() error {
 	var errs []error
-	hasLength := c.Length() > 0 && (c.Rate == "" || len(c.steps) > 0) // otherwise it has an error of its own
+	hasLength := c.Length() > 0 && (c.Rate == "" || len(c.steps) > 0) // an invalid length is reported elsewhere
 	for _, text := range c.Fault {
 		f, err := fault.Parse(text)
 		switch {
@@ -291,7 +293,7 @@ func (c *Config) parseFaults() error {
 	return errors.Join(err, c.checkRollouts())
 }
 
-// canApplySpawned refuses faults that a target which the run starts itself cannot have.
+// canApplySpawned refuses faults that cannot be injected into a spawned target.
 func (c *Config) canApplySpawned() error {
 	var errs []error
 	if len(c.FaultExec) > 0 {
@@ -314,7 +316,7 @@ func (c *Config) canApplySpawned() error {
 		r, isReplica := numbered(f.Target, prefixReplica)
 		p, isPython := numbered(f.Target, prefixPython)
 		switch {
-		case c.spawn == nil: // which is an error of its own
+		case c.spawn == nil: // parseSpawn has reported the error
 		case isNode && n > c.spawn.Nodes, isReplica && r > c.spawn.Replicas, isPython && p > c.spawn.Python,
 			f.Target == targetFollower && c.spawn.Nodes == 1, f.Target == targetPrimary && c.hasTestServers() && c.spawn.Mode != modePrimary:
 			errs = append(errs, fmt.Errorf("--fault %s: --spawn %s has no %s", f, c.Spawn, f.Target))
@@ -351,7 +353,7 @@ func (c *Config) parseChecks() error {
 			continue
 		}
 		for _, w := range c.works {
-			if w.Kind == workRead || w.Kind == workPublish || b == baselinePyro5 && !w.kind().ledger || w.kind().names {
+			if w.Kind == workRead || w.Kind == workPublish || (b == baselinePyro5 && !w.kind().ledger) || w.kind().names {
 				errs = append(errs, fmt.Errorf("--baseline %s does not support the workload %s: leave one of them out", b, w.Kind))
 			}
 		}
@@ -359,7 +361,7 @@ func (c *Config) parseChecks() error {
 	return errors.Join(errs...)
 }
 
-// unledgered tells why there is no ledger for the works, if that is known before anything starts.
+// unledgered returns why the workloads have no ledger, or "" if the settings allow one.
 func (c *Config) unledgered() string {
 	if c.hasScript() {
 		return "a script has none, and checks its service with @load.around"

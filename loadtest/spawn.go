@@ -17,7 +17,7 @@ type Spawn struct {
 	Nodes    int
 	Replicas int // object servers in Go
 	Python   int // object servers in Python
-	// Package has the Python servers use pyro_cluster.serve rather than stock Pyro5.
+	// Package makes the Python servers use pyro_cluster.serve rather than stock Pyro5.
 	Package bool
 	// Mode is how the counter is replicated: "active" or "primary".  Empty means stateless servers.
 	Mode string
@@ -25,11 +25,11 @@ type Spawn struct {
 	StateBytes int
 }
 
-// Size limits: what still makes sense on one machine.
+// Practical size limits for one machine.
 const (
 	maxNodes      = 9
 	maxReplicas   = 64
-	maxMembers    = 16 // of a replicated object
+	maxMembers    = 16 // replicas of one replicated object
 	maxStateBytes = 256 << 20
 )
 
@@ -57,7 +57,7 @@ func newSpawnKeys() *spawnKeys {
 
 // ParseSpawn parses "nodes=3,replicas=3,python=1" for stateless servers, and "replicated=3" or
 // "replicated-python=3,mode=active,state=1KiB" for a counter.  "library=pyro_cluster" sets
-// [Spawn].Package.  Without nodes there are three, without object servers three in Go.
+// [Spawn].Package.  The defaults are three nodes and three object servers in Go.
 func ParseSpawn(text string) (Spawn, error) {
 	k := newSpawnKeys()
 	for part := range strings.SplitSeq(text, ",") {
@@ -155,4 +155,4 @@ func (c *Config) describeSpawn() string {
 }
 
 // replicated reports whether the target is a replicated counter.
-func (c *Config) replicated() bool { return c.Replicated || c.spawn != nil && c.spawn.Mode != "" }
+func (c *Config) replicated() bool { return c.Replicated || (c.spawn != nil && c.spawn.Mode != "") }

@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// target is what is called.
+// target is the object or group under load.
 type target struct {
 	cfg    *Config
 	kind   string
@@ -30,9 +30,10 @@ type target struct {
 	breakdown breakdown.Collector
 	ledgers   *remoteLedgers // nil unless the members' ledgers will be read; set before the load
 
-	mu    sync.Mutex             // protects what follows
-	links map[string]*link.Proxy // by the address behind them; of a target that runs elsewhere, with faults of connections
-	seen  map[string]python.URI  // the members met so far, by id
+	mu sync.Mutex // protects what follows
+	// links holds the proxies for network faults of an external target, by backend address.
+	links map[string]*link.Proxy
+	seen  map[string]python.URI // the members met so far, by id
 }
 
 // The kinds of targets in reports.
@@ -43,7 +44,7 @@ const (
 	kindScript  = "script"
 )
 
-// open makes a target of a reference; nodes are those of the name server.
+// open creates the target for a reference.  nodes are the addresses of the name server.
 func (c *Config) open(ref python.Reference, nodes []string) (*target, error) {
 	t := &target{cfg: c, name: ref.String(), kind: kindGroup, seen: map[string]python.URI{}, links: map[string]*link.Proxy{}}
 	t.proxy = c.object()
@@ -84,7 +85,7 @@ func (c *Config) open(ref python.Reference, nodes []string) (*target, error) {
 	return t, nil
 }
 
-// routers returns the nodes as members of the group, to which they pass calls on.
+// routers returns a group whose members are the nodes, which forward calls to the real members.
 func routers(ref python.Reference, nodes []string) (failover.Resolver, error) {
 	if ref.Protocol != "PYRONAME" {
 		return nil, fmt.Errorf("--via-router needs the name of an object or a group, not %s", ref)
@@ -126,7 +127,7 @@ func (t *target) openNames(ref python.Reference, nodes []string) error {
 	return err
 }
 
-// bounded is a proxy of one object whose calls end after a while.
+// bounded is a proxy that applies a timeout to each call.
 type bounded struct {
 	*core.Proxy
 	timeout time.Duration
@@ -160,7 +161,7 @@ func (r resolveOnce) Group(ctx context.Context, name string) (failover.Group, er
 	return failover.Static(uri).Group(ctx, name)
 }
 
-// linkTo returns the proxy in front of an address, which it makes when there is none yet.
+// linkTo returns the proxy in front of an address, and creates it on first use.
 func (t *target) linkTo(address string) (*link.Proxy, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -193,7 +194,7 @@ func (t *target) members(ctx context.Context) ([]failover.Member, error) {
 	return g.Members, nil
 }
 
-// metadata asks one member what it offers.
+// metadata fetches the metadata of one member.
 func (t *target) metadata(ctx context.Context, uri python.URI) (core.Metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, t.cfg.Timeout)
 	defer cancel()
@@ -202,7 +203,7 @@ func (t *target) metadata(ctx context.Context, uri python.URI) (core.Metadata, e
 	return p.Metadata(ctx)
 }
 
-// hasLedger reports whether every member that answers keeps a ledger, or why not.
+// hasLedger returns nil if every reachable member keeps a ledger, and at least one is reachable.
 func (t *target) hasLedger(ctx context.Context, members []failover.Member) error {
 	asked := 0
 	for _, m := range members {

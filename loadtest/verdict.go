@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// judge compares what callers were told with what ran, and the run with its SLO.
+// judge checks the callers' outcomes against the ledgers, and evaluates the SLO.
 func (r *run) judge(ctx context.Context, rep *report.Report) {
 	r.removeNames(ctx)
 	if r.journal != nil || r.counter != nil {
@@ -36,8 +36,8 @@ func (r *run) judge(ctx context.Context, rep *report.Report) {
 	addWarnings(rep)
 }
 
-// checkGuarantees fails a run whose ledger shows what the contract rules out.  A condition of the SLO
-// on a count replaces the check of that count.
+// checkGuarantees fails a run whose ledger shows a violation of the contract.  A condition of the
+// SLO on a count replaces the check of that count.
 func (r *run) checkGuarantees(l *report.Ledger) {
 	mayRepeat := r.counter == nil && (r.cfg.Contract == contractIdempotent || r.cfg.Contract == contractReadOnly)
 	for _, count := range []struct {
@@ -62,7 +62,9 @@ func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledge
 		received, delivery := r.topic.Drain(context.WithoutCancel(ctx))
 		rep.Delivery = delivery
 		verdict, err := r.journal.Judge(received)
-		if err != nil { // whatever the SLO, since the delivery latency omits the missing events
+		// This fails the run regardless of the SLO, since the delivery latency omits the missing
+		// events.
+		if err != nil {
 			r.problem(true, "delivery is incomplete: %v", err)
 		}
 		return &report.Ledger{Verdict: verdict, Complete: err == nil}
@@ -71,13 +73,15 @@ func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledge
 		return r.judgeCounter(context.WithoutCancel(ctx))
 	}
 	if r.world != nil {
-		// What the servers still run, oneway calls for instance, is in the ledgers when they have
-		// ended.
+		// Stop the servers first.  Calls that are still running, such as one-way calls, would
+		// otherwise be missing from the ledgers.
 		r.stopServers()
 		verdict, err := r.journal.Judge(r.world.ledgers()...)
 		return r.ledger(verdict, err)
 	}
-	_, _ = r.target.members(ctx) // those that joined meanwhile have a ledger, too; without an answer those that are known have to do
+	// Discover members that joined during the run, since they have ledgers too.  If the lookup
+	// fails, only the known members are read.
+	_, _ = r.target.members(ctx)
 	verdict, err := r.journal.Judge(r.target.ledgers.read(context.WithoutCancel(ctx)))
 	return r.ledger(verdict, err)
 }
@@ -106,7 +110,7 @@ func (r *run) ledger(v ledger.Verdict, err error) *report.Ledger {
 	return &report.Ledger{Verdict: v, Complete: err == nil}
 }
 
-// removeNames takes away what the work register left in the name server.
+// removeNames removes the names that the workload register has left in the name server.
 func (r *run) removeNames(ctx context.Context) {
 	for _, w := range r.cfg.works {
 		if w.Kind != workRegister {

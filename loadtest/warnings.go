@@ -10,7 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
-// addWarnings says in a judged report why the run proves less than it seems to.  None of that fails it.
+// addWarnings adds to an evaluated report the reasons why the run proves less than it seems to.
+// Warnings do not fail the run.
 func addWarnings(rep *report.Report) {
 	warnOfWaits(rep)
 	if rep.Generator.GrowingWork != "" {

@@ -61,7 +61,7 @@ func sizeUnits() func(yield func(int, string) bool) {
 	}
 }
 
-// The kinds of work.
+// The kinds of workloads.
 const (
 	workAdd      = "add"
 	workRead     = "read"
@@ -74,12 +74,12 @@ const (
 	workTask     = "task"
 )
 
-// workKind says what a kind of work is.
+// workKind describes a kind of workload.
 type workKind struct {
 	name   string
-	ledger bool // the servants write its calls down
+	ledger bool // servants record its calls in their ledgers
 	oneway bool
-	names  bool // it is a call of the name server, not of the target
+	names  bool // calls go to the name server instead of the target
 	make   func(w Work, on endpoints) func(ctx context.Context, id ledger.ID) error
 }
 
@@ -95,7 +95,7 @@ var workKinds = []workKind{
 	{name: workTask, make: makeTask},
 }
 
-// futureWorks need what the object layer does not have, or not yet.
+// futureWorks maps each unsupported workload to its error message.
 var futureWorks = map[string]string{
 	"batch":  "there is no workload for batches",
 	"stream": "there is no workload for streams",
@@ -116,7 +116,7 @@ func ledgerWorks() []string {
 	return names
 }
 
-// maxEchoBytes is what a message may hold by default, less some room for what is around it.
+// maxEchoBytes is the default limit of a message's size, less some room for the envelope.
 const maxEchoBytes = 60 << 20
 
 // ParseWorks parses "add", "echo:1KiB" or a mix with weights, "add=3,echo:64B=1".
@@ -180,7 +180,7 @@ func parseSize(text string) (int, error) {
 
 func (c *Config) parseWorks() ([]Work, error) {
 	if c.hasScript() {
-		return nil, nil // its tasks are known when it has been imported
+		return nil, nil // the tasks are known only after the script has been imported
 	}
 	if c.Call != "" {
 		if c.Work != Defaults().Work {
@@ -191,23 +191,23 @@ func (c *Config) parseWorks() ([]Work, error) {
 	return ParseWorks(c.Work)
 }
 
-// endpoints are what works are done with.
+// endpoints holds the clients and arguments with which workloads make their calls.
 type endpoints struct {
 	object    caller
-	counter   *counter.Client              // calls object; nil unless that is a replicated counter
+	counter   *counter.Client              // wraps object; nil unless the target is a replicated counter
 	python    bool                         // some calls are made in Python
-	failed    func(kind string, err error) // hears of each failed call; may be nil
+	failed    func(kind string, err error) // called for each failed call; may be nil
 	breakdown *breakdown.Collector         // nil: calls are not broken down
-	names     *naming.Client               // nil if no work needs it
-	uri       python.URI                   // of an object, to register
+	names     *naming.Client               // nil if no workload needs the name server
+	uri       python.URI                   // the URI that the workload register stores
 	run       uint64
-	method    string // of --call
+	method    string // the method that --call names
 	args      *arguments.List
 	topic     *topic.Topic // nil unless the workload is publish
-	script    *scriptRun   // nil unless the workloads are its tasks
+	script    *scriptRun   // nil without a script
 }
 
-// errWrongAnswer is the answer of a servant that does not do what it should.
+// errWrongAnswer means that a servant returned an incorrect result.
 var errWrongAnswer = errors.New("wrong answer")
 
 func makeAdd(_ Work, on endpoints) func(context.Context, ledger.ID) error {
@@ -253,8 +253,7 @@ func makeLookup(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 	}
 }
 
-// makeRegister registers a name of each caller's own again and again.  [removeNames] takes them
-// away.
+// makeRegister has each caller register its own name repeatedly.  [removeNames] cleans up.
 func makeRegister(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 	return func(ctx context.Context, id ledger.ID) error {
 		return on.names.Register(ctx, fmt.Sprintf("%s%d", namePrefix(on.run), id.Caller()), on.uri, naming.RegisterOptions{})
@@ -273,8 +272,8 @@ func makeCall(_ Work, on endpoints) func(context.Context, ledger.ID) error {
 	}
 }
 
-// traffic makes the work for the generator: every call carries its id, and ends as one of a few
-// kinds.
+// traffic adapts the workload to the generator.  It attaches the id to each call that a ledger
+// records, and classifies the outcome.
 func (w Work) traffic(on endpoints) traffic.Work {
 	kind := w.kind()
 	bare := kind.make(w, on)
@@ -306,7 +305,8 @@ func (w Work) traffic(on endpoints) traffic.Work {
 	}}
 }
 
-// withBreakdown adds the attempts of each call to b, unless the call is of the warm-up or was cut short.
+// withBreakdown adds the attempts of each call to b, unless the call belongs to the warm-up or was
+// cut short.
 func withBreakdown(call func(context.Context, ledger.ID) error, b *breakdown.Collector) func(context.Context, ledger.ID) error {
 	// At peak rates a new receipt and context for each call would take a tenth of the generator's CPU time.
 	type traced struct {
@@ -333,7 +333,7 @@ func withBreakdown(call func(context.Context, ledger.ID) error, b *breakdown.Col
 	}
 }
 
-// fate is what a caller knows of a call that ended with err.
+// fate classifies a call that ended with err, from the caller's point of view.
 func fate(err error) ledger.Fate {
 	switch {
 	case err == nil, errors.Is(err, errWrongAnswer):
@@ -350,8 +350,8 @@ func fate(err error) ledger.Fate {
 	return ledger.Unknown
 }
 
-// outcomeOf is core.OutcomeOf, but for a method that lost somebody it depends on: how far it had
-// come is not known.
+// outcomeOf is like core.OutcomeOf, except that a CommunicationError raised by the method gives an
+// unknown outcome: the method lost a dependency, and may have done part of its work.
 func outcomeOf(err error) core.CallOutcome {
 	outcome := core.OutcomeOf(err)
 	if e, ok := errors.AsType[*python.Exception](err); ok && outcome == core.CallException &&
@@ -361,11 +361,11 @@ func outcomeOf(err error) core.CallOutcome {
 	return outcome
 }
 
-// errorNoLedger is the kind of a call that a servant did not run because it could not write it
-// down.
+// errorNoLedger is the error kind of a call that a servant refused because it could not write its
+// ledger.
 const errorNoLedger = "not executed: the ledger cannot be written"
 
-// errorKind puts an error into one of a few kinds: what is known of the call, and why it failed.
+// errorKind classifies an error for the report, by the call's outcome and the cause.
 func errorKind(err error) string {
 	if err == nil {
 		return ""
@@ -386,7 +386,7 @@ func errorKind(err error) string {
 	return outcomeOf(err).String() + ": " + cause(err, raised)
 }
 
-// causes tells the errors of connections apart.  The first match counts.
+// causes classifies connection errors.  The first match wins.
 var causes = []struct {
 	matches func(error) bool
 	text    string

@@ -25,24 +25,24 @@ import (
 // spawnedGroup is the object group of a spawned target.
 const spawnedGroup = "loadtest"
 
-// world is a target that the run started: nodes, and test servers or the user's programs, as child
-// processes.  Their data is in a directory of its own.
+// world is the testbed that a run spawns: nodes, and test servers or the user's programs, as child
+// processes.  Their data is in a temporary directory.
 type world struct {
 	cfg   *Config
 	dir   *spawn.Dir
 	nodes *spawn.Cluster
 	names *naming.Client
 
-	copies       []*programCopy // of the user's programs
-	replicated   *program       // the one that has a primary; nil unless a fault aims at that
+	copies       []*programCopy // instances of the user's programs
+	replicated   *program       // the program with a primary; nil unless a fault targets the primary
 	readyTimeout time.Duration
 	abort        func(error) // cuts the run short
 
 	mu       sync.Mutex // protects the maps, exited and nodeLink; not held while a process starts or ends
 	down     map[string]bool
 	paused   map[string]bool
-	exited   error       // of the first program that has exited by itself
-	nodeLink []nodeLinks // in front of the nodes; empty without faults of connections
+	exited   error       // first unexpected exit of a program
+	nodeLink []nodeLinks // proxies in front of the nodes; empty without network faults
 	servers  []*server
 }
 
@@ -51,13 +51,13 @@ type server struct {
 	name    string
 	python  bool
 	port    int       // chosen at its first start and kept
-	claim   io.Closer // of the port
+	claim   io.Closer // reserves the port
 	process *spawn.Process
-	link    *link.Proxy // in front of it; nil without faults of connections
-	log     *os.File    // for its output; nil without --logs
+	link    *link.Proxy // proxy in front of the server; nil without network faults
+	log     *os.File    // receives stderr; nil without --logs
 }
 
-// address is the host:port under which others reach it.
+// address returns the host:port that clients dial.
 func (s *server) address() string {
 	if s.link != nil {
 		return s.link.Addr()
@@ -151,8 +151,7 @@ func (w *world) frontNode(i int, clients, nodes string) (frontClients, frontNode
 	return l.clients.Addr(), l.nodes.Addr(), nil
 }
 
-// dialler tells which node a connection between nodes comes from: it begins with the address that
-// the one who dialled advertises.
+// dialler identifies the dialing node by the advertised address in a connection's first bytes.
 func (w *world) dialler(first []byte) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -206,7 +205,7 @@ func (w *world) reference() python.Reference {
 	return python.Reference{Protocol: "PYRONAME", Object: spawnedGroup}
 }
 
-// ledgers returns the ledgers of all object servers, which have ended.
+// ledgers returns the ledgers of all object servers.  The servers must have stopped.
 func (w *world) ledgers() []iter.Seq2[ledger.ID, error] {
 	var all []iter.Seq2[ledger.ID, error]
 	for _, s := range w.servers {
@@ -215,7 +214,7 @@ func (w *world) ledgers() []iter.Seq2[ledger.ID, error] {
 	return all
 }
 
-// stopServers shuts the object servers down gracefully, so that they finish what they run.
+// stopServers shuts the object servers down gracefully, so that they finish their running calls.
 func (w *world) stopServers() error {
 	var ps []*spawn.Process
 	for _, s := range w.servers {
@@ -230,7 +229,7 @@ func (w *world) stopServers() error {
 // stopNodes shuts the nodes down gracefully.
 func (w *world) stopNodes() error { return w.nodes.Stop(syscall.SIGTERM) }
 
-// close ends what still runs, at once, and removes what was written.
+// close kills all remaining processes, and removes the temporary directory.
 func (w *world) close() error {
 	var ps []*spawn.Process
 	for _, s := range w.servers {
