@@ -31,7 +31,7 @@ const (
 	Rollback  Kind = "rollback"  // like Rollout, with the first version
 )
 
-// traits are what there is to know of a kind.
+// traits are the properties of a kind of fault.
 type traits struct {
 	kind   Kind
 	onLink bool
@@ -42,12 +42,12 @@ type traits struct {
 type need int
 
 const (
-	never  need = iota // it is instantaneous, or takes as long as it needs
-	maybe              // without one it lasts for ever
-	always             // without one nothing would be left to measure
+	never  need = iota // the fault is instantaneous, or takes as long as it needs
+	maybe              // without a Duration the fault is permanent
+	always             // a permanent fault would leave nothing to measure
 )
 
-// kinds are all there are, in the order in which people read them.
+// kinds lists all kinds, in the order in which messages show them.
 var kinds = []traits{
 	{Kill, false, maybe},
 	{Pause, false, always},
@@ -81,13 +81,13 @@ func (k Kind) OnLink() bool {
 // IsRolling reports whether this is a rollout or a rollback, which takes its targets one at a time.
 func (k Kind) IsRolling() bool { return k == Rollout || k == Rollback }
 
-// targetWords are the words for what faults are aimed at, and targetPrefixes those before a number.
+// targetWords are the keywords for targets.  targetPrefixes begin numbered names, such as node3.
 var (
 	targetWords    = []string{"replica", "leader", "follower", "replicas", "nodes", "all"}
 	targetPrefixes = []string{"replica", "python", "node"}
 )
 
-// maxTargetDigits keeps the number in a name within every int.
+// maxTargetDigits ensures that the number in a name fits a 32-bit int.
 const maxTargetDigits = 9
 
 // IsWord reports whether target is one of the keywords for targets: replica, leader, follower (one,
@@ -138,9 +138,9 @@ type Injector interface {
 // Event reports that a fault was injected or healed.
 type Event struct {
 	Spec    Spec
-	Round   int           // 1, 2, …: which repetition
-	Targets []string      // the names; of a fault that could not be applied to all, those that were meant
+	Round   int           // number of the repetition, from 1
+	Targets []string      // names of the intended targets, even if the injection failed for some
 	Healed  bool          // the fault has been undone; otherwise it has been applied
-	Took    time.Duration // to apply or to undo it
-	Err     error         // it could not be applied, or undone
+	Took    time.Duration // time taken to inject or undo the fault
+	Err     error         // why injecting or undoing failed
 }

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// maxRounds bounds how often the faults of a run come, all together: more is a mistake in a unit.
+// maxRounds limits the injections of a whole run.  More than that suggests a wrong time unit.
 const maxRounds = 10_000
 
 // Plan returns the times, in order, at which faults will be injected in a run of the given length.
-// It is an error if a fault would start after the end, or could not be healed before it.
-// Repetitions of which that is true are omitted.
+// It is an error if a fault would start after the end, or could not be healed before it.  Later
+// repetitions that do not fit are omitted.
 func Plan(specs []Spec, length time.Duration) ([]time.Duration, error) {
 	rounds, err := plan(specs, length)
 	if err != nil {
@@ -25,15 +25,15 @@ func Plan(specs []Spec, length time.Duration) ([]time.Duration, error) {
 	return times, nil
 }
 
-// round is one time that a fault comes.
+// round is one injection of a fault.
 type round struct {
 	spec  Spec
-	index int // of spec in the schedule
-	n     int // 1, 2, …
+	index int // position of spec in the schedule
+	n     int // number of the repetition, from 1
 	at    time.Duration
 }
 
-// plan returns what has to be done, in the order of time and then of specs.
+// plan returns all rounds, ordered by time and then by position in specs.
 func plan(specs []Spec, length time.Duration) ([]round, error) {
 	var rounds []round
 	for i, s := range specs {
@@ -52,7 +52,7 @@ func plan(specs []Spec, length time.Duration) ([]round, error) {
 	return rounds, nil
 }
 
-// fits says why a fault has no place in a run of that length.
+// fits returns an error if the fault is invalid, or does not fit into a run of that length.
 func (s Spec) fits(length time.Duration) error {
 	if err := s.check(); err != nil {
 		return err
@@ -66,14 +66,14 @@ func (s Spec) fits(length time.Duration) error {
 	return nil
 }
 
-// rounds is how often a fault comes.
+// rounds returns how often the fault is injected in a run of that length.
 func (s Spec) rounds(length time.Duration) int64 {
 	if s.Every == 0 {
 		return 1
 	}
-	last := length - s.Duration // when it has to come at the latest
+	last := length - s.Duration // latest possible start
 	if s.Duration == 0 {
-		last-- // not at the end itself
+		last-- // a fault cannot start at the very end
 	}
 	return 1 + int64((last-s.At)/s.Every)
 }

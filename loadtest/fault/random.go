@@ -31,7 +31,8 @@ func (r *runner) applyRandom(f round) {
 	})
 }
 
-// draw returns the fault that a round of a Random one turns out to be.  Its text repeats it.
+// draw picks the concrete fault for a round of a Random fault.  The text of the resulting spec
+// reproduces it.
 func (f round) draw(rng *rand.Rand) round {
 	s := Spec{Kind: randomKinds[rng.IntN(len(randomKinds))], Target: f.spec.Target, At: f.at}
 	if s.Target == Any {

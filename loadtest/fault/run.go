@@ -86,14 +86,14 @@ func RunDuring(ctx, load context.Context, specs []Spec, length time.Duration, se
 	return r.err
 }
 
-// runner is a schedule in flight.
+// runner is the state of a running schedule.
 type runner struct {
 	in     Injector
 	seed   uint64
 	start  time.Time
-	end    context.CancelCauseFunc // of the run
-	active sync.WaitGroup          // faults, and what begins them
-	busy   []atomic.Bool           // by the index of a Random spec: one of its rounds is in flight
+	end    context.CancelCauseFunc // cancels running
+	active sync.WaitGroup          // goroutines that schedule, inject and heal faults
+	busy   []atomic.Bool           // busy[i] is true while a round of the Random spec i is in flight
 
 	loaded  context.Context // ends with the load, or with running
 	running context.Context // ends when the run is aborted, or a fault has failed
@@ -101,7 +101,7 @@ type runner struct {
 
 	mu  sync.Mutex // held while on is called, so that it gets one event at a time
 	on  func(Event)
-	err error // the first
+	err error // the first failure
 }
 
 // follow begins faults when they are due.
@@ -130,12 +130,12 @@ func (r *runner) followInTurn(rounds []round) {
 	}
 }
 
-// awaitDue reports whether the load still runs when a fault is due.
+// awaitDue sleeps until a fault is due, and reports whether the load is still running.
 func (r *runner) awaitDue(f round) bool {
 	return deadline.Sleep(r.loaded, time.Until(r.start.Add(f.at)))
 }
 
-// apply applies the faults of an instant.
+// apply injects faults that are due at the same time, one after the other.
 func (r *runner) apply(due []round) {
 	for _, f := range due {
 		if r.loaded.Err() != nil {
@@ -143,7 +143,10 @@ func (r *runner) apply(due []round) {
 		}
 		if f.spec.Kind == Random {
 			r.applyRandom(f)
-		} else if l := r.inject(f, r.rng(f)); len(l.undos) > 0 {
+			continue
+		}
+		l := r.inject(f, r.rng(f))
+		if len(l.undos) > 0 {
 			r.active.Go(func() { r.outlast(l) })
 		}
 	}
@@ -192,7 +195,8 @@ func (r *runner) inject(f round, rng *rand.Rand) life {
 	return l
 }
 
-// rng is the randomness of a round.  It does not depend on which fault comes to ask first.
+// rng returns the random source of a round.  Each round has its own, so that the choices do not
+// depend on the order in which concurrent faults draw.
 func (r *runner) rng(f round) *rand.Rand {
 	return rand.New(rand.NewPCG(r.seed, uint64(f.index)<<32|uint64(f.n)))
 }
@@ -218,7 +222,7 @@ func (r *runner) outlast(l life) {
 	r.tell(Event{Spec: l.spec, Round: l.n, Targets: l.targets, Healed: true, Took: time.Since(start), Err: err})
 }
 
-// each calls f for all targets at once, and returns the error of the first one that has one.
+// each calls f for all targets concurrently, and returns the first error in the order of targets.
 func each(targets []string, f func(i int, target string) error) error {
 	errs := make([]error, len(targets))
 	var wg sync.WaitGroup
@@ -244,7 +248,7 @@ func inTurn(targets []string, f func(i int, target string) error) error {
 	return nil
 }
 
-// tell passes an event on.  One with an error ends the run.
+// tell reports an event to r.on.  An event with an error ends the run.
 func (r *runner) tell(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,22 +9,22 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
-// Spec is a fault of a schedule, as the text
-// "kind:target@when[+duration][,every=interval][,delay=time]" has it: "kill:replica@10s",
+// Spec is a scheduled fault.  Its syntax is
+// "kind:target@when[+duration][,every=interval][,delay=time]", for example "kill:replica@10s",
 // "pause:leader@20s+3s", "kill:replica@5s+2s,every=5s", "slow:replicas@10s+5s,delay=50ms".
 type Spec struct {
 	Kind     Kind
-	Target   string        // a word, see [IsWord], or a name
-	At       time.Duration // since the start of recording
-	Duration time.Duration // how long it lasts; 0 for ever, or for kinds that happen in a moment
-	Every    time.Duration // from one time to the next, beginning at At, until the end of the run; 0 once
-	Delay    time.Duration // of Slow, which has 100 ms if the text does not say; otherwise 0
+	Target   string        // a keyword (see [IsWord]) or a name
+	At       time.Duration // time since the start of recording
+	Duration time.Duration // 0 if the fault is permanent or instantaneous
+	Every    time.Duration // repetition interval, from At to the end of the run; 0 means once
+	Delay    time.Duration // latency that Slow adds, 100 ms by default; 0 for other kinds
 }
 
-// defaultDelay is the Delay of a Slow whose text does not say.
+// defaultDelay is the Delay of a Slow fault without delay=.
 const defaultDelay = 100 * time.Millisecond
 
-// form is what the text of a Spec looks like.
+// form is the syntax of a Spec.
 const form = "kind:target@when[+duration][,every=interval][,delay=time]"
 
 // Parse parses the text of a Spec.  It returns a one-line error for a fault that cannot work: no
@@ -42,7 +42,7 @@ func Parse(s string) (Spec, error) {
 }
 
 func parseSpec(s string) (Spec, error) {
-	last := strings.LastIndex(s, "@") // the id of a member may have one too
+	last := strings.LastIndex(s, "@") // a member id may contain "@" too
 	if last < 0 {
 		return Spec{}, errors.New("no time: write " + form)
 	}
@@ -84,7 +84,7 @@ func (s *Spec) parseOptions(options []string) error {
 	return nil
 }
 
-// parseTime parses a time of at least least.
+// parseTime parses a duration into d, and refuses values below least.
 func parseTime(d *time.Duration, what, s string, least time.Duration) error {
 	t, err := parse.Duration(s)
 	if err != nil || strings.HasPrefix(s, "+") || t < 0 {
@@ -97,7 +97,7 @@ func parseTime(d *time.Duration, what, s string, least time.Duration) error {
 	return nil
 }
 
-// check says what is wrong with a fault, whatever the run.
+// check validates the fault by itself, without regard to the length of the run.
 func (s Spec) check() error {
 	t, ok := s.Kind.traits()
 	switch {
