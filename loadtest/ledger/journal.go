@@ -12,7 +12,7 @@ type Fate uint8
 const (
 	Unsent      Fate = iota // the call was never begun
 	Acked                   // a reply arrived, possibly an exception that the method raised
-	Sent                    // oneway: it was written, and nobody will answer
+	Sent                    // a one-way call was written; no reply is expected
 	NotExecuted             // it failed, and surely did not run
 	Unknown                 // it failed, and may have run
 	fates       = 5
@@ -26,18 +26,18 @@ type Journal struct {
 	callers []calls
 }
 
-// calls are the calls of one caller.  Chunk i holds firstChunk<<i of them, two in a byte, from
-// number firstChunk<<i - firstChunk on: nothing is ever copied, and a caller with few calls takes
-// little.
+// calls holds the states of one caller's calls, two per byte.  Chunk i holds firstChunk<<i calls,
+// starting at number firstChunk<<i - firstChunk.  Growing thus copies no states, and a caller with
+// few calls needs little memory.
 type calls struct {
 	chunks [][]byte
-	_      [40]byte // callers that note at the same time share no line of the cache
+	_      [40]byte // padding against false sharing between callers
 }
 
-const firstChunk = 128 // calls
+const firstChunk = 128 // number of calls in chunk 0
 
-// state is what is known of one call in 4 bits: its fate, and how often it was seen in ledgers (0,
-// 1, or 2 for more).
+// state packs two facts about a call into 4 bits: its fate, and how often it was seen in ledgers
+// (0, 1, or 2 for more).
 type state uint8
 
 const maxSeen = 2
@@ -54,9 +54,9 @@ func NewJournal(run uint64, callers int) *Journal {
 // Run is the number in the ids of this run.
 func (j *Journal) Run() uint64 { return j.run }
 
-// Note records the fate of the call id, and replaces what was recorded of it before.  It panics if
-// id is not of this run and one of its callers, or if there is no such fate.  Callers number their
-// calls without large gaps: memory is taken for those in between, too.
+// Note records the fate of the call id, replacing any earlier one.  It panics if id belongs to
+// another run or an unknown caller, or if f is invalid.  Callers must number their calls without
+// large gaps, since skipped numbers take memory too.
 func (j *Journal) Note(id ID, f Fate) {
 	if id.Run() != j.run || int64(id.Caller()) >= int64(len(j.callers)) || f >= fates {
 		panic(fmt.Sprintf("ledger: note fate %d of run %#x, caller %d in the journal of run %#x with %d callers",
@@ -70,14 +70,14 @@ func (j *Journal) Note(id ID, f Fate) {
 	c.set(id.Call(), newState(f, 0))
 }
 
-// place returns the chunk of a call, and its place in there.
+// place returns the chunk of a call, and its index in that chunk.
 func place(call uint32) (chunk int, at uint64) {
 	n := uint64(call) + firstChunk
 	chunk = bits.Len64(n) - bits.Len64(firstChunk)
 	return chunk, n - firstChunk<<chunk
 }
 
-// get returns what is known of a call, be it noted or not.
+// get returns the state of a call, which is Unsent if the call was never noted.
 func (c *calls) get(call uint32) state {
 	chunk, at := place(call)
 	if chunk >= len(c.chunks) {
@@ -86,14 +86,14 @@ func (c *calls) get(call uint32) state {
 	return state(c.chunks[chunk][at/2] >> (at % 2 * 4) & 0xf)
 }
 
-// set stores what is known of a call, whose chunk is there.
+// set stores the state of a call.  Its chunk must exist.
 func (c *calls) set(call uint32, s state) {
 	chunk, at := place(call)
 	b, shift := &c.chunks[chunk][at/2], at%2*4
 	*b = *b&^(0xf<<shift) | byte(s)<<shift
 }
 
-// each calls do with every call that was begun, in their order, and the state to change.
+// each calls do for every call that was begun, in order, and stores the state that do returns.
 func (j *Journal) each(do func(caller, call uint32, s state) state) {
 	for caller := range j.callers {
 		c := &j.callers[caller]

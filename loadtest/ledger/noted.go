@@ -9,24 +9,24 @@ import (
 
 // Noted calls
 //
-// Servants on one machine can tell what became of each other's calls. For that, the id of a call
-// has notes before it, written by the same write(2): what the client knows the call by, and the
-// result. Each note is a record, so that a kill may cut the notes off at any of them; then the id
-// is missing, and the call did not run.
+// Servants on one machine can look up the outcome of each other's calls.  For that, the same
+// write(2) puts notes before the id of a call: the call's name, by which the client knows it, and
+// its result.  Each note is one record.  If a kill truncates the write, the id is missing, and the
+// call counts as not run.
 //
-// A servant may also be stopped before that write. So whoever does not find a call writes a refusal
-// to the ledger of its servant. The order in the file decides: an id behind a refusal does not
-// count. The servant has to notice before it answers, and without a system call for each call:
-// refusals are announced first, see [refusals].
+// A servant may also be paused before that write, and resume later.  So a servant that looks a call
+// up first appends a refusal to the owner's ledger.  The order in the file decides: an id after a
+// refusal does not count.  The owner must notice that before it replies.  To save it a system call
+// per call, refusals are first announced in shared memory; see [refusals].
 
-// noteCaller is the number of a caller that no run has. A record with it is a note: what it says is
-// in place of the run, and its kind in that of the call.
+// noteCaller is a reserved caller number that marks a record as a note.  A note has its payload in
+// the run field, and its kind in the call field.
 const noteCaller = 1<<32 - 1
 
 const (
 	noteCall    = iota // a hash of the call's name
-	noteRefused        // the same, of one that must not run any more
-	noteResult         // up to 8 bytes of the result; the kind is noteResult and their number
+	noteRefused        // a hash of the name of a call that must no longer run
+	noteResult         // up to 8 bytes of the result; the kind is noteResult plus their count
 )
 
 const noteBytes = 8
@@ -99,6 +99,8 @@ func Refuse(path, call string) (result []byte, ran bool, err error) {
 	}
 	defer r.close()
 	name := hash(call)
+	// Announce the refusal before writing it.  Otherwise the owner could append the call after
+	// the refusal, see no announcement, and run a call that is reported as not run.
 	if err := r.add(name); err != nil {
 		return nil, false, err
 	}
@@ -108,7 +110,7 @@ func Refuse(path, call string) (result []byte, ran bool, err error) {
 	return find(path, name)
 }
 
-// find searches a call that ran or was refused.
+// find searches a ledger for a call or its refusal.  It is an error if neither is there.
 func find(path string, name uint64) (result []byte, ran bool, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -132,7 +134,7 @@ func find(path string, name uint64) (result []byte, ran bool, err error) {
 // search looks for a call with notes, or for its refusal, whichever comes first.
 type search struct {
 	name   uint64
-	within bool // the notes that were read last are those of the call
+	within bool // true if the latest notes belong to the wanted call
 	result []byte
 	ran    bool
 	ended  bool

@@ -22,7 +22,8 @@ func Read(r io.Reader) iter.Seq2[ID, error] {
 			yield(ID{}, err)
 			return
 		}
-		refused, isRefused := make(map[uint64]bool), false
+		refused := make(map[uint64]bool)
+		isRefused := false
 		for {
 			switch _, err := io.ReadFull(in, record[:]); {
 			case err == io.EOF:
@@ -30,7 +31,7 @@ func Read(r io.Reader) iter.Seq2[ID, error] {
 			case err != nil:
 				yield(ID{}, fmt.Errorf("ledger: read record: %w", err))
 				return
-			case record == header: // of a second process that made the file
+			case record == header: // a second process created the file at the same time
 			case record.Caller() == noteCaller:
 				switch record.Call() {
 				case noteRefused:

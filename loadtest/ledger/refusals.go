@@ -9,14 +9,14 @@ import (
 	"sync/atomic"
 )
 
-// refusals are the calls that others have refused, in a file beside the ledger: how many there are,
-// and then a hash of each.
+// refusals are the calls that other servants have refused.  Their file, beside the ledger, holds a
+// count and then the hash of each call.
 type refusals struct {
 	file  *os.File
 	count *atomic.Uint64
 	unmap func() error
 
-	known uint64 // how many are in names
+	known uint64 // value of count when names was last read
 	names map[uint64]bool
 }
 

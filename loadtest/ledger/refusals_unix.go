@@ -9,8 +9,8 @@ import (
 	"unsafe"
 )
 
-// mapNumber returns the number that a file begins with. All processes that have the file see it
-// change at once, and looking costs no system call.
+// mapNumber maps the first 8 bytes of a file as a shared counter.  All processes see a change at
+// once, and reading it needs no system call.
 func mapNumber(f *os.File) (n *atomic.Uint64, unmap func() error, err error) {
 	data, err := syscall.Mmap(int(f.Fd()), 0, numberBytes, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
 	if err != nil {

@@ -8,29 +8,30 @@ import (
 
 // Verdict is the result of comparing a journal with the ledgers.  All fields count calls.
 type Verdict struct {
-	Calls   int64 `json:"calls"`   // begun by the callers
-	Ran     int64 `json:"ran"`     // of these, found in a ledger, at least once
+	Calls   int64 `json:"calls"`   // calls that were begun
+	Ran     int64 `json:"ran"`     // calls found in a ledger at least once
 	Twice   int64 `json:"twice"`   // ran more than once, whatever their fate
 	Lost    int64 `json:"lost"`    // acknowledged, and never ran
 	Phantom int64 `json:"phantom"` // reported as not executed, and ran
 	Unknown int64 `json:"unknown"` // failed with an unknown outcome; UnknownRan of them ran
-	// UnknownRan and OnewayLost tell what became of the calls for which nothing was promised.
+	// UnknownRan and OnewayLost count the outcomes of calls that have no guarantee.
 	UnknownRan int64 `json:"unknown_ran"`
 	OnewayLost int64 `json:"oneway_lost"` // written, and never ran
-	Strangers  int64 `json:"strangers"`   // ids of this run in a ledger that no caller used, each as often as it is there
+	Strangers  int64 `json:"strangers"`   // ledger entries with this run's id that match no call
 	// Examples are some of the calls that count as Twice, Lost, Phantom or Strangers, as text:
 	// "twice: caller 3, call 17".  There are at most three of each.
 	Examples []string `json:"examples,omitempty"`
 }
 
-const maxExamples = 3 // of a kind
+const maxExamples = 3 // limit for each kind
 
 // Judge compares the journal with the ledgers of all servants, and ignores ids of other runs.  If a
 // ledger fails, it returns the error with the verdict so far, in which calls that only that ledger
 // has count as lost.  All callers must have ended.
 func (j *Journal) Judge(ledgers ...iter.Seq2[ID, error]) (Verdict, error) {
 	var v Verdict
-	j.each(func(_, _ uint32, s state) state { return newState(s.fate(), 0) }) // what an earlier Judge has seen
+	// Reset the counts of any earlier Judge.
+	j.each(func(_, _ uint32, s state) state { return newState(s.fate(), 0) })
 	errs := make([]error, len(ledgers))
 	for i, l := range ledgers {
 		if err := j.see(l, &v); err != nil {
@@ -103,7 +104,7 @@ func (v *Verdict) count(caller, call uint32, s state) {
 	}
 }
 
-// example counts a call under n, and keeps the first few.
+// example increments n, and keeps the first few calls as examples.
 func (v *Verdict) example(n *int64, kind string, caller, call uint32) {
 	if *n < maxExamples {
 		v.Examples = append(v.Examples, fmt.Sprintf("%s: caller %d, call %d", kind, caller, call))

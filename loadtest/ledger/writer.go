@@ -21,16 +21,15 @@ const recordBytes = int64(len(ID{}))
 // order in which they began.  Nothing is buffered: a call that was appended stays in the file when
 // the process is killed.  (Not when the machine loses its power: nothing waits for the disk.)
 //
-// That several processes can share a file rests on O_APPEND, which network file systems may not
-// honour.
+// Sharing a file between processes relies on O_APPEND, which network file systems may not honour.
 type Writer struct {
 	mu     sync.Mutex     // protects what follows
 	file   io.WriteCloser // nil once closed
-	record ID             // what is being written: here, so that a call allocates nothing
+	record ID             // write buffer, so that Append does not allocate
 	torn   error          // set when a part of a record was written: no more may follow it
 
 	path     string
-	noted    []byte    // the same as record, with notes
+	noted    []byte    // write buffer of AppendNoted
 	refusals *refusals // nil before the first call with notes
 }
 
@@ -81,8 +80,8 @@ func errNoLedger(begin []byte) error {
 }
 
 // Append adds one call.  After an error the call is not in the ledger, and must not be run.  A
-// later Append may work again, but not if a part of the record was written: then every one fails,
-// and Create cuts the part off.
+// later Append may succeed, unless the record was partly written.  Then every Append fails until
+// Create has truncated the torn record.
 func (w *Writer) Append(id ID) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
