@@ -7,21 +7,21 @@ import (
 	"sync/atomic"
 )
 
-// conn is a client's connection and the one to the backend that belongs to it.
+// conn pairs a client's connection with its connection to the backend.
 type conn struct {
 	p      *Proxy
 	client *net.TCPConn
-	cancel func()         // ends its context
-	pumps  sync.WaitGroup // its goroutines but the one of run
-	silent atomic.Bool    // silences > 0: looked at for every read, without the lock
+	cancel func()         // cancels the context of run
+	pumps  sync.WaitGroup // the goroutines other than run
+	silent atomic.Bool    // mirrors silences > 0, so that reads need not take the lock
 
 	// Protected by p.mu.
 	backend  *net.TCPConn // nil until it is dialled
-	ended    bool         // both are closed, or about to be
-	from     string       // who dialled, as Options.From says
-	silences int          // faults that make its bytes vanish
-	lost     bool         // bytes, or the end of them, have vanished: it cannot go on after that
-	held     bool         // it came during a partition; the backend is not dialled
+	ended    bool         // both sockets are closed, or about to be
+	from     string       // the dialing peer, according to Options.From
+	silences int          // number of faults that black-hole the connection
+	lost     bool         // data or a close was dropped, so the stream cannot resume
+	held     bool         // accepted during a partition, so the backend is not dialled
 }
 
 // attach notes the connection to the backend, unless c has ended.
@@ -35,8 +35,8 @@ func (c *conn) attach(backend *net.TCPConn) bool {
 	return true
 }
 
-// vanish reports whether the end of something has to stay unknown to the other side.  If so it
-// first waits until the connection has been ended otherwise: nothing can come any more.
+// vanish reports whether the connection is black-holed, so that a close or failure must be hidden
+// from the other side.  In that case it blocks until ctx ends.
 func (c *conn) vanish(ctx context.Context) bool {
 	if !c.lose() {
 		return false
@@ -45,8 +45,8 @@ func (c *conn) vanish(ctx context.Context) bool {
 	return true
 }
 
-// lose reports whether what was just read vanishes.  It takes the lock, so that healing either sees
-// the loss or comes before it.
+// lose reports whether the bytes just read must be dropped, and records the loss.  It checks again
+// under the lock.  Otherwise heal could miss the loss, and resume a stream that lacks bytes.
 func (c *conn) lose() bool {
 	if !c.silent.Load() {
 		return false
@@ -85,7 +85,7 @@ func (c *conn) end(rst bool) {
 	}
 }
 
-// hangUp closes a socket.  It has no use for errors: the other side may have gone first.
+// hangUp closes a socket.  It ignores errors, since the peer may have closed first.
 func hangUp(t *net.TCPConn, rst bool) {
 	if rst {
 		t.SetLinger(0)
@@ -93,7 +93,7 @@ func hangUp(t *net.TCPConn, rst bool) {
 	t.Close()
 }
 
-// identified notes who dialled, which may be one that a partition is about.
+// identified records the dialing peer of c, and applies any partition from that peer.
 func (p *Proxy) identified(c *conn, name string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,10 +108,10 @@ func (p *Proxy) identified(c *conn, name string) {
 	}
 }
 
-// silence is a fault that makes the bytes of connections vanish.
+// silence is a fault that black-holes connections.
 type silence struct {
 	p     *Proxy
-	from  string             // of a partition: whose connections; empty for all
+	from  string             // the peer that a partition cuts off; empty for all peers
 	conns map[*conn]struct{} // protected by p.mu
 }
 
@@ -121,8 +121,8 @@ func (s *silence) addLocked(c *conn) {
 	c.silent.Store(true)
 }
 
-// heal lets bytes pass again, and resets the connections in which some are missing, unless another
-// fault keeps them silent.
+// heal ends the fault, and resets the connections that have lost bytes.  A connection that another
+// fault still black-holes is left alone.
 func (s *silence) heal() {
 	var broken []*conn
 	s.p.mu.Lock()

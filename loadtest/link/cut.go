@@ -12,7 +12,7 @@ import (
 type cut struct {
 	done      chan struct{} // closed when the connection is gone
 	performed bool          // the message has been cut; protected by p.mu
-	withdrawn bool          // nobody waits for it any more; protected by p.mu
+	withdrawn bool          // Cut has stopped waiting; protected by p.mu
 }
 
 // Cut waits for the next message, in either direction, forwards its first half (for a short message
@@ -37,7 +37,7 @@ func (p *Proxy) Cut(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	if !p.withdraw(c) {
-		return nil // it is too late to take it back
+		return nil // the message was cut before the cut could be withdrawn
 	}
 	return fmt.Errorf("link: cut: no message came: %w", context.Cause(ctx))
 }
@@ -59,7 +59,7 @@ func (p *Proxy) withdraw(c *cut) bool {
 	return c.withdrawn
 }
 
-// takeCut returns the cut that waits longest; nil if there is none.
+// takeCut removes and returns the oldest pending cut, or nil.
 func (p *Proxy) takeCut() *cut {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,7 +72,7 @@ func (p *Proxy) takeCut() *cut {
 	return c
 }
 
-// perform notes that a message has been cut.  False means that it is not to be cut any more.
+// perform marks a cut as performed.  It returns false if the cut has been withdrawn.
 func (p *Proxy) perform(c *cut) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,8 +80,8 @@ func (p *Proxy) perform(c *cut) bool {
 	return c.performed
 }
 
-// settle is called when a connection with a cut has ended: if it ended before the message was cut,
-// the next message is.
+// settle is called when a connection that took a cut has ended.  If the cut was neither performed
+// nor withdrawn, it is queued again for the next message.
 func (p *Proxy) settle(c *cut) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,7 +10,9 @@ import (
 // Dialer returns a dial function (as core.ProxyOptions.Dial) that goes through proxies, one per
 // address, which open creates on first use.  The caller closes them.  Only TCP is supported.
 func Dialer(open func(address string) (*Proxy, error)) func(ctx context.Context, network, address string) (net.Conn, error) {
-	var mu sync.Mutex // protects proxies; held during open, so that an address gets one
+	// mu protects proxies.  It is held during open, or concurrent dials could open two proxies for
+	// one address.
+	var mu sync.Mutex
 	proxies := map[string]*Proxy{}
 	proxyOf := func(address string) (*Proxy, error) {
 		mu.Lock()

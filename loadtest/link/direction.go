@@ -17,13 +17,13 @@ type direction struct {
 	c        *conn
 	src, dst *net.TCPConn
 	line     line
-	failed   bool    // it ended otherwise than with the end of what was sent
-	who      *caller // not known yet; nil if it is known or does not matter
+	failed   bool    // true if the direction ended other than by a clean EOF
+	who      *caller // nil once the peer is identified, or if its identity does not matter
 
 	frames *frames // nil without Options.Frames
-	held   []byte  // the beginning of a header, kept back since the frame might have to be cut
-	cut    *cut    // of the frame that passes; nil mostly
-	left   int64   // bytes of it before the cut
+	held   []byte  // a partial header, held back since the frame may have to be cut
+	cut    *cut    // the cut of the current frame; usually nil
+	left   int64   // bytes to forward before the cut
 }
 
 func newDirection(c *conn, src, dst *net.TCPConn) *direction {
@@ -34,7 +34,7 @@ func newDirection(c *conn, src, dst *net.TCPConn) *direction {
 	return d
 }
 
-// run forwards until the end of what is sent.
+// run forwards bytes until EOF or an error.
 func (d *direction) run(ctx context.Context) {
 	buf := make([]byte, readBytes)
 	for {
@@ -50,7 +50,7 @@ func (d *direction) run(ctx context.Context) {
 	}
 }
 
-// finish passes on the end of what was sent: FIN as FIN, RST as RST.
+// finish forwards the end of the stream: FIN as FIN, RST as RST.
 func (d *direction) finish(ctx context.Context, err error) {
 	if d.c.vanish(ctx) {
 		return
@@ -63,7 +63,7 @@ func (d *direction) finish(ctx context.Context, err error) {
 	d.failed = !d.send(ctx, d.held, func() { d.dst.CloseWrite() })
 }
 
-// pass sends b on, but for what faults take from it.  It reports whether there can be more.
+// pass forwards b, subject to the active faults.  It reports whether forwarding can continue.
 func (d *direction) pass(ctx context.Context, b []byte) bool {
 	if d.who != nil {
 		d.identify(b)
@@ -80,7 +80,7 @@ func (d *direction) pass(ctx context.Context, b []byte) bool {
 	return d.send(ctx, b, nil)
 }
 
-// passUntilCut sends b on frame by frame, and looks for one that is to be cut.
+// passUntilCut forwards b frame by frame, and applies a pending cut.
 func (d *direction) passUntilCut(ctx context.Context, b []byte) bool {
 	if len(d.held) > 0 {
 		b = append(d.held, b...)
@@ -108,7 +108,7 @@ func (d *direction) passUntilCut(ctx context.Context, b []byte) bool {
 			d.send(ctx, nil, d.c.reset)
 			return false
 		} else if d.left == 0 {
-			d.cut = nil // nobody waits for it any more
+			d.cut = nil // the cut was withdrawn
 		}
 	}
 	return true
@@ -119,7 +119,7 @@ func (d *direction) passUntilCut(ctx context.Context, b []byte) bool {
 func (d *direction) choose(b []byte) bool {
 	size, ok := frameSize(b)
 	if !ok {
-		return true // d.frames will find out, too, that there are no frames
+		return true // the stream has no frames, as d.frames will detect too
 	}
 	if size == 0 {
 		return d.c.p.armed.Load() == 0
@@ -134,15 +134,16 @@ func (d *direction) choose(b []byte) bool {
 	return true
 }
 
-// settleCut says what became of a cut, when the connection has ended.
+// settleCut completes or requeues this direction's cut after the connection has ended.
 func (d *direction) settleCut() {
 	if d.cut != nil {
 		d.c.p.settle(d.cut)
 	}
 }
 
-// send passes b on, later if bytes are to be late or others are under way, and then calls then, if
-// that is not nil.  It reports whether there can be more.
+// send forwards b, and afterwards calls then, if it is not nil.  It goes through the delay line
+// while a delay is set, and until the line is empty, or b would overtake delayed bytes.  It reports
+// whether forwarding can continue.
 func (d *direction) send(ctx context.Context, b []byte, then func()) bool {
 	delay := time.Duration(d.c.p.delay.Load())
 	if delay > 0 || d.line.busy.Load() {
@@ -150,7 +151,9 @@ func (d *direction) send(ctx context.Context, b []byte, then func()) bool {
 	}
 	if len(b) > 0 {
 		if _, err := d.dst.Write(b); err != nil {
-			return false // what the other side sent before it went is still on its way, and the end of that ends the connection
+			// Do not reset yet.  The peer's last bytes may still be in flight in the other
+			// direction, whose end then ends the connection.
+			return false
 		}
 	}
 	if then != nil {
@@ -159,13 +162,13 @@ func (d *direction) send(ctx context.Context, b []byte, then func()) bool {
 	return true
 }
 
-// caller is the dialling side, as far as it is known.
+// caller collects the first bytes of a peer that has not been identified yet.
 type caller struct{ first []byte }
 
 // maxFirst is how many bytes Options.From gets at most, unless more came at once.
 const maxFirst = 1 << 10
 
-// identify asks who dialled.
+// identify passes the bytes so far to Options.From, to identify the dialing peer.
 func (d *direction) identify(b []byte) {
 	d.who.first = append(d.who.first, b...)
 	name := d.c.p.opts.From(d.who.first)

@@ -5,13 +5,12 @@ import (
 	"strings"
 )
 
-// The header of a message of protocol 502, as far as it matters here; core/internal/wire/frame.go
-// draws it.  Older protocols have the same tag and other headers: they are not told apart into
-// messages.
+// The relevant parts of the message header of protocol 502; see core/internal/wire/frame.go.  Older
+// protocols have the same tag but other headers, and are not split into messages.
 const (
 	headerBytes  = 40
 	headerPrefix = "PYRO\x01\xf6" // tag and version
-	headerMagic  = 0x4dc5         // at its end
+	headerMagic  = 0x4dc5         // last two bytes of the header
 )
 
 // The header of a TLS record (RFC 8446, section 5.1): type, version (two bytes, the first of which
@@ -21,7 +20,7 @@ const (
 	recordFirst       = 20 // the lowest type: change_cipher_spec
 	recordData        = 23 // application_data, which with TLS 1.3 also hides most of the handshake
 	recordVersion     = 3
-	recordMaxBytes    = 1<<14 + 2048 // behind the header, by the most generous version
+	recordMaxBytes    = 1<<14 + 2048 // largest payload in any TLS version
 )
 
 // isRecord reports whether a frame that begins with the byte first is a TLS record rather than a
@@ -73,19 +72,18 @@ func messageSize(b []byte) (size int64, ok bool) {
 	return headerBytes + int64(payload) + int64(annotations), true
 }
 
-// frames follows the frames in a stream of bytes.  The zero value is at the start.
+// frames tracks the frame boundaries in a stream of bytes.  The zero value is at the start.
 type frames struct {
 	head   [headerBytes]byte
-	have   int   // bytes of head
-	left   int64 // bytes of the frame behind its header
-	opaque bool  // these are no frames, and whatever follows cannot be known
+	have   int   // bytes collected in head
+	left   int64 // remaining bytes of the frame's body
+	opaque bool  // true once the stream turns out to have no known framing
 }
 
 // atStart reports whether the next byte is the first one of a frame.
 func (f *frames) atStart() bool { return !f.opaque && f.have == 0 && f.left == 0 }
 
-// span returns how many bytes of b, which is not empty, belong to the same part of the same frame:
-// to its header, or to what follows.
+// span returns how many bytes of b belong to the current header or body.  b must not be empty.
 func (f *frames) span(b []byte) int {
 	switch {
 	case f.opaque:

@@ -8,29 +8,30 @@ import (
 	"time"
 )
 
-// lineBytes bounds what is under way in one direction of a connection; beyond it nothing more is
-// read.
+// lineBytes limits the bytes in flight in one direction of a connection.  Reading pauses beyond it.
 const lineBytes = 8 << 20
 
-// parcelBytes is what a parcel takes beside its data.
+// parcelBytes is the memory overhead of a parcel.
 const parcelBytes = 64
 
-// parcel is something that arrives later.
+// parcel is a piece of delayed data.
 type parcel struct {
 	due  time.Time
 	data []byte
-	then func() // called after data has been written; nil mostly
+	then func() // called after data has been written; usually nil
 }
 
 func (p parcel) size() int { return parcelBytes + len(p.data) }
 
-// line delays what goes through it, as a long wire does: the order is kept, and the delay does not
-// bound how much is under way.  While something is, a goroutine delivers it.
+// line is a delay line.  It keeps the order of the bytes, and the delay does not limit throughput.
+// A goroutine runs deliver while any parcel is in flight.
 type line struct {
-	c    *conn
-	dst  io.Writer
-	busy atomic.Bool   // something is under way, or the line is dead; set by put, which only one goroutine calls
-	room chan struct{} // size 1: something has been delivered
+	c   *conn
+	dst io.Writer
+	// busy is true while a parcel is in flight, or the line is dead.  Only put sets it, and only
+	// one goroutine calls put.
+	busy atomic.Bool
+	room chan struct{} // capacity 1; signals a delivery to a waiting put
 
 	mu    sync.Mutex // protects what follows
 	queue []parcel
@@ -38,8 +39,8 @@ type line struct {
 	dead  bool // the other side is gone
 }
 
-// put sends a parcel on its way.  It waits while the line is full, and reports whether there can be
-// more.
+// put queues a parcel, and waits while the line is full.  It returns false if the line is dead or
+// ctx ends.
 func (l *line) put(ctx context.Context, p parcel) bool {
 	for {
 		l.mu.Lock()
@@ -99,7 +100,7 @@ func (l *line) next() (parcel, bool) {
 	return p, true
 }
 
-// hand waits for the time of a parcel and hands it over.
+// hand waits until a parcel is due, and writes it.  It reports whether the line can continue.
 func (l *line) hand(ctx context.Context, p parcel) bool {
 	if wait := time.Until(p.due); wait > 0 {
 		t := time.NewTimer(wait)
@@ -111,7 +112,7 @@ func (l *line) hand(ctx context.Context, p parcel) bool {
 		}
 	}
 	if p.then != nil && l.c.vanish(ctx) {
-		return false // as if it had ended by then: nothing is passed on, that it ends neither
+		return false // a black hole hides the end of the stream too
 	}
 	if l.c.lose() {
 		return true
@@ -127,7 +128,7 @@ func (l *line) hand(ctx context.Context, p parcel) bool {
 	return true
 }
 
-// die drops what is under way and refuses more.
+// die drops the queued parcels, and refuses new ones.
 func (l *line) die() {
 	l.mu.Lock()
 	l.dead, l.queue = true, nil

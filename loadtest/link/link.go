@@ -44,10 +44,10 @@ type Proxy struct {
 	done   chan struct{}  // closed by Close
 	active sync.WaitGroup // the goroutines of the proxy
 
-	delay atomic.Int64 // nanoseconds by which bytes are late
-	armed atomic.Int32 // how many cuts wait for a message: len(cuts)
+	delay atomic.Int64 // added latency in nanoseconds
+	armed atomic.Int32 // mirrors len(cuts), for reading without the lock
 
-	mu         sync.Mutex // protects what follows, and what conn says
+	mu         sync.Mutex // protects what follows, and the marked fields of conn
 	backend    string
 	closed     bool
 	conns      map[*conn]struct{}
@@ -65,8 +65,7 @@ func (p *Proxy) SetBackend(address string) {
 	p.backend = address
 }
 
-// Connections is the number of open connections: those of clients, whether their backend answers or
-// not.
+// Connections returns the number of open client connections, whether or not their backend answers.
 func (p *Proxy) Connections() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -22,8 +22,7 @@ func Listen(opts Options) (*Proxy, error) {
 	return p, nil
 }
 
-// acceptPause is how long to wait when a connection cannot be accepted, for lack of file
-// descriptors mostly.
+// acceptPause is the delay after Accept fails, usually for lack of file descriptors.
 const acceptPause = 20 * time.Millisecond
 
 func (p *Proxy) accept() {
@@ -44,9 +43,9 @@ func (p *Proxy) accept() {
 	}
 }
 
-// serve starts what forwards a new connection.
+// serve starts forwarding a new connection.
 func (p *Proxy) serve(client *net.TCPConn) {
-	ctx, cancel := context.WithCancel(context.Background()) // a connection lives until it ends or Close, whoever started the proxy
+	ctx, cancel := context.WithCancel(context.Background()) // a connection lives until it ends or the proxy is closed
 	c := &conn{p: p, client: client, cancel: cancel}
 	p.mu.Lock()
 	if p.closed {
@@ -104,8 +103,8 @@ func (c *conn) run(ctx context.Context, backend string) {
 	down.settleCut()
 }
 
-// swallow reads a connection that is not to get an answer, so that its end is noticed.  Clients
-// that give up and come back would use up the file descriptors otherwise.
+// swallow discards the input of a partitioned connection, to notice when the client closes it.
+// Clients that time out and reconnect would otherwise use up the file descriptors.
 func (c *conn) swallow() {
 	buf := make([]byte, 4<<10)
 	for {
