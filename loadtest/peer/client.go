@@ -27,7 +27,7 @@ func measure(ctx context.Context, p Peer, o options) (*Result, error) {
 	defer stop(nil)
 	c := &client{options: o, peer: p, meter: m, fail: stop, pool: &pool{}}
 	defer c.pool.Close()
-	defer context.AfterFunc(run, func() { c.pool.Close() })() // ends the calls under way
+	defer context.AfterFunc(run, func() { c.pool.Close() })() // interrupts the calls in flight
 	var r *Result
 	switch {
 	case o.work.events:
@@ -38,7 +38,7 @@ func measure(ctx context.Context, p Peer, o options) (*Result, error) {
 		r, err = c.closedLoop(run)
 	}
 	if err := context.Cause(run); err != nil {
-		return nil, err // why calls failed, rather than that they did
+		return nil, err // the root cause, of which the calls' errors are consequences
 	}
 	return r, err
 }
@@ -63,7 +63,7 @@ func (c *client) dial(ctx context.Context) (Conn, error) {
 	return conn, nil
 }
 
-// newCaller makes a caller on conn, or on a connection of its own if that is nil, and a first call.
+// newCaller creates a caller and makes its first call.  It dials a new connection if conn is nil.
 func (c *client) newCaller(ctx context.Context, conn Conn, id int) (caller, Conn, error) {
 	if conn == nil {
 		var err error
@@ -130,7 +130,7 @@ func (c *client) closedLoop(ctx context.Context) (*Result, error) {
 	return c.summary(all.h, idles.h, before, after, rss)
 }
 
-// summary makes the result.
+// summary computes the result from the histograms and usage samples.
 func (c *client) summary(busy, idle *hdrhistogram.Histogram, before, after usageSample, rss float64) (*Result, error) {
 	calls := busy.TotalCount()
 	if calls == 0 {
@@ -155,7 +155,7 @@ func (c *client) summary(busy, idle *hdrhistogram.Histogram, before, after usage
 func (c *client) busyCaller(ctx context.Context, call caller, start, end time.Time, all *latencies) {
 	h := newHistogram()
 	defer all.merge(h)
-	patient := context.Background() // a call that was begun is waited for
+	patient := context.Background() // calls are never canceled; see Conn
 	began := time.Now()
 	for n := int64(1); ; n++ {
 		if err := call(patient, n); err != nil {
@@ -201,7 +201,7 @@ func (c *client) sampleAt(ctx context.Context, start, end time.Time) (before, af
 	return before, after, err
 }
 
-// sleepUntil reports whether ctx lasted until t.
+// sleepUntil sleeps until t, and returns false if ctx ends first.
 func sleepUntil(ctx context.Context, t time.Time) bool {
 	timer := time.NewTimer(time.Until(t))
 	defer timer.Stop()
@@ -231,10 +231,10 @@ func (l *latencies) merge(h *hdrhistogram.Histogram) {
 	l.h.Merge(h)
 }
 
-// newHistogram is one of nanoseconds, with three digits.
+// newHistogram returns a histogram of nanoseconds with three significant digits.
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(100, int64(maxLatency), 3) }
 
-// record cannot fail, since d is cut to what the histogram holds.
+// record adds d to h.  It cannot fail, since d is clamped to the histogram's range.
 func record(h *hdrhistogram.Histogram, d time.Duration) {
 	_ = h.RecordValue(int64(min(max(d, 0), maxLatency)))
 }

@@ -13,11 +13,15 @@ import (
 const (
 	subscriberCount = 10
 	eventBytes      = 128
-	eventWindow     = 4096                  // events published that the slowest subscriber has not received
-	eventBurst      = 64                    // between two looks at the window and the clock
-	eventPoll       = 20 * time.Microsecond // between two looks at a window that is full
-	eventQuiet      = 2 * time.Second       // after the last was published, until what has not arrived counts as lost
-	eventStall      = 5 * time.Second       // without a delivery, until the server counts as dead: its clients may wait for it for ever
+	eventWindow     = 4096                  // how many events the slowest subscriber may lag
+	eventBurst      = 64                    // events published between checks of the window and the clock
+	eventPoll       = 20 * time.Microsecond // polling interval while the window is full
+	// eventQuiet is the time without deliveries, after the last publish, from which missing events
+	// count as lost.
+	eventQuiet = 2 * time.Second
+	// eventStall is the time without deliveries after which the server counts as dead.  Its clients
+	// might otherwise wait for ever.
+	eventStall = 5 * time.Second
 )
 
 // events measures deliveries of one publisher's events to all subscribers.  The publisher waits for
@@ -53,7 +57,7 @@ func (c *client) events(ctx context.Context) (*Result, error) {
 	return r, context.Cause(ctx)
 }
 
-// sampleDeliveries makes the result of what is delivered between two times.
+// sampleDeliveries measures the deliveries between start and end.
 func (c *client) sampleDeliveries(ctx context.Context, f *fanOut, start, end time.Time) (*Result, error) {
 	sleepUntil(ctx, start)
 	before, err := c.meter.sample()
@@ -76,11 +80,11 @@ func (c *client) sampleDeliveries(ctx context.Context, f *fanOut, start, end tim
 	return r, nil
 }
 
-// fanOut is a publisher and those who hear it.
+// fanOut is a publisher and its subscribers.
 type fanOut struct {
 	publisher   Broker
 	event       []byte
-	sent        int64         // by the publisher; not read by others until published is closed
+	sent        int64         // event count; only the publisher may use it until published is closed
 	published   chan struct{} // closed when nothing more is published
 	subscribers []subscriber
 }
@@ -88,14 +92,14 @@ type fanOut struct {
 // subscriber counts what it has received.  Its counters are written by its own goroutine alone.
 type subscriber struct {
 	Broker
-	last   atomic.Int64 // number of the event that came last; they begin at 1
-	missed atomic.Int64 // numbers that were left out before it
-	_      [64]byte     // so that subscribers do not share a cache line
+	last   atomic.Int64 // number of the latest event; numbers start at 1
+	missed atomic.Int64 // count of skipped numbers
+	_      [64]byte     // padding against false sharing
 }
 
 func (s *subscriber) received() int64 { return s.last.Load() - s.missed.Load() }
 
-// newFanOut connects all.
+// newFanOut connects the subscribers and the publisher.
 func (c *client) newFanOut(ctx context.Context) (*fanOut, error) {
 	f := &fanOut{event: make([]byte, eventBytes), published: make(chan struct{}), subscribers: make([]subscriber, subscriberCount)}
 	for i := range f.subscribers {
@@ -151,7 +155,7 @@ func (c *client) receive(ctx context.Context, s *subscriber) {
 	}
 }
 
-// watch fails the run if no event is delivered for long while some are published.
+// watch fails the run if no event is delivered for eventStall while the publisher runs.
 func (c *client) watch(ctx context.Context, f *fanOut) {
 	for before := int64(-1); sleepUntil(ctx, time.Now().Add(eventStall)); {
 		now := f.received()
@@ -244,7 +248,7 @@ func (f *fanOut) received() (n int64) {
 	return n
 }
 
-// settle waits until the subscribers have received all, or nothing for a while.
+// settle waits until the subscribers have caught up, or have received nothing for eventQuiet.
 func (f *fanOut) settle(ctx context.Context) {
 	count, since := f.received(), time.Now()
 	for f.slowest() < f.sent && time.Since(since) < eventQuiet && sleepUntil(ctx, time.Now().Add(time.Millisecond)) {

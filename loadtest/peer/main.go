@@ -104,7 +104,7 @@ func isHelp(arg string) bool { return slices.Contains([]string{"-h", "-help", "-
 func newFlags(p Peer) (fs *flag.FlagSet, check func() (options, error)) {
 	var o options
 	fs = flag.NewFlagSet("", flag.ContinueOnError)
-	fs.SetOutput(io.Discard) // of complaints, which parse returns as errors
+	fs.SetOutput(io.Discard) // parse returns the errors instead
 	name := fs.String("work", "W1", "`work` to do")
 	fs.StringVar(&o.addr, "addr", "", "the `token` that the server printed")
 	fs.DurationVar(&o.duration, "duration", 3*time.Second, "time measured")
@@ -132,9 +132,9 @@ func parse(p Peer, args []string) (options, error) {
 }
 
 const (
-	maxCallers = 10_000           // what a daemon takes, and more connections than a loopback test opens by intent
-	maxTime    = 24 * time.Hour   // of a phase
-	maxLatency = 60 * time.Second // that is told apart in the histogram
+	maxCallers = 10_000           // a daemon's limit, and more than a loopback test needs
+	maxTime    = 24 * time.Hour   // limit of -duration and -warmup
+	maxLatency = 60 * time.Second // upper bound of the histogram
 )
 
 func (o options) checked(p Peer, name, pids string) (options, error) {
@@ -172,7 +172,7 @@ func (o options) checked(p Peer, name, pids string) (options, error) {
 	return o, nil
 }
 
-const maxPID = 1 << 22 // of Linux
+const maxPID = 1 << 22 // PID_MAX_LIMIT of Linux
 
 func parsePIDs(list string) ([]int, error) {
 	if list == "" {

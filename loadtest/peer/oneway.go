@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	onewayBurst = 64                // messages between two looks at the clock
-	onewayPoll  = time.Millisecond  // between two questions what has arrived
-	onewayQuiet = 2000 * onewayPoll // after which what has not arrived counts as lost
+	onewayBurst = 64                // messages sent between checks of the clock
+	onewayPoll  = time.Millisecond  // interval for polling the server's count
+	onewayQuiet = 2000 * onewayPoll // missing messages count as lost after this long without progress
 )
 
 // oneway measures messages without an answer, until the server has counted the last.
@@ -46,10 +46,10 @@ func (c *client) oneway(ctx context.Context) (*Result, error) {
 	return r, nil
 }
 
-// sent is what became of one-way messages.
+// sent counts the one-way messages that were sent and received.
 type sent struct {
 	messages, received int64
-	last               time.Time // when the last one that arrived was seen to have done so
+	last               time.Time // when the server's count was last seen to change
 }
 
 // sendOneway sends messages for some time and waits until they have been received.
@@ -74,7 +74,8 @@ func (c *client) sendOneway(ctx context.Context, conn Conn, d time.Duration) (se
 	return c.awaitOneway(ctx, conn, s, already)
 }
 
-// awaitOneway asks the server for its count until all has arrived, or nothing has for a while.
+// awaitOneway polls the server's count until all messages have arrived, or none has for
+// onewayQuiet.
 func (c *client) awaitOneway(ctx context.Context, conn Conn, s sent, already int64) (sent, error) {
 	s.last = time.Now()
 	for {

@@ -46,9 +46,9 @@ type Conn interface {
 }
 
 // Broker is a client's connection to the peer's event server, on which it either publishes or
-// subscribes, to one topic that all use.  Contexts and Close are as those of [Conn].
+// subscribes, to one topic that all use.  Contexts and Close behave as for [Conn].
 type Broker interface {
-	// Publish sends p, which it does not keep, to all who subscribe.  It may leave it in a buffer.
+	// Publish sends p to all subscribers.  It does not retain p, but may buffer a copy.
 	Publish(ctx context.Context, p []byte) error
 	// Flush sends what Publish left in buffers.
 	Flush(ctx context.Context) error
@@ -86,9 +86,8 @@ type Peer struct {
 	// ServeBroker and DialBroker are the same for events; nil if the system has none.
 	ServeBroker func(ctx context.Context, ln net.Listener) error
 	DialBroker  func(ctx context.Context, address string) (Broker, error)
-	// Dynamic is the system with calls by name, in place of calls by code that was generated; nil
-	// if it has no such choice.
+	// Dynamic is the variant that calls by name instead of through generated code, or nil.
 	Dynamic *Peer
-	// Plain is the system with a connection for each caller; nil if it has no such choice.
+	// Plain is the variant with a connection for each caller, or nil.
 	Plain *Peer
 }

@@ -110,7 +110,7 @@ type typedConn struct {
 }
 
 func (c typedConn) Oneway(ctx context.Context, v int64) error { return c.Note(ctx, v) }
-func (c typedConn) Flush(context.Context) error               { return nil } // messages are written soon, without being told
+func (c typedConn) Flush(context.Context) error               { return nil } // the proxy flushes by itself
 func (c typedConn) Close() error                              { return c.proxy.Close() }
 
 func dialDynamic(_ context.Context, address string) (Conn, error) {

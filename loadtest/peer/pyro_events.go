@@ -15,7 +15,7 @@ import (
 
 const (
 	eventTopic = "bench.events"
-	eventQueue = 2 * eventWindow // of a subscriber, so that none is full
+	eventQueue = 2 * eventWindow // large enough that no subscriber's queue fills up
 )
 
 func serveEvents(ctx context.Context, ln net.Listener) error {
@@ -36,7 +36,8 @@ func serveEvents(ctx context.Context, ln net.Listener) error {
 	return d.Serve(ctx)
 }
 
-// dialEvents makes sure that the server is there, which a client of events would wait for.
+// dialEvents pings the server first, since an events client would wait for a missing server instead
+// of failing.
 func dialEvents(ctx context.Context, address string) (Broker, error) {
 	uri, err := python.ParseURI("PYRO:" + events.ObjectID + "@" + address)
 	if err != nil {
@@ -54,7 +55,7 @@ func dialEvents(ctx context.Context, address string) (Broker, error) {
 	return &pyroBroker{client: client}, nil
 }
 
-// pyroBroker is a client with a subscription, or without one.
+// pyroBroker is an events client.  subscription is nil for a publisher.
 type pyroBroker struct {
 	client       *events.Client
 	subscription *events.Subscription
@@ -81,7 +82,7 @@ func (b *pyroBroker) Next(ctx context.Context) ([]byte, error) {
 		}
 		if _, lost := errors.AsType[*events.LostError](err); !lost {
 			return nil, err
-		} // the numbers of events tell
+		} // the receiver counts lost events by the gaps in their numbers
 	}
 }
 

@@ -6,8 +6,8 @@ import "github.com/HdrHistogram/hdrhistogram-go"
 // are left out.
 type Result struct {
 	Work  string  `json:"work"`
-	Calls int64   `json:"calls"` // in the time measured, with those of idle connections; of one-way messages and events, those received
-	Secs  float64 `json:"secs"`  // measured
+	Calls int64   `json:"calls"` // measured calls, idle connections included; or messages or events received
+	Secs  float64 `json:"secs"`  // length of the measurement
 	Rate  float64 `json:"rate"`  // calls, messages or deliveries per second, without those of idle connections
 
 	P50  float64 `json:"p50_us,omitempty"` // latency of the callers, in microseconds
@@ -15,21 +15,21 @@ type Result struct {
 	P999 float64 `json:"p999_us,omitempty"`
 	Max  float64 `json:"max_us,omitempty"`
 
-	ClientCPU    float64  `json:"cli_cpu_us"` // microseconds of CPU a call
+	ClientCPU    float64  `json:"cli_cpu_us"` // microseconds of CPU per call
 	ServerCPU    float64  `json:"srv_cpu_us"`
-	ClientAllocs float64  `json:"cli_allocs"`           // heap objects a call
-	ServerAllocs *float64 `json:"srv_allocs,omitempty"` // nil if the server does not tell
+	ClientAllocs float64  `json:"cli_allocs"`           // heap objects per call
+	ServerAllocs *float64 `json:"srv_allocs,omitempty"` // nil if the server does not report them
 
 	Conns       int     `json:"conns"`
 	MBPerSecond float64 `json:"mb_s,omitempty"`        // payload, counted once, in 1e6 bytes
 	Lost        int64   `json:"lost,omitempty"`        // one-way messages and deliveries that did not arrive
 	ServerRSS   float64 `json:"srv_rss_mb,omitempty"`  // resident memory, in 2^20 bytes
 	IdleRate    float64 `json:"idle_rate,omitempty"`   // calls per second of the idle connections together
-	IdleP99     float64 `json:"idle_p99_us,omitempty"` // their latency, in microseconds
-	OthersCPU   float64 `json:"foreign_cpu,omitempty"` // part of the machine, 0 to 1, that neither client nor server used, but others
+	IdleP99     float64 `json:"idle_p99_us,omitempty"` // latency of the idle connections, in microseconds
+	OthersCPU   float64 `json:"foreign_cpu,omitempty"` // share of the machine's CPU that other processes used, 0 to 1
 }
 
-// between fills in what follows from the usage before and after calls.
+// between fills in the figures that derive from two usage samples and the number of calls.
 func (r *Result) between(before, after usageSample, calls int64) {
 	each := func(d float64) float64 { return max(d, 0) / float64(max(calls, 1)) }
 	r.Calls = calls

@@ -69,7 +69,7 @@ func answerCounts(ctx context.Context, ln net.Listener) {
 }
 
 // heapObjects is how many heap objects this process has allocated.  Package runtime/metrics would
-// not stop the program, but it counts some thousand objects only at the next collection.
+// avoid stopping the world, but lags by some thousand objects until the next collection.
 func heapObjects() uint64 {
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)

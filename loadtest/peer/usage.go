@@ -20,7 +20,7 @@ type meter struct {
 
 type usageSample struct {
 	at                           time.Time
-	client, server               time.Duration // CPU
+	client, server               time.Duration // CPU time
 	clientObjects, serverObjects uint64
 	machine                      machineUsage
 }
@@ -105,7 +105,7 @@ func (m *meter) serverObjects() (uint64, error) {
 	if _, err := fmt.Fprintln(m.ctl, "count"); err != nil {
 		return 0, fmt.Errorf("-ctl: %v", err)
 	}
-	line, err := m.lines.ReadSlice('\n') // of no more than the reader's buffer
+	line, err := m.lines.ReadSlice('\n') // the reader's buffer limits the line's length
 	if err != nil {
 		return 0, fmt.Errorf("-ctl: %v", err)
 	}
@@ -116,7 +116,8 @@ func (m *meter) serverObjects() (uint64, error) {
 	return n, nil
 }
 
-// othersCPU is the part of the machine that neither client nor server used.
+// othersCPU returns the share of the machine's CPU that processes other than client and server
+// used.
 func othersCPU(before, after usageSample) float64 {
 	all := after.machine.busy - before.machine.busy
 	own := after.client - before.client + after.server - before.server

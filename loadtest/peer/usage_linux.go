@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cpuTime is the CPU time of all threads of a process, by the process's own clock
-// (clock_getcpuclockid(3)): exact, where /proc counts ticks.
+// cpuTime returns the CPU time of all threads of a process.  It reads the process's CPU clock
+// (clock_getcpuclockid(3)), which is exact, whereas /proc counts ticks.
 func cpuTime(pid int) (time.Duration, error) {
-	const scheduled = 2 // the clock of time on a CPU
+	const scheduled = 2 // CPUCLOCK_SCHED
 	var ts unix.Timespec
 	if err := unix.ClockGettime(int32(^pid<<3|scheduled), &ts); err != nil {
 		return 0, fmt.Errorf("its clock cannot be read, does it run: %w", err)
@@ -21,7 +21,7 @@ func cpuTime(pid int) (time.Duration, error) {
 	return time.Duration(ts.Nano()), nil
 }
 
-// residentMB is a process's resident memory in 2^20 bytes; 0 for one that is not there.
+// residentMB returns a process's resident memory in MiB, or 0 if the process does not exist.
 func residentMB(pid int) float64 {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	for line := range strings.Lines(string(status)) {
@@ -35,7 +35,7 @@ func residentMB(pid int) float64 {
 
 // readMachine reads /proc/stat (proc_stat(5)).
 func readMachine() machineUsage {
-	const tick = 10 * time.Millisecond // of the figures, whatever the kernel's own
+	const tick = 10 * time.Millisecond // /proc/stat counts in USER_HZ, whatever the kernel's tick
 	stat, _ := os.ReadFile("/proc/stat")
 	var u machineUsage
 	for line := range strings.Lines(string(stat)) {
@@ -44,7 +44,7 @@ func readMachine() machineUsage {
 		case len(f) < 9 || !strings.HasPrefix(f[0], "cpu"):
 		case f[0] == "cpu":
 			for i, field := range f[1:9] {
-				if i == 3 || i == 4 { // idle, waiting for a disk
+				if i == 3 || i == 4 { // idle and iowait
 					continue
 				}
 				ticks, _ := strconv.ParseInt(field, 10, 64)

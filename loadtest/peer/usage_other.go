@@ -4,7 +4,7 @@ package peer
 
 import "time"
 
-// Elsewhere than on Linux these figures are not measured, and are 0 in the result.
+// These figures are measured only on Linux, and are 0 elsewhere.
 
 func cpuTime(int) (time.Duration, error) { return 0, nil }
 

@@ -11,11 +11,11 @@ import (
 // work is a workload.
 type work struct {
 	name      string
-	callers   int                            // unless the command line says otherwise
-	newCaller func(conn Conn, id int) caller // nil: the work is one-way, or events
+	callers   int                            // default of -concurrency
+	newCaller func(conn Conn, id int) caller // nil for one-way messages and events
 	payload   int                            // bytes whose rate is reported
 	idle      bool                           // there are idle connections beside the callers
-	events    bool                           // for a Broker
+	events    bool                           // the workload needs a Broker
 }
 
 // caller makes its n-th call and checks the reply.
@@ -58,8 +58,8 @@ func (p *Peer) workNamed(name string) (work, error) {
 	return work{}, usagef("-work: got %q, want one of %s", name, strings.Join(p.works(), ", "))
 }
 
-// firstNumber makes all numbers that are sent need 8 bytes, so that all messages of a work have the
-// same length in serializers that spend less on small numbers.
+// firstNumber is large enough that every number sent needs 8 bytes.  All messages of a workload
+// then have the same length, even with variable-length integers.
 const firstNumber = 1 << 40
 
 func newAdder(conn Conn, id int) caller {
