@@ -14,7 +14,7 @@ type Member struct {
 	Good      int64   `json:"good"`
 	Failed    int64   `json:"failed"`    // the call may have succeeded elsewhere
 	Abandoned int64   `json:"abandoned"` // cancelled because a later attempt was answered first
-	Latency   Latency `json:"latency"`   // of the successful attempts, from when each began
+	Latency   Latency `json:"latency"`   // successful attempts only, each timed from its own start
 }
 
 // Message is an error message, and the number of calls that failed with it.
@@ -26,8 +26,8 @@ type Message struct {
 
 // Attempts counts what the clients sent beyond one attempt for each call.
 type Attempts struct {
-	Retries int64 `json:"retries"` // after a failure, or beside an attempt at a silent member
-	Hedges  int64 `json:"hedges"`  // beside a slow attempt
+	Retries int64 `json:"retries"` // attempts after a failure, or in parallel to one at a silent member
+	Hedges  int64 `json:"hedges"`  // attempts in parallel to a slow one
 }
 
 func (r *Report) describeAttempts() string {
@@ -68,7 +68,7 @@ func (r *Report) textMessages(b *strings.Builder) {
 }
 
 // breakdown adds up the members, messages and attempts.  If a report has no attempts, the sum has
-// neither them nor members.
+// neither attempts nor members.
 func (m *merger) breakdown() error {
 	sum := m.sum
 	sum.Members, sum.Messages, sum.Attempts = []Member{}, []Message{}, new(Attempts)

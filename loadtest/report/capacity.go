@@ -24,7 +24,7 @@ type Capacity struct {
 	Target      Target      `json:"target"`
 	Load        Load        `json:"load"`                  // load of the first trial; the others differ in their rate
 	Searches    []Search    `json:"searches"`              // the search without faults, then the one with them
-	DroppedSLO  []string    `json:"dropped_slo,omitempty"` // as in a [Report]
+	DroppedSLO  []string    `json:"dropped_slo,omitempty"` // see [Report]
 	Problems    []string    `json:"problems"`
 	OK          bool        `json:"ok"` // every search finished, and found a rate
 }

@@ -13,11 +13,11 @@ type Verdict string
 
 // The verdicts of a comparison.
 const (
-	Same     Verdict = "same"       // they are known to be close
+	Same     Verdict = "same"       // A and B are known to be close
 	Better   Verdict = "better"     // B is better
 	Worse    Verdict = "worse"      // B is worse
 	OnlyOne  Verdict = "only one"   // the other run has no such phase
-	NotKnown Verdict = "not judged" // for the reason that is given
+	NotKnown Verdict = "not judged" // Difference.Reason says why
 	// Inconclusive means that the runs vary too much to show either a difference or its absence.
 	Inconclusive Verdict = "inconclusive"
 )
@@ -27,23 +27,25 @@ func (v Verdict) Decided() bool { return v == Same || v == Better || v == Worse 
 
 // Difference is one figure of two runs.
 type Difference struct {
-	Phase   string  `json:"phase"`    // empty for what is counted over the whole run
-	Figure  string  `json:"figure"`   // "rate", "p50", "p99", "errors", "gap", "twice", "lost", "phantom", "recovery", "delivery-p50", "delivery-p99"
-	A       float64 `json:"a"`        // calls a second; microseconds; a share of calls; milliseconds (gap, recovery); calls
-	B       float64 `json:"b"`        // likewise
-	SpreadA float64 `json:"spread_a"` // of A, in the same unit; 0 where there is none
+	Phase  string `json:"phase"`  // empty for a figure of the whole run
+	Figure string `json:"figure"` // "rate", "p50", "p99", "errors", "gap", "twice", "lost", "phantom", "recovery", "delivery-p50", "delivery-p99"
+	// A and B are in calls per second (rate), microseconds (latencies), a share of calls (errors),
+	// milliseconds (gap, recovery), or calls.
+	A       float64 `json:"a"`
+	B       float64 `json:"b"`
+	SpreadA float64 `json:"spread_a"` // same unit as A; 0 if the figure has no spread
 	SpreadB float64 `json:"spread_b"`
 	Verdict Verdict `json:"verdict"`
 	Reason  string  `json:"reason,omitempty"` // why it is not judged
 }
 
-// The rules of Compare.
+// The thresholds of Compare.
 const (
-	minIntervals = 5     // in a phase, to know how much its rate varies
-	minChange    = 0.02  // of the median of several runs
-	errorSigmas  = 3     // standard deviations
-	errorCalls   = 3     // calls
-	errorFactor  = 1.5   // between the shares
+	minIntervals = 5     // intervals needed to estimate how much a phase's rate varies
+	minChange    = 0.02  // smallest relative change between the medians of several runs
+	errorSigmas  = 3     // standard deviations by which error shares must differ
+	errorCalls   = 3     // failed calls that the worse side must have
+	errorFactor  = 1.5   // tolerated ratio between error shares
 	errorMargin  = 0.001 // difference of the shares that is always close
 	errorPoints  = 0.05  // difference of the shares that is never close
 	gapFactor    = 2
@@ -62,11 +64,10 @@ func margin(figure string) float64 {
 	return 1.25
 }
 
-// Compare compares two runs phase by phase, phases being matched by name (those of the same name in
-// their order).  Runs that were not asked for the same are an error that says what differs: the
-// kind of target, the load with its length and works, the contract, the serializer, the faults.
-// Seed, clients, machine and versions may differ; mind that figures of two machines compare the
-// machines, too.
+// Compare compares two runs phase by phase.  It matches phases by name, and equal names by order.
+// It returns an error that names the difference if the runs differ in the kind of target, the load
+// with its length and workloads, the contract, the serializer or the faults.  Seed, clients,
+// machine and versions may differ, but figures from two machines also compare the machines.
 //
 // Two single runs cannot show how much runs vary, so rate and p50 have a margin of 10 %, and p99 one of
 // 25 %.  B differs if it is beyond the margin at a significance level of 1 %.  It is the same if it is
@@ -79,9 +80,9 @@ func margin(figure string) float64 {
 //     limit.  Slow calls that come in a burst count as one.  Unless it differs, a p99 is not judged with
 //     fewer than 400 successful calls on a side, and a p50 with fewer than 8.
 //   - errors is the share of failed calls.  B differs if the shares are more than 3 standard
-//     deviations apart (of the difference of two shares, were they the same, every call failing by
-//     itself), by more than a factor of 1.5 or 5 percentage points, and if the side with more has at
-//     least 3 failed calls.  The tolerance is there because calls do not fail by themselves: a fault
+//     deviations apart (a pooled two-proportion test, which assumes that calls fail
+//     independently), by more than a factor of 1.5 or 5 percentage points, and if the side with more has at
+//     least 3 failed calls.  The tolerance is there because calls do not fail independently: a fault
 //     fails all that are under way.  B is the same if the difference plus 2 standard deviations is
 //     within that tolerance or 0.1 percentage points, and else inconclusive.
 //   - gap is the same within a factor of 2, or 100 ms.  Beyond that it differs if long gaps recur
@@ -121,7 +122,7 @@ func Compare(a, b *Report) ([]Difference, error) {
 	return slices.Concat(found, compareLedgers(a.Ledger, b.Ledger), compareScripts([]*Report{a}, []*Report{b})), nil
 }
 
-// sameKind reports what two runs were asked differently.
+// sameKind returns an error if two runs are not comparable.
 func sameKind(a, b *Report, nameA, nameB string) error {
 	for _, r := range []*Report{a, b} {
 		if r.Schema != Schema {
@@ -152,7 +153,7 @@ func sameKind(a, b *Report, nameA, nameB string) error {
 	return nil
 }
 
-// essence is what makes a load the same.
+// essence describes the settings of a load that must match for a comparison.
 func (l Load) essence() string {
 	l.WarmupS, l.Clients = 0, nil
 	return l.describe() + "; " + seconds(l.DurationS)
@@ -254,7 +255,7 @@ func (r *Report) ratesOf(phase int) []float64 {
 	return rates
 }
 
-// standardError returns that of the mean of two or more values.
+// standardError returns the standard error of the mean of two or more values.
 func standardError(values []float64) float64 {
 	n := float64(len(values))
 	var mean, squares float64
@@ -342,7 +343,7 @@ func compareLedgers(a, b *Ledger) []Difference {
 	return found
 }
 
-// sideWithout names the runs that do not have something.
+// sideWithout names the sides whose argument is false.
 func sideWithout(a, b bool) string {
 	switch {
 	case a:
@@ -353,7 +354,7 @@ func sideWithout(a, b bool) string {
 	return "A and B"
 }
 
-// AnyWorse reports whether B is worse in something.
+// AnyWorse reports whether B is worse in any figure.
 func AnyWorse(d []Difference) bool {
 	return slices.ContainsFunc(d, func(d Difference) bool { return d.Verdict == Worse })
 }

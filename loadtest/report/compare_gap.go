@@ -33,7 +33,7 @@ func (r *Report) isDisturbed(phase int) bool {
 	return phase > 0 && !strings.HasPrefix(r.Phases[phase].Name, "after ")
 }
 
-// undisturbedGap returns the longest gap that the service had by itself.
+// undisturbedGap returns the longest gap in the undisturbed phases.
 func (r *Report) undisturbedGap() float64 {
 	longest := 0.0
 	for i, p := range r.Phases {

@@ -36,7 +36,7 @@ func (r *Report) spansOf(phase int) [][]Interval {
 // distribution has the latencies of a phase, in nanoseconds.
 type distribution struct {
 	all   *hdrhistogram.PackedHistogram   // nil if no call succeeded
-	spans []*hdrhistogram.PackedHistogram // of the spans in which one did
+	spans []*hdrhistogram.PackedHistogram // one histogram for each span with a successful call
 }
 
 // distributionOf merges the histograms of the intervals.
@@ -132,7 +132,7 @@ func (d distribution) exceeds(other distribution, q, factor float64) bool {
 // quantileFigures are the figures that are quantiles of a phase's latency.
 var quantileFigures = map[string]float64{"p50": 0.5, "p99": 0.99}
 
-// compareQuantiles judges d, which has a latency quantile of two runs.
+// compareQuantiles sets the verdict of d, which holds a latency quantile of two runs.
 func compareQuantiles(d Difference, a, b distribution) Difference {
 	q, margin := quantileFigures[d.Figure], margin(d.Figure)
 	tooFew := tooFewCalls(q, a, b)

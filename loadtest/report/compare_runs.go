@@ -33,7 +33,7 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 		return Compare(a[0], b[0])
 	}
 	var order []metric
-	values := map[metric]*[2][]float64{} // by side
+	values := map[metric]*[2][]float64{} // index 0 is side A, and 1 is side B
 	for side, runs := range [][]*Report{a, b} {
 		for i, r := range runs {
 			name := fmt.Sprintf("run %d of %c", i+1, 'A'+side)
@@ -48,7 +48,8 @@ func CompareRuns(a, b []*Report) ([]Difference, error) {
 			}
 			r.eachMetric(func(m metric, v float64) {
 				if values[m] == nil {
-					order, values[m] = append(order, m), new([2][]float64)
+					order = append(order, m)
+					values[m] = new([2][]float64)
 				}
 				values[m][side] = append(values[m][side], v)
 			})
@@ -211,7 +212,8 @@ func (m metric) equivalent(a, b []float64) bool {
 }
 
 // separated reports whether a factor of 2 lies between the sorted values of two sides.  The t-test
-// misses that if a regression is erratic, since its variance acquits it, or if there are only three runs.
+// misses that if a regression is erratic, since the variance is then high, or if there are only
+// three runs.
 func (m metric) separated(a, b []float64) bool {
 	below := func(low, high []float64) bool { return 2*(low[len(low)-1]+m.resolution) < high[0]+m.resolution }
 	// A single run may be an outlier.  For a quantile, the pooled calls tell whether it is.

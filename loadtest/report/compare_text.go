@@ -60,7 +60,7 @@ func WriteRunsComparison(w io.Writer, a, b []*Report, d []Difference) error {
 	return err
 }
 
-// word is the verdict so that what matters catches the eye.
+// word returns the verdict for display, with "worse" in capitals.
 func (d Difference) word() string {
 	if d.Verdict == Worse {
 		return "WORSE"

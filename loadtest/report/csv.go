@@ -7,9 +7,9 @@ import (
 	"strconv"
 )
 
-// WriteCSV writes the intervals, one per line, with a header line (RFC 4180 but for line ends,
-// which are those of Unix): from_s, to_s, phase (its name), rate (successful calls a second), good,
-// failed, p50_us to max_us, gap_ms.  Latencies are empty where there was no successful call.
+// WriteCSV writes the intervals, one per line, with a header line (RFC 4180 with Unix line ends):
+// from_s, to_s, phase (its name), rate (successful calls a second), good, failed, p50_us to max_us,
+// gap_ms.  Latencies are empty where there was no successful call.
 func (r *Report) WriteCSV(w io.Writer) error {
 	if err := r.check(); err != nil {
 		return fmt.Errorf("report: write CSV: %w", err)

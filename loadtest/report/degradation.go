@@ -7,13 +7,15 @@ import (
 
 // The limits that separate normal service from degraded service.
 const (
-	slowFactor      = 1.5    // of a latency quantile
-	extremeFactor   = 2      // of the slowest call, the longest gap and the error rate, and the divisor of the throughput
+	slowFactor = 1.5 // multiple of a normal latency quantile
+	// extremeFactor multiplies the normal slowest call, longest gap and error rate, and divides the
+	// normal throughput.
+	extremeFactor   = 2
 	slowSlackMicros = 10_000 // scheduling noise that does not count as degradation
 	gapSlackMillis  = 100
-	manyCalls       = 10   // in an interval, among which a single extreme one is noise
+	manyCalls       = 10   // from this many calls in an interval, a single extreme call is noise
 	minExpected     = 4    // replies that must be missing for a silence to count
-	byChance        = 1e-6 // probability below which failed calls are not the normal ones
+	byChance        = 1e-6 // failures that are less likely than this count as abnormal
 	// trialSeconds is the span that counts as one trial in a test of significance, however many calls
 	// it has, since a single hiccup delays all of them.
 	trialSeconds = 0.1
@@ -21,7 +23,7 @@ const (
 
 // A degradation is a span in which service was not normal.
 type degradation struct {
-	began, ended float64 // began is when the affected calls did
+	began, ended float64 // began is the start of the affected calls
 	evidence     evidence
 }
 
@@ -29,8 +31,8 @@ type degradation struct {
 type evidence int
 
 const (
-	brief   evidence = iota // noise can do the same, so only its time can link it to a fault
-	lasting                 // it is significant, and lasts
+	brief   evidence = iota // looks like noise, so only its timing links it to a fault
+	lasting                 // significant and long enough
 	failing                 // calls failed
 )
 
@@ -38,7 +40,7 @@ const (
 type normalService struct {
 	load       Load
 	intervals  []Interval
-	latency    Latency // of all their calls
+	latency    Latency // latency over all these intervals
 	errorRate  float64 // share of failed calls
 	closedRate float64 // throughput of a closed loop
 	gapLimit   float64 // in milliseconds
@@ -81,7 +83,7 @@ func (r *Report) intervalsEnding(from, to float64) []Interval {
 // limitOfGaps returns the longest gap that is normal, given the longest one before the first fault.
 func (n normalService) limitOfGaps(longest float64) float64 {
 	limit := max(longest*extremeFactor, longest+gapSlackMillis)
-	spacing := n.latency.P99 / 1e3 // between the calls of one caller
+	spacing := n.latency.P99 / 1e3 // milliseconds between the calls of one caller
 	if offered := n.load.asked(0); offered != nil && *offered > 0 {
 		spacing = 1e3 / *offered
 		// Uneven latency scatters the replies of an open loop, at worst as if they came at random.
@@ -153,7 +155,8 @@ func (n normalService) hasExtremeGap(v Interval) bool {
 	return v.GapMS > n.gapLimit && !isOneCall
 }
 
-// likely reports whether it is normal that some of the calls do what a share p of all calls does.
+// likely reports whether some hits among calls are plausible if the normal probability of a hit is
+// p.
 func likely(some, calls, p float64) bool {
 	share := some / calls
 	if some == 0 || share <= extremeFactor*p {

@@ -7,7 +7,7 @@ import (
 	"unicode"
 )
 
-// formatMicros writes a time for people, with three digits: "6.10 ms".
+// formatMicros formats a time with three digits: "6.10 ms".
 func formatMicros(us float64) string {
 	switch {
 	case us <= 0:
@@ -27,7 +27,7 @@ func formatMillis(ms float64) string { return formatMicros(ms * 1e3) }
 // formatSeconds writes an instant or a length within a run: "12.35 s".
 func formatSeconds(s float64) string { return strconv.FormatFloat(s, 'f', 2, 64) + " s" }
 
-// digits writes a number that is not negative with three digits, or all of those before the point.
+// digits formats a non-negative number with three digits, or more if its integer part is longer.
 func digits(f float64) string {
 	decimals := 0
 	switch {
@@ -44,7 +44,7 @@ func formatRate(f float64) string { return digits(f) }
 
 func formatInt(n int64) string { return grouped(strconv.FormatInt(n, 10)) }
 
-// formatNumber writes a number in full where it is a whole one.
+// formatNumber formats an integer in full, and any other number as digits does.
 func formatNumber(f float64) string {
 	if f == math.Trunc(f) {
 		return grouped(strconv.FormatFloat(f, 'f', -1, 64))
@@ -73,7 +73,7 @@ func grouped(number string) string {
 	return b.String()
 }
 
-// formatShare writes a part of one as a percentage, with as many digits as a small one needs.
+// formatShare formats a fraction as a percentage with three significant digits.
 func formatShare(share float64) string {
 	percent := share * 100
 	switch {
@@ -85,7 +85,7 @@ func formatShare(share float64) string {
 	return strconv.FormatFloat(percent, 'g', 3, 64) + "%"
 }
 
-// formatRatio writes how many times as much one is as the other; 0 is a ratio that is not known.
+// formatRatio formats a ratio, as in "1.50×".  A ratio of 0 is unknown.
 func formatRatio(r float64) string {
 	if r == 0 {
 		return "-"
@@ -93,8 +93,8 @@ func formatRatio(r float64) string {
 	return digits(r) + "×"
 }
 
-// plain makes a text from elsewhere safe for a terminal: what cannot be printed, escape sequences
-// among them, becomes U+FFFD.
+// plain makes untrusted text safe for a terminal.  Unprintable characters, including ESC, become
+// U+FFFD.
 func plain(s string) string {
 	return strings.Map(func(c rune) rune {
 		if unicode.IsPrint(c) {

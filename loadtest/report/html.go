@@ -23,13 +23,13 @@ type pageParts struct {
 	template *template.Template
 	style    template.CSS
 	script   template.JS
-	// policy is the Content-Security-Policy of a page: this very script, no other, and nothing from
-	// elsewhere.
+	// policy is a page's Content-Security-Policy.  It allows only the embedded script, and no
+	// external resources.
 	policy string
 }
 
 var loadParts = sync.OnceValue(func() pageParts {
-	// The license wants to go wherever the library goes.
+	// uPlot's license must accompany every copy of the library.
 	script := "/*\n" + asset("LICENSE.uPlot") + "*/\n" + asset("uPlot.iife.min.js") + "\n" + asset("page.js")
 	sum := sha256.Sum256([]byte(script))
 	return pageParts{
@@ -44,7 +44,7 @@ var loadParts = sync.OnceValue(func() pageParts {
 func asset(name string) string {
 	b, err := assets.ReadFile("assets/" + name)
 	if err != nil {
-		panic(err) // it is part of the program
+		panic(err) // the asset is embedded
 	}
 	return string(b)
 }
@@ -97,7 +97,8 @@ func (p pageParts) write(w io.Writer, name string, data any) error {
 	return err
 }
 
-// withoutReordering replaces a character by which a name or an error could reverse the text around it.
+// withoutReordering replaces bidirectional control characters, with which a name or an error could
+// reverse the text around it.
 func withoutReordering(r rune) rune {
 	if errtext.Reorders(r) {
 		return unicode.ReplacementChar
@@ -111,7 +112,7 @@ type page struct {
 	frame
 	Tiles        []tile
 	Kinds        []string // kinds of errors, the most frequent first
-	Sum          Phase    // Total under a name
+	Sum          Phase    // Total, named for display
 	PlottedWorks []workPlots
 }
 
@@ -125,8 +126,8 @@ type tile struct {
 type fact struct{ Name, Value string }
 
 // WriteHTML writes one self-contained page: figures, plots, tables, and everything to repeat the
-// run.  It needs no network; what is in the report is shown as text, whatever it is.  A histogram
-// that is damaged is an error, and nothing is written.
+// run.  It needs no network; all text from the report is escaped.  A histogram that is damaged is
+// an error, and nothing is written.
 func (r *Report) WriteHTML(w io.Writer) error {
 	if err := r.check(); err != nil {
 		return fmt.Errorf("report: write HTML: %w", err)
@@ -202,7 +203,8 @@ func (r *Report) tiles() []tile {
 }
 
 func (r *Report) facts() []fact {
-	e, unledgered := r.Environment, ""
+	e := r.Environment
+	unledgered := ""
 	if r.Ledger == nil && r.Script == nil {
 		unledgered = "The target has no ledger, so duplicated and lost calls are not counted."
 	}
@@ -247,7 +249,7 @@ func versions(e Environment) string {
 	return strings.Join(v, ", ")
 }
 
-// shellCommand writes a command as one would type it.
+// shellCommand quotes a command line for the shell.
 func shellCommand(args []string) string {
 	var quoted []string
 	for _, a := range args {

@@ -13,11 +13,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
-// Bounds of what Read takes.
+// Limits on the input of Read.
 const (
 	maxBytes  = 256 << 20
-	maxCommas = 8 << 20 // of the JSON, and so of the values in it: about 500,000 intervals
-	maxNumber = 1e15    // no figure of a run is above it, and sums of such stay finite
+	maxCommas = 8 << 20 // limits the number of JSON values, to about 500,000 intervals
+	maxNumber = 1e15    // exceeds any real figure, and keeps sums finite
 )
 
 // Write writes the JSON: indented, and each interval on a line of its own.  Lists that are nil
@@ -37,7 +37,8 @@ func (r *Report) Write(w io.Writer) error {
 	if err := e.Encode(&head); err != nil {
 		return fmt.Errorf("report: write: %w", err)
 	}
-	// Intervals are the last field, so that what was written without them has only to be continued.
+	// Intervals must be the last field of Report: this reopens its empty list at the end of the
+	// output, and appends to it.
 	b.Truncate(b.Len() - len("]\n}\n"))
 	e.SetIndent("", "")
 	for i, v := range c.Intervals {
@@ -97,7 +98,7 @@ func notNil[T any](s []T) []T {
 	return s
 }
 
-// completed returns a copy of s, each of which was completed.
+// completed returns a copy of s, with complete applied to each element.
 func completed[T any](s []T, complete func(*T)) []T {
 	c := append([]T{}, s...)
 	for i := range c {
@@ -140,7 +141,8 @@ func read(r io.Reader, limit int64) (*Report, error) {
 	return rep, nil
 }
 
-// checkSchema comes first, as a file of another schema need not fit into a Report.
+// checkSchema checks the schema field alone.  It runs first, since a file of another schema may not
+// decode into a Report.
 func checkSchema(b []byte) error {
 	var head struct {
 		Schema string `json:"schema"`
@@ -169,7 +171,7 @@ func jsonError(err error) error {
 	return err
 }
 
-// check reports what does not hang together.
+// check returns an error if the report is inconsistent.
 func (r *Report) check() error {
 	if err := checkNumbers(reflect.ValueOf(*r), ""); err != nil {
 		return err
@@ -203,8 +205,8 @@ func checkSpan(name string, from, to float64) error {
 	return nil
 }
 
-// checkNumbers walks through all numbers of v: none is negative, except for those with which -1
-// says that there is none, none is beyond maxNumber, and none is NaN.
+// checkNumbers checks recursively that no number in v is NaN, above maxNumber or negative.  It
+// allows -1 in the fields where that means "never".
 func checkNumbers(v reflect.Value, path string) error {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -215,7 +217,7 @@ func checkNumbers(v reflect.Value, path string) error {
 		}
 	case reflect.Slice:
 		if k := v.Type().Elem().Kind(); k != reflect.Struct {
-			return nil // of texts
+			return nil // a list of strings
 		}
 		for i := range v.Len() {
 			if err := checkNumbers(v.Index(i), fmt.Sprintf("%s[%d]", path, i)); err != nil {
@@ -256,7 +258,7 @@ func checkFields(v reflect.Value, path string) error {
 
 func checkNumber(f float64, path string) error {
 	never := f == -1 && (strings.HasSuffix(path, ".healed_s") || strings.HasSuffix(path, ".ready_s") || strings.HasSuffix(path, ".first_good_ms") || strings.HasSuffix(path, ".recovery_ms"))
-	if math.IsNaN(f) || f < 0 && !never || f > maxNumber {
+	if math.IsNaN(f) || (f < 0 && !never) || f > maxNumber {
 		return fmt.Errorf("%s is %v, want a number from 0 to %v", path, f, maxNumber)
 	}
 	return nil

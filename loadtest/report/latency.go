@@ -7,7 +7,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// Latency are the quantiles of a histogram, in microseconds; all 0 if there was no value.
+// Latency holds the quantiles of a histogram, in microseconds; all 0 if there was no value.
 type Latency struct {
 	Count int64   `json:"count"`
 	Mean  float64 `json:"mean_us"`
@@ -39,7 +39,7 @@ func LatencyOf(h *hdrhistogram.PackedHistogram, encode bool) Latency {
 	if encode {
 		b, err := h.Encode()
 		if err != nil {
-			panic("report: encode a histogram: " + err.Error()) // it writes to memory
+			panic("report: encode a histogram: " + err.Error()) // encoding to memory cannot fail
 		}
 		l.Histogram = string(b)
 	}
@@ -51,8 +51,7 @@ const nanosPerMicro = 1000
 func micros(nanos int64) float64 { return float64(nanos) / nanosPerMicro }
 
 // Decode returns the histogram, of nanoseconds.  It is nil, without an error, for a Latency without
-// values.  Values whose histogram was not encoded, is damaged or holds another number of values are
-// an error.
+// values.  It is an error if the histogram is missing or damaged, or does not match Count.
 func (l Latency) Decode() (*hdrhistogram.PackedHistogram, error) {
 	if l.Count == 0 && l.Histogram == "" {
 		return nil, nil

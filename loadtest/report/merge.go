@@ -11,20 +11,20 @@ import (
 )
 
 // Merge adds up the runs of several generators that were started together against one target, with
-// the same work, serializer, contract and length, and the same phases in the same order.  What does
-// not go together is an error that says why.  The reports are not changed.  If only one
-// generator has injected faults, it counts as the first, and its phases apply to all, and so does its SLO
-// if the others have none.
+// the same work, serializer, contract and length, and the same phases in the same order.
+// Incompatible reports are an error.  The reports are not changed.  If only one generator has
+// injected faults, it counts as the first, and its phases apply to all, and so does its SLO if the
+// others have none.
 //
 // Calls, errors and ledgers are added, rates, callers, steps and CPU time too; histograms are
-// merged, so that quantiles are those of all calls; the longest gap and the soonest first successful call
-// are those of any generator.  An interval is added to the one of the first report that has its
-// middle, by the time since recording began; if the generators started further apart than an
-// interval, that is noted as a problem.  Faults that several generators report are kept once.
-// Environment, command, seed and start are those of the first report.  Baselines are left out, as
-// they ran on the generators one by one.  The conditions of the SLO are judged anew for the sum.
-// The sum is OK if they hold and no generator had a problem that failed its run; one that is not OK
-// and has problems counts as such.
+// merged, so that quantiles are those of all calls; the longest gap and the soonest first
+// successful call are those of any generator.  An interval is added to the first report's interval
+// that contains its midpoint, by the time since recording began; if the generators started further
+// apart than an interval, that is noted as a problem.  Faults that several generators report are
+// kept once.  Environment, command, seed and start are those of the first report.  Baselines are
+// left out, as they ran on the generators one by one.  The conditions of the SLO are judged anew
+// for the sum.  The sum is OK if they hold and no generator had a problem that failed its run; that
+// is assumed of any report that is not OK and has problems.
 func Merge(reports ...*Report) (*Report, error) {
 	if len(reports) == 0 {
 		return nil, errors.New("report: merge: there is no report")
@@ -136,7 +136,7 @@ func (m *merger) load() {
 		g.Saturated = g.Saturated || o.Saturated
 		g.Growth = max(g.Growth, o.Growth)
 		g.CPUS += o.CPUS
-		g.CPUFrac = max(g.CPUFrac, o.CPUFrac) // each has a machine of its own, and the busiest tells
+		g.CPUFrac = max(g.CPUFrac, o.CPUFrac) // each generator has its own machine, so the busiest counts
 	}
 }
 
@@ -233,7 +233,7 @@ func (m *merger) problems() {
 	m.sum.Baselines = []Baseline{}
 }
 
-// counts adds what was measured.
+// counts adds up the totals, phases, workloads and intervals.
 func (m *merger) counts() error {
 	s := m.sum
 	var lags []Latency
@@ -265,7 +265,7 @@ func (m *merger) counts() error {
 	return err
 }
 
-// sumWork adds the workloads with an index.  The sum has intervals if all of them have.
+// sumWork adds up workload i of all reports.  The sum has intervals only if every report has them.
 func (m *merger) sumWork(i int) (sum Work, err error) {
 	sum.Name = m.reports[0].Works[i].Name
 	hasIntervals := true
@@ -322,17 +322,17 @@ func (m *merger) sumIntervals(of func(*Report) []Interval) ([]Interval, error) {
 	return sum, nil
 }
 
-// intervalAt returns the interval that has a time or is nearest to it; of two the one of that
-// phase.
+// intervalAt returns the index of the interval that contains at, or is nearest to it.  A tie goes
+// to the interval in the given phase.
 func (r *Report) intervalAt(at float64, phase int) int {
-	// Intervals are in order, so that it is beside the first one that begins later.
+	// Intervals are sorted, so the nearest is next to the first that begins at or after at.
 	end := len(r.Intervals)
 	first, _ := slices.BinarySearchFunc(r.Intervals, at, func(v Interval, at float64) int { return cmp.Compare(v.From, at) })
 	best, bestDistance := -1, math.Inf(1)
 	for i := max(first-2, 0); i < min(first+2, end); i++ {
 		distance := r.Intervals[i].distance(at)
 		if r.Intervals[i].Phase != phase {
-			distance += 1e-9 // of two that are as near, the one of the same phase
+			distance += 1e-9 // breaks ties in favor of the same phase
 		}
 		if distance < bestDistance {
 			best, bestDistance = i, distance
@@ -379,7 +379,7 @@ func sumCounts(parts []Counts) (Counts, error) {
 	return sum, err
 }
 
-// sumLatencies merges histograms; those of all that have values have to be there.
+// sumLatencies merges latencies.  If several have values, each of those needs its histogram.
 func sumLatencies(parts []Latency) (Latency, error) {
 	parts = slices.DeleteFunc(slices.Clone(parts), func(l Latency) bool { return l.Count == 0 })
 	switch len(parts) {
@@ -404,8 +404,8 @@ func sumLatencies(parts []Latency) (Latency, error) {
 	return LatencyOf(sum, true), nil
 }
 
-// sumLags merges histograms where they are there; the generators' own lag is also reported without,
-// and then the worst of each quantile has to do.
+// sumLags merges histograms if it can.  A generator's lag is reported without a histogram, so the
+// fallback is the maximum of each quantile.
 func sumLags(parts []Latency) Latency {
 	if l, err := sumLatencies(parts); err == nil {
 		return l
@@ -425,16 +425,16 @@ func sumLags(parts []Latency) Latency {
 	return worst
 }
 
-// judge judges the sum by the conditions that the runs were judged by.
+// judge evaluates the runs' SLO on the sum.
 func (m *merger) judge() error {
 	ok := true
 	for _, r := range m.reports {
 		missed := slices.ContainsFunc(r.SLO, func(c Check) bool { return !c.OK })
 		problems := len(r.Problems)
 		if r.Generator.Waited > 0 {
-			problems-- // that one only explains the miss
+			problems-- // the problem about waiting calls only explains the miss
 		}
-		ok = ok && (r.OK || missed && problems <= 0)
+		ok = ok && (r.OK || (missed && problems <= 0))
 	}
 	var slo SLO
 	for _, c := range m.sum.SLO {

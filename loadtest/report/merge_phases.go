@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// followInjector prepares a merge in which one generator has injected the faults, and the others have only
-// made load.  It puts that one's report first, and gives its phases and its SLO to copies of the others.
-// It returns any other reports as they are.
+// followInjector prepares a merge in which one generator has injected the faults, and the others
+// have only made load.  It puts the injector's report first, and gives its phases and its SLO to
+// copies of the others.  It returns any other reports as they are.
 func followInjector(reports []*Report) ([]*Report, error) {
 	hasFaults := func(r *Report) bool { return len(r.Faults) > 0 }
 	i := slices.IndexFunc(reports, hasFaults)
@@ -35,7 +35,7 @@ func (r *Report) withPhasesOf(other *Report) (*Report, error) {
 		return r, nil
 	}
 	c := r.complete()
-	c.Stragglers = nil // they are those of its own phases
+	c.Stragglers = nil // stragglers refer to the original phases
 	for i, v := range c.Intervals {
 		c.Intervals[i].Phase = other.Intervals[other.intervalAt((v.From+v.To)/2, -1)].Phase
 	}

@@ -16,7 +16,7 @@ type plots struct {
 	Nines  []float64   `json:"nines"`  // x of the curves: -log10(1-q)
 	Curves []curve     `json:"curves"` // in order: phases, then baselines
 	Length float64     `json:"length"`
-	Works  []workPlots `json:"works,omitempty"` // only a mix has them
+	Works  []workPlots `json:"works,omitempty"` // empty unless the run has several workloads
 }
 
 // workPlots are the plots of one workload alone.
@@ -25,12 +25,12 @@ type workPlots struct {
 	plots
 }
 
-// timeSeries has an element for each interval, in the middle of which it is drawn.
+// timeSeries has one point for each interval, drawn at the interval's midpoint.
 type timeSeries struct {
 	At     []float64  `json:"at"`
 	Rate   []float64  `json:"rate"`
 	Failed []float64  `json:"failed"` // calls a second
-	Fails  []*int64   `json:"fails"`  // failed calls; nil for none: a logarithm has no place for 0
+	Fails  []*int64   `json:"fails"`  // failed calls; nil for none, since a log axis cannot show 0
 	Asked  []*float64 `json:"asked"`
 	P50    []*float64 `json:"p50"`
 	P99    []*float64 `json:"p99"`
@@ -54,7 +54,7 @@ type curve struct {
 func (r *Report) plots() (plots, error) {
 	p := plots{Series: r.timeSeries(), Faults: []faultMark{}, Curves: []curve{}, Length: r.Total.To}
 	for _, f := range r.Faults {
-		what, _, _ := strings.Cut(f.Spec, "@") // when it was can be seen
+		what, _, _ := strings.Cut(f.Spec, "@") // the plot already shows the time
 		m := faultMark{At: f.At, Label: what, Steps: f.Replacements}
 		if f.Healed >= 0 {
 			m.Healed = new(f.Healed)
@@ -121,9 +121,8 @@ func (r *Report) timeSeries() timeSeries {
 	return s
 }
 
-// smoothed returns the calls of an interval and its length; those of one that a phase cut to less
-// than half are taken together with the one beside it in the phase, as a rate over a moment is
-// noise.
+// smoothed returns the calls and the length of interval i.  An interval of less than half the usual
+// length is combined with a neighbor in the same phase, since its rate alone would be noise.
 func (r *Report) smoothed(i int, usual float64) (good, failed int64, length float64) {
 	v := r.Intervals[i]
 	good, failed, length = v.replies(), v.Failed(), v.To-v.From
@@ -139,7 +138,7 @@ func (r *Report) smoothed(i int, usual float64) (good, failed int64, length floa
 	return good, failed, length
 }
 
-// usualInterval is the length of those intervals that no phase cut short, in seconds.
+// usualInterval returns the median length of the intervals, in seconds.
 func (r *Report) usualInterval() float64 {
 	if len(r.Intervals) == 0 {
 		return 0
@@ -152,7 +151,7 @@ func (r *Report) usualInterval() float64 {
 	return lengths[len(lengths)/2]
 }
 
-// perSecond is 0 for a span that no clock can tell from none: a division by it is not always
+// perSecond returns a rate.  It is 0 for a span below a nanosecond, where the quotient might not be
 // finite.
 func perSecond(n int64, seconds float64) float64 {
 	if seconds < 1e-9 {
@@ -161,7 +160,7 @@ func perSecond(n int64, seconds float64) float64 {
 	return math.Round(float64(n)/seconds*10) / 10
 }
 
-// asked is the rate that was asked for at a time; nil in a closed loop.
+// asked returns the offered rate at a time.  It is nil in a closed loop, and after the last step.
 func (l Load) asked(at float64) *float64 {
 	var end float64
 	for _, s := range l.Steps {
@@ -173,18 +172,18 @@ func (l Load) asked(at float64) *float64 {
 	return nil
 }
 
-// value is nil if there was no call.
+// value returns us as a point of a plot, or nil if there was no call.
 func (l Latency) value(us float64) *float64 {
 	if l.Count == 0 || us <= 0 {
-		return nil // a logarithm has no place for 0 either
+		return nil // a log axis cannot show 0
 	}
 	return new(us)
 }
 
-// maxNines is as far as the curves go: 99.99999 %.
+// maxNines is the highest percentile of the curves: 99.99999 %.
 const maxNines = 7
 
-// ninesGrid are the points at which curves of up to the given number of values are drawn: 20 for
+// ninesGrid returns the x coordinates for curves of up to the given number of values: 20 points for
 // each nine, and the median.
 func ninesGrid(values int64) []float64 {
 	grid := []float64{}
@@ -202,11 +201,11 @@ func ninesGrid(values int64) []float64 {
 	return slices.Compact(append(grid, end))
 }
 
-// nines is where a percentile is drawn.
+// nines returns the x coordinate of a percentile.
 func nines(percentile float64) float64 { return -math.Log10(1 - percentile/100) }
 
-// addCurve adds the values at the points of the grid; of a Latency without its histogram those
-// quantiles that it has.
+// addCurve adds the percentile curve of l.  Without a histogram, the curve has only the stored
+// quantiles.
 func (p *plots) addCurve(name string, l Latency, baseline bool) error {
 	if l.Count == 0 {
 		return nil
@@ -227,7 +226,8 @@ func (p *plots) addCurve(name string, l Latency, baseline bool) error {
 	return nil
 }
 
-// fill goes as far as there are values: with 1,000 of them nothing is known beyond 99.9 %.
+// fill sets the curve's points as far as the sample size allows: 1,000 values show nothing beyond
+// 99.9 %.
 func (c *curve) fill(grid []float64, h *hdrhistogram.PackedHistogram) {
 	end := math.Log10(float64(h.TotalCount()))
 	for i, n := range grid {

@@ -71,7 +71,7 @@ func (r *Report) nextNormalAnswer(after float64, degraded []degradation) float64
 	return math.Inf(1)
 }
 
-// degradations returns all that follow the first fault, ordered by their ends.
+// degradations returns the degradations after the first fault, ordered by their ends.
 func (r *Report) degradations(normal normalService) []degradation {
 	found := slices.Concat(normal.extremes(r.Intervals[len(normal.intervals):]), normal.silences(r.Intervals))
 	// Each fault's time is searched alone, or the effects of two would form one stretch.
@@ -91,14 +91,14 @@ func (r *Report) degradations(normal normalService) []degradation {
 func (r *Report) recovery(f Fault, degraded []degradation, normal normalService) float64 {
 	injected := f.At + f.TookMS/1e3
 	over := max(injected, f.Healed)
-	next := math.Inf(1) // from when on trouble may be that of a later fault
+	next := math.Inf(1) // from this time on, a degradation may belong to a later fault
 	for _, other := range r.Faults {
 		if other.At-inFlight > f.At && other.At >= over {
 			next = min(next, other.At-inFlight)
 		}
 	}
 	settled := min(over+max(r.Load.SettleS, stableSeconds), next)
-	earliest := f.At - inFlight - normal.latency.P90/1e6 // when the calls began that were still on time
+	earliest := f.At - inFlight - normal.latency.P90/1e6 // calls that began earlier were already late at the fault
 	longWait := max(stableSeconds, normal.gapLimit/1e3)
 	start, end := f.At, f.At
 	var longest float64

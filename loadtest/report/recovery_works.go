@@ -31,8 +31,8 @@ func (r *Report) awaitSlowestWork() {
 	}
 }
 
-// recoveryOfWork returns the run of one workload with the recovery times of that one alone.  If it ran too
-// rarely before the first fault, they are nil, unless it never worked again.
+// recoveryOfWork returns the report of one workload, with its own recovery times.  The times are
+// nil if the workload ran too rarely before the first fault, unless it never succeeded again.
 func (r *Report) recoveryOfWork(name string) *Report {
 	part := r.ofWork(name)
 	if part == r || len(r.Faults) == 0 {

@@ -19,8 +19,8 @@ const Schema = "pyro-cluster/loadtest/1"
 // Report is the result of one run.
 type Report struct {
 	Schema      string       `json:"schema"`
-	Run         string       `json:"run"`            // its id, which is in the ids of its calls: 16 hexadecimal digits
-	Name        string       `json:"name,omitempty"` // of the scenario
+	Run         string       `json:"run"`            // run id, which is part of each call id: 16 hexadecimal digits
+	Name        string       `json:"name,omitempty"` // the scenario's name
 	Started     time.Time    `json:"started"`
 	Command     []string     `json:"command"`
 	Environment Environment  `json:"environment"`
@@ -47,41 +47,41 @@ type Report struct {
 	Problems []string `json:"problems"`
 	// Warnings say why the run proves less than it seems to.  They never fail it.
 	Warnings  []string   `json:"warnings,omitempty"`
-	OK        bool       `json:"ok"` // every Check holds, and there was no problem that the exit code has to tell
+	OK        bool       `json:"ok"` // every Check holds, and no problem fails the run
 	Intervals []Interval `json:"intervals"`
 }
 
 // Environment describes the machine of the run.
 type Environment struct {
-	OS      string `json:"os"`      // linux
+	OS      string `json:"os"`      // GOOS, such as "linux"
 	Kernel  string `json:"kernel"`  // empty if not known
-	Arch    string `json:"arch"`    // amd64
+	Arch    string `json:"arch"`    // GOARCH, such as "amd64"
 	CPU     string `json:"cpu"`     // the model; empty if not known
-	CPUs    int    `json:"cpus"`    // that this process may use
-	Go      string `json:"go"`      // version
-	Version string `json:"version"` // of pyro-cluster
+	CPUs    int    `json:"cpus"`    // number of CPUs that this process may use
+	Go      string `json:"go"`      // Go version
+	Version string `json:"version"` // pyro-cluster version
 	Python  string `json:"python,omitempty"`
 }
 
 // Target describes what was called.
 type Target struct {
 	Kind    string   `json:"kind"`    // "object", "group", "spawned" or "script"
-	Name    string   `json:"name"`    // as it was given
+	Name    string   `json:"name"`    // the target as the user gave it
 	Members []string `json:"members"` // URIs
-	Proxied bool     `json:"proxied"` // calls went through the proxy that breaks links, which costs time
+	Proxied bool     `json:"proxied"` // calls went through the fault-injecting proxy, which adds latency
 }
 
 // Load describes the requested load.
 type Load struct {
 	Mode        string   `json:"mode"` // "closed" or "open"
 	Callers     int      `json:"callers"`
-	Connections int      `json:"connections"` // to each member at most; 0: as many as are needed
-	Steps       []Step   `json:"steps"`       // of an open loop
+	Connections int      `json:"connections"` // limit per member; 0 means unlimited
+	Steps       []Step   `json:"steps"`       // empty for a closed loop
 	DurationS   float64  `json:"duration_s"`
 	WarmupS     float64  `json:"warmup_s"`
 	SettleS     float64  `json:"settle_s"` // time after a fault's end that still belongs to it
 	Seed        uint64   `json:"seed"`
-	Works       []string `json:"works"` // with their weights: "add=3"
+	Works       []string `json:"works"` // workloads with their weights, such as "add=3"
 	Contract    string   `json:"contract"`
 	Serializer  string   `json:"serializer"`
 	Generators  int      `json:"generators"` // 1; more after a merge
@@ -100,12 +100,12 @@ type Generator struct {
 	Due    int64 `json:"due"`
 	Begun  int64 `json:"begun"`
 	Unsent int64 `json:"unsent"`
-	Kept   bool  `json:"kept"` // the asked rate was sustained
+	Kept   bool  `json:"kept"` // the offered rate was sustained
 	// Growth is how fast the backlog grew, in seconds of latency per second of load; 0 if it did not.
 	Growth float64 `json:"backlog_growth"`
 	Lag    Latency `json:"lag"` // how late calls began although a caller was free
-	// CPUS is the CPU time that the generator's process used, warm-up included, and CPUFrac what
-	// part that is of all CPUs, 0 to 1.
+	// CPUS is the CPU time that the generator's process used, warm-up included, and CPUFrac is its
+	// share of all CPUs, 0 to 1.
 	CPUS    float64 `json:"cpu_s"`
 	CPUFrac float64 `json:"cpu_share"`
 	// Saturated says that a Python process of a script could not keep up, so that rates and latencies are
@@ -144,7 +144,7 @@ type Phase struct {
 	Name string  `json:"name"`
 	From float64 `json:"from_s"`
 	To   float64 `json:"to_s"`
-	Rate float64 `json:"rate"` // successful calls a second that ended before the load did, those of the warm-up included
+	Rate float64 `json:"rate"` // successful replies per second until the load ended, including those to warm-up calls
 	Counts
 	// FirstGoodMS is the time from the start of the phase to the end of the first successful call begun
 	// in it; -1 if there was none.
@@ -156,7 +156,7 @@ type Work struct {
 	Name string  `json:"name"`
 	Rate float64 `json:"rate"`
 	Counts
-	// Expected are those of the good runs of a task that raised an exception which the script has declared.
+	// Expected counts the good runs of a task that raised an exception declared by the script.
 	Expected int64 `json:"expected,omitempty"`
 	// Intervals are the workload's part of each interval of the run.  They are left out if the run has one
 	// workload.
@@ -167,7 +167,7 @@ type Work struct {
 type Interval struct {
 	From  float64 `json:"from_s"`
 	To    float64 `json:"to_s"`
-	Phase int     `json:"phase"` // index
+	Phase int     `json:"phase"` // index into Report.Phases
 	Rate  float64 `json:"rate"`
 	Counts
 }
@@ -181,10 +181,10 @@ type Fault struct {
 	Spec     string   `json:"spec"`
 	Round    int      `json:"round"`
 	Targets  []string `json:"targets"`
-	At       float64  `json:"at_s"`         // when it began to be applied
+	At       float64  `json:"at_s"`         // when the injection began
 	Healed   float64  `json:"healed_s"`     // when it was undone; -1: never
-	TookMS   float64  `json:"took_ms"`      // applying it
-	HealedMS float64  `json:"heal_took_ms"` // undoing it
+	TookMS   float64  `json:"took_ms"`      // time taken to inject the fault
+	HealedMS float64  `json:"heal_took_ms"` // time taken to undo the fault
 	// RecoveryMS is the recovery time, see [Report.MeasureRecovery].  It is 0 if the fault had no
 	// visible effect, -1 if the run ended first, and nil if it was not measured.
 	RecoveryMS *float64 `json:"recovery_ms,omitempty"`
@@ -210,7 +210,7 @@ type Delivery struct {
 // Ledger is the verdict of [ledger.Journal.Judge].
 type Ledger struct {
 	ledger.Verdict
-	Complete bool `json:"complete"` // every ledger could be read to its end; if not, Lost says too much and Twice too little
+	Complete bool `json:"complete"` // false if a ledger was not fully read, so Lost may be too high and Twice too low
 }
 
 // Baseline is the result of a reference implementation, under the same load on the same machine.
@@ -218,7 +218,7 @@ type Baseline struct {
 	Name string  `json:"name"`
 	Rate float64 `json:"rate"`
 	Counts
-	// The ratios are of the run's first phase to this.
+	// Each ratio is the run's first phase divided by this baseline.
 	RateRatio float64 `json:"rate_ratio"`
 	P50Ratio  float64 `json:"p50_ratio"`
 	P99Ratio  float64 `json:"p99_ratio"`

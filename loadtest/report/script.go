@@ -12,9 +12,10 @@ type Script struct {
 	Processes    int           `json:"processes"`
 	Tasks        []Task        `json:"tasks"`
 	WrongAnswers []WrongAnswer `json:"wrong_answers"`
-	// Checks are the functions that surround the load.  Want is the name of one, and Got why it failed.
+	// Checks are the functions that surround the load.  Want is the function's name, and Got why it
+	// failed.
 	Checks []Check `json:"checks"`
-	// UnfinishedChecks are the names of those that have no result, because the run was cut short.
+	// UnfinishedChecks names the checks that have no result, because the run was cut short.
 	UnfinishedChecks []string `json:"unfinished_checks,omitempty"`
 }
 
@@ -33,9 +34,9 @@ type WrongAnswer struct {
 	Task    string `json:"task"`
 	File    string `json:"file"`
 	Line    int    `json:"line"`
-	Code    string `json:"code"`    // of that line
-	Message string `json:"message"` // of its first failure
-	Seed    int64  `json:"seed"`    // of the task's random.Random in its first failure
+	Code    string `json:"code"`    // source text of the line
+	Message string `json:"message"` // message of the first failure
+	Seed    int64  `json:"seed"`    // seed of the task's random.Random in the first failure
 	Count   int64  `json:"count"`
 }
 
@@ -104,7 +105,8 @@ func (r *Report) textTasks(b *strings.Builder) {
 	b.WriteByte('\n')
 }
 
-// textChecks lists the checks.  Why one has failed is among the problems, as are the wrong answers.
+// textChecks lists the checks.  The reasons for failures, and the wrong answers, are listed among
+// the problems.
 func (r *Report) textChecks(b *strings.Builder) {
 	if r.Script == nil {
 		return
@@ -122,7 +124,7 @@ func (r *Report) textChecks(b *strings.Builder) {
 func (m *merger) scripts() error {
 	sum := m.sum.Script
 	for _, r := range m.reports[1:] {
-		if (r.Script == nil) != (sum == nil) || sum != nil && len(r.Script.Tasks) != len(sum.Tasks) {
+		if (r.Script == nil) != (sum == nil) || (sum != nil && len(r.Script.Tasks) != len(sum.Tasks)) {
 			return fmt.Errorf("run %s has other tasks than the first", r.Run)
 		}
 		if sum == nil {

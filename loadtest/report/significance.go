@@ -17,12 +17,12 @@ func (t tally) share() float64 {
 	return t.hits / t.trials
 }
 
-// dividedBy returns the tally of independent trials that says as much as t, if the hits of t come in
-// bursts of the given size.
+// dividedBy returns the equivalent tally of independent trials, if the hits of t come in bursts of
+// the given size.
 func (t tally) dividedBy(burst float64) tally { return tally{t.hits / burst, t.trials / burst} }
 
-// chanceOfExcess returns the probability that, of the hits of both tallies, at least as many as t has
-// would fall to it if all trials were alike.  It is the p-value of Fisher's exact test, one-sided.
+// chanceOfExcess returns the p-value of Fisher's exact test, one-sided: the probability that t
+// would get at least its number of hits if the trials of both tallies were alike.
 func (t tally) chanceOfExcess(normal tally) float64 {
 	if t.share() <= normal.share() {
 		return 1

@@ -12,26 +12,26 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
-// Check is one condition of the SLO.
+// Check is the result of one condition of the SLO.
 type Check struct {
 	Want string `json:"want"` // "p99<5ms"
 	Got  string `json:"got"`  // "6.1 ms"
 	OK   bool   `json:"ok"`
 }
 
-// SLO are conditions on a run.  All of them have to hold.
+// SLO is a list of conditions on a run, all of which must hold.
 type SLO []Condition
 
-// Condition is one of them; [ParseSLO] makes it.
+// Condition is one condition of an SLO.  [ParseSLO] creates it.
 type Condition struct {
 	text   string
 	figure *figure
-	work   string // the workload or task that it is about; empty: all together
-	phase  string // the beginning of the names of the phases it is about
-	all    bool   // it is about the whole length of the run
+	work   string // the workload or task to check; empty means all together
+	phase  string // name prefix of the phases to check
+	all    bool   // true if the condition covers the whole run instead of phases
 	op     string
-	limit  float64 // in the unit of the figure
-	share  bool    // of errors: limit is a part of all calls, not a number
+	limit  float64 // same unit as the figure
+	share  bool    // true if the limit on errors is a fraction of all calls, not a count
 }
 
 // String returns the text that the condition was parsed from.
@@ -40,16 +40,16 @@ func (c Condition) String() string { return c.text }
 // Figure returns the name of what the condition limits, such as "p99".
 func (c Condition) Figure() string { return c.figure.name }
 
-// figure is something that a condition can be on.
+// figure is a metric that a condition can limit.
 type figure struct {
 	name    string
 	unit    unit
-	latency bool                // it is a quantile of the calls' latency
+	latency bool                // true for a quantile of the calls' latency
 	ledger  func(*Ledger) int64 // exactly one of ledger, run and phase is set
 	// run returns a value of the whole run in microseconds, or why it is unknown.
 	run func(*Report) (v float64, unknown string)
-	// phase returns the value for a phase, in microseconds, calls or calls a second; without ok it
-	// is not known.
+	// phase returns the value for a phase, in microseconds, calls or calls a second.  ok is false
+	// if the value is unknown.
 	phase func(Phase) (v float64, ok bool)
 }
 
@@ -92,8 +92,8 @@ func deliveryFigure(name string, quantile func(Latency) float64) figure {
 	}}
 }
 
-// gapMicros is exact to the nanosecond, as limits are: 1.005 ms times 1,000 would be a little less
-// than 1,005 µs.
+// gapMicros returns the phase's gap, rounded to nanoseconds as limits are.  Without the rounding,
+// 1.005 ms would become a little less than 1,005 µs.
 func gapMicros(p Phase) float64 { return math.Round(p.GapMS*nanosPerMilli) / nanosPerMicro }
 
 const nanosPerMilli = 1e6
@@ -115,11 +115,11 @@ func findFigure(name string) (*figure, error) {
 
 // ParseSLO parses "p99<5ms,errors<0.01%,twice=0,lost=0": conditions on p50, p90, p95, p99, p99.9,
 // p99.99, max, gap (times), errors (a number of calls, or with % a share of all calls that ended),
-// rate (successful calls a second), twice, lost, phantom (numbers of calls), each with <, <=, =, >= or >.
-// A name can be limited to the phases whose name begins with a text: "p99[before]<1ms",
-// "gap[during]<1s"; the condition then has to hold in each of these phases.  Without that it is on
-// the whole run, as the times recovery (the slowest), delivery-p50, delivery-p99 and delivery-max
-// always are.  Likewise it can be limited to one workload or task: "p95{pay}<50ms",
+// rate (successful calls a second), twice, lost, phantom (numbers of calls), each with <, <=, =, >=
+// or >.  A name can be limited to the phases whose name begins with a text: "p99[before]<1ms",
+// "gap[during]<1s"; the condition then has to hold in each of these phases.  Otherwise it covers
+// the whole run.  The times recovery (the slowest), delivery-p50, delivery-p99 and delivery-max
+// always cover the whole run.  A condition can be limited to one workload or task: "p95{pay}<50ms",
 // "errors{pay}[before]=0".
 //
 // The error is one line that says what can be written instead.
@@ -226,7 +226,7 @@ func (c *Condition) parseLimit(value string) error {
 	bad := err != nil || math.IsNaN(f) || math.IsInf(f, 0) || f < 0
 	switch {
 	case c.figure.name == "errors":
-		if bad || percent && f > 100 || !percent && f != math.Trunc(f) {
+		if bad || (percent && f > 100) || (!percent && f != math.Trunc(f)) {
 			return errors.New("errors is a number of calls or a share of them: write it like 10 or 0.01%")
 		}
 	case c.figure.unit == unitRate:
@@ -243,8 +243,8 @@ func (c *Condition) parseLimit(value string) error {
 	return nil
 }
 
-// ofHundred returns the float64 nearest to a hundredth of what was written, to which 7 of 10,000 is
-// equal if 0.07% was; 0.07/100 is not.
+// ofHundred converts a percentage to a fraction in exact decimal arithmetic, so that 0.07% equals 7
+// of 10,000.  In floating point, 0.07/100 does not.
 func ofHundred(percent float64) float64 {
 	written, _ := new(big.Rat).SetString(strconv.FormatFloat(percent, 'f', -1, 64))
 	share, _ := written.Quo(written, big.NewRat(100, 1)).Float64()
@@ -337,8 +337,8 @@ func phaseNames(r *Report) string {
 	return strings.Join(names, ", ")
 }
 
-// judgePhase also returns how bad the value is: the higher, the worse, and above 0 only if the
-// condition does not hold.
+// judgePhase evaluates the condition on one phase.  excess ranks phases: higher is worse, and it is
+// above 0 only if the condition fails.
 func (c Condition) judgePhase(p Phase) (got string, excess float64, ok bool) {
 	v, known := c.figure.phase(p)
 	switch {

@@ -27,8 +27,8 @@ func hasPartWithPrefix(name, prefix string) bool {
 	return strings.HasPrefix(name, prefix) || strings.Contains(name, ", "+prefix)
 }
 
-// phasesOf returns the phases that a condition covers: those whose name begins with its text, and if there
-// are none, those in whose name a later part does.
+// phasesOf returns the phases whose name begins with c.phase.  If there are none, it returns the
+// phases in which a later part of the name begins with c.phase.
 func (c Condition) phasesOf(r *Report) ([]Phase, error) {
 	matches := strings.HasPrefix
 	if !slices.ContainsFunc(r.Phases, func(p Phase) bool { return matches(p.Name, c.phase) }) {
@@ -40,7 +40,8 @@ func (c Condition) phasesOf(r *Report) ([]Phase, error) {
 		if !matches(p.Name, c.phase) {
 			continue
 		}
-		// Without the stragglers, a hang would pass if only it outlasted the phase of its fault.
+		// Without the stragglers, a hanging call would pass just by outlasting the phase of its
+		// fault.
 		if isOnOutcomes && hasPartWithPrefix(p.Name, "during ") {
 			var err error
 			if p, err = r.withStragglers(i); err != nil {

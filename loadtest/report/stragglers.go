@@ -5,7 +5,7 @@ import "fmt"
 // Stragglers are the calls of one workload that were due before a phase ended, and ended after it.  The
 // phase itself does not count them.  A call that outlasts several phases is a straggler of each.
 type Stragglers struct {
-	Phase int    `json:"phase"` // index
+	Phase int    `json:"phase"` // index into Report.Phases
 	Work  string `json:"work"`
 	Counts
 }

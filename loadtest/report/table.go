@@ -5,13 +5,13 @@ import (
 	"unicode/utf8"
 )
 
-// lineWidth is how many columns a text for a terminal has at most, where it can be broken at all.
+// lineWidth is the column at which terminal output wraps.
 const lineWidth = 120
 
-// table is a table of text: the first column to the left, numbers to the right.
+// table is a text table.  The first columns are left-aligned, and the rest right-aligned.
 type table struct {
 	rows [][]string
-	left int // columns that are aligned to the left; at least the first
+	left int // number of left-aligned columns; 0 counts as 1
 }
 
 func (t *table) add(cells ...string) { t.rows = append(t.rows, cells) }
@@ -68,8 +68,7 @@ func writeLines(b *strings.Builder, label, text string) {
 	}
 }
 
-// writeWrapped writes a text in lines that are not too long: the first behind a label, the others
-// under its beginning.
+// writeWrapped writes label and text, wrapped at lineWidth with a hanging indent.
 func writeWrapped(b *strings.Builder, label, text string) {
 	indent := strings.Repeat(" ", utf8.RuneCountInString(label))
 	line := label

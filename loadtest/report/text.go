@@ -167,7 +167,7 @@ func (g Generator) describe(mode string) string {
 	return text + fmt.Sprintf("%.1f s of CPU, %s of the machine", g.CPUS, formatShare(g.CPUFrac))
 }
 
-// seconds writes a length that somebody asked for: "1m30s".
+// seconds formats a configured duration, as in "1m30s".
 func seconds(s float64) string {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond).String()
 }
@@ -195,7 +195,7 @@ func (r *Report) textPhases(b *strings.Builder) {
 	b.WriteByte('\n')
 }
 
-// sum is Total under a name for tables.
+// sum returns Total with the name "total", for tables.
 func (r *Report) sum() Phase {
 	p := r.Total
 	p.Name = "total"

@@ -24,13 +24,13 @@ func (r *Report) ofWork(name string) *Report {
 	}
 	part.Stragglers = slices.DeleteFunc(slices.Clone(r.Stragglers), func(s Stragglers) bool { return s.Work != name })
 	if len(w.Intervals) != len(r.Intervals) {
-		return part // of an earlier release, which has only the whole run
+		return part // reports of earlier releases have no intervals per workload
 	}
 	for j, v := range w.Intervals {
 		v.Phase, v.GapMS = r.Intervals[j].Phase, 0
 		part.Intervals = append(part.Intervals, v)
 	}
-	part.Phases, _ = part.addUpPhases(r.Phases) // with a damaged histogram there are none
+	part.Phases, _ = part.addUpPhases(r.Phases) // a damaged histogram leaves no phases
 	return part
 }
 
@@ -56,8 +56,8 @@ func (r *Report) addUpPhases(like []Phase) ([]Phase, error) {
 	return phases, nil
 }
 
-// compareScripts returns the differences that only scripts have.  Of the figures of single tasks it keeps
-// those that differ, since a rare task has too few runs to show that it is the same.
+// compareScripts returns the differences that only scripts have.  For single tasks it keeps only
+// the figures that differ, since a rare task has too few runs to show that it is the same.
 func compareScripts(a, b []*Report) []Difference {
 	if slices.ContainsFunc(slices.Concat(a, b), func(r *Report) bool { return r.Script == nil }) {
 		return nil
@@ -86,7 +86,7 @@ func compareTask(name string, a, b []*Report) []Difference {
 	if slices.Contains(partsA, nil) || slices.Contains(partsB, nil) {
 		return nil
 	}
-	all, _ := CompareRuns(partsA, partsB) // the whole runs were of the same kind
+	all, _ := CompareRuns(partsA, partsB) // the full reports have already passed the same checks
 	var found []Difference
 	for _, d := range all {
 		_, isLatency := quantileFigures[d.Figure]
