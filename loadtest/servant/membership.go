@@ -9,10 +9,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// membership is the place of a servant in its group; the zero value is that of one which joins
-// none.
+// membership is a servant's registration in its group.  The zero value joins no group.
 type membership struct {
-	client        *naming.Client // nil if it joins none
+	client        *naming.Client // nil if the servant joins no group
 	group, member string
 }
 
@@ -37,7 +36,8 @@ func (m *membership) join(ctx context.Context, uri python.URI) error {
 	return nil
 }
 
-// leave takes the member out, by its URI: a successor with the same id at another address stays.
+// leave removes the member by its URI, so that a successor with the same id at another address
+// stays.
 func (m *membership) leave(ctx context.Context, uri python.URI) error {
 	if m.client == nil {
 		return nil
@@ -48,8 +48,8 @@ func (m *membership) leave(ctx context.Context, uri python.URI) error {
 	return nil
 }
 
-// forget undoes a join that was broken off and may have happened.  If nobody answers soon there
-// most likely is no name server; else the name server will find out that the member is dead.
+// forget undoes an interrupted join, which may have taken effect.  It gives up after a second:
+// either there is no name server, or the name server will detect the dead member itself.
 func (m *membership) forget(ctx context.Context, uri python.URI) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()

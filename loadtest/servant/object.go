@@ -20,11 +20,10 @@ import (
 // maxPart bounds what one call of ledger() returns.
 const maxPart = 1 << 20
 
-// The exception when a call could not be written to the ledger; nothing else that a servant runs
-// raises it.
+// A servant raises this exception only if it cannot write a call to its ledger.
 const (
 	errNotRun python.ExceptionClass = "builtins.OSError"
-	// notRunPrefix begins its text.
+	// notRunPrefix begins the exception's message.
 	notRunPrefix string = "not run: "
 )
 
@@ -36,13 +35,13 @@ func NotRun(err error) bool {
 	return ok && e.Class == errNotRun && strings.HasPrefix(e.Text(), notRunPrefix)
 }
 
-// object is what the methods work on.
+// object is the state of a servant.
 type object struct {
 	member string
 	append func(ledger.ID) error // adds a call to the ledger; nil without one
 	noted  func(id ledger.ID, call string, result []byte) error
-	peers  []string    // the ledgers of all members of the group, if each of them tells what became of the others' calls
-	file   io.ReaderAt // the ledger's; nil without one
+	peers  []string    // ledger paths of all members; nil unless members look up each other's calls
+	file   io.ReaderAt // the ledger file; nil without a ledger
 	close  func() error
 }
 
@@ -68,8 +67,8 @@ func newObject(member, path string) (*object, error) {
 	}, nil
 }
 
-// lockedLedger opens a ledger for this servant alone, until the file is closed: two with the same
-// one would both be asked for it, and each call in it counted twice.
+// lockedLedger opens a ledger and locks it until the file is closed.  If two servants shared a
+// ledger, both would return it, and each call would count twice.
 func lockedLedger(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|os.O_CREATE, 0o644)
 	if err != nil {
@@ -87,7 +86,7 @@ func unlock(f *os.File) error {
 	return errors.Join(flock.Unlock(f), f.Close())
 }
 
-// servant spells the object out, which costs a call less than reflection.
+// servant lists the methods by hand, which makes calls cheaper than reflection does.
 func (o *object) servant() *expose.Servant {
 	value := []expose.Param{{Name: "value"}}
 	s := &expose.Servant{Class: "Loadtest", Methods: []expose.Method{
@@ -107,7 +106,7 @@ func (o *object) servant() *expose.Servant {
 	return s
 }
 
-// work is a method that is in the ledger before it runs.
+// work returns a method that records each call in the ledger before it runs.
 func (o *object) work(name string, params []expose.Param, run func(args []any) (any, error)) expose.Method {
 	return expose.Method{Name: name, Params: params, Func: func(ctx context.Context, args []any) (any, error) {
 		if o.peers != nil {
@@ -122,8 +121,8 @@ func (o *object) work(name string, params []expose.Param, run func(args []any) (
 	}}
 }
 
-// runNoted is work when others may ask for the call.  Its effect is that it is in the ledger, so
-// the result is written together with it.
+// runNoted runs a call whose outcome other members may look up.  The ledger entry is the call's
+// only effect, so the result is computed first and written with it.
 func (o *object) runNoted(ctx context.Context, args []any, run func(args []any) (any, error)) (any, error) {
 	result, failed := run(args)
 	b, err := python.Msgpack{}.AppendValue(nil, result)
@@ -136,7 +135,7 @@ func (o *object) runNoted(ctx context.Context, args []any, run func(args []any) 
 	return result, failed
 }
 
-// outcome tells what became of a call of any member, for [expose.Options].
+// outcome looks up the outcome of a call of any member, for [expose.Options].
 func (o *object) outcome(_ context.Context, call string) (result any, ran bool, err error) {
 	for _, path := range o.peers {
 		b, ran, err := ledger.Refuse(path, call)

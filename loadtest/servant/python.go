@@ -10,8 +10,8 @@ import _ "embed"
 // --ns-host and --ns-port can be repeated, in pairs, for several nodes; without --group it is not
 // registered.  --threads bounds the connections at a time (512).  It prints "serving URI" when it
 // serves, and on SIGTERM removes its name, finishes the calls in flight and exits with 0.  Bad
-// options are exit code 2 with one line on standard error, everything else that keeps it from
-// serving 1.
+// options give exit code 2 and one line on standard error.  Any other failure to serve gives exit
+// code 1.
 //
 //go:embed servant.py
 var Python []byte

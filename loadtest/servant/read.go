@@ -11,9 +11,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
-// ReadLedger yields the ids in the ledger of the servant that caller calls (one servant: a group's
-// members have a ledger each), as [ledger.Read] does, up to its end at the time.  A servant without
-// a ledger is an error, an AttributeError of core's.
+// ReadLedger yields the ids in a remote servant's ledger up to its current end, as [ledger.Read]
+// does.  caller must address a single servant, since each member of a group has its own ledger.  A
+// servant without a ledger gives an AttributeError.
 func ReadLedger(ctx context.Context, caller core.Caller) iter.Seq2[ledger.ID, error] {
 	return func(yield func(ledger.ID, error) bool) {
 		offset := 0
@@ -31,7 +31,8 @@ func ReadLedger(ctx context.Context, caller core.Caller) iter.Seq2[ledger.ID, er
 			offset += len(part)
 			return copy(p, part), nil
 		}
-		// A buffer of this size is used as it is, so that each call brings that much.
+		// ledger.Read reuses a buffered reader of this size, so each call fetches up to maxPart
+		// bytes.
 		ledger.Read(bufio.NewReaderSize(readerFunc(read), maxPart))(yield)
 	}
 }

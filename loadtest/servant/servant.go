@@ -1,4 +1,4 @@
-// Package servant is the object that the works of a load test call, in Go and, as a script for
+// Package servant is the object that the workloads of a load test call, in Go and, as a script for
 // stock Pyro5, in Python.
 //
 // Its methods are
@@ -9,10 +9,10 @@
 //	who()                 the id of the member
 //	ledger(offset, size)  a part of its ledger file, at most 1 MiB; there only if it has a ledger, as the metadata shows
 //
-// The first three are the works: each writes the correlation id of the call to the ledger and then
-// runs; see [NotRun] for when it cannot write.  (The calls of a batch share one id, so they look
-// like one call that ran several times.)  No method declares a contract, so the
-// caller decides what may be sent again; with [Options].Answers, add and echo are [expose.Once].
+// The first three are the workloads: each writes the correlation id of the call to the ledger and
+// then runs; see [NotRun] for when it cannot write.  (The calls of a batch share one id, so they
+// look like one call that ran several times.) No method declares a contract, so the caller decides
+// what may be sent again; with [Options].Answers, add and echo are [expose.Once].
 package servant
 
 import (
@@ -35,18 +35,22 @@ const Object = "loadtest"
 
 // Options configure a servant.
 type Options struct {
-	Nodes     []string // of the name server, host:port; with none the servant is not registered
-	Group     string   // to join; with none the servant is not registered
-	Member    string   // its id in the group; empty means a new one
-	Host      string   // to bind; empty means localhost
+	Nodes     []string // host:port of each name server node; if empty, the servant is not registered
+	Group     string   // group to join; if empty, the servant is not registered
+	Member    string   // member id; empty generates one
+	Host      string   // host to bind; empty means localhost
 	Port      int      // 0 picks one
-	Advertise string   // host:port under which clients reach it, if not that
+	Advertise string   // host:port for clients, if it differs from the bound address
 	Ledger    string   // file to which the ids of calls are written before they run; empty: none
-	Ledgers   []string // those of all members of the group, if they are on this machine: each member tells what became of the others' calls
-	Answers   string   // directory for the answers of add and echo, which are declared as once; empty: they are plain
+	// Ledgers are the ledger files of all members, if they run on this machine.  Each member can
+	// then look up the outcome of the others' calls.
+	Ledgers []string
+	// Answers is the directory of the reply cache.  If it is set, add and echo have the contract
+	// once, and otherwise plain.
+	Answers string
 
-	TLS   *tls.Config       // of the servant; nil means plain connections
-	Names core.ProxyOptions // of the connections to the name server
+	TLS   *tls.Config       // server configuration; nil means plain TCP
+	Names core.ProxyOptions // options for the connections to the name server
 
 	Intercept func(ctx context.Context, member string, run func(ctx context.Context) error) error // see [expose.Options]
 }
