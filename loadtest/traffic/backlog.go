@@ -8,11 +8,13 @@ import (
 	"time"
 )
 
-// The rules of [backlog.growth].
+// The thresholds of [backlog.growth].
 const (
 	backlogBins = 40
 	minGrowth   = 0.02 // seconds of latency per second of load
-	risingShare = 0.85 // of all pairs of bins; a single step in latency raises at most about half
+	// risingShare is the share of all pairs of bins in which latency must rise.  A single step in
+	// latency reaches at most about half.
+	risingShare = 0.85
 	trendSigmas = 3
 )
 
@@ -21,7 +23,7 @@ const (
 // time that passes.  Unlike the number of open calls, latency does not also grow while a slow target
 // fills up at the start.
 type backlog struct {
-	length time.Duration // of the load
+	length time.Duration // duration of the load or step
 	// bins are equal spans of the load.  They sum up the calls that were due in them, failed ones too.
 	bins [backlogBins]struct{ calls, dueMicros, latencyMicros atomic.Int64 }
 }
@@ -38,7 +40,8 @@ func (b *backlog) add(due, end time.Duration) {
 func (b *backlog) start(bin int) time.Duration { return b.length * time.Duration(bin) / backlogBins }
 
 // growth returns by how many seconds per second the latency kept growing, over the whole load or
-// its second half.  It is 0 if there is no such trend.  A stall, a step and noise are none.
+// its second half.  It is 0 if there is no such trend.  A stall, a step and noise do not count as a
+// trend.
 func (b *backlog) growth() float64 { return max(b.trend(0), b.trend(backlogBins/2)) }
 
 // trend is the Mann-Kendall test with the Theil-Sen slope, over the bins from first on.
@@ -75,7 +78,7 @@ func (b *backlog) trend(first int) float64 {
 type backlogs struct {
 	whole backlog
 	steps []backlog
-	ends  []time.Duration // of the steps
+	ends  []time.Duration // end time of each step
 }
 
 func newBacklogs(load Load) *backlogs {

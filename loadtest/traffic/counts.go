@@ -6,7 +6,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// The histograms have three significant figures and, at the low end, steps of 64 ns.  What is above
+// The histograms have three significant figures and, at the low end, steps of 64 ns.  A value above
 // maxLatency counts as maxLatency.
 const (
 	minLatency = 100 * time.Nanosecond
@@ -22,8 +22,7 @@ func newPacked() *hdrhistogram.PackedHistogram {
 	return hdrhistogram.NewPacked(int64(minLatency), int64(maxLatency), figures)
 }
 
-// recordIn adds a time to a histogram of this package, which holds every one between 0 and
-// maxLatency.
+// recordIn adds d to a histogram, clamped to the range from 0 to maxLatency.
 func recordIn(h interface{ RecordValue(int64) error }, d time.Duration) {
 	h.RecordValue(int64(min(max(d, 0), maxLatency)))
 }
@@ -31,8 +30,8 @@ func recordIn(h interface{ RecordValue(int64) error }, d time.Duration) {
 // Counts are the calls that ended in a span of time, and the latency of the successful ones.
 type Counts struct {
 	// Rate is the throughput: the successful calls that ended in the span, per second.  Unlike the
-	// other fields it includes calls that were due in the warm-up.  Of a phase, a work and the total it
-	// leaves out the time after the load, in which the last calls drain.
+	// other fields it includes calls that were due in the warm-up.  For a phase, a workload and the
+	// total it leaves out the time after the load, in which the last calls drain.
 	Rate   float64
 	Good   int64
 	Errors map[string]int64 // failed calls by kind; nil if there were none; at most 33 kinds, the last of which is "other"
@@ -40,11 +39,11 @@ type Counts struct {
 	// nil.  It is packed, so it takes only a few kilobytes, unlike a [hdrhistogram.Histogram].  All
 	// have the same geometry.
 	Hist *hdrhistogram.PackedHistogram
-	// Gap is the longest outage that ended in this span: from when the first call was due that got
-	// no immediate successful reply, across any failed calls, to the next successful reply.  In a
-	// closed loop it is the wait of one caller.  The callers of an open loop share their calls, and
-	// count as one caller, whose wait any successful reply ends.  So only in a closed loop is it at
-	// least the latency of each successful call.  An outage that never ended belongs to the last span.
+	// Gap is the longest outage that ended in this span.  An outage begins when a call is due,
+	// continues across failed calls, and ends with the next successful reply.  A closed loop
+	// measures it for each caller, so Gap is at least the latency of each successful call.  An open
+	// loop measures it for all callers together, so any successful reply ends it.  An outage that
+	// never ended belongs to the last span.
 	Gap time.Duration
 
 	replies replies
@@ -53,7 +52,7 @@ type Counts struct {
 // replies are the successful calls that ended in a span, whenever they were due.
 type replies struct {
 	all     int64
-	drained int64 // those that ended after the load
+	drained int64 // replies that came after the end of the load
 }
 
 func (r *replies) add(other replies) {
@@ -61,7 +60,8 @@ func (r *replies) add(other replies) {
 	r.drained += other.drained
 }
 
-// rate returns the replies per second of a span.  If the load ended within it, it is cut there.
+// rate returns the replies per second of a span.  If the load ended within the span, only the part
+// before that counts.
 func (r replies) rate(from, to, loadEnd time.Duration) float64 {
 	if from < loadEnd && loadEnd < to {
 		return perSecond(r.all-r.drained, loadEnd-from)
@@ -76,27 +76,27 @@ func perSecond(n int64, d time.Duration) float64 {
 	return float64(n) / d.Seconds()
 }
 
-// Interval is a short span of a run, the same for all; a new phase cuts it short, and the last one
-// goes on until the last call has ended.
+// Interval is a short span of a run.  Intervals have equal lengths, except that a new phase cuts
+// one short, and the last one lasts until the last call has ended.
 type Interval struct {
-	From, To  time.Duration // since the start of recording
-	Phase     int           // index
+	From, To  time.Duration // times since the start of recording
+	Phase     int           // index into Record.Phases
 	PhaseName string
 	Counts
-	// Works are the parts of Counts, by the name of the work.  It is nil if the run has only one.
+	// Works breaks Counts down by workload name.  It is nil if the run has only one workload.
 	Works map[string]Counts
 }
 
 // Phase is a span of a run with a name: before, during or after a fault.
 type Phase struct {
 	Name     string
-	From, To time.Duration // since the start of recording; the same if two phases began at once
+	From, To time.Duration // times since the start of recording; equal if two phases began at once
 	Counts
 	// FirstGood is the time from the start of the phase to the end of the first successful call that was
 	// begun in it; negative if there was none.
 	FirstGood time.Duration
-	// Stragglers are the calls that were due before the phase ended, and ended after it, by the name of
-	// their work.  Only the phases of a [Record] have them, and they have no rate and no gap.
+	// Stragglers are the calls that were due before the phase ended, and ended after it, by
+	// workload name.  Only the phases of a [Record] have them, and they have no rate and no gap.
 	Stragglers map[string]Counts
 }
 
@@ -104,11 +104,11 @@ type Phase struct {
 type Record struct {
 	Phases    []Phase
 	Intervals []Interval
-	Total     Phase // without a name
+	Total     Phase // the whole run; Name is empty
 	Works     map[string]Counts
 }
 
-// tally is a Counts that calls are added to.
+// tally is the mutable form of Counts, with a dense histogram.
 type tally struct {
 	good    int64
 	errors  map[string]int64
@@ -129,7 +129,7 @@ func (t *tally) counts() Counts {
 	return c
 }
 
-// clear empties it, and keeps its memory.
+// clear empties the tally, and keeps its memory.
 func (t *tally) clear() {
 	if t.good > 0 {
 		t.hist.Reset()
@@ -138,7 +138,7 @@ func (t *tally) clear() {
 	t.good, t.gap, t.replies = 0, 0, replies{}
 }
 
-// add adds what was counted.
+// add adds c to the tally.
 func (t *tally) add(c *Counts) {
 	t.good += c.Good
 	t.replies.add(c.replies)
@@ -149,7 +149,7 @@ func (t *tally) add(c *Counts) {
 	c.Hist.MergeInto(t.hist) // drops nothing: the geometry is the same
 }
 
-// addTally adds a tally by way of scratch, which may be c's own histogram if that is still empty.
+// addTally adds t to c, and overwrites scratch.  scratch may be c.Hist if that is still empty.
 func (c *Counts) addTally(t *tally, scratch *hdrhistogram.PackedHistogram) {
 	if t.empty() {
 		return
@@ -161,7 +161,9 @@ func (c *Counts) addTally(t *tally, scratch *hdrhistogram.PackedHistogram) {
 	if t.good == 0 {
 		return
 	}
-	scratch.Reset() // merging many values into a packed histogram is only quick if it is empty or the source is packed as well
+	// Go through scratch: merging into a packed histogram is fast only if the destination is empty
+	// or the source is packed too.
+	scratch.Reset()
 	scratch.MergeFrom(t.hist)
 	if scratch != c.Hist {
 		c.Hist.Merge(scratch)

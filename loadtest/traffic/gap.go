@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// gap measures how long successful replies stay away while a call waits for one, or has failed.  In a
-// closed loop each caller has one: it waits, and calls again, until a successful reply comes.  In an
-// open loop all callers share one.  There a caller is just a hand that is free for whatever call is due
-// next, so any successful reply ends the wait of all.  A call that a later one has overtaken is just slow,
-// and keeps nobody waiting: otherwise it would be a gap at the end of the load.
+// gap measures the time without a successful reply, while a call is in flight or after one has
+// failed.  In a closed loop each caller has its own gap.  In an open loop callers are
+// interchangeable and share one, so any successful reply ends the wait.  A call that a later call
+// has overtaken does not keep the gap open.  Otherwise a merely slow call would count as an outage
+// at the end of the load.
 type gap struct {
 	mu              sync.Mutex
 	inFlight        int
 	waiting         bool          // a call is in flight, or has failed since the last successful reply
-	since           time.Duration // start of the wait; without one, the last successful reply
-	begun, answered time.Duration // when the latest call that began, and that succeeded, was due
+	since           time.Duration // start of the wait, or the last successful reply if not waiting
+	begun, answered time.Duration // latest due time of any begun call, and of any successful call
 
-	_ [64]byte // keeps that of the next caller off the cache line
+	_ [64]byte // padding against false sharing
 }
 
-// begin notes a call that was due at due, at least 0.  It ends with failed or good.
+// begin notes the start of a call with a non-negative due time.  Either failed or good must follow.
 func (g *gap) begin(due time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -38,23 +38,25 @@ func (g *gap) failed() {
 	g.inFlight--
 }
 
-// good returns how long it was until a successful reply at end to a call that was due at due.
+// good notes a successful reply at end, and returns the length of the gap that it closes.
 func (g *gap) good(due, end time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	waited := g.openLocked(end)
 	g.inFlight--
 	g.answered = max(g.answered, due)
-	g.waiting, g.since = g.inFlight > 0 && g.begun > g.answered, max(g.since, end)
+	g.waiting = g.inFlight > 0 && g.begun > g.answered
+	g.since = max(g.since, end)
 	return waited
 }
 
-// warm is good for a call of the warm-up, which begin has not noted.
+// warm is like good, for a warm-up call that begin has not counted.
 func (g *gap) warm(end time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	waited := g.openLocked(end)
-	g.waiting, g.since = g.waiting && g.inFlight > 0, max(g.since, end)
+	g.waiting = g.waiting && g.inFlight > 0
+	g.since = max(g.since, end)
 	return waited
 }
 

@@ -17,10 +17,10 @@ type Load struct {
 	Callers int // how many calls can be in flight at once; 1 to 100,000
 	// Steps make an open loop; none mean a closed one that lasts For.
 	Steps []Step
-	For   time.Duration // not looked at if there are Steps
-	// Warmup precedes the recording, at the load of the first step.  Its calls are only in the
-	// journal, and in [Counts].Rate if they end after it.  The callers of a closed loop start one after
-	// another during it.
+	For   time.Duration // ignored if there are Steps
+	// Warmup precedes the recording, at the load of the first step.  Its calls go into the journal,
+	// and count for [Counts].Rate if they end after the warm-up.  The callers of a closed loop
+	// start one after another during it.
 	Warmup time.Duration
 	// Drain is how long an open loop keeps sending its backlog of overdue calls at the end.
 	Drain time.Duration
@@ -29,15 +29,15 @@ type Load struct {
 	Seed uint64
 }
 
-// Bounds of a Load.  They keep sums of durations and numbers of calls far from overflow, and a slip
-// of the finger from taking all memory.
+// Bounds of a Load.  They keep sums of durations and numbers of calls far from overflow, and a typo
+// from taking all memory.
 const (
 	maxCallers = 100_000
 	maxRate    = 1e9
 	maxTime    = 366 * 24 * time.Hour
 )
 
-// Validate returns what is wrong with a load, as one line.
+// Validate returns a one-line error if the load is invalid.
 func (l Load) Validate() error {
 	switch {
 	case l.Callers < 1 || l.Callers > maxCallers:
@@ -56,7 +56,7 @@ func (l Load) Validate() error {
 func (l Load) validateSteps() error {
 	var sum time.Duration
 	for i, s := range l.Steps {
-		if !(s.Rate > 0 && s.Rate <= maxRate) { // not the other way round: NaN
+		if !(s.Rate > 0 && s.Rate <= maxRate) { // negated so that NaN fails too
 			return fmt.Errorf("traffic: rate of step %d: got %v: give more than 0 and at most %v", i+1, s.Rate, maxRate)
 		}
 		if err := validateTime(fmt.Sprintf("time of step %d", i+1), s.For); err != nil {
@@ -93,7 +93,8 @@ func (l Load) Duration() time.Duration {
 // warm-up have negative times.
 type schedule []segment
 
-// segment is a part of it with one rate: n calls, the k-th of which is due at from + k/rate.
+// segment is a part of a schedule with a constant rate.  Call k of its n calls is due at from +
+// k/rate.
 type segment struct {
 	from time.Duration
 	rate float64
@@ -111,7 +112,7 @@ func (l Load) schedule() schedule {
 	return s
 }
 
-// newSegment has all calls that are due before from + length.
+// newSegment returns a segment with all calls that are due before from + length.
 func newSegment(from time.Duration, rate float64, length time.Duration) segment {
 	return segment{from, rate, int64(math.Ceil(float64(length) * rate / float64(time.Second)))}
 }
@@ -120,7 +121,7 @@ func (s segment) due(k int64) time.Duration {
 	return s.from + time.Duration(float64(k)*float64(time.Second)/s.rate)
 }
 
-// recorded is the number of recorded calls that were due at time t.
+// recorded returns how many calls are due by time t, excluding the warm-up.
 func (s schedule) recorded(t time.Duration) int64 {
 	var n int64
 	for _, seg := range s {

@@ -7,24 +7,24 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// pacer hands out the calls of an open loop in the order in which they are due.  One of the callers
-// that are free waits until the next call is due, and makes it by itself; the others stand in line
-// for the wait.  So one timer is enough for all, and no call has to be passed on from who waited
-// for it to who makes it.
+// pacer hands out the calls of an open loop in the order in which they are due.  One free caller
+// holds the gate, sleeps until the next call is due, and then makes the call itself.  The other
+// free callers queue at the gate.  So one timer is enough, and no call is handed between
+// goroutines.
 type pacer struct {
 	now   func() time.Duration
-	end   time.Duration // of the load
-	last  time.Duration // when no call is begun any more
+	end   time.Duration // end of the load
+	last  time.Duration // end of the drain; no call begins later
 	whole schedule
 	// gate holds one token.  The goroutine that takes it owns the fields below.  It is a channel
 	// since waiting for a mutex holds up virtual time.
 	gate   chan struct{}
 	waiter waiter
-	rest   schedule // the first segment is the one of the next call
+	rest   schedule // remaining segments; the first holds the next call
 	k      int64    // number of the next call in its segment
 	n      uint64   // number of the next call
-	begun  int64    // recorded calls
-	inTime int64    // of these, before the end of the load
+	begun  int64    // calls begun, excluding the warm-up
+	inTime int64    // the part of begun that began by the end of the load
 	lag    *hdrhistogram.Histogram
 
 	waited       int64 // recorded calls that found no free caller
@@ -51,14 +51,14 @@ func (p *pacer) close() { p.waiter.close() }
 
 // turn is a call to make.
 type turn struct {
-	n          uint64 // its number
+	n          uint64 // position in the schedule
 	due, begin time.Duration
 }
 
-// next returns the next call, when it is due.  The caller has been free since the given time.  It
-// returns false if there are no more: the schedule, the time for draining, or ctx has ended.
+// next waits until the next call is due, and returns it.  free is when the caller became free.  The
+// result is false once the schedule, the drain time or ctx has ended.
 func (p *pacer) next(ctx context.Context, free time.Duration) (turn, bool) {
-	<-p.gate // never for long: whoever holds the token returns it soon after ctx ends
+	<-p.gate // needs no select: the holder returns the token soon after ctx ends
 	defer func() { p.gate <- struct{}{} }()
 	due, ok := p.due()
 	if !ok {

@@ -2,13 +2,13 @@ package traffic
 
 import "math/bits"
 
-// picker decides which work a call is for.  It has no state: the seed, a stream (one for each
-// caller of a closed loop, one for an open loop) and the number of the call in it decide, so that
-// callers share nothing and the order does not depend on who is quick.
+// picker chooses the workload of a call.  The choice depends only on the seed, a stream and the
+// call's number in that stream.  Each caller of a closed loop is a stream, and an open loop is a
+// single one.  So callers share no state, and timing does not affect the order.
 type picker struct {
 	seed   uint64
-	upTo   []uint64 // sums of the weights
-	weight uint64   // all of them
+	upTo   []uint64 // cumulative weights
+	weight uint64   // total weight
 }
 
 func newPicker(seed uint64, works []Work) picker {
@@ -20,12 +20,12 @@ func newPicker(seed uint64, works []Work) picker {
 	return p
 }
 
-// pick returns the index of the work of call n in a stream.
+// pick returns the index of the workload of call n in a stream.
 func (p picker) pick(stream, n uint64) int {
 	if len(p.upTo) == 1 {
 		return 0
 	}
-	at, _ := bits.Mul64(mix(mix(p.seed+mix(stream))+n), p.weight) // even over 0 … weight-1, but for 1 in 2^44
+	at, _ := bits.Mul64(mix(mix(p.seed+mix(stream))+n), p.weight) // uniform over 0 … weight-1, with a bias of about 2^-44
 	work := 0
 	for at >= p.upTo[work] {
 		work++

@@ -16,7 +16,7 @@ type RecorderOptions struct {
 	// Interval is at least 10 ms; less counts as 10 ms, and 0 is one second.  Each interval is
 	// kept, with a few kilobytes.
 	Interval time.Duration
-	Works    []string // the names of all works of the run
+	Works    []string // names of all workloads of the run
 	First    string   // the name of the first phase; "before" if empty
 	// OnInterval, if not nil, gets every interval when it is over, in order, one at a time.  While
 	// it blocks no interval ends.
@@ -25,30 +25,30 @@ type RecorderOptions struct {
 
 const (
 	minInterval = 10 * time.Millisecond
-	maxShards   = 16 // each has half a megabyte for each work
+	maxShards   = 16 // a shard takes half a megabyte per workload
 )
 
 // Recorder records calls: by interval, by phase, by work and in total.  Recording a successful call
 // allocates nothing, unless the call has outlasted a phase.  A call belongs to the interval and the
-// phase in which it ended.  Its methods may be called at any time by anyone.
+// phase in which it ended.  It is safe for concurrent use.
 //
 // Callers record into a few shards, each with its own lock.  At the end of an interval or phase all
-// shards are emptied at once, by swapping what is in them for empty tallies; adding up happens
-// outside of their locks.
+// shards are emptied at once, by swapping their tallies for empty ones.  The sums are computed
+// outside the shards' locks.
 type Recorder struct {
 	opts    RecorderOptions
 	shards  []shard                   // made by open, before anyone records
-	start   atomic.Pointer[time.Time] // of recording; nil until begin
-	end     time.Duration             // of the load
+	start   atomic.Pointer[time.Time] // start of recording; nil until begin
+	end     time.Duration             // end of the load
 	begun   chan struct{}             // closed when recording begins
-	ready   chan struct{}             // of size 1: there may be intervals to hand out
+	ready   chan struct{}             // capacity 1; tells the collector that intervals may be ready
 	stop    chan struct{}             // closed when the last call has ended
 	stopped chan struct{}             // closed when the collector has ended
 
 	kindsMu sync.Mutex
-	kinds   map[string]bool // of failures
+	kinds   map[string]bool // failure kinds seen so far; guarded by kindsMu
 
-	// mu is locked before the locks of the shards, and those in their order.
+	// mu guards what follows.  The lock order is mu first, then the shards by index.
 	mu        sync.Mutex
 	over      bool
 	from      time.Duration // start of the interval
@@ -60,7 +60,7 @@ type Recorder struct {
 	scratch   *hdrhistogram.PackedHistogram
 	phases    []Phase
 	intervals []Interval
-	handedOut int // of intervals
+	handedOut int // number of intervals passed to OnInterval
 	record    Record
 }
 
@@ -91,7 +91,7 @@ func NewRecorder(opts RecorderOptions) *Recorder {
 	return r
 }
 
-// open makes room for the given number of callers to record, once.
+// open allocates the shards for the given number of callers.  A second call is an error.
 func (r *Recorder) open(callers int) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,8 +105,8 @@ func (r *Recorder) open(callers int) error {
 	return nil
 }
 
-// begin begins recording, at start, which may be in the future; the load ends at end, and recording
-// some time after that, by close.
+// begin schedules recording from start, which may be in the future.  The load ends at end, but
+// recording continues until close.
 func (r *Recorder) begin(start time.Time, end time.Duration) {
 	r.end = end
 	for i := range r.shards {
@@ -126,8 +126,8 @@ func (r *Recorder) close() {
 // is never closed.
 func (r *Recorder) Started() <-chan struct{} { return r.begun }
 
-// Elapsed is the time since the start of recording.  It is negative before, in the warm-up by the
-// time that is left of it.
+// Elapsed is the time since the start of recording.  It is negative before then; during the
+// warm-up, it is minus the remaining time.
 func (r *Recorder) Elapsed() time.Duration {
 	start := r.start.Load()
 	if start == nil {
@@ -136,8 +136,8 @@ func (r *Recorder) Elapsed() time.Duration {
 	return time.Since(*start)
 }
 
-// Begin ends the phase, which it returns, and begins another one.  The calls that end from now on
-// belong to it.  Before recording began (in the warm-up) and after it ended it is an error.
+// Begin starts a new phase, and returns the previous one.  Calls that end from now on belong to the
+// new phase.  It is an error during the warm-up, and after recording has ended.
 func (r *Recorder) Begin(phase string) (ended Phase, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -151,12 +151,12 @@ func (r *Recorder) Begin(phase string) (ended Phase, err error) {
 	r.phaseName = phase
 	select {
 	case r.ready <- struct{}{}:
-	default: // the collector has yet to look
+	default: // a signal is already pending
 	}
 	return r.phases[len(r.phases)-1], nil
 }
 
-// Record returns what was recorded.  Run has returned; before that there is nothing in it.
+// Record returns the result of the recording.  It is empty until Run has returned.
 func (r *Recorder) Record() Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -192,9 +192,9 @@ func (r *Recorder) collect() {
 	}
 }
 
-// untilNext returns how long it is until the interval ends.  The ends are multiples of its length,
-// so that they do not drift.  The one at or just after the end of the load is left out: the last
-// calls end within moments, which are no interval of their own.
+// untilNext returns the time until the current interval ends.  Boundaries are multiples of the
+// interval, so they do not drift.  The boundary at or just after the end of the load is skipped, or
+// the last few calls would form a tiny interval of their own.
 func (r *Recorder) untilNext() time.Duration {
 	now := r.Elapsed()
 	next := (now/r.opts.Interval + 1) * r.opts.Interval
@@ -230,8 +230,8 @@ func (r *Recorder) finish() {
 	}
 }
 
-// handOut gives the intervals that are over to OnInterval, without a lock: it may take its time,
-// and Begin must not wait for it.
+// handOut passes the completed intervals to OnInterval.  It releases the lock first, or a slow
+// OnInterval would block Begin.
 func (r *Recorder) handOut() {
 	r.mu.Lock()
 	over := r.intervals[r.handedOut:]
@@ -245,7 +245,7 @@ func (r *Recorder) handOut() {
 	}
 }
 
-// cut is what ends: the interval, the phase with it, the recording with both.
+// cut says what cutLocked ends: only the interval, also the phase, or also the recording.
 type cut int
 
 const (
@@ -254,7 +254,8 @@ const (
 	lastCut
 )
 
-// cutLocked ends the interval, and more, and returns the time of it.
+// cutLocked ends the current interval, and the phase too unless what is intervalCut.  It returns
+// the time of the cut.
 func (r *Recorder) cutLocked(what cut) time.Duration {
 	now, swapped, first := r.emptyShardsLocked(what)
 	if swapped {
@@ -267,11 +268,10 @@ func (r *Recorder) cutLocked(what cut) time.Duration {
 	return now
 }
 
-// emptyShardsLocked moves what is in the shards to their spares, at one moment, which it returns,
-// and also, if the phase ends, when the first successful call ended that began in it.  An interval of no
-// length is none, and nothing is moved: a call that ended in the very moment at which one phase
-// ends and another begins may belong to either.  What is left at the end of recording has no other
-// place, though.
+// emptyShardsLocked swaps each shard's tallies with its spares.  It holds all shard locks together,
+// so that the cut has the same time, now, in every shard.  If the phase ends, first is the earliest
+// end of a successful call that began in it.  An interval of zero length is not swapped, and its
+// calls go to the next interval, unless this is the last cut.
 func (r *Recorder) emptyShardsLocked(what cut) (now time.Duration, swapped bool, first time.Duration) {
 	for i := range r.shards {
 		r.shards[i].mu.Lock()
@@ -279,7 +279,7 @@ func (r *Recorder) emptyShardsLocked(what cut) (now time.Duration, swapped bool,
 	}
 	now = r.Elapsed()
 	first = never
-	swapped = now > r.from || what == lastCut && r.leftoverLocked()
+	swapped = now > r.from || (what == lastCut && r.leftoverLocked())
 	for i := range r.shards {
 		s := &r.shards[i]
 		if swapped {
@@ -294,7 +294,7 @@ func (r *Recorder) emptyShardsLocked(what cut) (now time.Duration, swapped bool,
 	return now, swapped, first
 }
 
-// leftoverLocked reports whether there is anything in the shards, all of which are locked.
+// leftoverLocked reports whether any shard has data.  All shards must be locked.
 func (r *Recorder) leftoverLocked() bool {
 	for i := range r.shards {
 		for j := range r.shards[i].tallies {
@@ -306,8 +306,8 @@ func (r *Recorder) leftoverLocked() bool {
 	return false
 }
 
-// addUpLocked makes the interval that ends at now of what is in the spares of the shards, adds it
-// to everything it is part of, and empties the spares.
+// addUpLocked sums the shards' spares into the interval that ends at now, and clears them.  It also
+// adds the interval to the tallies of the workloads, the phase and the run.
 func (r *Recorder) addUpLocked(now time.Duration) Interval {
 	in := Interval{From: r.from, To: now, Phase: len(r.phases), PhaseName: r.phaseName, Counts: Counts{Hist: newPacked()}}
 	if len(r.works) > 1 {
@@ -347,8 +347,7 @@ func (r *Recorder) endPhaseLocked(now, first time.Duration) {
 	r.phaseFrom = now
 }
 
-// maxKinds bounds the kinds of failures that are told apart: some may be made of text that a peer
-// sent.
+// maxKinds limits the distinct kinds of failures, since a kind may contain text from a peer.
 const (
 	maxKinds  = 32
 	otherKind = "other"

@@ -15,9 +15,9 @@ import (
 
 // Summary reports how well the generator kept up during the recording.
 type Summary struct {
-	Due    int64 // calls that were due (open loop), until ctx ended if it did; in a closed loop as many as were begun
-	Begun  int64 // of these, begun by the end of the load, Drain not included
-	Unsent int64 // of these, never begun, not even while draining
+	Due    int64 // calls due before the load or ctx ended; equals Begun in a closed loop
+	Begun  int64 // due calls that began by the end of the load, Drain excluded
+	Unsent int64 // due calls that never began, even while draining
 	// Lag is how late calls began although a caller was free, in nanoseconds.  It measures the
 	// generator's own delay, as from an overloaded machine or a coarse timer.  It is never nil, and
 	// empty for a closed loop.
@@ -25,16 +25,17 @@ type Summary struct {
 	// Growth is how fast the backlog of an open loop grew, in seconds of latency per second of load.
 	// It is 0 unless latency rose steadily, by more than 0.02, over the load, its second half or a step.
 	Growth float64
-	// GrowingWork names a work of a mix whose latency grew in that way although Growth is 0.  That happens
-	// if only a rare work waits for a queue of the target.
+	// GrowingWork names a workload of a mix whose latency grew in that way although Growth is 0.
+	// That happens if only a rare workload waits for a queue of the target.
 	GrowingWork string
 	// Waited counts the calls of an open loop that found no free caller when they were due.
 	Waited int64
-	// NeededCallers is a number of callers with which none would have waited.  It is 0 if none did.
+	// NeededCallers is a number of callers with which no call would have waited.  It is 0 if none
+	// did.
 	NeededCallers int
 }
 
-// Kept reports whether the asked rate was sustained: at least 99 % of the calls that were due had
+// Kept reports whether the offered rate was sustained: at least 99 % of the calls that were due had
 // begun when the load ended, and the backlog did not grow.
 func (s Summary) Kept() bool { return float64(s.Begun) >= 0.99*float64(s.Due) && s.Growth == 0 }
 
@@ -90,17 +91,17 @@ func validate(load Load, works []Work, rec *Recorder) error {
 // generator is one Run.  All times are since the start of recording.
 type generator struct {
 	load         Load
-	start        time.Time     // of recording
-	end          time.Duration // of the load
+	start        time.Time     // start of recording
+	end          time.Duration // end of the load
 	works        []Work
 	picker       picker
 	rec          *Recorder
-	names        []int // for each work the index of its name in the recorder
+	names        []int // each workload's index in the recorder
 	journal      *ledger.Journal
-	run          uint64 // of the ids
+	run          uint64 // the run id in call ids
 	callers      []caller
 	backlog      *backlogs   // nil in a closed loop
-	workBacklogs []*backlogs // by work; nil unless an open loop has several
+	workBacklogs []*backlogs // one per workload; nil unless an open loop has several
 }
 
 func newGenerator(load Load, works []Work, rec *Recorder, journal *ledger.Journal) *generator {
@@ -126,7 +127,7 @@ func newGenerator(load Load, works []Work, rec *Recorder, journal *ledger.Journa
 
 func (g *generator) now() time.Duration { return time.Since(g.start) }
 
-// begin begins the load.  Everything is at hand by then, so that the first calls are not late.
+// begin starts the clock.  All setup must come before it, or the first calls would be late.
 func (g *generator) begin() {
 	g.start = time.Now().Add(g.load.Warmup)
 	if g.rec != nil {
@@ -176,7 +177,9 @@ func (g *generator) openLoop(ctx context.Context) Summary {
 	}
 	g.begin()
 	g.each(func(c *caller) { c.openLoop(ctx, p) })
-	g.sleepUntil(ctx, g.end) // at a low rate the last call ends well before, which would inflate the throughput
+	// At a low rate the last call ends well before the load does.  Stopping then would inflate the
+	// throughput.
+	g.sleepUntil(ctx, g.end)
 	s := p.summary(g.now())
 	s.Growth = g.backlog.growth()
 	for work, backlog := range g.workBacklogs {
@@ -219,16 +222,16 @@ func (g *generator) sleepUntil(ctx context.Context, at time.Duration) {
 type caller struct {
 	g        *generator
 	index    uint32
-	calls    uint32 // made so far; the ids hold no more than 2^32 (a call each millisecond for seven weeks)
+	calls    uint32 // calls so far; an id has room for 2^32, or seven weeks at 1,000 per second
 	shard    *shard // nil if nothing is recorded
 	gap      *gap
 	recorded int64 // calls that were due since the start of recording
-	lastWork int   // of the last recorded call, as the recorder counts them
+	lastWork int   // the recorder's index for the workload of the last recorded call
 	lastEnd  time.Duration
 
-	longestCall time.Duration // in an open loop, without the wait for a caller
+	longestCall time.Duration // open loop only; excludes the wait for a caller
 
-	_ [64]byte // callers stand in a slice: keeps the next one off the cache line
+	_ [64]byte // padding against false sharing
 }
 
 func (c *caller) init(g *generator, index int, gap *gap) {
@@ -248,7 +251,7 @@ func (c *caller) closedLoop(ctx context.Context) {
 	}
 }
 
-// again makes the next call of a closed loop, and returns false if it is over.
+// again makes the next call of a closed loop, and returns false once the load or ctx has ended.
 func (c *caller) again(ctx context.Context) bool {
 	begin := c.g.now()
 	if begin >= c.g.end || ctx.Err() != nil {
@@ -271,7 +274,7 @@ func (c *caller) openLoop(ctx context.Context, p *pacer) {
 	}
 }
 
-// call makes a call that was due at due and begins at begin, records it, and returns when it ended.
+// call makes a call that was due at due and begins at begin, records it, and returns its end time.
 func (c *caller) call(ctx context.Context, work int, due, begin time.Duration) time.Duration {
 	id := ledger.NewID(c.g.run, c.index, c.calls)
 	c.calls++
@@ -333,13 +336,13 @@ func (c *caller) record(ctx context.Context, work int, failure string, due, begi
 		return
 	}
 	c.gap.failed()
-	if ctx.Err() == nil { // otherwise it failed since it was cut short, which says nothing of the target
+	if ctx.Err() == nil { // a canceled call says nothing about the target
 		c.shard.failed(work, due, c.g.rec.kind(failure))
 	}
 }
 
-// finish is called when the caller makes no more calls.  In an open loop a successful reply to another
-// one may still come; then the time until that is longer than what is recorded here.
+// finish records the gap that is still open when the caller stops.  In an open loop, another
+// caller's reply may close the gap later, and then records its full length.
 func (c *caller) finish() {
 	if c.shard == nil {
 		return

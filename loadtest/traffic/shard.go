@@ -8,12 +8,12 @@ import (
 // never stands for the time of something that has not happened.
 const never = time.Duration(-1)
 
-// shard is what some of the callers record into.
+// shard holds the tallies of a subset of the callers.
 type shard struct {
 	mu      sync.Mutex
-	end     time.Duration // of the load
-	tallies []tally       // by work
-	spare   []tally       // empty; changes places with tallies
+	end     time.Duration // end of the load
+	tallies []tally       // one per workload
+	spare   []tally       // swapped with tallies at each cut, and otherwise empty
 	from    time.Duration // start of the phase
 	inPhase time.Duration // end of the first successful call that began in the phase, or never
 	first   time.Duration // end of the first successful call, or never
@@ -21,7 +21,7 @@ type shard struct {
 	phaseEnds  []time.Duration
 	stragglers map[stragglerKey]*Counts
 
-	_ [64]byte // shards stand in a slice: keeps the next one off the cache line
+	_ [64]byte // padding against false sharing
 }
 
 func (s *shard) init(works int) {
@@ -33,7 +33,7 @@ func (s *shard) init(works int) {
 	}
 }
 
-// good records a successful call; gap is the time without a successful reply that it ended.
+// good records a successful call, and the length of the gap that its reply closed.
 func (s *shard) good(work int, begin, end, latency, gap time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,7 +73,7 @@ func (s *shard) failed(work int, due time.Duration, kind string) {
 	s.addStragglerLocked(work, due, 0, kind)
 }
 
-// unanswered records a time without a successful reply that no successful reply has ended.
+// unanswered records a gap that is still open at the end of the run.
 func (s *shard) unanswered(work int, gap time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -81,12 +81,12 @@ func (s *shard) unanswered(work int, gap time.Duration) {
 	t.gap = max(t.gap, gap)
 }
 
-// swapLocked makes the shard empty; what was in it is in spare.
+// swapLocked moves the shard's data to spare, and leaves tallies empty.
 func (s *shard) swapLocked() { s.tallies, s.spare = s.spare, s.tallies }
 
 // earlier returns the earlier of two times, either of which may be never.
 func earlier(a, b time.Duration) time.Duration {
-	if a == never || b != never && b < a {
+	if a == never || (b != never && b < a) {
 		return b
 	}
 	return a

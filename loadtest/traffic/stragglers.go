@@ -2,7 +2,7 @@ package traffic
 
 import "time"
 
-// stragglerKey identifies the calls of one work that were open at the end of one phase.
+// stragglerKey identifies the calls of one workload that were open at the end of one phase.
 type stragglerKey struct{ phase, work int }
 
 // addStragglerLocked counts a call that ends now for each phase that has ended since the call was due.
@@ -23,7 +23,8 @@ func (s *shard) addStragglerLocked(work int, due, latency time.Duration, failure
 	}
 }
 
-// collectStragglers gives each phase the stragglers of all shards.  Every call has ended.
+// collectStragglers gives each phase the stragglers of all shards.  It takes no shard locks, so all
+// calls must have ended.
 func (r *Recorder) collectStragglers() {
 	for i := range r.shards {
 		for key, counts := range r.shards[i].stragglers {

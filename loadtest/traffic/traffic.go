@@ -25,8 +25,7 @@ type Result struct {
 	Error string // the kind of failure, one of a few words; empty if the call was good
 }
 
-// noReply is the kind of a failure that gives none: neither a reply came nor was the call a oneway
-// that was written.
+// noReply is the default kind of a failure whose Result has no Error.
 const noReply = "no reply"
 
 // failure is the kind of failure, and empty if the call was good.

@@ -13,8 +13,8 @@ type waiter interface {
 	close()
 }
 
-// timerWaiter waits by a timer of the runtime.  On Linux that can be a millisecond late in a
-// process that has nothing else to do, since the runtime's poller waits in whole milliseconds.
+// timerWaiter sleeps on a runtime timer.  On Linux that can be a millisecond late in a process that
+// has nothing else to do, since the runtime's poller waits in whole milliseconds.
 type timerWaiter struct {
 	timer *time.Timer
 	done  <-chan struct{}

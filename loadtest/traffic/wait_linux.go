@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newWaiter returns a waiter by timerfd.  In virtual time, and if the system has no file descriptor
-// left, it is one by a timer: what that costs shows in the lag.
+// newWaiter returns a timerfd waiter.  It falls back to a runtime timer in virtual time, or if no
+// file descriptor is left.  The lost precision then shows in the lag.
 func newWaiter(ctx context.Context) waiter {
 	if virtualTime() {
 		return newTimerWaiter(ctx)
@@ -31,13 +31,13 @@ func virtualTime() bool {
 	return time.Since(time.Unix(now.Unix())).Abs() > time.Minute
 }
 
-// fdWaiter waits by a timerfd, whose expiry wakes the runtime's poller at once (see [timerWaiter]
-// for what it is better than).
+// fdWaiter sleeps on a timerfd, whose expiry wakes the runtime's poller at once.  It is more
+// precise than a [timerWaiter].
 type fdWaiter struct {
 	fd    int // owned by timer
 	timer *os.File
 	stop  func() bool
-	count [8]byte // what a read returns: how often it expired
+	count [8]byte // read buffer for the number of expirations
 }
 
 func newFDWaiter(ctx context.Context) (*fdWaiter, error) {
@@ -46,7 +46,7 @@ func newFDWaiter(ctx context.Context) (*fdWaiter, error) {
 		return nil, err
 	}
 	w := &fdWaiter{fd: fd, timer: os.NewFile(uintptr(fd), "timerfd")}
-	if err := w.timer.SetReadDeadline(time.Time{}); err != nil { // not in the poller: a read would not wait
+	if err := w.timer.SetReadDeadline(time.Time{}); err != nil { // the file is not in the poller, so reads would not block
 		w.timer.Close()
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (w *fdWaiter) sleep(d time.Duration) {
 	}
 }
 
-// close is called when nobody sleeps.
+// close must not run concurrently with sleep.
 func (w *fdWaiter) close() {
 	w.stop()
 	w.timer.Close()
