@@ -49,9 +49,9 @@ type List struct {
 // template is an argument with placeholders.
 type template struct {
 	index        int
-	literals     []string // text around the placeholders: one element more
+	literals     []string // text around the placeholders; one more element than placeholders
 	placeholders []placeholder
-	lines        int // of its longest file
+	lines        int // line count of the longest file that it uses
 }
 
 type placeholder func(call uint64, rng *rand.Rand) string
@@ -114,8 +114,8 @@ func (t template) escaped() template {
 // maxCheckedLines keeps the start quick with a large file.
 const maxCheckedLines = 100_000
 
-// isMixed reports whether only some lines make the argument a text.  Postal codes do: 10115 is a
-// number of JSON, and 01067 is none.
+// isMixed reports whether the argument is a string for some lines of its file, but not for all.
+// That happens with postal codes: 10115 is a JSON number, and 01067 is not.
 func (t template) isMixed(value func(string) any) bool {
 	checked, texts := min(t.lines, maxCheckedLines), 0
 	rng := rand.New(rand.NewPCG(0, 0))

@@ -15,9 +15,9 @@ var (
 	quotedPattern = regexp.MustCompile(`(?s)^('.*?')(?:` + space + `|$)`)
 )
 
-// Split splits text into arguments at white space, except inside a placeholder, a JSON value or single
-// quotes.  Single quotes are removed only if they enclose white space: releases send those around one
-// word as they are.
+// Split splits text into arguments at white space, except inside a placeholder, a JSON value or
+// single quotes.  Single quotes are removed only if they enclose white space: released versions
+// send the quotes around a single word unchanged.
 func Split(text string) []string {
 	// Digits in place of a placeholder hide its spaces, and are valid JSON inside a string and outside.
 	masked := placeholderPattern.ReplaceAllStringFunc(text, func(p string) string { return strings.Repeat("1", len(p)) })

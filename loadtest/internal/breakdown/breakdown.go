@@ -26,8 +26,8 @@ import (
 
 // Bounds of the memory, since servers choose their addresses and messages.
 const (
-	maxMembers      = 256  // further ones count as otherMembers
-	maxMessages     = 1000 // further ones are counted only by their kind, in the phases
+	maxMembers      = 256  // further members count as otherMembers
+	maxMessages     = 1000 // further messages are counted only by their kind, in the phases
 	maxMessageBytes = 300
 	maxLatency      = 10 * time.Minute
 	shownMessages   = 10
@@ -43,7 +43,7 @@ type Collector struct {
 	mu       sync.Mutex // protects what follows
 	untraced bool       // a client could not report its attempts
 	members  map[address]*member
-	messages map[report.Message]*report.Message // by member and pattern
+	messages map[report.Message]*report.Message // keyed by member and pattern
 }
 
 // address identifies a member.  Unlike its text, it costs no allocation.
@@ -82,7 +82,7 @@ func (c *Collector) ObserveEvent(e failover.Event) {
 
 // Start ends the warm-up, whose retries and hedges do not count.
 func (c *Collector) Start() {
-	if !c.started.Load() { // the usual case writes nothing that callers share
+	if !c.started.Load() { // load first, to avoid a contended write on every call
 		c.started.Store(true)
 	}
 }
@@ -106,7 +106,7 @@ func (c *Collector) Add(r *failover.Receipt, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.untraced = c.untraced || err == nil && len(r.Tries) == 0
+	c.untraced = c.untraced || (err == nil && len(r.Tries) == 0)
 	last := ""
 	for i, try := range r.Tries {
 		m := c.memberLocked(try.Member)
@@ -114,11 +114,11 @@ func (c *Collector) Add(r *failover.Receipt, err error) {
 		switch {
 		case errors.Is(try.Err, context.Canceled):
 			m.Abandoned++
-		case try.Err != nil, err != nil && i == len(r.Tries)-1: // the latter is a wrong answer
+		case try.Err != nil, err != nil && i == len(r.Tries)-1: // the second case is a wrong answer
 			m.Failed++
 		default:
 			m.Good++
-			_ = m.latency.RecordValue(int64(min(max(try.Took, 0), maxLatency))) // which is within its range
+			_ = m.latency.RecordValue(int64(min(max(try.Took, 0), maxLatency))) // the clamped value cannot fail
 		}
 	}
 	if err != nil {

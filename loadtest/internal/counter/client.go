@@ -29,7 +29,7 @@ type Client struct {
 	object  Caller
 	prefix  string // start of this run's caller names, so that runs can share a counter
 	journal *ledger.Journal
-	next    []uint32 // by caller: the number of its next increment
+	next    []uint32 // number of each caller's next increment
 
 	mu   sync.Mutex // protects seen
 	seen int64      // the highest total of any answer
@@ -60,7 +60,9 @@ func (c *Client) Increment(ctx context.Context, caller uint32) error {
 // Read reads the total.
 func (c *Client) Read(ctx context.Context) error { return c.total(ctx, 0, "read") }
 
-// total calls a method that adds so much, and checks the total that it returns.
+// total calls a method that raises the counter by adds, and checks the result for staleness.  It
+// must read the lower bound before the call, or a concurrent call's reply could make a correct
+// result look stale.
 func (c *Client) total(ctx context.Context, adds int64, method string, args ...any) error {
 	least := c.see(0) + adds
 	var total int64
@@ -82,7 +84,7 @@ func (c *Client) see(total int64) int64 {
 	return c.seen
 }
 
-// Judge compares the journal with the counter's ledger.  All callers have ended.
+// Judge compares the journal with the counter's ledger.  All callers must have ended.
 func (c *Client) Judge(ctx context.Context) (ledger.Verdict, error) {
 	return c.journal.Judge(c.ledger(ctx))
 }

@@ -31,8 +31,8 @@ func ReadOnly() []string { return []string{"read", "ledger"} }
 // Counter is the object in Go.  It is not safe for concurrent use: package replica orders calls.
 type Counter struct {
 	Total   int64
-	Ranges  map[string][]uint32 // by caller; each end is exclusive
-	Padding string              // gives the state a size
+	Ranges  map[string][]uint32 // start and exclusive end of each range, keyed by caller
+	Padding string              // pads the state to the configured size
 }
 
 // Increment adds one.
@@ -75,8 +75,8 @@ func (c *Counter) Restore(state []byte) error {
 	return json.Unmarshal(state, c)
 }
 
-// Serve serves c as a replica of the object name until ctx ends.  It is no method, since clients
-// could call that.
+// Serve serves c as a replica of the object name until ctx ends.  It is not a method of Counter,
+// since clients could then call it.
 func Serve(ctx context.Context, c *Counter, name string, opts replica.Options) error {
 	opts.Object.Contracts = map[string]expose.Contract{}
 	for _, method := range ReadOnly() {

@@ -41,14 +41,14 @@ const (
 // Options configure a [Process].
 type Options struct {
 	Python    string   // the interpreter, which has pyro_cluster
-	Env       []string // variables that it gets in addition, as NAME=VALUE
-	Secret    string   // of the nodes; empty: that of the environment, if any
-	Nodes     []string // host:port of each
-	Name      string   // of the object or group
+	Env       []string // extra environment variables, as NAME=VALUE
+	Secret    string   // the nodes' secret; empty uses the environment's, if any
+	Nodes     []string // host:port of each node
+	Name      string   // the object or group to call
 	Asyncio   bool     // calls are tasks of one event loop; otherwise threads share a proxy
 	Callers   int      // maximum number of calls in flight
 	Timeout   time.Duration
-	Contracts map[string]expose.Contract // by method; read-only and idempotent are passed on
+	Contracts map[string]expose.Contract // keyed by method; only read-only and idempotent are used
 }
 
 // Error is the error of a call that got no reply from the object.
@@ -78,7 +78,7 @@ type reply struct {
 	ID       uint64          `json:"id"`
 	Outcome  string          `json:"outcome"` // ok, raised, not executed, unknown
 	Result   json.RawMessage `json:"result"`
-	Iterator bool            `json:"iterator"` // the result is one
+	Iterator bool            `json:"iterator"` // true if the result is an iterator
 	Class    string          `json:"class"`
 	Text     string          `json:"text"`
 	Tries    []try           `json:"tries"`
@@ -88,7 +88,7 @@ type reply struct {
 type try struct {
 	Host    string  `json:"host"`
 	Port    int     `json:"port"`
-	Socket  string  `json:"address"` // of a Unix socket
+	Socket  string  `json:"address"` // path of a Unix socket
 	Seconds float64 `json:"seconds"`
 	Outcome string  `json:"outcome"` // ok, failed, or open if the call ended first
 }
@@ -119,7 +119,7 @@ type Process struct {
 	stderr  bytes.Buffer  // may be read once ended is closed
 	ended   chan struct{} // closed when the process has ended
 
-	writing sync.Mutex // keeps requests whole
+	writing sync.Mutex // keeps concurrent requests from interleaving on stdin
 	stdin   io.Writer
 
 	mu      sync.Mutex // protects what follows
@@ -149,7 +149,8 @@ func Start(ctx context.Context, name string, opts Options) (*Process, error) {
 	p := &Process{name: name, timeout: opts.Timeout, ended: make(chan struct{}), pending: map[uint64]chan reply{0: ready}}
 	p.cmd = exec.Command(opts.Python, "-B", "-c", source, string(settings))
 	p.cmd.Env = append(p.cmd.Environ(), opts.Env...)
-	p.cmd.Stderr, p.cmd.SysProcAttr = &p.stderr, spawn.NoOrphan()
+	p.cmd.Stderr = &p.stderr
+	p.cmd.SysProcAttr = spawn.NoOrphan()
 	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return nil, err
 	}
@@ -161,7 +162,8 @@ func Start(ctx context.Context, name string, opts Options) (*Process, error) {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
 	go p.read(stdout)
-	// Arguments and variables can be seen by others.  A failure shows as the end of the process.
+	// Send the secret on stdin, since other processes can see arguments and environment variables.
+	// If the write fails, await reports that the process has ended.
 	_ = json.NewEncoder(p.stdin).Encode(opts.Secret)
 	if _, err := p.await(ctx, ready, startTimeout); err != nil {
 		p.Close()
@@ -186,7 +188,7 @@ func (p *Process) read(stdout io.Reader) {
 			waiting <- r
 		}
 	}
-	late := time.AfterFunc(grace, func() { _ = p.cmd.Process.Kill() }) // its traceback comes first
+	late := time.AfterFunc(grace, func() { _ = p.cmd.Process.Kill() }) // let the process print its traceback first
 	defer late.Stop()
 	_ = p.cmd.Wait() // how it ended is in ProcessState
 }
@@ -199,10 +201,11 @@ func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
 	return context.WithValue(ctx, correlationKey{}, hex.EncodeToString(id[:]))
 }
 
-// Call calls a method, and stores its result in out unless that is nil.  Both arguments and result
-// must be values that JSON has.  The error is a [python.Exception] if the object raised one, and
-// otherwise an [Error].  It fills in the members, times and errors of a [failover.WithReceipt].
-// A [core.Raw] as out gets no result, only a Stream, not to be read, if the result is an iterator.
+// Call calls a method, and stores its result in out unless out is nil.  Arguments and result must
+// be JSON values.  The error is a [python.Exception] if the object raised one, and otherwise an
+// [Error].  Call fills in the attempts of a receipt from [failover.WithReceipt].  If out is a
+// [core.Raw], it gets no result; for an iterator it gets a placeholder Stream, which must not be
+// read.
 func (p *Process) Call(ctx context.Context, method string, out any, args ...any) error {
 	raw, _ := out.(*core.Raw)
 	q := request{Method: method, WantResult: out != nil && raw == nil}
@@ -238,7 +241,8 @@ func (p *Process) exchange(ctx context.Context, q request) (reply, error) {
 	answered := make(chan reply, 1)
 	p.mu.Lock()
 	p.last++
-	q.ID, p.pending[p.last] = p.last, answered
+	q.ID = p.last
+	p.pending[p.last] = answered
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()

@@ -45,8 +45,8 @@ func limit(trials []report.Trial, high float64, opts Options) (report.Limit, str
 	return report.LimitSLO, missed
 }
 
-// failureAt returns a trial that has failed at a rate.  If only one of the repeated trials found the
-// generator saturated, it is that one.
+// failureAt returns a trial that has failed at a rate.  It prefers a trial in which the generator
+// was saturated.
 func failureAt(trials []report.Trial, rate float64) report.Trial {
 	var failed report.Trial
 	for _, t := range trials {

@@ -27,7 +27,7 @@ const (
 // receipts records the events that the subscriber receives.  It is safe for concurrent use.
 type receipts struct {
 	epoch   time.Time
-	changed chan struct{} // signals a new offset or a failure to await
+	changed chan struct{} // wakes await after a new offset or a failure
 
 	mu          sync.Mutex // protects what follows
 	byOffset    []receipt

@@ -57,7 +57,7 @@ func Create(ctx context.Context, client *events.Client, name string, timeout tim
 		return nil, errors.Join(fmt.Errorf("subscribe to %s: %w", name, err), t.Remove(ctx))
 	}
 	consuming, stop := context.WithCancel(context.WithoutCancel(ctx))
-	received := make(chan events.Event, maxPending) // so that receiving does not wait for acknowledgements
+	received := make(chan events.Event, maxPending) // buffered, so that receiving does not wait for acknowledgements
 	var wg sync.WaitGroup
 	wg.Go(func() { t.receive(consuming, sub, received) })
 	wg.Go(func() { acknowledge(consuming, sub, received) })
