@@ -24,7 +24,7 @@ func (f *fleet) measureDeployment(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var joins, leaves []float64 // in milliseconds
+	var joins, leaves []float64 // milliseconds
 	for i := range f.replace {
 		servers := f.crowds[server][i%f.size/crowdSize]
 		joined, err := f.join(ctx, servers)

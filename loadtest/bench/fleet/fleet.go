@@ -24,7 +24,7 @@ const (
 // fleet is one round of one system at one size.
 type fleet struct {
 	settings
-	name  string // of the system
+	name  string // the system's name
 	size  int    // number of servers
 	table *measure.Table
 

@@ -17,8 +17,8 @@ const settleTime = 3 * time.Second
 // load is what the fleet has used while it was idle.  CPU is in cores.
 type load struct {
 	leader, nodes float64
-	checks        float64 // of one server, in a second
-	clientBytes   float64 // of one client in both directions, in a second
+	checks        float64 // health checks per server and second
+	clientBytes   float64 // bytes per client and second, in both directions
 }
 
 // measureIdle starts the servers and then the clients, and measures after each.

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	downtime = 3 * time.Second // of all nodes in a restart
-	// expiryTime is how long after an outage a server that has not returned loses its lease at the latest.
+	downtime = 3 * time.Second // how long all nodes stay down in a restart
+	// expiryTime is the longest time after an outage for which an unrenewed lease survives.
 	expiryTime = leaseTTL + 2*time.Second
 )
 

@@ -21,7 +21,7 @@ const retryPause = 200 * time.Millisecond
 // program is one server, client or caller within the process of a crowd.  It has connections of its own.
 type program struct {
 	*tally
-	id           string // as long as an address
+	id           string // random, and about as long as a host:port
 	nodes        []string
 	certs        *certs.Files
 	countsChecks bool

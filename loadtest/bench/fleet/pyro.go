@@ -112,8 +112,8 @@ func pyroServer(ctx context.Context, p *program) error {
 	})
 }
 
-// pyroClient keeps a long poll open, as a proxy does while it is in use.  It makes no calls, which would
-// cost the nodes nothing, but take the machine from them.
+// pyroClient keeps a long poll open, as a proxy does while it is in use.  It makes no calls, which
+// would cost the nodes nothing, but would compete with them for CPU.
 func pyroClient(ctx context.Context, p *program) error {
 	opts := pyroOptions(p.certs)
 	opts.Proxy.Dial = p.dial

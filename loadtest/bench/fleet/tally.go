@@ -17,8 +17,8 @@ type counter int
 
 const (
 	starting      counter = iota // programs that have never been ready
-	bytesSent                    // by clients, with the overhead of TLS
-	bytesReceived                // likewise
+	bytesSent                    // bytes that clients sent, including TLS overhead
+	bytesReceived                // bytes that clients received, including TLS overhead
 	checks                       // health checks of the first server of each crowd
 	calls
 	failedCalls
@@ -30,7 +30,7 @@ const checkGap = 50 * time.Millisecond
 // report is what some programs have counted since their start.
 type report struct {
 	Counts  map[counter]int
-	Knowing map[int]int // clients, by the positive number of live members in their lists
+	Knowing map[int]int // maps a positive number of live members to how many clients list that many
 	Learned time.Time   // when a client's number last changed
 
 	LastError string

@@ -21,7 +21,7 @@ type sample struct {
 	nodesCPU, programsCPU time.Duration
 }
 
-// sample needs all nodes to be up.
+// sample reads the fleet's usage and counters.  All nodes must be up.
 func (f *fleet) sample(ctx context.Context) (s sample, err error) {
 	s.report, err = f.report(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ func usageOf(pid int) (u usage, err error) {
 
 // cpuTime reads the CPU clock of a process (clock_getcpuclockid(3)), which is exact where /proc counts ticks.
 func cpuTime(pid int) (time.Duration, error) {
-	const scheduled = 2 // the clock of time on a CPU
+	const scheduled = 2 // CPUCLOCK_SCHED
 	var ts unix.Timespec
 	if err := unix.ClockGettime(int32(^pid<<3|scheduled), &ts); err != nil {
 		return 0, fmt.Errorf("CPU time of process %d: %w", pid, err)

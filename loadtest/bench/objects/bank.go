@@ -25,7 +25,7 @@ import (
 type bank struct {
 	settings
 	accounts int
-	options  []string // of pyro_bank.py
+	options  []string // arguments for pyro_bank.py
 	nodes    spawn.Cluster
 	servers  processes
 	deposits atomic.Int64
@@ -51,7 +51,8 @@ func (b *bank) start(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	_, err := b.replicate(ctx, "save") // so that no snapshot of the accounts' creation runs during the measurement
+	// Save now, so that creating the accounts does not trigger a snapshot during the measurement.
+	_, err := b.replicate(ctx, "save")
 	return err
 }
 

@@ -28,7 +28,7 @@ var scripts embed.FS
 // accountsInMiB is the number of accounts whose dict has a pickle of about 1 MiB.
 const accountsInMiB = 24_000
 
-// system is one of those compared.
+// system is one of the compared systems.
 type system interface {
 	// start launches the nodes and the counter.  The caller calls stop, also after an error.
 	start(ctx context.Context, dir string) error

@@ -20,7 +20,7 @@ import (
 type restate struct {
 	settings
 	processes
-	keys int // among which each call picks one at random
+	keys int // number of keys; each call picks one at random
 }
 
 // restateConfig takes a node's number and the data directory.  The ports are free, since the

@@ -74,11 +74,14 @@ func longestGap(ctx context.Context, put func(context.Context, string) error, in
 			if !injected.IsZero() && at.After(injected) {
 				after++
 				gap = max(gap, at.Sub(previous))
-			} else if before++; before == steadyWrites {
-				if err := inject(); err != nil {
-					return 0, err
+			} else {
+				before++
+				if before == steadyWrites {
+					if err := inject(); err != nil {
+						return 0, err
+					}
+					injected = time.Now()
 				}
-				injected = time.Now()
 			}
 			previous = at
 		}

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	registrations = "registrations"        // of new names, at the leader
-	lookups       = "linearizable lookups" // at the leader
-	staleLookups  = "stale lookups"        // at a follower
+	registrations = "registrations"        // register new names at the leader
+	lookups       = "linearizable lookups" // sent to the leader
+	staleLookups  = "stale lookups"        // sent to a follower
 )
 
 // workload is a closed loop, with a connection for each client.

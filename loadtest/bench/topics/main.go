@@ -35,7 +35,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/bench/internal/measure"
 )
 
-// system is one of those compared.
+// system is one of the compared systems.
 type system interface {
 	// start starts three nodes with their data in dir, and makes the topic.  stop ends them.
 	start(ctx context.Context, dir string) (stop func(), err error)
@@ -126,7 +126,7 @@ func (s *settings) round(ctx context.Context, name string, works []string, resul
 	return nil
 }
 
-// publish returns the work of n publishers.
+// publish returns a workload with n publishers.
 func (s *settings) publish(n int) func(context.Context, system) ([]result, error) {
 	return func(ctx context.Context, sys system) ([]result, error) {
 		ops := make([]measure.Op, n)

@@ -9,16 +9,16 @@ import (
 	"sync"
 )
 
-// rawTCP is the floor for the work F: the publisher writes each event to a connection of each
+// rawTCP is the baseline for workload F: the publisher writes each event to a connection of each
 // subscriber.  There are no nodes.
 //
-// With disks it is the floor for a system that keeps events: the publisher also writes to so many
-// connections whose readers sync each event to a file.  It does not wait for them, nobody computes a
+// With disks it is the baseline for a durable system: the publisher also writes to one connection
+// per disk, whose reader syncs each event to a file.  It does not wait for them, nobody computes a
 // checksum, and the files do not grow.
 type rawTCP struct {
 	disks    int
 	listener net.Listener
-	conns    []net.Conn // to the subscribers and the disks
+	conns    []net.Conn // one for each subscriber and each disk
 	keepers  sync.WaitGroup
 }
 
@@ -44,7 +44,8 @@ func (r *rawTCP) start(_ context.Context, dir string) (stop func(), err error) {
 	return stop, nil
 }
 
-// keep syncs each event to a file in dir.  The publisher fails if it ends.
+// keep syncs each event to a file in dir.  On an error it closes in, which makes the publisher
+// fail.
 func keep(in net.Conn, dir string) {
 	defer in.Close()
 	f, err := os.CreateTemp(dir, "")

@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
-// Version returns the line in which a program of etcd states its version.
+// Version returns the first line of "etcd --version".
 func Version(ctx context.Context, program string) (string, error) {
 	out, err := exec.CommandContext(ctx, program, "--version").Output()
 	version, _, _ := strings.Cut(string(out), "\n")
@@ -26,7 +26,7 @@ func Version(ctx context.Context, program string) (string, error) {
 // Cluster is a cluster of processes on 127.0.0.1.
 type Cluster struct {
 	Program string
-	Dir     string   // for the nodes' data directories
+	Dir     string   // parent of the nodes' data directories
 	Scheme  string   // http or https
 	Flags   []string // further flags of each node
 
