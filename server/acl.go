@@ -78,7 +78,7 @@ func (n *Node) auditDecision(c acl.Caller, do acl.Action, name string, d acl.Dec
 
 // auditUnauthenticated records a request that the HTTP port refused for lack of credentials.
 func (n *Node) auditUnauthenticated(r *http.Request) {
-	const maxPath = 200 // the caller chooses it
+	const maxPath = 200 // the client controls the path's length
 	c, _ := acl.CallerFrom(r.Context())
 	n.auditDecision(c, "http", r.URL.Path[:min(len(r.URL.Path), maxPath)], acl.Decision{})
 }

@@ -22,8 +22,8 @@ import (
 
 const (
 	voucherMessage = "verify voucher"
-	maxACLAge      = time.Second // of the rules that a server gets
-	surveyTimeout  = time.Second // for asking members whether they enforce the ACL
+	maxACLAge      = time.Second // maximum staleness of the rules sent to an object server
+	surveyTimeout  = time.Second // limit for asking members whether they enforce the ACL
 	surveyWorkers  = 64
 	maxMembers     = 10_000 // methods and attributes of one object
 )
@@ -117,10 +117,12 @@ func (n *Node) unenforced(ctx context.Context, args []any) (any, error) {
 	defer cancel()
 	var mu sync.Mutex
 	var workers sync.WaitGroup
-	slots, found := make(chan struct{}, surveyWorkers), map[string][]string{}
+	slots := make(chan struct{}, surveyWorkers)
+	found := map[string][]string{}
 	for g := range n.raft.Load().LocalView().Groups(only) {
 		restricted, named := n.guard.Rules().Restricts(g.Name)
-		if wanted := g.Name == only || only == "" && named; !wanted || !restricted || !visible(g.Name) {
+		wanted := g.Name == only || (only == "" && named)
+		if !wanted || !restricted || !visible(g.Name) {
 			continue
 		}
 		for _, m := range g.Members {
@@ -159,8 +161,9 @@ func (n *Node) enforces(ctx context.Context, member string) bool {
 	defer p.Close()
 	offered, err := p.Metadata(ctx)
 	if err != nil {
-		// A server that cannot be reached, as after its certificate has expired, has another problem than
-		// its guard.  One that refuses the node by a check of its own may admit others.
+		// An unreachable server, such as one with an expired certificate, is not reported as
+		// unguarded.  A server that denies the node by a check of its own is reported, since it may
+		// admit other callers.
 		return !errors.Is(err, core.ErrAccessDenied)
 	}
 	// A replicated object of the Python package takes calls only from the leader, which checks the ACL.

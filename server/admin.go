@@ -71,7 +71,7 @@ func (a admin) BackupStates(ctx context.Context, mayReadStates func() error) (io
 	if err != nil {
 		return nil, err
 	}
-	if !b.OnlyStates { // there are none, so all releases can read it
+	if !b.OnlyStates { // without object states, every release can read the backup
 		b.View = b.View.Portable()
 		return b, nil
 	}
@@ -82,7 +82,8 @@ func (a admin) BackupStates(ctx context.Context, mayReadStates func() error) (io
 	return b, nil
 }
 
-// backupOf returns a backup with the states of all replicated objects, and perhaps with the events of the other topics.
+// backupOf returns a backup with the states of all replicated objects, and with the events of the
+// other topics if userEvents is set.
 func backupOf(ctx context.Context, n *cluster.Node, userEvents bool) (*backups.Backup, error) {
 	held, err := n.Hold(ctx)
 	if err != nil {

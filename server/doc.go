@@ -18,6 +18,6 @@
 // leader are told to try another node.
 //
 // A graceful shutdown goes in reverse: the node reports that it is not ready, redirects subscribers
-// and waiting calls, drains the calls in progress for up to 10 s, and transfers leadership within
-// another 5 s.
+// and waiting calls, drains the calls in progress for up to 20 s, and transfers leadership within
+// another 5 s.  These steps take at most 25 s together.
 package server

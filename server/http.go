@@ -50,7 +50,7 @@ func (n *Node) routes() []webauth.Route {
 		{Pattern: "GET /livez", Public: true, Handler: http.HandlerFunc(serveLiveness)},
 		{Pattern: "GET /readyz", Public: true, Handler: http.HandlerFunc(n.serveReadiness)},
 		{Pattern: "GET /metrics", Public: true, Handler: n.metricsHandler()},
-		// The state of the nodes, and what signing in needs.
+		// The overview of the nodes and the sign-in pages are public.
 		{Pattern: "GET /{$}", Public: true, Handler: ui},
 		{Pattern: "GET /assets/", Public: true, Handler: ui},
 		{Pattern: "GET /sign-in", Public: true, Handler: ui},
@@ -111,8 +111,9 @@ func (n *Node) authorizeProfile(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		err := n.gatewayOptions().CheckHost(r)
 		if err == nil && !n.isKnownToBeOpen(r.Context()) {
-			// HTTP callers are not local elsewhere, because a browser may act for another site.
-			// Here such a site can change nothing, and cannot read the response.
+			// Other routes do not treat HTTP callers as local, because a browser may act for
+			// another site.  It is safe here: such a site can change nothing, and cannot read the
+			// response.
 			c, _ := acl.CallerFrom(r.Context())
 			c.Local = c.Local || webauth.OverLoopback(r)
 			err = checkAdmin(acl.WithCaller(r.Context(), c))
@@ -166,7 +167,7 @@ func (n *Node) gatewayOptions() gateway.Options {
 	if n.cfg.HTTP.Gateway != nil {
 		opts = *n.cfg.HTTP.Gateway
 	}
-	machine, _ := os.Hostname() // it may have none
+	machine, _ := os.Hostname() // the machine may have no name
 	opts.Hosts = slices.Concat(opts.Hosts, []string{n.cfg.Host, n.uri.Host, machine})
 	return opts
 }

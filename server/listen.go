@@ -122,7 +122,7 @@ func (n *Node) checkReachable(ctx context.Context) error {
 		return nil
 	}
 	for _, a := range n.cfg.Join {
-		host, _, _ := net.SplitHostPort(a) // validated
+		host, _, _ := net.SplitHostPort(a) // Validate has checked the address
 		if _, local := listener.OnlyHere(ctx, host); !local && !listener.IsLoopback(host) {
 			return invalid(fieldHost, textf("%s %s is %s on this machine: nobody else can reach it", fieldHost, n.cfg.Host, address),
 				textf("correct /etc/hosts, or give an address"))

@@ -20,7 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// A member reports to any node, which passes that on to the others.  So each node can show all
+// A member reports to any node, which forwards the report to the others.  So each node can show all
 // members, and a new leader has their history.
 const (
 	statsMessage = "member stats"
@@ -32,7 +32,7 @@ type memberStats struct {
 	table memberstats.Table
 
 	mu     sync.Mutex                 // guards unsent
-	unsent map[[2]string]memberReport // by group and URI
+	unsent map[[2]string]memberReport // keyed by group and URI
 }
 
 type memberReport struct {
@@ -47,7 +47,7 @@ func (n *Node) statsMethods() []expose.Method {
 	}
 }
 
-// reportStats takes a member's report, and returns whether it is a member.
+// reportStats records a server's report, and returns whether the server is a member of the group.
 func (n *Node) reportStats(ctx context.Context, args []any) (any, error) {
 	var r memberReport
 	var message memberstats.Message
@@ -106,8 +106,8 @@ func (n *Node) putReport(r *memberReport) error {
 	return nil
 }
 
-// isDriven reports whether a group is a replicated Python object.  The leader counts the calls of those,
-// and their members would count each call again.
+// isDriven reports whether a group is a replicated Python object.  The leader counts such an
+// object's calls, so adding its members' reports would count them twice.
 func (n *Node) isDriven(group string) bool {
 	view := n.localView()
 	if view == nil {
@@ -154,7 +154,7 @@ func (n *Node) statsOf(only string) []naming.MemberStats {
 		slices.Sort(uris)
 		active, hasStandbys := g.Primary()
 		for _, m := range n.members.table.Group(g.Name, slices.Compact(uris)) {
-			if hasStandbys && m.URI != active.URI { // it may refuse calls
+			if hasStandbys && m.URI != active.URI { // a standby may refuse calls
 				m.Problem, m.Evidence = "", ""
 			}
 			members = append(members, m)
@@ -163,7 +163,7 @@ func (n *Node) statsOf(only string) []naming.MemberStats {
 	return members
 }
 
-// verdicts judges each group by the members that get its calls.
+// verdicts evaluates each group by the members that get its calls.
 func (n *Node) verdicts() (all []memberstats.Verdict) {
 	for g := range n.raft.Load().LocalView().Groups("") {
 		members := g.Members
@@ -190,7 +190,8 @@ func (n *Node) statsAtLeader() []naming.MemberStats {
 	return n.statsOf("")
 }
 
-// shareStats passes new reports and outcomes on until ctx ends.
+// shareStats forwards new reports, outcomes and client certificates to the other nodes until ctx
+// ends.
 func (n *Node) shareStats(ctx context.Context) {
 	s := &n.members
 	for deadline.WaitTick(ctx, statsPeriod) {
@@ -208,10 +209,10 @@ func (n *Node) shareStats(ctx context.Context) {
 	}
 }
 
-// batches returns the messages of one kind that have the items as JSON.
+// batches encodes items as JSON messages with the given prefix, statsBatch items at a time.
 func batches[T any](prefix string, items []T) (messages [][]byte) {
 	for batch := range slices.Chunk(items, statsBatch) {
-		body, _ := json.Marshal(batch) // their numbers were checked
+		body, _ := json.Marshal(batch) // cannot fail, since the numbers were validated
 		messages = append(messages, append([]byte(prefix), body...))
 	}
 	return messages

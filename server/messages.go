@@ -27,7 +27,7 @@ func (n *Node) messageKinds() messageTable {
 		{outcomesMessage, n.receiveOutcomes},
 		{certificatesMessage, n.receiveCertificates},
 		{voucherMessage, n.verifyVoucher},
-		{"", n.events.Message}, // its messages begin with a byte that is no letter
+		{"", n.events.Message}, // the broker's messages do not begin with a letter
 	}
 }
 

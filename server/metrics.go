@@ -24,7 +24,7 @@ type nodeMetrics struct {
 	routed   *metrics.Failover // calls that the node forwards
 	node     *metricsnode.Metrics
 	jobs     *monitor.JobMetrics
-	traffic  *webui.Traffic // served and routed again, for the web UI
+	traffic  *webui.Traffic // the served and routed calls, as the web UI charts them
 }
 
 func (n *Node) initMetrics() (err error) {

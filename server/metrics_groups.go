@@ -38,8 +38,8 @@ func (n *Node) isRegistered(name string) bool {
 	return isEntry || isGroup || isReplicated
 }
 
-// Group implements failover.Observer.  It decides later: a proxy asks before it resolves the name,
-// when this node may not have applied the registration yet.
+// Group implements failover.Observer.  The check that the name exists is lazy, because a proxy asks
+// before it resolves the name, when this node may not have applied the registration yet.
 func (r *registeredGroups) Group(name string) failover.GroupObserver {
 	return &lazyGroup{groups: r, name: name}
 }

@@ -35,13 +35,13 @@ import (
 // use.
 type Node struct {
 	// These are set by New.
-	cfg        Config // with defaults
+	cfg        Config // defaults are filled in
 	log        *slog.Logger
 	policy     authn.Policy // credentials that clients must present
 	members    memberStats
-	outcomes   outcomes.Table // of all services and consumer groups
+	outcomes   outcomes.Table // records of all services and consumer groups
 	vouchers   *authn.Vouchers
-	dial       core.ProxyOptions // for connections to object servers
+	dial       core.ProxyOptions // options for connections to object servers
 	listenTCP  func(ctx context.Context, address string) (net.Listener, error)
 	daemon     *core.Daemon
 	uri        python.URI     // advertised URI of the name server
@@ -66,7 +66,7 @@ type Node struct {
 
 	raft     atomic.Pointer[cluster.Node]    // nil until it is open
 	gateway  atomic.Pointer[gateway.Gateway] // nil until clients are served
-	stage    atomic.Pointer[string]          // why the node itself is not ready; empty leaves it to the cluster
+	stage    atomic.Pointer[string]          // why the node is not ready; if empty, the cluster's state decides
 	wasReady atomic.Bool                     // result of the latest readiness check
 
 	claimed atomic.Bool        // set by Run or Close, whichever is first; that one closes done

@@ -11,13 +11,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
-// Each node passes on what only it has learned from clients, so all of them come to the same status.
+// Each node forwards its clients' reports to the other nodes, so that all compute the same status.
 const (
 	outcomesMessage     = "outcomes"
 	certificatesMessage = "client certificates"
 )
 
-// callerReports takes what the name server hears from the callers of services.
+// callerReports returns the hooks through which the name server reports the failures of callers.
 func (n *Node) callerReports() nodehook.Callers {
 	return nodehook.Callers{
 		Missed: n.monitor.Missed,
@@ -38,7 +38,8 @@ func (n *Node) callerReports() nodehook.Callers {
 	}
 }
 
-// judged counts the calls that this node denies as a router, as a gateway, or for a replicated object.
+// judged writes an ACL decision to the audit log.  It also counts the calls that this node denies
+// as a router, as a gateway, or for a replicated object.
 func (n *Node) judged(c acl.Caller, do acl.Action, name string, d acl.Decision) {
 	n.auditDecision(c, do, name, d)
 	if dot := strings.LastIndexByte(name, '.'); do == acl.Call && !d.Allowed && !c.Stranger && dot > 0 {
@@ -46,14 +47,15 @@ func (n *Node) judged(c acl.Caller, do acl.Action, name string, d acl.Decision) 
 	}
 }
 
-// addForCaller adds to the record of a service.  Only servers can begin one, so callers cannot fill the table.
+// addForCaller adds to the record of a service.  Only servers can create a record, so callers
+// cannot fill the table.
 func (n *Node) addForCaller(name string, update outcomes.Update) {
 	if service := (outcomes.Subject{Object: name}); n.outcomes.Has(service) {
 		n.outcomes.Share(service, update)
 	}
 }
 
-// countJobs takes the outcomes of jobs that this node has committed.
+// countJobs records the outcomes of jobs that this node has committed.
 func (n *Node) countJobs(group outcomes.Subject, update outcomes.Update) {
 	n.outcomes.Share(group, update)
 	if update.Failures() > 0 {

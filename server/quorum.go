@@ -24,8 +24,9 @@ const (
 // awaitQuorum delays a shutdown while the quorum depends on this node, for at most
 // [Config].QuorumWait.  Meanwhile the node works like a drained one.
 //
-// The node announces that it stops before the check that lets it go.  So of two nodes that decide at
-// the same time, at least one sees the other.
+// The node announces that it is stopping before its final check.  If two nodes decide at the same
+// time, at least one then sees the other.  In the reverse order, both could stop and lose the
+// quorum.
 func (n *Node) awaitQuorum(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.QuorumWait)
 	defer cancel()
@@ -65,7 +66,7 @@ func (n *Node) awaitQuorum(ctx context.Context) {
 // before a client has learned the new address of any.
 func quorumNeeds(self string, nodes []cluster.Health) bool {
 	var votes bool
-	var voters, alive, stopping, working int // all but the first count only other nodes
+	var voters, alive, stopping, working int // voters includes self; the other counts do not
 	for _, h := range nodes {
 		if !h.Voter {
 			continue

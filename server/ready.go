@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	readyTimeout = time.Second            // for one readiness check
-	startPoll    = 10 * time.Millisecond  // between checks while somebody waits for readiness
-	readyPoll    = 500 * time.Millisecond // between checks once the node has been ready
+	readyTimeout = time.Second            // limit for one readiness check
+	startPoll    = 10 * time.Millisecond  // polling interval while waiting for readiness
+	readyPoll    = 500 * time.Millisecond // polling interval once the node has been ready
 )
 
 // State is a step in the life of a node, see [Config].OnStateChange.  A node that starts enters
@@ -25,7 +25,7 @@ const (
 	// StateServing means that the node has loaded its data and accepts clients.  It is not ready yet:
 	// that takes a quorum, which may be started later.
 	StateServing State = "serving"
-	// StateReady means that the node knows a leader, and has applied what that had committed.
+	// StateReady means that the node knows a leader, and has applied what the leader had committed.
 	StateReady State = "ready"
 	// StateNotReady means that a node that was ready has lost the quorum, or is drained.
 	StateNotReady State = "not ready"
@@ -33,9 +33,9 @@ const (
 	StateStopping State = "stopping"
 )
 
-// Ready waits until the node passes its /readyz health check and has published its address: it knows a
-// leader, has applied what that had committed, and appears in the cluster's list of nodes.  It may be
-// called before [Node.Run] has started.
+// Ready waits until the node passes its /readyz health check and has published its address: it
+// knows a leader, has applied what the leader had committed, and appears in the cluster's list of
+// nodes.  It may be called before [Node.Run] has started.
 //
 // If ctx ends first, the error wraps ctx's cause and says why the node is not ready.  If the node
 // stops first, it wraps [ErrStopped] and the error of Run.
@@ -105,8 +105,8 @@ func (n *Node) isReady() bool { return n.wasReady.Load() && *n.stage.Load() == "
 
 const stageStopping = "stopping"
 
-// setStage makes the node not ready, with stage as the reason.  An empty one leaves readiness to the
-// cluster.
+// setStage makes the node not ready, with stage as the reason.  With an empty stage, the cluster's
+// state decides.
 func (n *Node) setStage(stage string) { n.stage.Store(&stage) }
 
 // report calls OnStateChange, unless StateStopping was reported before.

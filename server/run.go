@@ -19,11 +19,11 @@ import (
 // The steps of a shutdown have limits of their own, and share stopTimeout.  That leaves a margin to the
 // 30 s after which service managers kill a process.
 const (
-	stopTimeout     = 25 * time.Second       // for the whole shutdown
-	drainTimeout    = 20 * time.Second       // for the calls that the node has accepted, as in pc.serve
-	transferReserve = 2 * time.Second        // of stopTimeout, which no call may take from the leadership transfer
-	redirectGrace   = 500 * time.Millisecond // for clients that a lookup has just sent to this node
-	handOverTimeout = 5 * time.Second        // for the leadership transfer
+	stopTimeout     = 25 * time.Second       // limit for the whole shutdown
+	drainTimeout    = 20 * time.Second       // limit for the calls that the node has accepted, as in pc.serve
+	transferReserve = 2 * time.Second        // the part of stopTimeout that is reserved for the leadership transfer
+	redirectGrace   = 500 * time.Millisecond // time for clients to connect after a lookup has sent them here
+	handOverTimeout = 5 * time.Second        // limit for the leadership transfer
 )
 
 // Run serves until ctx ends, then shuts down gracefully and returns nil.  It also returns nil after
@@ -106,8 +106,8 @@ func (n *Node) run(ctx context.Context) error {
 		cancel(cmp.Or(raft.Err(), cluster.ErrStopped))
 	}
 
-	// Readiness goes before anything stops working, so that load balancers and broadcast lookups turn
-	// to the other nodes.
+	// The node becomes unready before anything stops working, so that load balancers and broadcast
+	// lookups turn to the other nodes.
 	n.setStage(stageStopping)
 	n.report(StateStopping, nil)
 	if n.cfg.QuorumWait > 0 && background.Err() == nil && n.aborted.Err() == nil {
@@ -165,7 +165,7 @@ func (n *Node) shutdown(group *services) error {
 	if n.aborted.Err() != nil {
 		n.daemon.Close()
 		if g := n.gateway.Load(); g != nil {
-			g.Shutdown(n.aborted) // its error is that calls were cut off
+			g.Shutdown(n.aborted) // the error only says that calls were cut off
 		}
 		group.cancel(nil)
 		return nil

@@ -72,7 +72,8 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	return nil
 }
 
-// startBackground starts the loops that run until ctx ends.  An error that is ignored here is ctx's.
+// startBackground starts the loops that run until ctx ends.  The only errors ignored here are those
+// caused by the end of ctx.
 func (n *Node) startBackground(ctx context.Context, group *services) {
 	raft := n.raft.Load()
 	group.Go(func() { n.installACL(ctx) })

@@ -140,9 +140,10 @@ func (c *Config) checkSecurity() error {
 	case c.TLS == nil:
 		return nil
 	}
-	// The last two would let the HTTP port admit clients that the Pyro port refuses, or both admit all.
+	// GetConfigForClient could let the HTTP port admit clients that the Pyro port refuses.
+	// RequireAnyClientCert would let both ports admit anybody.
 	switch t := c.TLS(); {
-	case t == nil || len(t.Certificates) == 0 && t.GetCertificate == nil && t.GetConfigForClient == nil:
+	case t == nil || (len(t.Certificates) == 0 && t.GetCertificate == nil && t.GetConfigForClient == nil):
 		return invalid(fieldTLS, textf("%s returns no certificate", fieldTLS), text{})
 	case t.GetConfigForClient != nil:
 		return invalid(fieldTLS, textf("%s returns a configuration with GetConfigForClient", fieldTLS), textf("return the configuration for the handshake itself"))

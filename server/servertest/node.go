@@ -51,7 +51,7 @@ func (n *Node) Running() bool {
 // leads reports whether the node is the leader and is ready.  A deposed leader notices that during the
 // readiness check.
 func (n *Node) leads(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second) // it may be drained, and pass leadership on
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // a drained leader never becomes ready
 	defer cancel()
 	s := n.Server()
 	return s.IsLeader() && s.Ready(ctx) == nil && s.IsLeader()
@@ -90,7 +90,8 @@ func (n *Node) Restart() {
 func (n *Node) start() {
 	t := n.cluster.t
 	t.Helper()
-	cfg, serving := n.cfg, make(chan struct{})
+	cfg := n.cfg
+	serving := make(chan struct{})
 	cfg.OnStateChange = func(state server.State, reason error) {
 		if state == server.StateServing {
 			close(serving)

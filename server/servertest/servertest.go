@@ -93,7 +93,7 @@ func Start(t testing.TB, n int, configure ...func(i int, cfg *server.Config)) *C
 		node.start()
 	}
 	c.waitReady() // each node has published its address
-	c.waitReady() // each node has applied those of the others
+	c.waitReady() // each node has applied the others' addresses
 	return c
 }
 
