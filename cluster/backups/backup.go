@@ -27,11 +27,11 @@ var ErrUnusable = errors.New("this backup cannot be used")
 // Backup is the replicated state of a cluster at one moment.
 type Backup struct {
 	View  *fsm.View
-	Saved time.Time // by the clock of the node that made the backup
-	// Events are those of the topics, a [*cluster.Held].  Nil leaves them out.  In a backup that
-	// was read it is nil.
+	Saved time.Time // wall clock of the node that made the backup
+	// Events supplies the events of the topics, and is a [*cluster.Held].  Nil leaves them out.  It
+	// is nil in a backup that was read from a file.
 	Events Events
-	Info   // of these, WriteTo uses only OnlyStates
+	Info   // WriteTo uses only Info.OnlyStates
 }
 
 // Events writes events in the form that [cluster.Restore] reads.
@@ -43,11 +43,11 @@ type Events interface {
 // Info is the metadata of a backup file.
 type Info struct {
 	Size      int64
-	HasEvents bool // of all topics
+	HasEvents bool // the backup has the events of all topics
 	// OnlyStates says that the backup has only the events that store replicated objects, see
 	// [fsm.View.WithoutUserEvents].
 	OnlyStates bool
-	Lost       []cluster.LostEvents // that no node had when the backup was made
+	Lost       []cluster.LostEvents // events that no node had when the backup was made
 }
 
 // The file of a backup:
@@ -67,7 +67,7 @@ type Info struct {
 //
 // A backup without any events begins with bareMagic, and has nothing between the snapshot and
 // backupEnd.  The last byte of the magic is the version.  Every version ends with backupEnd and the
-// checksum, so that damage can be told from a newer one.
+// checksum, so that damage can be distinguished from a newer version.
 const (
 	backupMagic = "pyrobak\x02"
 	bareMagic   = "pyrobak\x01"
@@ -115,7 +115,7 @@ func (b *Backup) WriteTo(w io.Writer) (int64, error) {
 	return c.n, err
 }
 
-// writeEvents writes what comes after the snapshot.
+// writeEvents writes the events, the list of lost events, and the section lengths.
 func (b *Backup) writeEvents(c *summer) error {
 	start := c.n
 	if b.OnlyStates {
@@ -142,8 +142,8 @@ func (b *Backup) writeEvents(c *summer) error {
 	return err
 }
 
-// flusher sends each segment on its way before the next one is looked for, which may take long: a
-// client that gets nothing gives up.
+// flusher flushes after each segment.  Fetching the next one may take long, and a client that
+// receives nothing times out.
 type flusher struct{ z *zstd.Encoder }
 
 func (f flusher) Write(b []byte) (int, error) {
@@ -151,7 +151,7 @@ func (f flusher) Write(b []byte) (int, error) {
 	return n, errors.Join(err, f.z.Flush())
 }
 
-// summer counts and sums what it writes.
+// summer counts and hashes the bytes that it writes.
 type summer struct {
 	w   io.Writer
 	sum hash.Hash
@@ -194,7 +194,7 @@ func check(f *os.File) (contents, error) {
 }
 
 // checkParts is check for a backup of which only the header and the end have to be readable.
-// checksum returns the SHA-256 of all bytes before the one that the backup ends with.
+// checksum returns the SHA-256 of all bytes before the trailing checksum.
 func checkParts(f io.ReaderAt, size int64, checksum func() ([]byte, error)) (c contents, err error) {
 	c.Size = size
 	start, end := make([]byte, backupHeader), make([]byte, backupLengths+backupTrailer)
@@ -209,7 +209,7 @@ func checkParts(f io.ReaderAt, size int64, checksum func() ([]byte, error)) (c c
 	}
 	c.HasEvents = magic == backupMagic
 	body := c.Size - backupHeader - backupTrailer
-	if body < backupLengths { // a snapshot is longer
+	if body < backupLengths { // even the smallest snapshot is longer
 		return c, fmt.Errorf("%w: it was cut off after %d bytes", ErrUnusable, c.Size)
 	}
 	if _, err := f.ReadAt(end, c.Size-int64(len(end))); err != nil {
@@ -283,7 +283,7 @@ func open(path string, use func(b *Backup, events io.Reader) error) (*Backup, er
 	case errors.Is(err, versions.ErrNewer):
 		return nil, fmt.Errorf("%s: %w: %w", path, ErrUnusable, versions.ErrNewer)
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w: %v", path, ErrUnusable, err) // only if it was made to deceive
+		return nil, fmt.Errorf("%s: %w: %v", path, ErrUnusable, err) // the checksum was valid, so the file is forged
 	}
 	b := &Backup{View: v, Saved: c.saved, Info: c.Info}
 	if c.events == nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
 )
 
-// Save atomically creates or replaces the file at path with what write writes.  After an error or a
+// Save atomically creates or replaces the file at path with the output of write.  After an error or a
 // crash the file is unchanged: the backup goes to a temporary file beside it, which is renamed when
 // it is complete, verified and synced.  The writer is an io.Seeker then.
 //
@@ -30,7 +30,7 @@ func Save(path string, write func(io.Writer) error) (Info, error) {
 	return replace(path, write)
 }
 
-// saveSpecial writes to what is no regular file.  A directory fails to open.
+// saveSpecial writes to a pipe or a device.  A directory fails to open.
 func saveSpecial(path string, mode fs.FileMode, write func(io.Writer) error) (Info, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -88,9 +88,8 @@ func replace(path string, write func(io.Writer) error) (info Info, err error) {
 	return info, atomicfile.SyncDir(dir)
 }
 
-// Stream passes to w what write writes, and verifies it on the way, in bounded memory and without a
-// temporary file.  After an error w may have a part of the backup, which [Read] and [Restore]
-// refuse.
+// Stream copies the output of write to w, and verifies it on the way, in bounded memory and without a
+// temporary file.  After an error w may have a part of the backup, which [Read] and [Restore] refuse.
 func Stream(w io.Writer, write func(io.Writer) error) (Info, error) {
 	t := &tap{w: w, sum: sha256.New()}
 	if err := write(t); err != nil {
@@ -103,8 +102,8 @@ func Stream(w io.Writer, write func(io.Writer) error) (Info, error) {
 	return c.Info, err
 }
 
-// tailBytes is the least that a tap keeps of the end.  That holds the trailer and a list of tens of
-// thousands of lost segments.
+// tailBytes is the minimum length of the tail that a tap keeps.  That holds the trailer and a list of
+// tens of thousands of lost segments.
 const tailBytes = 4 << 20
 
 // tap is a writer that keeps what [checkParts] needs of a backup: both ends, and the checksum.
@@ -112,7 +111,7 @@ type tap struct {
 	w          io.Writer
 	size       int64
 	head, tail []byte
-	sum        hash.Hash // of all bytes before tail
+	sum        hash.Hash // hash of all bytes before tail
 }
 
 // Write implements io.Writer.

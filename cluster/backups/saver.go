@@ -30,14 +30,14 @@ type Saver struct {
 	Keep   int // how many backups stay, if the disk has room for them
 	Logger *slog.Logger
 
-	space func(path string) (size, free int64, err error) // of a disk; nil means [storage.DiskSpace]
+	space func(path string) (size, free int64, err error) // nil means [storage.DiskSpace]
 
 	latest atomic.Int64
 }
 
 const (
-	saverRetry = time.Minute // after a failure
-	// The names of the files are in the order of their times.
+	saverRetry = time.Minute // delay after a failed backup
+	// The file names sort chronologically.
 	saverPrefix, saverLayout, saverSuffix = "pyro-", "20060102T150405Z", ".backup"
 )
 
@@ -45,7 +45,7 @@ const (
 func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, error)) {
 	for {
 		if newest := s.newest(); !newest.IsZero() {
-			// Nodes that share the directory do not all come at once.
+			// The jitter keeps nodes that share the directory from saving at the same time.
 			if !deadline.Sleep(ctx, max(time.Until(newest.Add(s.Every)), 0)+rand.N(s.Every/20+1)) {
 				return
 			}
@@ -68,7 +68,7 @@ func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, 
 func (s *Saver) files() []string {
 	entries, err := os.ReadDir(s.Dir)
 	if err != nil {
-		return nil // save finds out why
+		return nil // save will report the error
 	}
 	var names []string
 	for _, e := range entries {
@@ -140,7 +140,7 @@ func (s *Saver) makeRoom(b *Backup) error {
 	}
 	need := int64(0)
 	for t := range b.View.Topics("") {
-		need += int64(t.Bytes) // less when it is compressed
+		need += int64(t.Bytes) // an upper bound, since backups are compressed
 	}
 	look := s.space
 	if look == nil {
@@ -149,7 +149,7 @@ func (s *Saver) makeRoom(b *Backup) error {
 	for {
 		size, free, err := look(s.Dir)
 		if err != nil || need < free/100 || free-need >= 2*storage.Reserve(size) {
-			return nil // after an error, writing finds out
+			return nil // if the free space is unknown, just try to write
 		}
 		kept := 0
 		for _, name := range s.files() {

@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// CopyStates copies the backup at path to w, with only the events that store replicated objects.  It is for
-// the full backup of a node that cannot leave out the others itself.
+// CopyStates copies the backup at path to w, with only the events that store replicated objects.  It
+// is needed when the node that saved the backup can only make full ones.
 func CopyStates(w io.Writer, path string) error {
 	_, err := open(path, func(b *Backup, events io.Reader) error {
 		kept := b.View.WithoutUserEvents()
@@ -21,7 +21,7 @@ func CopyStates(w io.Writer, path string) error {
 	return err
 }
 
-// strippedEvents are those events of a full backup that the state kept still has.
+// strippedEvents filters the events of a full backup down to the topics that have events in kept.
 type strippedEvents struct {
 	events io.Reader
 	full   *Backup
