@@ -50,8 +50,8 @@ func (f *Files) Check(id ID, s *fsm.Segment) (ok bool, err error) {
 	return ok, nil
 }
 
-// isSound reports whether a file has the checksum of its segment.  A file that is missing or short
-// has not, nor has one with a sector that cannot be read.
+// isSound reports whether a file has the checksum of its segment.  It returns false for a file that
+// is missing, short or unreadable.
 func (f *Files) isSound(id ID, s *fsm.Segment) (bool, error) {
 	file, err := os.Open(f.file(id))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -65,7 +65,7 @@ func (f *Files) isSound(id ID, s *fsm.Segment) (bool, error) {
 	return err == nil && h.Sum32() == s.Sum, nil
 }
 
-// sectorBytes is how much readAt gives up when the disk reports an error.
+// sectorBytes is how much readAt skips when the disk reports an error.
 const sectorBytes = 4096
 
 // readAt fills b from a file, with zeros where the file has nothing or cannot be read.  It returns
@@ -90,7 +90,7 @@ func (f *Files) readAt(id ID, b []byte, offset uint64) (read int, err error) {
 	return read, nil
 }
 
-// findGaps returns the parts of a segment's bytes that are not sound events in their order.
+// findGaps returns the byte ranges of a segment that do not hold valid, consecutive events.
 func findGaps(b []byte, s *fsm.Segment) (gaps []gap) {
 	for at, next := 0, s.First; at < len(b); {
 		if _, size := eventAt(b, at, next, next); size > 0 {
@@ -104,12 +104,13 @@ func findGaps(b []byte, s *fsm.Segment) (gaps []gap) {
 	return gaps
 }
 
-// resync finds the first sound event behind a damaged one, and returns its offset and number.  If
-// there is none, those are the end of b and last + 1.
+// resync finds the first valid event after a damaged one, and returns its offset and number.  If
+// there is none, it returns len(b) and last + 1.
 func resync(b []byte, at int, damaged, last uint64) (offset int, number uint64) {
-	// Trust the length of the damaged event if it leads somewhere: its data may look like events.
+	// Prefer the damaged event's own length, if it leads to the next event or to the end.  A scan
+	// could mistake the event's payload for events.
 	if size := fsm.EventSize(b[at:]); size > 0 && size <= len(b)-at {
-		if _, n := eventAt(b, at+size, damaged+1, damaged+1); n > 0 || damaged == last && at+size == len(b) {
+		if _, n := eventAt(b, at+size, damaged+1, damaged+1); n > 0 || (damaged == last && at+size == len(b)) {
 			return at + size, damaged + 1
 		}
 	}
@@ -126,7 +127,8 @@ func resync(b []byte, at int, damaged, last uint64) (offset int, number uint64) 
 
 var zeroSector [sectorBytes]byte
 
-// numberAt is where an event has its number, and letterBit is no part of that, see [fsm.AppendEvent].
+// numberAt is the byte offset of the number in an encoded event. letterBit is a flag in the same
+// field, see [fsm.AppendEvent].
 const (
 	numberAt  = 8
 	letterBit = 1 << 63
@@ -141,7 +143,7 @@ func eventAt(b []byte, at int, least, most uint64) (number uint64, size int) {
 	}
 	number = binary.BigEndian.Uint64(b[numberAt:]) &^ letterBit
 	if number < least || number > most {
-		return 0, 0 // which is cheaper to tell than a wrong checksum
+		return 0, 0 // cheaper than verifying the checksum
 	}
 	if _, size, err := fsm.ParseEvent(b); err == nil {
 		return number, size
@@ -150,7 +152,7 @@ func eventAt(b []byte, at int, least, most uint64) (number uint64, size int) {
 }
 
 // Audit checks the files of a stopped node against the state in its snapshot, and returns how many
-// are missing or damaged.  Segments that the later state now no longer has may be gone.
+// are missing or damaged.  It skips segments that have been removed in the later state, now.
 func Audit(path string, snapshot, now *fsm.View) (bad int, err error) {
 	if err := checkVersion(path); err != nil {
 		return 0, err
@@ -174,7 +176,7 @@ func Audit(path string, snapshot, now *fsm.View) (bad int, err error) {
 	return bad, nil
 }
 
-// without returns the parts of a span that are in none of the gaps, which are in their order.
+// without returns the parts of a span that are outside all gaps.  The gaps must be sorted.
 func (p Span) without(gaps []gap) (parts []Span) {
 	for _, g := range gaps {
 		parts = append(parts, Span{p.From, min(g.From, p.To)})

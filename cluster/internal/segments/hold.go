@@ -15,19 +15,19 @@ import (
 )
 
 const (
-	// holdIdle is how long files stay for a backup that does not go on.
+	// holdIdle is how long files stay pinned for a backup that makes no progress.
 	holdIdle = 5 * time.Minute
 	// repairWithin is how long a backup waits for a segment that this node lacks.  The timeout of
 	// its client is less than twice that.
 	repairWithin = 5 * time.Second
-	repairPause  = 200 * time.Millisecond // between two attempts within that time
-	loadBytes    = 1 << 20                // that Load reads at a time
+	repairPause  = 200 * time.Millisecond // pause between repair attempts
+	loadBytes    = 1 << 20                // size of Load's read buffer
 )
 
 // Lost is a range of events that no node has any more.
 type Lost struct {
 	Topic string `json:"topic"`
-	First uint64 `json:"first"` // numbers
+	First uint64 `json:"first"` // First and Last are event offsets, inclusive
 	Last  uint64 `json:"last"`
 }
 
@@ -36,7 +36,7 @@ type Lost struct {
 type Held struct {
 	repairer *Repairer
 	release  func()
-	idle     *time.Timer // calls release, if nobody reads
+	idle     *time.Timer // calls release if the backup stalls
 }
 
 // Hold pins all events of the state that a later linearizable read returns.
@@ -45,7 +45,7 @@ func (r *Repairer) Hold() *Held {
 	return &Held{r, release, time.AfterFunc(holdIdle, release)}
 }
 
-// hold has Delete delete nothing until release is called.
+// hold suspends Delete until release is called.
 func (f *Files) hold() (release func()) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
@@ -64,13 +64,14 @@ func (h *Held) Release() {
 	h.release()
 }
 
-// Write writes all events of a state, and releases them.  For each segment, in the order of the
-// state, there is a byte, and the segment if that is 1.  It is 0 if no node has the segment.  w
-// gets both in one call.
+// Write writes all events of a state, and releases them.  Each segment is written, in the order of
+// the state, as the byte 1 and its content, in one call of w.Write.  A segment that no node has is
+// written as the byte 0.
 //
-// A segment that is damaged on all nodes is written as it is here, and is among the lost ones: most
-// of its events may be good.  If a node that may have a segment does not answer, that is an error:
-// a later backup can be complete, and this one may be about to replace one that is.
+// A segment that is damaged on all nodes is reported as lost, but the local copy is still written,
+// since most of its events may be good.  Write fails if a node that may have a segment does not
+// answer: otherwise an incomplete backup could replace a complete one, although a later attempt might
+// succeed.
 func (h *Held) Write(ctx context.Context, w io.Writer, v *fsm.View) (lost []Lost, err error) {
 	defer h.Release()
 	var b []byte
@@ -104,8 +105,8 @@ func (h *Held) Write(ctx context.Context, w io.Writer, v *fsm.View) (lost []Lost
 	return lost, nil
 }
 
-// readAll reads a segment into b.  If it is not what the state says, it comes from another node
-// first.  After an error full tells whether b has bytes, some of which are wrong.
+// readAll reads a segment into b, and fetches it from another node if the local copy is missing or
+// damaged.  After an error, full reports whether b holds a damaged copy.
 func (r *Repairer) readAll(ctx context.Context, topic string, id ID, s *fsm.Segment, b []byte) (full bool, err error) {
 	if full, err = r.Files.readAll(id, s, b); err == nil {
 		return true, nil

@@ -17,19 +17,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
-// Span is a part of a segment: the bytes from From on, before To.
+// Span is the byte range [From, To) of a segment.
 type Span struct{ From, To uint64 }
 
 // gap is a part of a segment that is missing or damaged.
 type gap struct {
 	Span
-	// First is the number of the first event in the gap, and Next that of the first one behind it.
-	// Both are 0 until Check has read the file.
+	// First is the number of the first event in the gap, and Next the number of the first event after
+	// it.  Both are 0 until Check has read the file.
 	First, Next uint64
 }
 
-// missingFile lists the parts that segments lack.  The size of a file does not tell: the state
-// machine goes on behind a part that is missing.  The file has a CRC-32C and a list in JSON.
+// missingFile lists the parts that segments lack.  File sizes do not reveal them, since the state
+// machine keeps writing after a gap.  The file has a CRC-32C and a list in JSON.
 const missingFile = "missing"
 
 type record struct {
@@ -39,7 +39,7 @@ type record struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// load reads the list.  If that is damaged every segment may lack something.
+// load reads missingFile.  If that file is damaged, all segments have to be verified.
 func (f *Files) load() error {
 	b, err := os.ReadFile(filepath.Join(f.path, missingFile))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -104,22 +104,23 @@ func (f *Files) miss(id ID, p Span) {
 	f.missing[id] = gaps
 }
 
-// forget takes a segment that was removed from the missing ones.
+// forget drops a removed segment from the list of missing segments.
 func (f *Files) forget(id ID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	delete(f.missing, id)
 }
 
-// Compare finds out what the files lack of a state that the state machine got from a snapshot.
+// Compare finds the gaps in the files after the state machine has restored v from a snapshot.
 //
-// It judges by size what this process has written, and what was synced for a snapshot.  Whatever
-// else an earlier process has left may be torn by a power cut.  Replaying the log mends that, but a
-// snapshot of the leader replaces the log: then those files are listed until Check has read them.
+// It trusts the size of a file that this process wrote, or that was synced for a snapshot.  Other
+// files of an earlier process may be torn by a power cut.  Replaying the log repairs them, but a
+// leader's snapshot replaces the log.  In that case they are listed as missing until Check has
+// verified them.
 func (f *Files) Compare(v *fsm.View) error {
 	f.writing.Lock()
 	defer f.writing.Unlock()
-	sizes := map[uint64]map[uint64]uint64{} // by topic and segment
+	sizes := map[uint64]map[uint64]uint64{} // file sizes, keyed by topic and segment
 	for t := range v.Topics("") {
 		var err error
 		if sizes[t.Created], err = f.sizes(t.Created); err != nil {
@@ -142,7 +143,7 @@ func (f *Files) Compare(v *fsm.View) error {
 			if size <= s.Bytes {
 				delete(f.inherited, id)
 			}
-			if len(gaps) > 0 || listed || f.unsure || inherited && f.suspended {
+			if len(gaps) > 0 || listed || f.unsure || (inherited && f.suspended) {
 				missing[id] = gaps
 			}
 		}
@@ -190,7 +191,7 @@ func (f *Files) sizes(topic uint64) (map[uint64]uint64, error) {
 		}
 		info, err := e.Info()
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // Delete was at it
+			continue // Delete has just removed the file
 		} else if err != nil {
 			return nil, fmt.Errorf("segments: %w", err)
 		}
@@ -243,7 +244,7 @@ func (f *Files) Clean(v *fsm.View) error {
 	return nil
 }
 
-// Missing returns the segments that lack something, in their order.
+// Missing returns the ids of the incomplete or unverified segments, sorted.
 func (f *Files) Missing() []ID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -287,11 +288,11 @@ func (f *Files) Fill(id ID, offset uint64, b []byte) error {
 	return nil
 }
 
-// ErrMissing refuses to read what this node lacks itself.
+// ErrMissing means that the node which was asked for events lacks them too.
 var ErrMissing = errors.New("segments: missing here, too")
 
-// Part returns bytes of a segment for another node.  It refuses those that are known to be wrong,
-// because earlier versions write them over their own without a check.
+// Part returns bytes of a segment for another node.  It refuses bytes that are known to be wrong,
+// because earlier versions write them over their own copy without a check.
 func (f *Files) Part(id ID, p Span) ([]byte, error) {
 	if slices.ContainsFunc(f.lacks(id), func(g gap) bool { return g.From < p.To && p.From < g.To }) {
 		return nil, ErrMissing

@@ -8,19 +8,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// place is where an event begins in its segment.
+// place identifies an event in a segment.  It is the key of the cache of byte offsets.
 type place struct {
 	ID
 	number uint64
 }
 
-// landmark is an event, and where it begins in its segment.  A segment that has been read has one for
-// each readBytes, so that a delayed event is found without scanning the megabytes before it.
+// landmark is an event's number and its byte offset in its segment.  A segment that has been read has
+// one for each readBytes, so that a delayed event is found without scanning the megabytes before it.
 type landmark struct{ number, offset uint64 }
 
 const (
-	maxPlaces = 4096     // that are remembered, and segments that have landmarks
-	readBytes = 64 << 10 // that are read at a time, unless an event is larger
+	maxPlaces = 4096     // capacity of the caches Files.places and Files.landmarks
+	readBytes = 64 << 10 // size of one read, unless an event is larger
 )
 
 // Damage is a segment whose file does not have what the state machine wrote, or is missing.
@@ -43,7 +43,7 @@ func (f *Files) Read(t *fsm.Topic, from uint64, maxBytes int) (events []fsm.Even
 		id := ID{t.Created, s.First}
 		n, err := f.read(id, &s, from, maxBytes, &events)
 		if err != nil && len(events) > 0 {
-			break // the next call is about what is damaged
+			break // return the good events; the next call reports the damage
 		}
 		if err != nil {
 			return nil, &Damage{id, err}
@@ -80,7 +80,7 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 			if n == 0 {
 				break
 			}
-			if next >= from { // others are skipped without reading all of them
+			if next >= from { // earlier events are skipped without parsing
 				if n > len(b)-parsed {
 					size = max(size, n)
 					break
@@ -98,7 +98,7 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 			parsed, next = parsed+n, next+1
 		}
 		at += uint64(parsed)
-		if at > s.Bytes || parsed == 0 && at+uint64(len(b)) == s.Bytes {
+		if at > s.Bytes || (parsed == 0 && at+uint64(len(b)) == s.Bytes) {
 			return 0, fmt.Errorf("event %d: %w", next, io.ErrUnexpectedEOF)
 		}
 	}
@@ -109,9 +109,9 @@ func (f *Files) read(id ID, s *fsm.Segment, from uint64, maxBytes int, events *[
 	return bytes, nil
 }
 
-// nearest returns an event that is not after the given one, and where it begins.  A reader that
-// goes on where an earlier read ended is there at once.  Anybody else begins with the segment, or
-// at the last landmark or behind the last gap before the event.
+// nearest returns the number and byte offset of the closest known event at or before from.  A
+// sequential reader finds its exact position in the cache.  Other readers start at the last landmark,
+// after the last gap, or at the start of the segment.
 func (f *Files) nearest(id ID, s *fsm.Segment, from uint64) (number, offset uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -17,26 +17,27 @@ import (
 const (
 	// partBytes is how much of a segment a node asks for at a time.
 	partBytes = 128 << 10
-	// maxRepairs is how many segments a node repairs at a time.  Few do not fill the network,
-	// through which elections must get.
+	// maxRepairs is how many segments a node repairs at a time.  It is small, so that repairs leave
+	// bandwidth for elections.
 	maxRepairs = 4
-	// saveAfter is how many repairs a crash may take back.
+	// saveAfter is the number of repairs after which progress is saved.  A crash loses the progress
+	// since.
 	saveAfter = 64
-	// repairAgain is when a node tries again to get what it did not get.  The time doubles up to
+	// repairAgain is the first delay before failed repairs are retried.  It doubles up to
 	// repairAtLeast.
 	repairAgain   = 2 * time.Second
 	repairAtLeast = 2 * time.Minute
 )
 
-// Repairer gets the events from other nodes that this one lacks.  A snapshot of the leader has no
+// Repairer fetches this node's missing events from other nodes.  A snapshot of the leader has no
 // events, and files may be lost or damaged.
 type Repairer struct {
 	Files   *Files
 	View    func() *fsm.View
-	CatchUp func(context.Context) error // has this node apply what is committed
-	// Others returns the ids of the other members.  Ask gives one of them a request, which it
-	// passes to [Repairer.Answer].  Ping waits for a trivial answer on the connection that Ask uses.
-	// If its deadline passes in silence, the next request must get a new connection.
+	CatchUp func(context.Context) error // waits until this node has applied all committed entries
+	// Others returns the ids of the other members.  Ask gives one of them a request, which it passes
+	// to [Repairer.Answer].  Ping waits for a trivial answer on the connection that Ask uses.  If it
+	// times out, the next request must get a new connection.
 	Others func() []string
 	Ask    func(ctx context.Context, node string, request []byte) ([]byte, error)
 	Ping   func(ctx context.Context, node string) error
@@ -44,7 +45,7 @@ type Repairer struct {
 
 	mu   sync.Mutex      // guards what follows
 	busy map[ID]*attempt // the repairs that are running
-	lost map[ID]bool     // no other node has them
+	lost map[ID]bool     // segments that no other node has
 }
 
 // attempt is a repair of one segment, which concurrent callers wait for.
@@ -60,7 +61,8 @@ func (r *Repairer) Run(ctx context.Context) {
 	scrubber.Go(func() { r.scrub(ctx) })
 	retry := backoff.New(repairAgain, repairAtLeast)
 	for {
-		// What this node seems to lack may have been removed by entries that it is to apply again.
+		// Catch up first: log entries that are still to be replayed may remove segments that seem
+		// missing.
 		if r.CatchUp(ctx) != nil {
 			if !deadline.Sleep(ctx, time.Second) {
 				return
@@ -99,7 +101,7 @@ func (r *Repairer) Sweep(ctx context.Context) {
 	}
 }
 
-// repairAll tries to get all that is missing, and returns how many segments still are.
+// repairAll fetches missing segments from peers, and returns how many remain missing.
 func (r *Repairer) repairAll(ctx context.Context) int {
 	missing := r.needed()
 	if len(missing) == 0 || r.Files.IsSparing() { // Run is woken when there is room
@@ -150,8 +152,8 @@ var (
 	ErrLost = fsm.ErrEventsLost
 )
 
-// Repair gets a segment from another node.  It returns nil if the segment is right, or gone.  The
-// error is [ErrLost] if all other nodes say that they lack it, too.
+// Repair gets a segment from another node.  It returns nil if the segment is intact afterwards, or
+// was removed.  The error is [ErrLost] if all other nodes say that they lack it, too.
 func (r *Repairer) Repair(ctx context.Context, topic string, id ID) error {
 	for {
 		a, isOwn := r.begin(id)
@@ -217,11 +219,12 @@ func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
 				return err
 			}
 			if failed != nil {
-				last, lost = fmt.Errorf("node %s: %w", node, failed), lost && errors.Is(failed, ErrMissing)
+				last = fmt.Errorf("node %s: %w", node, failed)
+				lost = lost && errors.Is(failed, ErrMissing)
 				break
 			}
 			last = fmt.Errorf("node %s: wrong checksum", node)
-			// A node that spares its disk may lack only the events that have come meanwhile.
+			// In disk-full mode the mismatch may be due only to events that have arrived meanwhile.
 			if now, _ := segmentOf(r.View(), topic, id); now.Bytes > before.Bytes && r.Files.IsSparing() {
 				lost = false
 			}
@@ -233,10 +236,11 @@ func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
 	return fmt.Errorf("segments: topic %q, from event %d on: %w", topic, id.Segment, last)
 }
 
-// check returns true if a segment is right, or gone.  If it is wrong, its gaps are listed.
+// check reports whether a segment is intact or removed.  Otherwise it records the segment's gaps.
 func (r *Repairer) check(topic string, id ID) (done bool, err error) {
 	v := r.View()
-	if err := r.Files.Settle(); err != nil { // or the events that are pending in v would seem lost
+	// Settle after taking the view, or events of v that are still pending would seem lost.
+	if err := r.Files.Settle(); err != nil {
 		return false, err
 	}
 	if s, ok := segmentOf(v, topic, id); ok {
@@ -245,7 +249,7 @@ func (r *Repairer) check(topic string, id ID) (done bool, err error) {
 		}
 		v = r.View()
 	}
-	if isGone(v, topic, id) { // perhaps while it was checked
+	if isGone(v, topic, id) { // the segment may have been removed during the check
 		r.Files.forget(id)
 	}
 	return true, nil
@@ -260,7 +264,8 @@ func segmentOf(v *fsm.View, topic string, id ID) (fsm.Segment, bool) {
 	return t.Segment(id.Segment)
 }
 
-// isGone reports whether a segment was removed.  A state without it may also be too old to have it.
+// isGone reports whether a segment was removed.  It returns false if v is merely too old to have the
+// segment.
 func isGone(v *fsm.View, topic string, id ID) bool {
 	t, ok := v.Topic(topic)
 	if !ok || t.Created != id.Topic {
@@ -274,7 +279,7 @@ func isGone(v *fsm.View, topic string, id ID) bool {
 type incomplete struct {
 	ID
 	topic fsm.Topic // zero if the state does not have it
-	gaps  []gap     // without those whose events were all purged
+	gaps  []gap     // excludes gaps whose events were all purged
 }
 
 // needed returns the segments that may lack events which their topics still have.
@@ -303,8 +308,8 @@ func (r *Repairer) isLost(id ID) bool {
 	return r.lost[id]
 }
 
-// Missing returns how many segments this node lacks: those that another one may have, and those
-// that no node has.
+// Missing counts the segments that this node lacks.  Another node may have the wanted ones, and no
+// node has the lost ones.
 func (r *Repairer) Missing() (wanted, lost int) {
 	for _, s := range r.needed() {
 		if r.isLost(s.ID) {

@@ -10,8 +10,8 @@ import (
 )
 
 // salvage gets what a segment lacks from another node, whose copy may be damaged, too.  It assembles
-// the segment in memory.  Unless that has the checksum of the state, the file gets only sound events,
-// and only where it has none.  So the last good copy of an event is never overwritten.
+// the segment in memory.  Unless the result matches the checksum in the state, only valid events are
+// written, and only into the file's gaps.  So the last good copy of an event is never overwritten.
 func (r *Repairer) salvage(ctx context.Context, from, topic string, id ID) error {
 	s, ok := segmentOf(r.View(), topic, id)
 	if !ok {
@@ -68,7 +68,8 @@ type request struct {
 	ID
 	Span
 	name string
-	// damaged asks for the bytes even if some are known to be wrong.  It is damagedBit in From.
+	// damaged asks for the bytes even if some are known to be wrong.  It is encoded as damagedBit in
+	// From.
 	damaged bool
 }
 
@@ -94,14 +95,16 @@ func parseRequest(b []byte) (q request, err error) {
 	for i, n := range []*uint64{&q.Topic, &q.Segment, &q.From, &q.To} {
 		*n = binary.BigEndian.Uint64(b[8*i:])
 	}
-	q.name, q.damaged, q.From = string(b[requestFixed:]), q.From&damagedBit != 0, q.From&^damagedBit
+	q.name = string(b[requestFixed:])
+	q.damaged = q.From&damagedBit != 0
+	q.From &^= damagedBit
 	if q.From > q.To || q.To-q.From > partBytes {
 		return q, fmt.Errorf("segments: request for bytes %d to %d", q.From, q.To)
 	}
 	return q, nil
 }
 
-// ask copies another node's answer to its place in the bytes of a segment.
+// ask sends q to another node, and copies the reply into segment at the requested offset.
 func (r *Repairer) ask(ctx context.Context, from string, q request, segment []byte) error {
 	b, err := r.Ask(ctx, from, q.encode())
 	if err != nil {
@@ -121,7 +124,8 @@ func (r *Repairer) Answer(encoded []byte) ([]byte, error) {
 		return nil, err
 	}
 	v := r.View()
-	if err := r.Files.Settle(); err != nil { // or the other node might take pending events for lost
+	// Settle first, or the other node might conclude that pending events are lost.
+	if err := r.Files.Settle(); err != nil {
 		return nil, err
 	}
 	s, ok := segmentOf(v, q.name, q.ID)
@@ -139,7 +143,7 @@ func (r *Repairer) Answer(encoded []byte) ([]byte, error) {
 		return b, err
 	}
 	b, err := r.Files.Part(q.ID, q.Span)
-	if errors.Is(err, io.EOF) { // so this file is damaged, too
+	if errors.Is(err, io.EOF) { // the local file is truncated
 		if _, err := r.Files.Check(q.ID, &s); err != nil {
 			return nil, err
 		}

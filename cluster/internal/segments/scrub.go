@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// scrubAfter leaves the disk to a node that has just started.
+	// scrubAfter delays the first pass, so that it does not compete with the node's start.
 	scrubAfter = time.Minute
 	// scrubEvery is the pause between two passes over all files.
 	scrubEvery = 24 * time.Hour
@@ -28,7 +28,8 @@ func (r *Repairer) scrub(ctx context.Context) {
 		}
 		for _, name := range names {
 			t, _ := r.View().Topic(name)
-			// The newest come first: a crash tears those, and a restart ends the pass.
+			// Check the newest segments first: they are the ones that a crash tears, and a restart
+			// may cut the pass short.
 			for _, s := range slices.Backward(slices.Collect(t.Segments(0))) {
 				r.verify(ctx, name, ID{t.Created, s.First}, &s, s.Last < t.Last)
 				if !deadline.Sleep(ctx, time.Duration(s.Bytes)*time.Second/scrubBytesPerSecond) {
@@ -39,8 +40,8 @@ func (r *Repairer) scrub(ctx context.Context) {
 	}
 }
 
-// verify repairs a segment if its checksum is wrong.  One that is full, and so no longer written to,
-// is read from the disk itself, and does not stay in the page cache.
+// verify repairs a segment if its checksum is wrong.  A segment that is full, and so no longer
+// written to, is read from the disk itself, and does not stay in the page cache.
 func (r *Repairer) verify(ctx context.Context, topic string, id ID, s *fsm.Segment, full bool) {
 	if full {
 		uncache(r.Files.file(id))
@@ -61,7 +62,7 @@ func (r *Repairer) verify(ctx context.Context, topic string, id ID, s *fsm.Segme
 		err = r.Repair(ctx, topic, id)
 	}
 	switch {
-	case known || ctx.Err() != nil: // Run reports it
+	case known || ctx.Err() != nil: // Run reports known damage
 	case err != nil:
 		log.Error("cluster: the scrub found a file of events that is damaged or unreadable, and could not repair it", "err", err)
 	default:

@@ -1,14 +1,15 @@
 // Package segments keeps the events of durable topics in files, one for each segment.
 //
-// The state machine says what belongs into them ([fsm.State.Store]), so the files of all nodes have
-// the same bytes.  The file of a segment is TOPIC/SEGMENT: the revision that made the topic and the
+// The state machine determines their content ([fsm.State.Store]), so the files of all nodes have the
+// same bytes.  The file of a segment is TOPIC/SEGMENT: the revision that made the topic and the
 // number of the segment's first event, both with 16 hexadecimal digits.
 //
-// Nothing waits for the disk while events are written, since raft's log has them.  Sync does,
-// before the log may lose them.
+// Writes are not synced, since raft's log still has the events.  Sync must run before the log is
+// compacted.
 //
-// The state has a checksum of each segment, and each event has its own.  A [Repairer] compares the
-// first kind in the background, and uses the second to assemble a segment from damaged copies.
+// The state has a checksum of each segment, and each event has its own.  A [Repairer] verifies the
+// segment checksums in the background, and uses the event checksums to assemble a segment from
+// damaged copies.
 package segments
 
 import (
@@ -26,50 +27,50 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/host"
 )
 
-// Files are the segments of a node.  One goroutine calls Write and Compare, that of the state
-// machine.  All other methods are safe for concurrent use.
+// Files are the segments of a node.  Only the state machine's goroutine calls Write and Compare.  All
+// other methods are safe for concurrent use.
 type Files struct {
 	path     string
 	Removed  chan struct{} // has a token when there is something to do for Delete
 	Compared chan struct{} // has a token when Compare was called, or Check has found new damage
 	Grown    chan struct{} // has a token after each growBytes that Write or Fill has written
 
-	// StoredElsewhere reports whether other nodes that are a quorum store all events that Write has
-	// got so far.  It must be set before Spare is called.
+	// StoredElsewhere reports whether a quorum, not counting this node, stores all events that Write
+	// has got so far.  It must be set before Spare is called.
 	StoredElsewhere func() bool
 
 	written   atomic.Int64
 	filled    atomic.Int64   // bytes that Fill has written
-	sparing   atomic.Bool    // see spare.go; changed with writing held
+	sparing   atomic.Bool    // disk-full mode, see spare.go; changed with writing held
 	postponed chan struct{}  // has a token when there is something to do for Settle
-	settling  chanlock.Mutex // held by Settle; comes after syncing and before writing
+	settling  chanlock.Mutex // held by Settle; lock after syncing and before writing
 
-	syncing chanlock.Mutex // held while files are synced; comes before writing; guards cached
+	syncing chanlock.Mutex // held while files are synced; lock before writing; guards cached
 	cached  map[ID]int64   // segments that were synced, with Written at that time; see spareCache
 
-	writing   chanlock.Mutex // held while files are changed; comes before mu; guards what follows
+	writing   chanlock.Mutex // held while files are changed; lock before mu; guards what follows
 	open      map[ID]*os.File
-	dirty     map[ID]struct{} // what was written since it was synced, also directories
-	named     map[uint64]bool // topics whose directories this process has made dirty at some time
-	removed   []ID            // what Delete is to delete
-	holds     int             // backups that need what was removed
-	suspended bool            // Write writes nothing
+	dirty     map[ID]struct{} // files and directories that were written since the last sync
+	named     map[uint64]bool // topics whose directories this process has marked dirty at least once
+	removed   []ID            // segments and topics that wait for Delete
+	holds     int             // number of backups that pin removed files
+	suspended bool            // Write only records gaps, see Suspend
 	inherited map[ID]uint64   // sizes of the files that Open found, until a snapshot covers them
 
 	// writing guards these, too.
 	pending      []pendingWrite // the oldest first
 	pendingBytes int
-	lastPending  uint64 // number of the latest one
+	lastPending  uint64 // number of the latest pending write
 
-	saving chanlock.Mutex // held by Save; comes after writing and before mu; guards saved
-	saved  string         // what the file of the missing parts has
+	saving chanlock.Mutex // held by Save; lock after writing and before mu; guards saved
+	saved  string         // the current content of missingFile
 
 	// mu guards what follows.  It is never held across I/O, since health checks and metrics take it.
 	mu        sync.Mutex
 	places    map[place]uint64
-	landmarks map[ID][]landmark // by their offsets divided by readBytes; zero where none is known
+	landmarks map[ID][]landmark // indexed by byte offset / readBytes; zero where none is known
 	missing   map[ID][]gap      // segments that may be wrong, with the parts that they are known to lack
-	unsure    bool              // that file was damaged, and the next Compare believes no segment
+	unsure    bool              // missingFile was damaged, so the next Compare lists every segment
 }
 
 // ID names a segment, or all of a topic if Segment is 0.
@@ -83,7 +84,7 @@ const (
 	growBytes = 2 << 20
 )
 
-// Open returns the files below a directory, and makes that if there is none.
+// Open opens the segments in a directory, which it creates if necessary.
 func Open(path string) (*Files, error) {
 	f := &Files{
 		path: path, Removed: make(chan struct{}, 1), Compared: make(chan struct{}, 1), Grown: make(chan struct{}, 1),
@@ -162,7 +163,7 @@ func (f *Files) write(id ID, w *fsm.Write) error {
 	return err
 }
 
-// count adds bytes to a total, and has the disk checked after each growBytes.
+// count adds bytes to a total, and triggers a check of the free space after each growBytes.
 func (f *Files) count(total *atomic.Int64, bytes int) {
 	n := int64(bytes)
 	if now := total.Add(n); now/growBytes > (now-n)/growBytes {
@@ -190,9 +191,9 @@ func (f *Files) create(id ID) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 }
 
-// remove has a segment or a topic deleted, which may take long.
+// remove schedules a segment or a topic for Delete, since deleting files may be slow.
 func (f *Files) remove(id ID) error {
-	belongs := func(o ID) bool { return o == id || o.Topic == id.Topic && id.Segment == 0 }
+	belongs := func(o ID) bool { return o == id || (o.Topic == id.Topic && id.Segment == 0) }
 	f.forgetPending(belongs)
 	for o, file := range f.open {
 		if belongs(o) {
@@ -264,7 +265,8 @@ const maxSyncs = 16
 // Sync returns when everything that was written before the call is on disk, or is listed there as
 // missing.
 func (f *Files) Sync() error {
-	f.syncing.Lock() // so that this call waits for what an earlier one has begun
+	// A concurrent Sync may have taken dirty files and not synced them yet, so wait for it.
+	f.syncing.Lock()
 	defer f.syncing.Unlock()
 	if err := f.Settle(); err != nil {
 		return err
@@ -285,7 +287,7 @@ func (f *Files) Sync() error {
 			if err := withDescriptor(func() error { return f.sync(id) }); err != nil {
 				select {
 				case errs <- fmt.Errorf("segments: %w", err):
-				default: // one is enough
+				default: // keep only the first error
 				}
 			}
 			<-room
@@ -306,8 +308,8 @@ func (f *Files) Sync() error {
 const cachedBytes = 32 << 20
 
 // spareCache notes segments that were synced just now, and takes older ones out of the page cache.
-// Else a stream of events would fill all memory of the machine.  This way new events reuse the
-// memory of old ones, which on a virtual machine costs a fraction of memory that was never used.
+// Otherwise a stream of events would fill all memory of the machine.  This way new events reuse the
+// memory of old ones, which on a virtual machine is much cheaper than touching fresh memory.
 func (f *Files) spareCache(synced map[ID]struct{}) {
 	now := f.Written()
 	for id := range synced {
@@ -328,8 +330,11 @@ func (f *Files) sync(id ID) (err error) {
 	var file *os.File
 	if id.Segment == 0 {
 		err = atomicfile.SyncDir(f.file(id))
-	} else if file, err = os.OpenFile(f.file(id), os.O_WRONLY, 0); err == nil { // Windows syncs no other
-		err = errors.Join(host.Sync(file), file.Close())
+	} else {
+		file, err = os.OpenFile(f.file(id), os.O_WRONLY, 0) // Windows syncs only writable files
+		if err == nil {
+			err = errors.Join(host.Sync(file), file.Close())
+		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -13,11 +13,11 @@ import (
 // repairWithin, the time to fetch a segment over a new connection.
 const pingTimeout = 2 * time.Second
 
-// closingPause lets a silent connection end, which happens in the background.  A ping that still got
-// it would fail at once, and a node that hangs would seem the quickest.
+// closingPause gives a timed-out connection the time to close in the background.  A ping on that
+// connection would fail at once, and a node that hangs would then seem the fastest.
 const closingPause = 100 * time.Millisecond
 
-// sources yields all other nodes, those first that answer a ping first.
+// sources yields all other nodes, in the order in which they answer a ping.
 //
 // Repairs are rare, so their connections are idle for long, and a firewall may have dropped them.  A
 // node may also hang.  Asking the nodes in turn would cost a request timeout for each such case.

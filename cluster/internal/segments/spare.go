@@ -11,17 +11,17 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// A node whose disk is full spares it: Write keeps new events in memory, as pending writes.  Settle
-// then asks whether a quorum of the other nodes stores them.  If so, they are only listed as missing,
-// to be fetched when there is room.  If not, this node's copy counts, and goes to the disk after all.
+// In disk-full mode ("sparing"), Write keeps new events in memory, as pending writes.  Settle then
+// asks whether a quorum of the other nodes stores them.  If so, they are only listed as missing, to
+// be fetched when there is room.  If not, this node's copy is needed, and goes to the disk after all.
 //
 // Raft's log has the pending writes, and Sync settles them before the log may lose them.  So the node
-// never gives up an event that a quorum needs it for, and a crash loses none.
+// never drops a copy that is needed for a quorum, and a crash loses none.
 
 const (
 	// maxPendingBytes bounds the memory for pending writes.  Beyond it they go to the disk.
 	maxPendingBytes = 64 << 20
-	// settlePause lets the writes of many entries share one question to the other nodes.
+	// settlePause lets the writes of many entries share one request to the other nodes.
 	settlePause = 20 * time.Millisecond
 )
 
@@ -33,14 +33,15 @@ type pendingWrite struct {
 
 func (p *pendingWrite) id() ID { return ID{p.Topic, p.Segment} }
 
-// Spare begins or ends sparing the disk.  The state machine's goroutine calls it.
+// Spare enters or leaves disk-full mode.  The state machine's goroutine calls it.
 func (f *Files) Spare(spare bool) error {
 	if f.sparing.Load() == spare {
 		return nil
 	}
 	f.writing.Lock()
 	defer f.writing.Unlock()
-	// The other nodes rely on a node that does not spare its disk, so nothing may be pending by then.
+	// Outside disk-full mode other nodes count on this node's copies, so the pending writes must be
+	// performed before the mode changes.
 	if err := f.endPending(f.lastPending, false); err != nil {
 		return fmt.Errorf("segments: %w", err)
 	}
@@ -65,7 +66,8 @@ func (f *Files) postpone(w fsm.Write) error {
 	return nil
 }
 
-// Settle ends the writes that are pending now.  It may wait for the other nodes.
+// Settle resolves the pending writes: it performs them, or lists them as missing if a quorum stores
+// them.  It may wait for the other nodes.
 func (f *Files) Settle() error {
 	if !f.sparing.Load() {
 		return nil
@@ -95,7 +97,7 @@ func (f *Files) endPending(last uint64, isElsewhere bool) error {
 		if isElsewhere {
 			f.miss(p.id(), Span{p.Offset, p.Offset + uint64(len(p.Data))})
 		} else if err := f.write(p.id(), &p.Write); err != nil {
-			return err // it stays pending, so that no snapshot can follow
+			return err // the write stays pending, so Sync fails and no snapshot compacts it away
 		}
 		f.pendingBytes -= len(p.Data)
 		*p = pendingWrite{}
@@ -133,8 +135,8 @@ func (f *Files) KeepSettling(ctx context.Context) error {
 	}
 }
 
-// Borrow gets what this node lacks from another one without storing it, if this node spares its disk.
-// It calls get with one node after the other until that succeeds, and reports whether it did.
+// Borrow reads missing events from another node without storing them, if this node is in disk-full
+// mode.  It calls get with one node after the other until that succeeds, and reports whether it did.
 //
 // If every node lacks something, only a repair can combine their copies, and Borrow runs one.  It also
 // does so on a node that has room.  The caller then reads its own files again.

@@ -12,8 +12,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// versionFile has the format version of all files below its directory, in decimal digits.  Without
-// it that is 1.  The segments cannot have a mark of their own, since the state dictates their bytes.
+// versionFile has the format version of all files below its directory, in decimal digits.  The
+// version is 1 if the file is missing.  The segments cannot have a mark of their own, since the state
+// dictates their bytes.
 const (
 	versionFile   = "version"
 	formatVersion = 1
