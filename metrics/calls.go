@@ -37,7 +37,7 @@ func (o Options) complete() (Options, error) {
 		o.Buckets = defaultBuckets
 	}
 	for i, b := range o.Buckets {
-		if math.IsNaN(b) || i > 0 && b <= o.Buckets[i-1] {
+		if math.IsNaN(b) || (i > 0 && b <= o.Buckets[i-1]) {
 			return o, fmt.Errorf("metrics: buckets %v: want rising numbers", o.Buckets)
 		}
 	}
@@ -50,7 +50,7 @@ const maxHandles = 10_000
 
 // Label values that stand for several names.
 const (
-	other     = "other"   // beyond MaxMethods
+	other     = "other"   // names beyond MaxMethods
 	unknown   = "unknown" // a method, or an object, that the daemon does not have
 	generated = "obj_*"   // ids that Pyro generated
 )
@@ -62,7 +62,7 @@ type Calls struct {
 	duration *prometheus.HistogramVec
 	sent     *prometheus.CounterVec
 	received *prometheus.CounterVec
-	conns    [7]prometheus.Counter // by core.ConnEvent
+	conns    [7]prometheus.Counter // indexed by core.ConnEvent
 
 	methods bounded[[2]string, *series]      // series of the methods that were called
 	handles bounded[[2]string, *methodCalls] // observers of the methods that may be called
@@ -146,7 +146,7 @@ func counter(name, help string) prometheus.Counter {
 	return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 }
 
-// register registers all or, on an error, none.
+// register registers all collectors, or none if one fails.
 func register(reg prometheus.Registerer, all ...prometheus.Collector) error {
 	for i, c := range all {
 		if err := reg.Register(c); err != nil {
@@ -210,7 +210,7 @@ var outcomes = [4]string{
 	core.CallOK: "ok", core.CallException: "exception", core.CallNotExecuted: "not_executed", core.CallUnknown: "unknown",
 }
 
-// series are those of one pair of object and method.
+// series holds the metrics of one object and method.
 type series struct {
 	outcomes       [4]prometheus.Counter
 	duration       prometheus.Observer
@@ -230,7 +230,8 @@ func (c *Calls) newSeries(key [2]string) *series {
 	return s
 }
 
-// bounded makes a value for each of the first keys, and one for all others.
+// bounded is a lazily filled map with at most limit keys.  Further keys share the value of the key
+// other.
 type bounded[K comparable, V any] struct {
 	limit int
 	other K

@@ -13,7 +13,7 @@ import (
 type Failover struct {
 	calls    *prometheus.CounterVec
 	duration *prometheus.HistogramVec
-	events   [6]*prometheus.CounterVec // by failover.Event
+	events   [6]*prometheus.CounterVec // indexed by failover.Event
 
 	groups bounded[string, *group]
 }

@@ -20,11 +20,11 @@ type rank struct {
 	created uint64
 }
 
-// largest returns what gets series of its own, and the others.
+// largest splits all into the items that get their own series, and the rest.
 //
-// Prometheus keeps a series of each that was ever chosen, so the choice should seldom change.
-// Sizes count by their order of magnitude, and the oldest come first among equals.  That also makes
-// the choice the same on all nodes.
+// Prometheus keeps a series for every item that was ever chosen, so the choice should seldom
+// change.  Sizes count by their order of magnitude, and the oldest come first among equals.  That
+// also makes the choice the same on all nodes.
 func largest[T any](all []T, of func(*T) rank) (own, others []*T) {
 	type ranked struct {
 		rank

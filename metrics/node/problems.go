@@ -31,7 +31,7 @@ func (problems) Describe(c chan<- *prometheus.Desc) { c <- problemCount }
 func (f problems) Collect(c chan<- prometheus.Metric) {
 	counts := map[[4]string]int{}
 	for _, k := range diagnosis.Kinds {
-		counts[[4]string{k.Name}] = 0 // so that zero problems differs from no data
+		counts[[4]string{k.Name}] = 0 // an explicit zero tells "no problems" from "no data"
 	}
 	for _, x := range f() {
 		labels := [4]string{x.Kind, x.Object, x.Topic, x.Subscription}
