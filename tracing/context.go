@@ -19,8 +19,8 @@ const (
 	traceState  = "tracestate"
 )
 
-// withParent returns a context for the span of a caller.  Its parent is the span in ctx, and
-// without one what [core.WithTraceContext] has set.
+// withParent returns the context for a client span.  The parent is the span in ctx, or else the
+// trace context from [core.WithTraceContext].
 func withParent(ctx context.Context) context.Context {
 	if trace.SpanContextFromContext(ctx).IsValid() {
 		return ctx
@@ -44,7 +44,7 @@ func (s span) outgoing(ctx context.Context) context.Context {
 	return ctx // a no-op provider leaves the caller's trace unchanged
 }
 
-// context returns the span as calls carry it.
+// context returns the span's trace context, for sending with a call.
 func (s span) context() core.TraceContext {
 	headers := propagation.MapCarrier{}
 	w3c.Inject(trace.ContextWithSpanContext(context.Background(), s.SpanContext()), headers)

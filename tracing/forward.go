@@ -33,7 +33,7 @@ type forwarder struct {
 
 // Forward implements core.Forwarder.
 func (f *forwarder) Forward(ctx context.Context, r *core.Forwarded) error {
-	if r.IsBound() { // the next item of a stream, which is no call
+	if r.IsBound() { // fetching a stream's next item gets no span
 		return f.Forwarder.Forward(ctx, r)
 	}
 	served, in := f.tracer.served(ctx, r.Method())

@@ -75,7 +75,7 @@ func (t *Tracer) Serve(ctx context.Context, member string, run func(ctx context.
 	ctx, s := t.served(ctx, member)
 	returned := false
 	defer func() {
-		if !returned { // a panic, of which the daemon makes an exception
+		if !returned { // the method panicked; the daemon turns that into an exception
 			s.SetStatus(codes.Error, "panic")
 			s.End()
 		}
@@ -98,7 +98,7 @@ func (t *Tracer) served(ctx context.Context, method string) (context.Context, sp
 // span is a span of a call.
 type span struct{ trace.Span }
 
-// start begins a span below that of ctx.
+// start begins a child of the span in ctx.
 func (t *Tracer) start(ctx context.Context, kind trace.SpanKind, object, method string, attributes ...attribute.KeyValue) (context.Context, span) {
 	if t.joins && !trace.SpanContextFromContext(ctx).IsValid() {
 		return ctx, span{trace.SpanFromContext(context.Background())}
@@ -139,7 +139,8 @@ func peer(addr net.Addr) []attribute.KeyValue {
 	return nil
 }
 
-// withReceipt returns the receipt of the calls with ctx, which may be the program's own.
+// withReceipt returns a context with a receipt.  It reuses the receipt that ctx already has, if
+// any.
 func withReceipt(ctx context.Context) (context.Context, *failover.Receipt) {
 	if r := failover.ReceiptFrom(ctx); r != nil {
 		return ctx, r
@@ -159,7 +160,7 @@ func (s span) failed(begun time.Time, tries []failover.Try) {
 	}
 }
 
-// answered ends the span of a caller.
+// answered ends a client span, with the call's outcome as its status code.
 func (s span) answered(err error) {
 	s.SetAttributes(semconv.RPCStatusCode(core.OutcomeOf(err).String()))
 	s.end(err)
