@@ -25,11 +25,11 @@ func CheckAddress(a string) (host string, err error) {
 // IsUnspecified reports whether a host stands for all addresses of a machine.
 func IsUnspecified(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return host == "" || err == nil && ip.Unmap().IsUnspecified()
+	return host == "" || (err == nil && ip.Unmap().IsUnspecified())
 }
 
 // IsLoopback reports whether a host is certainly this machine.
 func IsLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
-	return strings.EqualFold(host, "localhost") || err == nil && ip.Unmap().IsLoopback()
+	return strings.EqualFold(host, "localhost") || (err == nil && ip.Unmap().IsLoopback())
 }

@@ -42,9 +42,9 @@ type attempt struct {
 	err   error
 }
 
-// Connect offers connections to accept, one at a time, until that returns nil.  Accept owns each
-// connection that it gets.  If all routes fail, Connect returns the error of the name's.  An empty
-// service means none.
+// Connect offers connections to accept, one at a time, until accept returns nil.  Accept owns each
+// connection that it gets.  If all routes fail, Connect returns the error of dialing by name.  An
+// empty service means none.
 func (d *dialer) Connect(ctx context.Context, name, service string, accept func(attempt) error) error {
 	if isLiteral(name) {
 		conn, err := d.dial(ctx, "tcp", name)
@@ -118,8 +118,8 @@ func (r *race) startNext(ctx context.Context) {
 	}
 }
 
-// wantsService is false for a node that has been reached before.  If that one moves, it connects to this
-// one when it starts, so there is no need to search for it while it is down.
+// wantsService reports whether to dial the peer service.  That is unnecessary for a node that has
+// been reached before: if it moves, it connects to this node when it starts.
 func (r *race) wantsService(ctx context.Context) bool {
 	return r.service != "" && r.serviceDials < serviceTries && ctx.Err() == nil && !r.hints.get(r.name).verified
 }

@@ -21,7 +21,7 @@ import (
 
 const (
 	FrameHeaderBytes = 4 + 8 + 1
-	MaxFrameBytes    = 1<<20 + 132<<10 // without the length: the largest command, and what goes with it
+	MaxFrameBytes    = 1<<20 + 132<<10 // excludes the length field; fits the largest command and its overhead
 )
 
 // ErrProtocol means that the peer is no node, or runs an incompatible version.

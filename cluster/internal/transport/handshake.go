@@ -22,8 +22,8 @@ import (
 //	         answer:   status, cluster id, own id, text, lineage, last entry
 //
 // A string has its length as a uvarint before it.  A history has the number of its incarnations
-// before it; all of them are uvarints, and so is the index of the last entry.  An empty cluster id
-// is one that is not known yet.  An empty id of the node that is meant stands for any node.
+// before it; all of them are uvarints, and so is the index of the last entry.  An empty cluster id is
+// one that is not known yet.  An empty target id stands for any node.
 const (
 	Magic           = "PCLN"
 	ProtocolVersion = 2
@@ -38,13 +38,13 @@ type ConnKind uint8
 const (
 	KindRaft    ConnKind = 1
 	KindRequest ConnKind = 2
-	KindProbe   ConnKind = 3 // only tells which node answers
+	KindProbe   ConnKind = 3 // only identifies the node that answers
 )
 
-// RegistryGroup is the raft group of the name server.  A node may come to have others.
+// RegistryGroup is the raft group of the name server.  The handshake leaves room for other groups.
 const RegistryGroup = "registry"
 
-// Hello is what the dialing node says in the handshake.
+// Hello is the dialing node's handshake message.
 type Hello struct {
 	Kind     ConnKind
 	Group    string
@@ -66,8 +66,8 @@ const (
 	StatusVersion      Status = 2
 	// StatusRemoved says that the node that dialed was removed from the cluster.
 	StatusRemoved Status = 3
-	// StatusRefused refuses for now: the answering node is not the one that was meant, has no such
-	// raft group, or is no member of that cluster yet.
+	// StatusRefused is a temporary refusal: the answering node is not the target, has no such raft
+	// group, or is no member of that cluster yet.
 	StatusRefused Status = 4
 	// StatusDuplicate says that another process runs the node that dialed.
 	StatusDuplicate Status = 5
@@ -88,7 +88,7 @@ type Reply struct {
 // errRefused is the error of a handshake that may succeed later.
 var errRefused = errors.New("connection refused by node")
 
-// err returns what the answer means to the node that dialed.
+// err returns the dialing node's error for a reply, or nil if the connection is accepted.
 func (r *Reply) err(cluster string) error {
 	switch r.Status {
 	case StatusOK:
@@ -154,8 +154,8 @@ func WriteHandshake(w io.Writer, body []byte) error {
 	return err
 }
 
-// VersionError is the version of the node protocol that a peer has in place of this node's.  Nodes
-// of different versions do not talk to each other.
+// VersionError is a peer's protocol version, when it differs from this node's.  Nodes of different
+// versions do not talk to each other.
 type VersionError byte
 
 func (v VersionError) Error() string {
@@ -246,7 +246,7 @@ func (s *Port) answer(dialled *trackedConn) (*Hello, net.Conn, error) {
 	return p, conn, conn.SetDeadline(time.Time{})
 }
 
-// greet sends this node's hello and judges the answer.
+// greet sends this node's hello and checks the reply.
 func (s *Port) greet(conn net.Conn, kind ConnKind, target string) (*Reply, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ type Line struct {
 	conn   net.Conn
 	r      *bufio.Reader
 	out    []byte
-	forget func() bool // ends the watch of the line's context
+	forget func() bool // stops the context from closing the connection
 }
 
 // maxAnswer is the size of the largest frame that a line receives.
@@ -45,7 +45,7 @@ func (l *Line) Send(kind byte, body []byte) error {
 	return err
 }
 
-// ErrNotYet is the only error of Receive after which the line is still of use: to receive again.
+// ErrNotYet means that Receive timed out, and may be called again.  Any other error breaks the line.
 var ErrNotYet = errors.New("no answer yet")
 
 // Receive returns the answer to the last request, if all of it has come by that time.  The body is
@@ -54,7 +54,7 @@ func (l *Line) Receive(until time.Time) (kind byte, body []byte, err error) {
 	if err := l.conn.SetReadDeadline(until); err != nil {
 		return 0, nil, err
 	}
-	defer l.conn.SetReadDeadline(time.Time{}) // its timer would wake the process for nothing
+	defer l.conn.SetReadDeadline(time.Time{}) // a leftover deadline would wake the process needlessly
 	b, err := l.r.Peek(FrameHeaderBytes)
 	if err == nil {
 		n := binary.BigEndian.Uint32(b)

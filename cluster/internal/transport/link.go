@@ -19,13 +19,13 @@ type RequestKind uint8
 // Ping is a kind that every node answers at once, whatever the body.
 const Ping RequestKind = 7
 
-// ErrorDecoder returns the error that a response stands for whose code is not 0.
+// ErrorDecoder converts a response with a nonzero code to an error.
 type ErrorDecoder func(code byte, text string) error
 
 // Link is a multiplexed connection to another node for requests.  It is safe for concurrent use.
 type Link struct {
 	*mux
-	Peer   Reply // what the other node said in the handshake
+	Peer   Reply // the other node's handshake reply
 	decode ErrorDecoder
 }
 
@@ -60,7 +60,7 @@ func (l *Link) Call(ctx context.Context, kind RequestKind, body []byte,
 // Pool holds a node's links to the others, and dials them on demand.
 type Pool struct {
 	port    *Port
-	timeout time.Duration // bound of each dial and each write
+	timeout time.Duration // limits each dial and each write
 	// PingAfter is the keepalive period, see newMux; 0 disables keepalives.  Set it before the
 	// first use.
 	PingAfter time.Duration
@@ -68,7 +68,7 @@ type Pool struct {
 	wg        sync.WaitGroup
 
 	mu     sync.Mutex          // guards what follows
-	byKey  map[string]*dialing // by "id@address"
+	byKey  map[string]*dialing // keyed by "id@address"
 	closed bool
 }
 

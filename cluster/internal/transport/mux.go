@@ -22,7 +22,7 @@ type mux struct {
 	mu      sync.Mutex // guards what follows
 	number  uint64
 	pending map[uint64]chan frame
-	heard   uint64 // answers so far
+	heard   uint64 // number of responses received
 	closed  bool
 }
 
@@ -39,7 +39,7 @@ func newMux(conn net.Conn, timeout, pingAfter time.Duration, ping frame) *mux {
 	}
 }
 
-// Run hands out answers until the connection ends.
+// Run delivers responses to their callers until the connection ends.
 func (l *mux) Run() {
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -66,7 +66,7 @@ func (l *mux) Run() {
 		l.heard++
 		l.mu.Unlock()
 		if c != nil {
-			c <- f // has room for the one answer
+			c <- f // buffered, so this never blocks
 		}
 	}
 }
@@ -117,8 +117,8 @@ func (l *mux) roundTrip(ctx context.Context, giveUp <-chan struct{}, kind byte, 
 	}
 }
 
-// expect numbers a request.  It also returns how many answers the link has had, and where that to
-// this request will come.  The channel is nil if the link has ended.
+// expect registers a request.  It returns the request's number, the count of responses received so
+// far, and the channel for its response.  The channel is nil if the link has ended.
 func (l *mux) expect() (number, heard uint64, answer chan frame) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -130,7 +130,7 @@ func (l *mux) expect() (number, heard uint64, answer chan frame) {
 	return l.number, l.heard, answer
 }
 
-// forget gives a request up, and returns how many answers the link has had.
+// forget unregisters a request, and returns the count of responses received so far.
 func (l *mux) forget(number uint64) (heard uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -138,7 +138,7 @@ func (l *mux) forget(number uint64) (heard uint64) {
 	return l.heard
 }
 
-// watch closes a connection that the network has forgotten, see [newMux].
+// watch sends keepalives, and closes the connection if they go unanswered, see [newMux].
 func (l *mux) watch() {
 	seen := uint64(0)
 	for silent := 0; ; {
@@ -155,7 +155,7 @@ func (l *mux) watch() {
 			continue
 		}
 		silent++
-		if silent == 1 && !l.sendPing() || silent == 3 {
+		if (silent == 1 && !l.sendPing()) || silent == 3 {
 			l.conn.Close()
 			return
 		}

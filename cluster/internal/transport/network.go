@@ -38,7 +38,7 @@ func (s *Port) Resolve(ctx context.Context, address string) []string {
 	}
 	ips, err := s.c.Network.LookupHost(ctx, host)
 	if err != nil || len(ips) < 2 {
-		return []string{address} // dialing it tells what is wrong
+		return []string{address} // the dial will report any DNS error
 	}
 	all := make([]string, len(ips))
 	for i, ip := range ips {

@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
-// Bounds of the port that nodes share.
+// Limits of the node-to-node port.
 const (
 	maxConns         = 1024
 	handshakeTimeout = 5 * time.Second
@@ -44,15 +44,15 @@ type Config struct {
 
 // Handler is the node's side of the handshake, and serves its requests.
 type Handler struct {
-	// Hello returns what this node says when it dials.
+	// Hello returns this node's handshake message for a connection that it dials.
 	Hello func(ConnKind) Hello
-	// Admit judges the hello of a node that dialed this one.
+	// Admit accepts or rejects the hello of a node that dialed this one.
 	Admit func(*Hello) Reply
 	// IsMember reports whether an admitted hello has the id and the address of a member.
 	IsMember func(*Hello) bool
-	// Verify judges the process that accepted a connection of this node at address.
+	// Verify checks the process that accepted a connection of this node at address.
 	Verify func(address string, r *Reply) (status Status, why string)
-	// Refused is told of each reply that refuses this node.
+	// Refused is called with each reply that refuses this node.
 	Refused func(ConnKind, *Reply, error)
 	// Serve handles a connection for requests until it ends.
 	Serve func(context.Context, net.Conn, *Hello)
@@ -146,7 +146,7 @@ func (s *Port) track(conn net.Conn) (*trackedConn, bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || len(s.conns) >= maxConns && !s.dropStrangerLocked() || s.c.Cut != nil && s.c.Cut() {
+	if s.closed || (len(s.conns) >= maxConns && !s.dropStrangerLocked()) || (s.c.Cut != nil && s.c.Cut()) {
 		conn.Close()
 		return nil, false
 	}
@@ -156,8 +156,8 @@ func (s *Port) track(conn net.Conn) (*trackedConn, bool) {
 }
 
 // dropStrangerLocked makes room for a connection by closing a random one whose peer has not
-// identified itself yet.  A node does so within milliseconds, so a client that opens connections
-// and stays silent mostly loses its own.
+// identified itself yet.  A node does so within milliseconds, so a client that opens connections and
+// stays silent mostly evicts its own connections.
 func (s *Port) dropStrangerLocked() bool {
 	for conn := range s.conns {
 		if c, ok := conn.(*trackedConn); ok && c.node == "" {
@@ -174,8 +174,8 @@ type trackedConn struct {
 	net.Conn
 	stream *Port
 	peeked []byte // bytes that peek took, and Read returns first
-	// node and history are those of the process at the other end, once it has said so.  Port.mu
-	// guards them.
+	// node and history identify the process at the other end, after the handshake.  Port.mu guards
+	// them.
 	node    string
 	history []uint64
 }
@@ -204,8 +204,8 @@ func (s *Port) identify(c *trackedConn, node string, l []uint64) {
 	c.node, c.history = node, l
 }
 
-// Sever closes the connections with processes that claim to run a node, except those whose history
-// keep accepts.
+// Sever closes each connection with the given node, unless keep returns true for the history of the
+// process at its other end.
 func (s *Port) Sever(node string, keep func([]uint64) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -247,9 +247,9 @@ func (s *Port) handle(conn *trackedConn) {
 	}
 }
 
-// connectOnce dials a node and shakes hands, with or without TLS.  It resolves names anew each
-// time.  The target is the id of the node that is meant; empty means any node.  If the other node
-// refused, its reply comes with the error.
+// connectOnce dials a node and shakes hands, with or without TLS.  It resolves names anew each time.
+// The target is the id of the expected node; empty means any node.  If the other node refused, its
+// reply comes with the error.
 func (s *Port) connectOnce(ctx context.Context, kind ConnKind, address, target string,
 	secured bool) (conn net.Conn, reply *Reply, err error) {
 	service := s.c.PeerService
@@ -354,9 +354,9 @@ func (s *Port) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn
 	return nil, err
 }
 
-// snapshotIdle is for how many request timeouts the sender of a snapshot waits without progress.
-// Raft allows one timeout for each 256 KiB of the whole snapshot, which is 20 minutes for 100 MiB.
-// This is its allowance for the 4 MiB that may still be in the socket after the last write.
+// snapshotIdle is the idle timeout for sending a snapshot, in request timeouts.  Raft allows one
+// timeout for each 256 KiB of the whole snapshot, which is 20 minutes for 100 MiB.  This is its
+// allowance for the 4 MiB that may still be in the socket after the last write.
 const snapshotIdle = 16
 
 // Addr implements net.Listener with the advertised name, which need not be resolvable yet.

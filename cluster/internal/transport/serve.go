@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	maxRequests = 512 // of one connection that are handled at a time
-	// largeRequest is how many bytes of a request count as one more, so that large ones do not fill
-	// the memory.
+	maxRequests = 512 // concurrent requests per connection
+	// largeRequest bounds memory: a request takes one more of the maxRequests slots for each
+	// largeRequest bytes.
 	largeRequest = 64 << 10
 )
 
@@ -24,12 +24,12 @@ type Server struct {
 	// Handle returns the response to a request.  Its context ends with the request's timeout, or with
 	// the connection.
 	Handle func(ctx context.Context, kind RequestKind, body []byte) ([]byte, error)
-	// Code returns the code, not 0, by which the caller's [ErrorDecoder] knows an error of Handle.
+	// Code maps an error of Handle to a nonzero code for the caller's [ErrorDecoder].
 	Code func(error) byte
 	// Quick reports whether requests of a kind never block.  The reading goroutine handles those
 	// itself, and each other request gets a goroutine.
 	Quick   func(RequestKind) bool
-	Timeout time.Duration // of writing a response, and the idle deadline during a request
+	Timeout time.Duration // write timeout of a response, and idle timeout while a request is read
 }
 
 // maxErrorBytes bounds the text of an error in a response.
@@ -46,8 +46,8 @@ func (s Server) respond(ctx context.Context, f frame) (code byte, body []byte) {
 	return 0, body
 }
 
-// Serve answers the requests of a connection until that ends, and returns when all handlers have.
-// The end of ctx only ends the contexts of the handlers: close conn, too.
+// Serve answers requests until the connection ends, and then waits for all handlers.  Canceling ctx
+// cancels only the handlers, so the caller must close conn too.
 func (s Server) Serve(ctx context.Context, conn net.Conn) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	in := &idleReader{Conn: conn, Timeout: s.Timeout}

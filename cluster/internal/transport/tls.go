@@ -42,8 +42,7 @@ func (o TLS) Enabled() bool { return o.Config != nil || o.Source != nil }
 // MayBePlain reports whether another node may talk to this one without TLS.
 func (o TLS) MayBePlain() bool { return !o.Enabled() || o.Optional }
 
-// Current returns a copy of the configuration that holds now.  Nodes have no need of TLS before
-// 1.3.
+// Current returns a copy of the current configuration, which requires at least TLS 1.3.
 func (o TLS) Current() *tls.Config {
 	c := o.Config
 	if o.Source != nil {
@@ -54,15 +53,16 @@ func (o TLS) Current() *tls.Config {
 	return c
 }
 
-// server verifies the certificate of a node that dials.  Whether it is one of a node is checked
-// by [Port.secure] after the handshake, because an alert of TLS could not say what is missing.
+// server returns the configuration for accepting connections, which requires a client certificate.
+// [Port.secure] checks the node URI after the handshake, because a TLS alert could not say what is
+// missing.
 func (o TLS) server() *tls.Config {
 	c := o.Current()
 	c.ClientAuth = tls.RequireAndVerifyClientCert
 	return c
 }
 
-// client verifies the certificate of the node that was dialed, and that it is one of a node.
+// client returns the configuration for dialing host, which requires a node certificate of the peer.
 func (o TLS) client(host string) *tls.Config {
 	c := o.Current()
 	if c.ServerName == "" {
@@ -113,7 +113,7 @@ func explainDial(err error) error {
 	return err
 }
 
-// explainAlert says what an alert of TLS from the other side means here.
+// explainAlert adds an explanation to a TLS alert from the peer.
 func explainAlert(err error) error {
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
 		return fmt.Errorf("the other node does not accept this one's certificate, and its log says why: %w",
@@ -144,15 +144,15 @@ func (s *Port) secure(conn *trackedConn) (secured net.Conn, refusal, err error) 
 	return conn, nil, nil
 }
 
-// refuseTLS answers a node that speaks TLS to this one, which has no certificates.  The answer is a
-// plain one.  A node with TLSOptional learns from it that it may try without TLS.
+// refuseTLS answers a node that speaks TLS to this one, which has no certificates.  The answer is
+// sent in plain text.  A node with TLSOptional learns from it that it may try without TLS.
 func refuseTLS(conn net.Conn) error {
 	var header [5]byte // type, version and length of the record
 	if _, err := io.ReadFull(conn, header[:]); err != nil {
 		return err
 	}
-	// Closing a connection with bytes unread would take the answer back, so the whole record is
-	// read.
+	// Read the whole record.  Closing with unread bytes would reset the connection and discard the
+	// reply.
 	if _, err := io.CopyN(io.Discard, conn, int64(binary.BigEndian.Uint16(header[3:]))); err != nil {
 		return err
 	}
