@@ -9,14 +9,13 @@ import (
 	"syscall"
 )
 
-// command is a shell command that the user's environment gives, with a %s for each thing it has to
-// be told.
+// command is a shell command from an environment variable, with a %s for each argument.
 type command struct {
 	variable string
 	text     string // empty: not given
 }
 
-// parseCommand checks that a command has as many places as there are things to be told.
+// parseCommand checks that a command has one %s for each expected argument.
 func parseCommand(variable, text string, of ...string) (command, error) {
 	if got := strings.Count(text, "%s"); text != "" && got != len(of) {
 		return command{}, fmt.Errorf("%s is %q, with %d %%s: write one %%s for %s", variable, text, got, strings.Join(of, ", then one for "))
@@ -24,7 +23,7 @@ func parseCommand(variable, text string, of ...string) (command, error) {
 	return command{variable, text}, nil
 }
 
-// missing says which commands have to be given; it is empty if all are.
+// missing returns a hint that names the unset commands, or "" if all are set.
 func missing(commands []command) string {
 	var variables []string
 	for _, c := range commands {
@@ -38,7 +37,7 @@ func missing(commands []command) string {
 	return "set " + strings.Join(variables, " and ")
 }
 
-// filled returns the command with args, quoted, in its places.
+// filled returns the command with each %s replaced by a quoted argument.
 func (c command) filled(args ...string) string {
 	parts := strings.Split(c.text, "%s")
 	var b strings.Builder
@@ -51,10 +50,10 @@ func (c command) filled(args ...string) string {
 	return b.String()
 }
 
-// run runs the command.  What it leaves running in the background, as the start of a machine may,
-// is left alone.
+// run runs the command.  It leaves background processes running, such as a machine that the command
+// has started.
 func (c command) run(ctx context.Context, args ...string) error {
-	// A file, not a pipe: a pipe is at its end only when all who inherited it have ended.
+	// Use a file for the output.  A pipe would stay open until all background processes had exited.
 	out, err := os.CreateTemp("", "story-command-")
 	if err != nil {
 		return err

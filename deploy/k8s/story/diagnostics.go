@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// diagnose writes what Kubernetes knows of the namespace to files in dir: events, objects, and the
-// logs of all pods.
+// diagnose writes the state of the namespace to files in dir: events, objects, and the logs of all
+// pods.
 func (s *story) diagnose(ctx context.Context, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -17,7 +17,7 @@ func (s *story) diagnose(ctx context.Context, dir string) error {
 	save := func(name string, args ...string) {
 		out, err := s.kube.run(ctx, args...)
 		if err != nil {
-			out += err.Error() + "\n" // what could not be had is part of the picture
+			out += err.Error() + "\n" // the failure is useful for the diagnosis too
 		}
 		errs = append(errs, os.WriteFile(filepath.Join(dir, name), []byte(out), 0o644))
 	}

@@ -12,11 +12,10 @@ import (
 	"time"
 )
 
-// wantNodes is how many Kubernetes nodes have to take pods: each of three nodes of ours wants one
-// of its own.
+// wantNodes is the number of schedulable Kubernetes nodes needed: one for each pyro-cluster node.
 const wantNodes = 3
 
-// install brings everything up, the load at last, and appends its row to res.
+// install deploys the cluster, then starts the load.  It appends its row to res.
 func (s *story) install(ctx context.Context, res *result) error {
 	began := time.Now()
 	r := &row{Step: "install"}
@@ -35,9 +34,8 @@ func (s *story) install(ctx context.Context, res *result) error {
 	return s.observe(ctx)
 }
 
-// chooseWatch chooses the Kubernetes node for the observer.  The first one with the cluster's DNS
-// is best: a node that is crashed had better not take that along, since a cluster's DNS is not what
-// the story is about.
+// chooseWatch chooses the Kubernetes node for the observer.  It prefers a node that runs the
+// cluster's DNS: the observer's node is never crashed, and DNS outages are not under test.
 func (s *story) chooseWatch(ctx context.Context, res *result) error {
 	nodes, err := s.kube.nodes(ctx)
 	if err != nil {
@@ -65,7 +63,7 @@ func watchOf(nodes []kubeNode, dns []pod) string {
 	return nodes[0].Meta.Name
 }
 
-// apply loads the image and applies the manifests in a namespace of the story's own.
+// apply loads the image and applies the manifests in a namespace of the test's own.
 func (s *story) apply(ctx context.Context) error {
 	if s.opts.imageLoad.text != "" {
 		s.say("loading %s", s.opts.archive)
@@ -115,7 +113,7 @@ var imageLine = regexp.MustCompile(`(?m)^( *(?:- )?image: ).*$`)
 
 // withImage puts an image into all containers of manifests.
 func withImage(manifests, image string) string {
-	quoted, _ := json.Marshal(image) // JSON's strings are YAML's
+	quoted, _ := json.Marshal(image) // a JSON string is valid YAML
 	return imageLine.ReplaceAllString(manifests, "${1}"+strings.ReplaceAll(string(quoted), "$", "$$"))
 }
 
@@ -153,7 +151,7 @@ func (s *story) observe(ctx context.Context) error {
 	})
 }
 
-// checkFile is for files that are given by name.
+// checkFile checks that the path in a flag exists, and is not a directory.
 func checkFile(flag, path string) error {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -20,8 +20,7 @@ type kubectl struct {
 	namespace string
 }
 
-// findKubectl looks for the program and for a cluster that answers it, and returns the version of
-// that.
+// findKubectl locates kubectl, checks that a cluster answers, and returns the cluster's version.
 func findKubectl(ctx context.Context, program, namespace string) (kubectl, string, error) {
 	path, err := exec.LookPath(program)
 	if err != nil {
@@ -39,18 +38,18 @@ func findKubectl(ctx context.Context, program, namespace string) (kubectl, strin
 	return k, v.ServerVersion.GitVersion, nil
 }
 
-// kubectlError is what kubectl had to say when it failed.
+// kubectlError is the failure of a kubectl command.
 type kubectlError struct {
-	verb   string // and what it was done to
+	verb   string // the subcommand and its object
 	stderr string
 	err    error
 }
 
-// Error implements error in one line: the last thing that was said is the reason.
+// Error implements error.  It gives the last line of stderr as the reason.
 func (e *kubectlError) Error() string {
 	lines := slices.DeleteFunc(strings.Split(e.stderr, "\n"), func(l string) bool { return strings.TrimSpace(l) == "" })
 	reason := e.err.Error()
-	// The exit code of a remote command is no reason if the command gave one.
+	// Prefer a remote command's own message to kubectl's line about its exit code.
 	lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, "command terminated with exit code") })
 	if len(lines) > 0 {
 		reason = lines[len(lines)-1]
@@ -60,13 +59,14 @@ func (e *kubectlError) Error() string {
 
 func (e *kubectlError) Unwrap() error { return e.err }
 
-// killedAfter is how long a kubectl that was told to end may take.
+// killedAfter is the grace period between SIGTERM and SIGKILL.
 const killedAfter = 3 * time.Second
 
-// command is kubectl with these arguments.  It ends with ctx, by SIGTERM first.
+// command returns a kubectl command that gets SIGTERM when ctx ends.
 func (k kubectl) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, k.path, append([]string{"--namespace", k.namespace}, args...)...)
-	// Ctrl-C in the terminal is for the story, which ends its children in order.
+	// A separate process group keeps Ctrl-C from reaching kubectl.  The test stops its children
+	// gracefully itself.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = killedAfter
@@ -78,7 +78,7 @@ func (k kubectl) run(ctx context.Context, args ...string) (string, error) {
 	return k.feed(ctx, nil, args...)
 }
 
-// feed is run with a standard input.
+// feed is like run, with stdin as the standard input.
 func (k kubectl) feed(ctx context.Context, stdin io.Reader, args ...string) (string, error) {
 	var stdout, stderr bytes.Buffer
 	cmd := k.command(ctx, args...)
@@ -89,10 +89,10 @@ func (k kubectl) feed(ctx context.Context, stdin io.Reader, args ...string) (str
 	return stdout.String(), nil
 }
 
-// verbOf is the beginning of a command that tells which one it was.
+// verbOf returns the first words of a command, to identify it in errors.
 func verbOf(args []string) string {
 	words := args
-	if i := slices.Index(args, "--"); i >= 0 { // of a remote command the program and what it does
+	if i := slices.Index(args, "--"); i >= 0 { // for a remote command, name the program and its subcommand
 		words = append([]string{args[0]}, args[i+1:min(len(args), i+5)]...)
 	}
 	words = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return strings.HasPrefix(w, "-") })

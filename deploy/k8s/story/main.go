@@ -1,9 +1,9 @@
-// Story installs pyro-cluster on the Kubernetes of KUBECONFIG and does to it what happens to
-// programs there: updates, kills, a node that crashes, drains, scaling, while a load test calls and
-// names are registered.  Then it does the like to the Python banks of examples/kubernetes, and
-// restores a backup.  It prints what callers noticed, and exits with 1 if a call failed in a planned
-// step, or if a registration or a deposit was lost or doubled in any.  "make test-kube" runs it;
-// CONTRIBUTING.md tells how to give it what it needs.
+// Story is the end-to-end test on Kubernetes.  It installs pyro-cluster in the cluster of
+// KUBECONFIG, and puts it through updates, kills, a node crash, drains and scaling, while a load
+// test makes calls and names are registered.  It then does much the same to the Python banks of
+// examples/kubernetes, and restores a backup.  It prints what callers noticed.  It exits with 1 if
+// a call failed in a planned step, or if a registration or a deposit was lost or doubled in any
+// step.  "make test-kube" runs it; CONTRIBUTING.md describes the setup.
 package main
 
 import (
@@ -22,14 +22,14 @@ import (
 	"time"
 )
 
-// cleanupTimeout bounds what is done after the end, each part of it.
+// cleanupTimeout limits each step of the cleanup.
 const cleanupTimeout = 2 * time.Minute
 
-// options are what the user says.
+// options holds the flags and environment variables.
 type options struct {
 	kubectl   string // program
 	manifests string // folder of a kustomization
-	image     string // empty: that of the manifests
+	image     string // empty keeps the image of the manifests
 	archive   string
 	namespace string
 	out       string // folder for results; empty: none
@@ -37,7 +37,7 @@ type options struct {
 	only      []string
 	rate      float64       // calls a second
 	names     float64       // registrations a second, at most
-	limit     time.Duration // for anything that is waited for
+	limit     time.Duration // timeout of each wait
 	keep      bool
 
 	bankArchives []string
@@ -102,7 +102,7 @@ func parseOptions(args []string, getenv func(string) string, stderr io.Writer) (
 	return o, nil
 }
 
-// Bounds that keep a slip of the finger from taking a cluster down.
+// Bounds that keep a typo from taking a cluster down.
 const (
 	maxRate  = 100_000
 	maxNames = 1000
@@ -150,8 +150,8 @@ func (o *options) commands(getenv func(string) string) error {
 	return checkFile("-archive", o.archive)
 }
 
-// run is the whole program.  Whatever happens, what it did to the cluster is undone before it
-// returns.
+// run is the whole program.  It undoes its changes to the cluster before it returns, even after an
+// error.
 func run(ctx context.Context, args []string, getenv func(string) string, stdout, stderr io.Writer) error {
 	opts, err := parseOptions(args, getenv, stderr)
 	if err != nil {
@@ -179,7 +179,8 @@ func run(ctx context.Context, args []string, getenv func(string) string, stdout,
 	return errors.Join(err, res.err(), s.save(res, report, stdout), s.cleanUp(ctx))
 }
 
-// play installs and tells the story.  The load test's report is nil if it did not come to its end.
+// play installs the cluster and runs the steps.  It returns the load test's report, or nil if the
+// load test did not finish.
 func (s *story) play(ctx context.Context, res *result) (json.RawMessage, error) {
 	if err := s.install(ctx, res); err != nil {
 		return nil, fmt.Errorf("install: %w", err)
@@ -206,14 +207,15 @@ func (s *story) play(ctx context.Context, res *result) (json.RawMessage, error) 
 	return report, s.playBanks(ctx, steps[firstBank:], res)
 }
 
-// cleanUp undoes what the story did, also after Ctrl-C.
+// cleanUp undoes the test's changes, even after Ctrl-C.
 func (s *story) cleanUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*cleanupTimeout)
 	defer cancel()
 	return s.putRight(ctx)
 }
 
-// sayDiagnosed keeps what tells why the story went wrong, before it is gone.
+// sayDiagnosed saves diagnostics and prints their location.  It must run before cleanUp removes the
+// namespace.
 func (s *story) sayDiagnosed(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// What the story reads of Kubernetes' objects.
+// The fields of Kubernetes objects that the test reads.
 type (
 	meta struct {
 		Name              string            `json:"name"`
@@ -98,10 +98,10 @@ func (n kubeNode) takesPods() bool {
 	return isTrue(n.Status.Conditions, ready) && !n.Spec.Unschedulable && !tainted
 }
 
-// ref is how kubectl is told of it.
+// ref returns the workload's kind/name, for kubectl.
 func (w workload) ref() string { return strings.ToLower(w.Kind) + "/" + w.Meta.Name }
 
-// selector selects its pods.
+// selector returns the label selector of the workload's pods.
 func (w workload) selector() string {
 	var parts []string
 	for key, value := range w.Spec.Selector.MatchLabels {
@@ -153,10 +153,11 @@ func (k kubectl) one(ctx context.Context, kind string) (workload, error) {
 	return l.Items[0], nil
 }
 
-// pollEvery is how often the story looks for what it waits for.
+// pollEvery is the polling interval of waitFor.
 const pollEvery = 500 * time.Millisecond
 
-// waitFor polls until problem is empty.  The error of one that lasts says what it was.
+// waitFor polls until problem returns "" and no error.  After limit, it fails with the last
+// problem.
 func waitFor(ctx context.Context, limit time.Duration, what string, problem func(ctx context.Context) (string, error)) error {
 	late := fmt.Errorf("not within %v", limit)
 	waiting, cancel := context.WithTimeoutCause(ctx, limit, late)

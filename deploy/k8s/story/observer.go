@@ -16,22 +16,22 @@ var observerManifest string
 
 const (
 	observerName   = "story-observer"
-	controlAddress = "localhost:9094" // in the pod: only "kubectl exec" gets there
+	controlAddress = "localhost:9094" // reachable only inside the pod, through "kubectl exec"
 	controlObject  = "PYRO:loadtest.control@" + controlAddress
-	program        = "/pyro-cluster" // in the image
+	program        = "/pyro-cluster" // path in the image
 
 	callTimeout     = 5 * time.Second
 	registerTimeout = 5 * time.Second
 	listTimeout     = 30 * time.Second
 )
 
-// observer is the pod from which the story watches: it makes the load, and commands run in it.
+// observer is the pod that generates the load and runs the test's client commands.
 type observer struct {
 	kube kubectl
 	ns   string // the addresses of the name server, as the object servers know them
 }
 
-// observerValues are what the manifest leaves open.
+// observerValues are the parameters of the manifest template.
 type observerValues struct {
 	Name, Node, Image, Group, NS, Work, Control string
 	Rate                                        float64
@@ -54,12 +54,12 @@ func (o observer) pyro(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(out), err
 }
 
-// asked runs a command that asks the name server.
+// asked runs a pyro-cluster command with --ns set.
 func (o observer) asked(ctx context.Context, args ...string) (string, error) {
 	return o.pyro(ctx, append(args, "--ns", o.ns)...)
 }
 
-// phase is what the load test saw in a span of the story.
+// phase is the load test's result for one step.
 type phase struct {
 	Name   string           `json:"name"`
 	From   float64          `json:"from_s"`
@@ -103,8 +103,8 @@ func (o observer) end(ctx context.Context, limit time.Duration) (json.RawMessage
 	return reportIn(log)
 }
 
-// reportIn finds the report in the log of the load test: progress comes before it, and perhaps a
-// verdict behind it.
+// reportIn extracts the JSON report from the load test's log, where progress precedes it and a
+// verdict may follow.
 func reportIn(log string) (json.RawMessage, error) {
 	_, text, ok := strings.Cut("\n"+log, "\n{")
 	if !ok {
@@ -133,7 +133,7 @@ func (o observer) registerStream(ctx context.Context) (*stream, error) {
 	return &stream{in, out, cmd.Wait}, cmd.Start()
 }
 
-// names lists what is registered below the story's prefix, as of now.
+// names returns the URIs of the names that are registered below namePrefix.
 func (o observer) names(ctx context.Context) (map[string]string, error) {
 	out, err := o.asked(ctx, "ns", "list", "--prefix", namePrefix, "--output", "json", "--timeout", listTimeout.String())
 	if err != nil {
@@ -153,8 +153,7 @@ func (o observer) names(ctx context.Context) (map[string]string, error) {
 	return names, nil
 }
 
-// leader returns the name of the pod that leads: the first label of the address under which it is
-// known.
+// leader returns the name of the leader's pod, which is the first DNS label of its address.
 func (o observer) leader(ctx context.Context) (string, error) {
 	address, err := o.asked(ctx, "cluster", "leader")
 	name, _, _ := strings.Cut(address, ".")

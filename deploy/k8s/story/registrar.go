@@ -13,18 +13,17 @@ import (
 	"time"
 )
 
-// registrar registers one new name after the other during the whole story, and remembers those
-// whose registration was acknowledged.
+// registrar registers new names throughout the test, and remembers the acknowledged ones.
 type registrar struct {
 	start  func(ctx context.Context) (*stream, error)
-	every  time.Duration // a name
-	answer time.Duration // how long one may take
+	every  time.Duration // interval between registrations
+	answer time.Duration // timeout of one registration
 
 	mu      sync.Mutex // protects what follows
 	next    int
 	acked   map[string]string // URIs by name
-	figures registrations     // since they were last taken
-	since   time.Time         // when the first name was begun of those without an answer since the last good one; zero if there is none
+	figures registrations     // counts since the last take
+	since   time.Time         // start of the first registration after the last success; zero if none
 }
 
 // stream is "ns register --from -" inside the cluster: it reads lines and answers each with one,
@@ -35,17 +34,17 @@ type stream struct {
 	wait func() error // called when out has ended
 }
 
-// registrations are what came of some names.
+// registrations counts the outcomes of registrations.
 type registrations struct {
 	good, failed int
 	gap          time.Duration // the longest time without an acknowledgement, from when a registration began
-	reason       string        // why the last one failed
+	reason       string        // error of the last failure
 }
 
 // The names are below a prefix, so that they can be listed alone.
 const namePrefix = "story."
 
-const restartPause = 200 * time.Millisecond // before a stream that ended is begun again
+const restartPause = 200 * time.Millisecond // delay before a stream is restarted
 
 func newRegistrar(every, answer time.Duration, start func(ctx context.Context) (*stream, error)) *registrar {
 	return &registrar{start: start, every: every, answer: answer, acked: make(map[string]string)}
@@ -68,7 +67,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// session registers names over one stream until that or ctx ends, or an answer stays away.
+// session registers names over one stream, until the stream or ctx ends or a reply times out.
 func (r *registrar) session(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -84,10 +83,10 @@ func (r *registrar) session(ctx context.Context) {
 		for in := bufio.NewScanner(s.out); in.Scan(); {
 			select {
 			case lines <- in.Text():
-			case <-ctx.Done(): // nobody listens; the rest is read, so that the other end is not held up
+			case <-ctx.Done(): // keep reading, or the writer would block
 			}
 		}
-		_ = s.wait() // how it ended was said in its output
+		_ = s.wait() // the output has already reported any error
 	})
 	tick := time.NewTicker(r.every)
 	defer tick.Stop()
@@ -128,7 +127,7 @@ func (r *registrar) one(ctx context.Context, feed io.Writer, lines <-chan string
 				r.failed(ctx, strings.TrimPrefix(line, "pyro-cluster: ns register: "))
 				return !ends(lines)
 			}
-			// kubectl's own remarks are no answer
+			// other lines are kubectl's own messages
 		case <-late.C:
 			r.failed(ctx, fmt.Sprintf("no answer in %v", r.answer))
 			return false
@@ -138,8 +137,7 @@ func (r *registrar) one(ctx context.Context, feed io.Writer, lines <-chan string
 	}
 }
 
-// ends waits a moment whether a stream that refused a name ends with that, as it does when no node
-// answers.
+// ends reports whether the stream ends shortly after a refusal, as it does when no node answers.
 func ends(lines <-chan string) bool {
 	t := time.NewTimer(restartPause)
 	defer t.Stop()
@@ -175,10 +173,10 @@ func (r *registrar) good(name, uri string) {
 	r.since = time.Time{}
 }
 
-// failed notes a registration without a good answer.  Its name may be registered or not; the story
-// asks nothing of it.
+// failed counts a failed registration.  Its outcome is unknown, so the test does not check that
+// name.
 func (r *registrar) failed(ctx context.Context, reason string) {
-	if ctx.Err() != nil { // cut off by the story itself
+	if ctx.Err() != nil { // the test itself has canceled the registration
 		return
 	}
 	r.mu.Lock()
@@ -187,8 +185,7 @@ func (r *registrar) failed(ctx context.Context, reason string) {
 	r.figures.reason = reason
 }
 
-// take returns what came of the names since it was last called.  A wait that still goes on counts
-// up to now.
+// take returns the counts since the last take, and resets them.  An open gap counts up to now.
 func (r *registrar) take() registrations {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -210,14 +207,14 @@ func (r *registrar) noneYet() string {
 	return "none yet: " + cmp.Or(r.figures.reason, "no answer")
 }
 
-// acknowledged are the names of which nothing may get lost any more, with their URIs.
+// acknowledged returns the acknowledged names with their URIs.  None of them may be lost.
 func (r *registrar) acknowledged() map[string]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.acked)
 }
 
-// lost compares the names that were acknowledged with those that are there.
+// lost returns the acknowledged names that are missing from there, or have another URI.
 func lost(acked, there map[string]string) []string {
 	var names []string
 	for name, uri := range acked {

@@ -14,52 +14,52 @@ import (
 // Schema is the version of the JSON of a result.  Fields may be added without a change of it.
 const Schema = "pyro-cluster/kubernetes-story/1"
 
-// result is what came of the story.
+// result is the outcome of the test.
 type result struct {
 	Schema     string    `json:"schema"`
 	Started    time.Time `json:"started"`
 	Kubernetes string    `json:"kubernetes"` // version
-	Nodes      int       `json:"nodes"`      // of Kubernetes
+	Nodes      int       `json:"nodes"`      // number of schedulable Kubernetes nodes
 	Image      string    `json:"image"`
-	Rate       float64   `json:"rate"`  // calls a second that were due
+	Rate       float64   `json:"rate"`  // offered calls per second
 	Names      float64   `json:"names"` // registrations a second, at most
 	Steps      []*row    `json:"steps"`
 	BankSteps  []bankRow `json:"bank_steps,omitempty"`
 	// Ledger says why calls that ran twice or were lost are not counted.
 	Ledger string `json:"ledger"`
-	// Doubts are what the load test says against itself, such as a rate that was not kept.
+	// Doubts are the load test's own problems, such as a rate that was not sustained.
 	Doubts []string `json:"doubts"`
-	Missed []string `json:"missed"` // targets
-	OK     bool     `json:"ok"`     // the story went to its end, and no target was missed
+	Missed []string `json:"missed"` // the targets that were missed
+	OK     bool     `json:"ok"`     // the test finished, and missed no target
 }
 
-// ledgerOff is in every result: a pod takes its ledger with it.
+// ledgerOff explains in every result why there is no ledger.
 const ledgerOff = "off: a pod's ledger goes with the pod, so calls that ran twice or were lost are not counted here; the load test counts them where processes keep their disk"
 
-// row is what came of one step.
+// row is the result of one step.
 type row struct {
 	Step    string  `json:"step"`
 	Planned bool    `json:"planned"`           // no call and no registration may fail
-	NotRun  string  `json:"not_run,omitempty"` // why
+	NotRun  string  `json:"not_run,omitempty"` // why the step was skipped
 	Note    string  `json:"note,omitempty"`
-	Seconds float64 `json:"seconds"` // until everything was ready again
+	Seconds float64 `json:"seconds"` // time until everything was ready again
 
-	Measured    bool             `json:"measured"` // there was a load
-	Calls       int64            `json:"calls"`    // good and failed
+	Measured    bool             `json:"measured"` // true if the step ran under load
+	Calls       int64            `json:"calls"`    // successful and failed calls together
 	FailedCalls int64            `json:"failed_calls"`
 	Errors      map[string]int64 `json:"errors"`         // failed calls by kind
-	GapMS       float64          `json:"longest_gap_ms"` // without a good call
+	GapMS       float64          `json:"longest_gap_ms"` // longest time without a successful call
 
 	Registered          int      `json:"registered"`
 	FailedRegistrations int      `json:"failed_registrations"`
-	RegistrationError   string   `json:"registration_error,omitempty"` // of the last one that failed
+	RegistrationError   string   `json:"registration_error,omitempty"` // error of the last failed registration
 	RegistrationGapMS   float64  `json:"longest_registration_gap_ms"`
-	Acknowledged        int      `json:"acknowledged"`       // names since the story began
-	Lost                int      `json:"lost_registrations"` // of these
+	Acknowledged        int      `json:"acknowledged"`       // names acknowledged since the test began
+	Lost                int      `json:"lost_registrations"` // acknowledged names that are missing
 	LostNames           []string `json:"lost_names,omitempty"`
 }
 
-// maxLostNames bounds how many are listed.
+// maxLostNames limits the length of LostNames.
 const maxLostNames = 10
 
 func (r *row) addPhase(p phase) {
@@ -105,7 +105,7 @@ func kinds(errors map[string]int64) string {
 	return strings.Join(texts, ", ")
 }
 
-// judge completes the result.  err is what ended the story before its end, or nil.
+// judge completes the result.  err is the error that aborted the test, or nil.
 func (r *result) judge(err error) {
 	r.Schema, r.Ledger = Schema, ledgerOff
 	r.Missed = []string{}
@@ -118,7 +118,7 @@ func (r *result) judge(err error) {
 	r.OK = err == nil && len(r.Missed) == 0
 }
 
-// errMissed begins the one line for a story that missed a target.
+// errMissed is wrapped by the error of a test that missed a target.
 var errMissed = errors.New("missed")
 
 func (r *result) err() error {
@@ -170,8 +170,8 @@ func millis(ms float64) string {
 	return fmt.Sprintf("%.1f s", ms/1000)
 }
 
-// total sums the steps up.  Names that were lost once are lost in every later step: the last one
-// counts them all.
+// total adds the steps up.  Lost is a maximum instead of a sum, since a lost name is counted again
+// in every later step.
 func (r *result) total() *row {
 	t := &row{Step: "total"}
 	for _, s := range r.Steps {
@@ -232,7 +232,7 @@ func markdownTable(rows [][]string) string {
 	return b.String()
 }
 
-// writeMarkdown writes the table with what has to be known of it.
+// writeMarkdown writes the verdict, the tables and their caveats.
 func (r *result) writeMarkdown(w io.Writer) error {
 	verdict := "Every target was met."
 	if !r.OK {

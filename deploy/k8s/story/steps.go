@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// steps are the story, after the installation.
+// steps returns the steps that follow the installation.
 func (s *story) steps() []step {
 	return append([]step{
 		{key: "call", name: "register and call", planned: true, run: s.registerAndCall},
@@ -25,7 +25,7 @@ func (s *story) steps() []step {
 	}, s.bankSteps()...)
 }
 
-// chosen are the steps with these keys, in the story's order; all if there are no keys.
+// chosen returns the steps with these keys, in their original order.  Without keys it returns all.
 func chosen(steps []step, keys []string) ([]step, error) {
 	if len(keys) == 0 {
 		return steps, nil
@@ -52,8 +52,7 @@ func (s *story) ready(ctx context.Context) error {
 	return nil
 }
 
-// registerAndCall does by hand what the load does a thousand times: a name, its URI, a call of the
-// group.
+// registerAndCall is a smoke test: it registers a name, looks it up, and calls the group.
 func (s *story) registerAndCall(ctx context.Context) (string, error) {
 	const name, uri = "hello.story", "PYRO:hello@localhost:1"
 	if _, err := s.observer.asked(ctx, "ns", "register", name, uri, "--force"); err != nil {
@@ -85,7 +84,7 @@ func (s *story) update(ctx context.Context, w workload) (string, error) {
 	if _, err := s.kube.run(ctx, "rollout", "status", w.ref(), "--timeout="+s.opts.limit.String()); err != nil {
 		return "", err
 	}
-	return "", s.ready(ctx) // with those that are still ending
+	return "", s.ready(ctx) // also waits for the old pods to terminate
 }
 
 // podOf returns one of the workload's pods by its name.
@@ -139,9 +138,9 @@ func (s *story) killPod(ctx context.Context, p pod) (how string, err error) {
 	return "kill -9", s.opts.podKill.run(ctx, p.Spec.NodeName, id)
 }
 
-// victims are the Kubernetes nodes that may be crashed and drained: a node of ours runs there, and
-// the observer does not.  The first one has the leader, which has to move if it is beside the
-// observer.
+// victims returns the Kubernetes nodes that may be crashed and drained, which run a pyro-cluster
+// node but not the observer.  The leader's machine comes first.  If the leader shares the
+// observer's machine, leadership is transferred beforehand.
 func (s *story) victims(ctx context.Context) ([]string, error) {
 	var pods []pod
 	var leader string
@@ -156,7 +155,7 @@ func (s *story) victims(ctx context.Context) ([]string, error) {
 			return "", nil
 		}
 		s.say("  %s leads on %s, which has to stay: handing over", leader, s.watch)
-		// Only programs beside a node may administer the cluster, unless rules say otherwise.
+		// By default, only programs on a node's own machine may administer the cluster.
 		_, err = s.kube.run(ctx, "exec", leader, "--", program, "cluster", "transfer")
 		return leader + " leads there", err
 	})
@@ -184,7 +183,8 @@ func victimsOf(pods []pod, watch, leader string) []string {
 	return names
 }
 
-// crashNode takes the power from a Kubernetes node until Kubernetes has seen it, and gives it back.
+// crashNode crashes a Kubernetes node, waits until it is reported as not ready, and starts it
+// again.
 func (s *story) crashNode(ctx context.Context) (string, error) {
 	names, err := s.victims(ctx)
 	if err != nil {
@@ -210,7 +210,7 @@ func (s *story) crashNode(ctx context.Context) (string, error) {
 	return name, s.ready(ctx)
 }
 
-// nodeIs waits until Kubernetes knows that a node is ready, or not.
+// nodeIs waits until a Kubernetes node's readiness equals want.
 func (s *story) nodeIs(ctx context.Context, name string, want bool) error {
 	return waitFor(ctx, s.opts.limit, "node "+name, func(ctx context.Context) (string, error) {
 		var n kubeNode
@@ -225,14 +225,14 @@ func (s *story) nodeIs(ctx context.Context, name string, want bool) error {
 // storyLabel is on the pods that a drain may evict; kustomization.yaml puts it there.
 const storyLabel = "pyro-cluster/story=yes"
 
-// drainTimeout is long for evictions and short beside a story.
+// drainTimeout is ample for evictions, and short compared with the whole test.
 const (
 	drainTimeout   = 2 * time.Minute
-	refusedTimeout = time.Second // the first answer is the one that counts
+	refusedTimeout = time.Second // only the first eviction attempt matters
 )
 
-// drain drains a node.  While the node of ours that was there is away, a second drain has to be
-// refused; then both are open again.
+// drain drains a Kubernetes node, and checks that a second drain is refused while the evicted
+// pyro-cluster node is down.  It then uncordons both machines.
 func (s *story) drain(ctx context.Context) (string, error) {
 	names, err := s.victims(ctx)
 	if err != nil {
@@ -304,7 +304,7 @@ func (s *story) podOn(ctx context.Context, node string) (pod, error) {
 	return pods[i], nil
 }
 
-// drainNode drains a Kubernetes node of the story's pods: those of others stay.
+// drainNode drains a Kubernetes node, evicting only the test's pods.
 func (s *story) drainNode(ctx context.Context, name string, timeout time.Duration, flags ...string) error {
 	s.onUndo("uncordoning "+name, func(ctx context.Context) error {
 		_, err := s.kube.run(ctx, "uncordon", name)
@@ -315,7 +315,8 @@ func (s *story) drainNode(ctx context.Context, name string, timeout time.Duratio
 	return err
 }
 
-// refusedDrain drains a node whose pod the budget keeps.
+// refusedDrain tries to drain a node, and checks that the PodDisruptionBudget protects the pod
+// kept.
 func (s *story) refusedDrain(ctx context.Context, name string, kept pod) error {
 	err := s.drainNode(ctx, name, refusedTimeout)
 	if err == nil {
@@ -331,7 +332,8 @@ func (s *story) refusedDrain(ctx context.Context, name string, kept pod) error {
 	return err
 }
 
-// refusedFor tells whether a drain says that a pod's budget refused it.
+// refusedFor reports whether a drain's output shows that the disruption budget blocked a pod's
+// eviction.
 func refusedFor(stderr, pod string) bool {
 	for line := range strings.Lines(stderr) {
 		if strings.Contains(line, `"`+pod+`"`) && strings.Contains(line, "disruption budget") {

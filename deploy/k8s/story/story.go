@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// story is one telling of it.
+// story is the state of one run of the end-to-end test.
 type story struct {
 	opts  options
 	kube  kubectl
-	out   io.Writer // for progress
+	out   io.Writer // receives progress messages
 	began time.Time
 
 	observer observer
@@ -24,12 +24,12 @@ type story struct {
 	banks    []workload // the Deployments of bankNames, once they are installed
 	watch    string     // the Kubernetes node of the observer
 
-	installed bool // there is a namespace of ours
+	installed bool // true once the namespace has been created
 
-	undo []undo // what has to be put right again, whatever happens
+	undo []undo // pending cleanup actions
 }
 
-// undo puts something right that a step may leave behind when it is broken off.
+// undo is a cleanup action for a step that may be interrupted.
 type undo struct {
 	what string
 	do   func(ctx context.Context) error
@@ -37,34 +37,33 @@ type undo struct {
 
 // step is one thing that happens to the cluster.
 type step struct {
-	key     string // for -only
+	key     string // the step's name in -only
 	name    string
-	planned bool      // nobody may notice
+	planned bool      // no call may fail
 	bank    bool      // it runs under Python callers, after the load test
-	needs   []command // without which it cannot be run
+	needs   []command // the step is skipped unless these commands are set
 	run     func(ctx context.Context) (note string, err error)
 }
 
-// settle is how long a step goes on after everything is ready: calls that it may have broken have
-// ended by then.
+// settle is the wait after a step, so that all calls affected by it have ended.
 const settle = callTimeout + time.Second
 
-// firstNameLimit is how long a name may take when nothing is wrong.
+// firstNameLimit is the timeout for the first registration.
 const firstNameLimit = time.Minute
 
-// say tells of progress.
+// say prints a progress message.
 func (s *story) say(format string, args ...any) {
 	fmt.Fprintf(s.out, "%6.1fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// onUndo notes what has to be done if the story ends before the function that it returns is called.
+// onUndo registers a cleanup action for the end of the test.  Calling done cancels it.
 func (s *story) onUndo(what string, do func(ctx context.Context) error) (done func()) {
 	s.undo = append(s.undo, undo{what, do})
 	n := len(s.undo) - 1
 	return func() { s.undo[n].do = nil }
 }
 
-// putRight undoes what is left, the latest first.
+// putRight runs the pending cleanup actions, the latest first.
 func (s *story) putRight(ctx context.Context) error {
 	var errs []error
 	for _, u := range slices.Backward(s.undo) {
@@ -80,7 +79,7 @@ func (s *story) putRight(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// meter is what measures the steps.
+// meter measures the steps.
 type meter interface {
 	begin(ctx context.Context, name string) (phase, error)
 	names(ctx context.Context) (map[string]string, error)
@@ -93,15 +92,14 @@ func (s *story) tell(ctx context.Context, m meter, steps []step, res *result) (e
 	ended := make(chan struct{})
 	go func() { defer close(ended); s.registry.run(registering) }()
 	defer func() { cancel(); <-ended }()
-	// The first name has to wait until its connection into the cluster stands, which says nothing
-	// about any step.
+	// The first registration includes connecting to the cluster, so it must not count for any step.
 	err = waitFor(ctx, firstNameLimit, "the first registration", func(context.Context) (string, error) { return s.registry.noneYet(), nil })
 	if err != nil {
 		return err
 	}
 	s.registry.take()
 
-	var open *row // whose phase has not ended yet
+	var open *row // the row whose phase has not ended yet
 	end := func(next string) error {
 		p, err := m.begin(ctx, next)
 		if err == nil && open != nil {
@@ -122,7 +120,8 @@ func (s *story) tell(ctx context.Context, m meter, steps []step, res *result) (e
 		if err := end(st.name); err != nil {
 			return err
 		}
-		res.Steps, open = append(res.Steps, r), r
+		res.Steps = append(res.Steps, r)
+		open = r
 		s.say("%s", st.name)
 		if err := s.step(ctx, m, st, r); err != nil {
 			_ = end("broken off")
@@ -132,7 +131,7 @@ func (s *story) tell(ctx context.Context, m meter, steps []step, res *result) (e
 	return end("afterwards")
 }
 
-// step runs one step, until everything that it may have done has come to light.
+// step runs one step, waits for its effects to settle, and checks for lost names.
 func (s *story) step(ctx context.Context, m meter, st step, r *row) error {
 	began := time.Now()
 	note, err := st.run(ctx)
@@ -141,7 +140,8 @@ func (s *story) step(ctx context.Context, m meter, st step, r *row) error {
 		return err
 	}
 	pause(ctx, settle)
-	// What is acknowledged from here on is looked for after the next step.
+	// Copy the acknowledged names before listing, or a name registered in between would count as
+	// lost.  Later names are checked after the next step.
 	acked := s.registry.acknowledged()
 	there, err := m.names(ctx)
 	if err != nil {
@@ -159,12 +159,11 @@ func (s *story) sayRow(r *row) {
 	}
 }
 
-// lateGenerator is from when on the load generator's own lateness is worth a word: gaps of that
-// length may be its machine's.
+// lateGenerator is the scheduling lag from which the result warns that gaps may come from the
+// generator's machine.
 const lateGenerator = 50 * time.Millisecond
 
-// doubtsIn are the problems that a report of the load test lists, and what a reader of the table
-// should know of the generator.
+// doubtsIn returns the problems in a load test's report, plus a warning if the generator lagged.
 func doubtsIn(report json.RawMessage) ([]string, error) {
 	var r struct {
 		Problems  []string `json:"problems"`
