@@ -56,7 +56,7 @@ func CheckException(t *testing.T, err error, class python.ExceptionClass, text s
 		return
 	}
 	start, isStart := strings.CutSuffix(text, "*")
-	if e.Class != class || e.Text() != text && !(isStart && strings.HasPrefix(e.Text(), start)) {
+	if e.Class != class || (e.Text() != text && !(isStart && strings.HasPrefix(e.Text(), start))) {
 		t.Errorf("got %s %q, want %s %q", e.Class, e.Text(), class, text)
 	}
 }

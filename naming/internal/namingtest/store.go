@@ -23,7 +23,7 @@ type Store struct {
 
 	mu       sync.Mutex
 	index    uint64
-	down     error // the answer to everything when set
+	down     error // if set, reads and writes fail with it
 	commands []fsm.Command
 	changed  notify.Broadcast
 }
