@@ -2,12 +2,12 @@ package protocol
 
 import "strings"
 
-// activeMarkPrefix begins the name of an active mark: the lock by which a member of an
-// active/standby group says that it may be running calls.  Each mark has a lease, and so a name, of
-// its own.  Otherwise that of a dead member would keep its successor from having one.
+// activeMarkPrefix begins the name of an active mark: the lock by which a member of an active/standby
+// group says that it may be running calls.  Each mark has its own lease and its own name, or a dead
+// member's mark would block its successor's.
 const activeMarkPrefix = "$active."
 
-// ActiveMarks returns how the names of a group's active marks begin.  The id of a lease follows.
+// ActiveMarks returns the name prefix of a group's active marks.  The id of a lease follows.
 func ActiveMarks(group string) string { return activeMarkPrefix + group + "@" }
 
 // GroupOfActiveMark returns the group to which a lock belongs, if the lock is an active mark.

@@ -30,9 +30,9 @@ const BlockBytes = 3 << 10
 // BlockWriter encodes entries as blocks.  The zero value is ready.
 type BlockWriter struct {
 	blocks []string
-	bytes  int // in blocks
+	bytes  int // total size of blocks
 	next   []byte
-	tags   []string // of the last entry in next
+	tags   []string // tags of the last entry in next
 }
 
 // Add adds an entry, whose tags must be sorted.
@@ -71,7 +71,7 @@ func appendText(b []byte, s string) []byte { return append(appendNumber(b, len(s
 // blockReader reads the entries of a block.
 type blockReader struct {
 	rest   string
-	tags   []string // of the latest entry
+	tags   []string // tags of the latest entry
 	broken bool
 }
 

@@ -141,7 +141,7 @@ func RecordOf(c *fsm.Change) ChangeRecord {
 			d.Action = "suspected"
 		}
 		d.Reason = m.Reason
-		if c.Reason != "" && (m.IsDrained() || m.Health == fsm.Alive && c.OldMember != nil && c.OldMember.IsDrained()) {
+		if c.Reason != "" && (m.IsDrained() || (m.Health == fsm.Alive && c.OldMember != nil && c.OldMember.IsDrained())) {
 			d.Reason = cmp.Or(m.Reason, "resumed") + ": " + c.Reason
 		}
 	default:

@@ -22,7 +22,7 @@ type ClientInfo struct {
 	Name        string `json:"name" pyro:"name"` // from its handshake or certificate; may be empty
 	Host        string `json:"host" pyro:"host"` // set if Name is empty, except on a Unix socket
 	Connections int    `json:"connections" pyro:"connections"`
-	Calls       uint64 `json:"calls" pyro:"calls"` // since it last had no connection
+	Calls       uint64 `json:"calls" pyro:"calls"` // calls since the client last had no connection
 }
 
 // String returns the client's name, or else its host.
@@ -32,7 +32,7 @@ func (c ClientInfo) String() string { return cmp.Or(c.Name, c.Host, "this machin
 type NodeHealth struct {
 	NodeInfo
 	Alive    bool   `json:"alive" pyro:"alive"`     // the node answered
-	Ready    bool   `json:"ready" pyro:"ready"`     // as its /readyz says
+	Ready    bool   `json:"ready" pyro:"ready"`     // the result of the node's /readyz
 	Reason   string `json:"reason" pyro:"reason"`   // why it is not alive, or not ready
 	Leader   string `json:"leader" pyro:"leader"`   // id of the node that it considers the leader; empty if none
 	Applied  uint64 `json:"applied" pyro:"applied"` // index of the last log entry in its state
@@ -50,14 +50,14 @@ type Condition struct {
 	Subscription string `json:"subscription" pyro:"subscription"`
 	// Warning says that nothing is stuck yet, so that the status stays good.
 	Warning bool `json:"warning" pyro:"warning"`
-	// Outage says that calls or writes fail.  It is set only if the kind leaves that open.
+	// Outage says that calls or writes fail.  It is set only if Kind does not already determine that.
 	Outage bool `json:"outage,omitempty" pyro:"outage"`
 	// Cause is the kind of another condition of which this one is only a symptom, or empty.
 	Cause string `json:"cause,omitempty" pyro:"cause"`
 	// More is the number of conditions of this kind that this one summarizes, or 0.
 	More int    `json:"more" pyro:"more"`
 	What string `json:"what" pyro:"what"` // the fault, as a sentence without a full stop
-	Do   string `json:"do" pyro:"do"`     // the remedy, likewise
+	Do   string `json:"do" pyro:"do"`     // the remedy, in the same form
 }
 
 // Redacted returns the condition without names, for a caller from whom the ACL hides them.  Leaving

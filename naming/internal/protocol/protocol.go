@@ -60,7 +60,7 @@ const ReplicatedTag = "pyro-cluster:replicated"
 // The datagram by which Pyro's clients find a name server, and the limit of the reply.
 const (
 	BroadcastRequest  = "GET_NSURI"
-	MaxBroadcastReply = 100 // what Pyro's clients read
+	MaxBroadcastReply = 100 // Pyro's clients read at most this many bytes
 )
 
 // Bounds of the TTL of a lease.

@@ -11,9 +11,9 @@ import (
 // Entry is a registered name.  It is documented as naming.Entry.
 type Entry struct {
 	Name string
-	URI  python.URI // for a group, one live member
+	URI  python.URI // a group yields the URI of one live member
 	Tags []string   // sorted
-	// Revision is that of the last change.  Lookups set it, lists do not.
+	// Revision is the revision of the last change.  Lookups set it, lists do not.
 	Revision uint64
 }
 
