@@ -111,8 +111,8 @@ func (s adminServant) remove(ctx context.Context, args []any) (any, error) {
 	return nil, adminError(s.admin.RemoveNode(ctx, id), id)
 }
 
-// adminError converts the error of an operation that may have started.  So it is never one that
-// makes the client retry at another node.
+// adminError converts the error of an operation that may have started.  So the result never makes the
+// client retry at another node.
 func adminError(err error, node string) error {
 	switch {
 	case err == nil:
@@ -157,7 +157,7 @@ func healthDict(h NodeHealth) map[string]any {
 func (s adminServant) health(ctx context.Context, _ []any) (any, error) {
 	var conditions []Condition
 	var checked []string
-	var asking sync.WaitGroup // concurrently, because both wait for nodes that are down
+	var asking sync.WaitGroup // run both concurrently, because each waits for nodes that are down
 	asking.Go(func() { conditions, checked = conditionsOf(ctx, s.admin) })
 	self, nodes, err := s.admin.Health(ctx)
 	asking.Wait()

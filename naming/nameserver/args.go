@@ -64,7 +64,7 @@ func searchArg(what string, v any) (tags []string, others int, err error) {
 	return slices.Compact(tags), others, nil
 }
 
-// optionalText is a str or None.
+// optionalText parses a str or None.
 func optionalText(what string, v any) (string, error) {
 	if v == nil {
 		return "", nil
@@ -89,7 +89,7 @@ func weightArg(v any) (int, error) {
 	return int(n), nil
 }
 
-// secondsArg is a number of seconds, not below 0.
+// secondsArg parses a non-negative number of seconds.
 func secondsArg(what string, v any) (time.Duration, error) {
 	var d time.Duration
 	if err := python.Convert(&d, v); err != nil {
@@ -103,7 +103,7 @@ func secondsArg(what string, v any) (time.Duration, error) {
 
 const maxLeaseID = 64 // bytes
 
-// leaseArg is the id of a lease.
+// leaseArg parses the id of a lease.
 func leaseArg(v any) (string, error) {
 	id, err := nameArg("lease", v)
 	if err == nil {
@@ -119,7 +119,7 @@ func checkLeaseID(id string) error {
 	return nil
 }
 
-// optionalLease is the id of a lease, or None.
+// optionalLease parses the id of a lease, or None.
 func optionalLease(v any) (string, error) {
 	if v == nil {
 		return "", nil
@@ -127,7 +127,7 @@ func optionalLease(v any) (string, error) {
 	return leaseArg(v)
 }
 
-// listArg is a list or tuple.
+// listArg parses a list or tuple.
 func listArg(what string, v any) ([]any, error) {
 	switch v := v.(type) {
 	case []any:

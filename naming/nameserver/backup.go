@@ -19,7 +19,8 @@ const (
 
 // StateBackuper is an [Admin] whose backups can leave out events, and yet keep the states of replicated objects.
 type StateBackuper interface {
-	// BackupStates returns such a backup.  If it has a state, it first calls mayReadStates, and returns its error.
+	// BackupStates returns a backup with only the states of replicated objects as events.  If there
+	// is any such state, it first calls mayReadStates, and fails if that does.
 	BackupStates(ctx context.Context, mayReadStates func() error) (io.WriterTo, error)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
-// The name server passes on what it hears of the callers of services, for the cluster's status.
+// The name server forwards reports about the callers of services, for the cluster's status.
 
 func init() {
 	nodehook.ReportCallers = func(server any, to nodehook.Callers) { server.(*Server).callers = to }
@@ -22,7 +22,8 @@ var nobodyListens = nodehook.Callers{
 	Denied:   func(context.Context, string) {},
 }
 
-// checkResolve is checkLookup for a request that a call waits for, so that a denial fails that call.
+// checkResolve is like checkLookup, for a lookup on which a call depends.  It also reports a denial
+// as a failed call.
 func (s *Server) checkResolve(ctx context.Context, name string) error {
 	err := s.guard.checkLookup(ctx, name)
 	if err != nil && errors.Is(err, python.PermissionError) && !s.mayServe(ctx, name) {
@@ -31,21 +32,21 @@ func (s *Server) checkResolve(ctx context.Context, name string) error {
 	return err
 }
 
-// mayServe reports whether the caller may register a name.  A server keeps looking for itself in its group,
-// and does without if that is denied.  No call fails by that.
+// mayServe reports whether the caller may register a name.  Such a caller is a server that polls its
+// own group, and no call fails if its lookup is denied.
 func (s *Server) mayServe(ctx context.Context, name string) bool {
 	mayRegister, err := s.guard.Allowed(ctx, registerAction)
 	return err == nil && mayRegister(name)
 }
 
-// hearClient passes on the report that a request for the members of a group may carry.
+// hearClient forwards the report that a request for the members of a group may carry.
 func (s *Server) hearClient(ctx context.Context, name string) {
 	if info := core.CallInfoFrom(ctx); info != nil && info.Annotations[outcomes.Annotation] != nil {
 		s.callers.Reported(ctx, name, info.Annotations[outcomes.Annotation])
 	}
 }
 
-// hearOwnProxy does the same for a proxy in this process, such as one of the router or the gateway.
+// hearOwnProxy is hearClient for a proxy in this process, such as one of the router or the gateway.
 func (s *Server) hearOwnProxy(ctx context.Context, name string) {
 	if report := outcomes.TakeReport(ctx); report != nil {
 		s.callers.Reported(ctx, name, report)

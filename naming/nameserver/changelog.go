@@ -55,7 +55,7 @@ func (l *changeLogger) record(ctx context.Context, action string, attrs ...slog.
 	}
 }
 
-// count adds a change to those of a client, and reports whether it gets a line of its own.
+// count counts a change against a client's rate limit, and reports whether it gets a line of its own.
 func (l *changeLogger) count(ctx context.Context, client, action string, attrs []slog.Attr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,7 +75,7 @@ func (l *changeLogger) count(ctx context.Context, client, action string, attrs [
 	}
 	b.counted[action]++
 	b.last = attrs
-	if info := core.CallInfoFrom(ctx); info != nil { // the line is written when the call is over
+	if info := core.CallInfoFrom(ctx); info != nil { // the summary is logged later, without the call's context
 		b.last = append(b.last, slog.String("call_id", hex.EncodeToString(info.CorrelationID[:])))
 	}
 	return false
@@ -150,7 +150,7 @@ func caller(ctx context.Context) (attrs []slog.Attr, host string) {
 // Flush logs the pending summaries of rate-limited changes.  Call it at shutdown.
 func (s *Server) Flush() { s.changeLog.flush() }
 
-// changed logs the effect of a command.  One without effect is logged at level debug.
+// changed logs the effect of a command.  A command without effect is logged at level debug.
 func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 	if !s.log.Enabled(ctx, slog.LevelInfo) {
 		return
@@ -167,7 +167,7 @@ func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 	switch c.Kind {
 	case fsm.KindRegister:
 		action, attrs = "register", []slog.Attr{slog.String("name", c.Name), slog.String("uri", c.URI)}
-	case fsm.KindRegisterAll: // those before the one that was refused
+	case fsm.KindRegisterAll: // log only the names before the first refused one
 		names := make([]string, r.Count)
 		for i := range names {
 			names[i] = c.Registrations[i].Name
@@ -209,7 +209,8 @@ func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 		attrs = append(attrs, slog.Int("count", r.Count))
 	}
 	attrs = append(attrs, slog.Uint64("revision", r.Revision))
-	if counts && r.Count == 0 || !counts && r.Code != fsm.OK {
+	hadNoEffect := (counts && r.Count == 0) || (!counts && r.Code != fsm.OK)
+	if hadNoEffect {
 		s.log.LogAttrs(ctx, slog.LevelDebug, "no change", append(attrs, slog.String("action", action), slog.Int("code", int(r.Code)))...)
 		return
 	}

@@ -32,7 +32,7 @@ type Cleaner struct {
 	Store  Store
 	Leader Leadership        // only the leader cleans
 	Every  time.Duration     // time between two checks of all servers; zero or less disables it
-	Proxy  core.ProxyOptions // as [Prober].Proxy
+	Proxy  core.ProxyOptions // see [Prober].Proxy
 	Logger *slog.Logger      // gets each name that was removed; nil discards
 
 	probe func(ctx context.Context, uri python.URI) error // for tests

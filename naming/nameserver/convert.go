@@ -43,13 +43,15 @@ func (s *Server) convertToGroups(ctx context.Context, c *fsm.Command, groups []s
 }
 
 // conversionTags returns the tags with which the server of an entry joins the group of that name.
-// It stays in the groups that it is in, and gets those that c adds to the entry's own tags.
+// The server stays in its current groups.  If c sets the entry's tags, those are used instead.
 func conversionTags(v *fsm.View, e *fsm.Entry, c *fsm.Command) []string {
 	tags := e.Tags
 	if c.Kind == fsm.KindSetTags && c.Name == e.Name {
 		tags = c.Tags
 	}
-	tags = slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { // the state machine would refuse it
+	// Drop group tags that name another entry or the name server: the state machine would refuse
+	// them.
+	tags = slices.DeleteFunc(slices.Clone(tags), func(tag string) bool {
 		group, ok := fsm.GroupOfTag(tag)
 		_, isEntry := v.Entry(group)
 		return ok && group != e.Name && (isEntry || group == protocol.ObjectID)

@@ -37,7 +37,9 @@ func (s *Server) join(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	c := fsm.Command{Kind: kind, Name: group, Member: m}
-	if err := s.admit(ctx, &c); err != nil { // before an error can reveal the group's contract
+	// Check the ACL first, or an error could reveal the group's contract to a caller without
+	// permission.
+	if err := s.admit(ctx, &c); err != nil {
 		return nil, err
 	}
 	s.warnOfLocalAddress(ctx, group, m.URI)
@@ -130,7 +132,8 @@ func (s *Server) leave(ctx context.Context, args []any) (any, error) {
 	return r.Count > 0, nil
 }
 
-// findMember returns the member with that id, of a group that is stored in a view.
+// findMember returns the member with that id.  The members must be sorted by id, as they are in a
+// view.
 func findMember(g *fsm.Group, id string) (fsm.Member, bool) {
 	i, found := slices.BinarySearchFunc(g.Members, id, func(m fsm.Member, id string) int { return strings.Compare(m.ID, id) })
 	if !found {
@@ -194,11 +197,11 @@ func (s *Server) group(v *fsm.View, name string) (fsm.Group, error) {
 	return fsm.Group{Name: name, Version: e.Modified, Members: []fsm.Member{{ID: f.uri, URI: f.uri}}}, nil
 }
 
-// standbys is the rule for the members that get no calls: all but the primary of an active/standby
-// group, and otherwise the unready and the drained ones while another is better.
+// standbys decides which members get no calls.  In an active/standby group that is all but the
+// primary.  Otherwise it is the unready and the drained members, while a healthier member exists.
 type standbys struct {
 	hasPrimary             bool
-	primary                string // its id
+	primary                string // the primary's member id
 	anyAlive, anyInService bool
 }
 

@@ -15,10 +15,11 @@ import (
 
 // listToken describes the list of members that a client has.  The client treats it as opaque text.
 //
-// A revision alone proves nothing, since another cluster, or this one on copies of its disks, may have
-// had another list at that revision.  So a node sends a delta only if undoing it leads to the digest.
+// A revision alone proves nothing, since another cluster, or this one on copies of its disks, may
+// have had another list at that revision.  So a node sends a delta only if undoing the delta on its
+// current list yields the token's digest.
 type listToken struct {
-	revision uint64 // of the state that the list was read from
+	revision uint64 // revision at which the list was read
 	digest   uint64
 }
 
@@ -119,12 +120,14 @@ func deltaDict(g *fsm.Group, ids []string, standbys standbys) map[string]any {
 		dict["left"] = left
 	}
 	if standbys.hasPrimary {
-		dict["primary"] = standbys.primary // A handover concerns a member that has no change of its own.
+		// The primary is always sent, since a handover can promote a member that has not changed
+		// itself.
+		dict["primary"] = standbys.primary
 	}
 	return dict
 }
 
-// withoutDefaults removes the fields of a member that have their usual values.
+// withoutDefaults removes the fields of a member that have default values.
 func withoutDefaults(member map[string]any) map[string]any {
 	defaults := map[string]any{"id": member["uri"], "zone": "", "weight": 1, "alive": true, "reason": "", "standby": false}
 	for key, usual := range defaults {

@@ -14,13 +14,14 @@ import (
 // groupSummary is what an answer needs to know about all members of a group.
 type groupSummary struct {
 	standbys standbys
-	// digest is a sum with a term for each member, so that a change can be undone without the list.
+	// digest is the sum of the members' digests, so that a change can be undone by subtraction.
 	digest uint64
 }
 
 func summarize(g *fsm.Group) groupSummary {
 	rule := standbysOf(g)
-	// Another rule may affect any member, so it has to invalidate the clients' lists.
+	// The digest includes the standby rule.  A change of the rule may affect any member, so it must
+	// invalidate the clients' lists.
 	digest := digestOf(fmt.Append(nil, rule.hasPrimary, rule.anyAlive, rule.anyInService))
 	for i := range g.Members {
 		digest += memberDigest(&g.Members[i])
@@ -49,7 +50,7 @@ func digestOf(data []byte) uint64 {
 // The state machine copies a list of members to change it, so the list's address identifies it.  A
 // summary is dropped when no view has its list any more.
 type groupSummaries struct {
-	byList sync.Map // from weak.Pointer[fsm.Member] to *lazySummary
+	byList sync.Map // maps weak.Pointer[fsm.Member] to *lazySummary
 }
 
 type lazySummary struct {

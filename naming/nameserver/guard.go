@@ -171,7 +171,7 @@ func (r authorizer) permitTransaction(ctx context.Context, c *fsm.Command) error
 		switch {
 		case condition.Lock:
 			action = lockAction
-		case mayRegister(condition.Name): // registering would reveal as much
+		case mayRegister(condition.Name): // a caller that may register the name could learn its revision anyway
 			continue
 		}
 		if err := r.Check(ctx, action, condition.Name); err != nil {

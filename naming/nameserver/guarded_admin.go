@@ -50,7 +50,7 @@ func (a guardedAdmin) checkAll(ctx context.Context, actions ...string) error {
 }
 
 // Clients requires permission to look up all names, because the names and addresses of clients are
-// as private.
+// equally sensitive.
 func (a guardedAdmin) Clients(ctx context.Context) ([]ClientInfo, error) {
 	if err := a.guard.Check(ctx, lookupAction, "*"); err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (a guardedAdmin) record(ctx context.Context, action, node string, err error
 // aclTimeout bounds the wait for the ACL, which a node that has had no leader yet does not know.
 const aclTimeout = 500 * time.Millisecond
 
-// Conditions redacts those of objects and topics that the caller may not know about.
+// Conditions redacts the conditions of objects and topics that the caller may not know about.
 func (a guardedAdmin) Conditions(ctx context.Context) (visible []Condition, checked []string) {
 	all, checked := conditionsOf(ctx, a.Admin)
 	ctx, cancel := context.WithTimeout(ctx, aclTimeout)

@@ -145,7 +145,7 @@ func (s *Server) permitChange(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if mayLock, err := s.guard.Allowed(ctx, lockAction); err != nil || mayRegister("*") && mayLock("*") {
+	if mayLock, err := s.guard.Allowed(ctx, lockAction); err != nil || (mayRegister("*") && mayLock("*")) {
 		return err
 	}
 	v, err := s.view(ctx)

@@ -53,7 +53,7 @@ func (s *Server) yplookup(ctx context.Context, args []any) (any, error) {
 	return s.listTagged(ctx, all, some, args[2])
 }
 
-// listTagged returns the names that have all of some tags, or any of some.
+// listTagged returns the names that have every tag in all, or at least one tag in some.
 func (s *Server) listTagged(ctx context.Context, all, some, withTags any) (any, error) {
 	switch {
 	case python.Truth(all):
@@ -72,7 +72,7 @@ func (s *Server) listTagged(ctx context.Context, all, some, withTags any) (any, 
 	return &listing{names: slices.Values[[]found](nil)}, nil
 }
 
-// common counts what is in both of two sorted slices without duplicates.
+// common counts the common elements of two sorted slices without duplicates.
 func common(a, b []string) int {
 	n := 0
 	for len(a) > 0 && len(b) > 0 {
@@ -88,7 +88,7 @@ func common(a, b []string) int {
 	return n
 }
 
-// listed returns those of the selected names that the caller may see.
+// listed returns the selected names that the caller may see.
 func (s *Server) listed(ctx context.Context, withTags any, sel filter) (any, error) {
 	v, err := s.read(ctx)
 	if err != nil {

@@ -90,7 +90,7 @@ func isClaimedByOther(v *fsm.View, c *fsm.Command) bool {
 }
 
 // awaitOtherClaim waits until the other caller's claim has ended, since a lease has only one place in
-// the queue of a lock.  It returns the state then, or nil if that takes too long.
+// the queue of a lock.  It returns the new state, or nil after a timeout.
 func (s *Server) awaitOtherClaim(ctx context.Context, v *fsm.View, c *fsm.Command, wait time.Duration) (*fsm.View, error) {
 	if err := s.guard.checkLock(ctx, c.Name); err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (s *Server) awaitLock(ctx context.Context, v *fsm.View, c *fsm.Command, wai
 	for {
 		claim, ok := claimOf(v, c.Name, c.Lease.ID)
 		switch {
-		case isClaimedByOther(v, c): // this one was withdrawn meanwhile
+		case isClaimedByOther(v, c): // this call's claim was withdrawn meanwhile
 			return nil, nil
 		case !ok:
 			return nil, errcode.LeaseExpired.New("%s", c.Lease.ID)
@@ -166,7 +166,8 @@ func (s *Server) withdraw(ctx context.Context, v *fsm.View, c *fsm.Command) (boo
 	return r.Code == fsm.OK, nil
 }
 
-// unlocking returns the command that ends a claim.  One without an id gets a kind that all nodes know.
+// unlocking returns the command that ends a claim.  A claim without an id gets a kind that all nodes
+// know.
 func unlocking(lock, lease, claim string) fsm.Command {
 	kind := fsm.KindUnclaimLock
 	if claim == "" {
@@ -196,7 +197,7 @@ func claimOf(v *fsm.View, lock, lease string) (fsm.Claim, bool) {
 	return l.Claims[i], true
 }
 
-// lockArg is the name of a lock.
+// lockArg parses the name of a lock.
 func lockArg(v any) (string, error) {
 	name, err := nameArg("name", v)
 	if err == nil && name == "" {
@@ -205,7 +206,7 @@ func lockArg(v any) (string, error) {
 	return name, err
 }
 
-// claimArg is the id of a claim, which may be empty.
+// claimArg parses the id of a claim, which may be empty.
 func claimArg(v any) (string, error) {
 	id, err := optionalText("claim", v)
 	if err == nil && len(id) > maxClaimBytes {
@@ -214,7 +215,8 @@ func claimArg(v any) (string, error) {
 	return id, err
 }
 
-// unlock releases a lock or withdraws a waiting claim, if that has the given id.  It returns whether there was either.
+// unlock releases a lock or withdraws a waiting claim, if the claim has the given id.  It returns
+// whether there was either.
 func (s *Server) unlock(ctx context.Context, args []any) (any, error) {
 	name, err := lockArg(args[0])
 	if err != nil {

@@ -56,7 +56,8 @@ func (s *Server) lookup(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, asPyroError(err)
 	}
-	if uri.Protocol == python.ProtocolObject && name != protocol.ObjectID && !s.isEvents(name) && s.route.takes(ctx, name) {
+	isRoutable := uri.Protocol == python.ProtocolObject && name != protocol.ObjectID && !s.isEvents(name)
+	if isRoutable && s.route.takes(ctx, name) {
 		uri = *s.router.Load()
 		uri.Object = name
 	}
@@ -98,8 +99,8 @@ func (s *Server) find(v *fsm.View, name string) (f found, revision uint64, ok bo
 
 func (s *Server) own() found { return found{protocol.ObjectID, s.uri.String(), []string{ownTag}} }
 
-// ownTag is the metadata of the name server's own entry, as Pyro5 writes it; eventsTag that of the
-// event server.
+// ownTag is the metadata of the name server's own entry, as Pyro5 writes it; eventsTag is the event
+// server's.
 const (
 	ownTag    = "class:Pyro5.nameserver.NameServer"
 	eventsTag = "class:pyro_cluster.EventService"

@@ -22,11 +22,12 @@ const (
 	listeningTimeout = 500 * time.Millisecond
 )
 
-// justLost returns the URI of the last member of a group that has lately ended with its lease.
+// justLost returns the URI of the last member of a group that recently ended because that member's
+// lease expired.
 func justLost(v *fsm.View, name string) (lastMember string, ok bool) {
 	now := time.Now().UnixNano()
 	for g := range v.ExpiredGroups(now) {
-		if g.Name >= name { // they are sorted
+		if g.Name >= name { // the groups are sorted by name
 			return g.LastMember, g.Name == name && now-g.Since < int64(mayReturnFor)
 		}
 	}
@@ -45,7 +46,7 @@ func notFound(v *fsm.View, name string) error {
 // maxWait at most.  It returns the view to answer from.
 //
 // Such a client sends no deadline, and may poll for the end of a name.  So it is held only if the
-// server's port still accepts connections, as that of a busy process does.
+// server's port still accepts connections, which suggests that the process is only busy.
 func (s *Server) awaitLostName(ctx context.Context, v *fsm.View, name string) (*fsm.View, error) {
 	lastMember, lost := justLost(v, name)
 	if !lost {

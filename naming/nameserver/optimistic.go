@@ -31,7 +31,7 @@ func unchanged(v *fsm.View, name string) fsm.Condition {
 func (s *Server) commitIf(ctx context.Context, v *fsm.View, c fsm.Command) (done bool, err error) {
 	if v.Format() > 0 && len(c.Steps) > 0 {
 		r, err := s.commit(ctx, c)
-		if r.Code == fsm.LeaseEnded { // and with it the name that it kept
+		if r.Code == fsm.LeaseEnded { // the name ended with its lease, so the plan is outdated
 			return false, nil
 		}
 		return r.Code == fsm.OK, err
@@ -44,8 +44,8 @@ func (s *Server) commitIf(ctx context.Context, v *fsm.View, c fsm.Command) (done
 	return true, nil
 }
 
-// revisionOf returns the revision of the last change of a name, for conditions, or 0 if no
-// condition can be on it.
+// revisionOf returns the revision of the last change of a name, for conditions, or 0 if it is not
+// stored.
 func revisionOf(v *fsm.View, name string) uint64 {
 	if e, ok := v.Entry(name); ok {
 		return e.Modified

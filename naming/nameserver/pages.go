@@ -20,7 +20,7 @@ const pageBytes = 2 << 20
 // client takes.
 const maxPagedLists = 64
 
-// pager is what the lists of a server share.
+// pager holds the paging limits that all lists of a server share.
 type pager struct {
 	pageBytes int          // [pageBytes], except in tests
 	open      atomic.Int32 // lists that are being sent in pages
@@ -51,7 +51,7 @@ func (s filter) answer(ctx context.Context, names iter.Seq[found], withTags any,
 			return nil, err
 		}
 		if first != nil {
-			return s.stream(names, p), nil // which makes the first page again
+			return s.stream(names, p), nil // the stream builds the first page again
 		}
 		l.names, l.blocks = foundIn(last), last
 	} else if s.pattern != nil || s.accept != nil || s.visible != nil {
@@ -77,7 +77,7 @@ func (s filter) matcher() func(found) (bool, error) {
 		matches = s.pattern.timed()
 	}
 	return func(f found) (bool, error) {
-		if s.visible != nil && !s.visible(f.name) || s.accept != nil && !s.accept(f) {
+		if (s.visible != nil && !s.visible(f.name)) || (s.accept != nil && !s.accept(f)) {
 			return false, nil
 		}
 		return matches(f.name)

@@ -21,7 +21,7 @@ func compile(expr string) (pattern, error) {
 	return pattern{p}, nil
 }
 
-// filter returns those of names that match.
+// filter returns the names that match.
 func (p pattern) filter(names []string) ([]string, error) {
 	match := p.timed()
 	var found []string

@@ -24,7 +24,7 @@ type probeClient struct {
 	kept           keptConnections
 
 	mu      sync.Mutex      // guards flipTLS
-	flipTLS map[string]bool // by host:port: the server last answered in the opposite TLS mode to opts
+	flipTLS map[string]bool // keyed by host:port; the server last answered in the opposite TLS mode to opts
 }
 
 func newProbeClient(opts core.ProxyOptions) *probeClient {
@@ -56,7 +56,7 @@ func (c *probeClient) check(ctx context.Context, uri python.URI, objects []strin
 		c.kept.drop(address, kept)
 		answer = withdrawn
 		if errors.Is(err, context.DeadlineExceeded) {
-			return answer, err // One timeout is no verdict, and the next probe dials.
+			return answer, err // A single timeout is not a verdict, and the next probe reconnects.
 		}
 	}
 
@@ -75,7 +75,7 @@ func (c *probeClient) check(ctx context.Context, uri python.URI, objects []strin
 	return answer, err
 }
 
-// connect is one probe that keeps nothing: it connects to the object and pings it.
+// connect is a probe that does not keep its connection: it connects to the object and pings it.
 func (c *probeClient) connect(ctx context.Context, uri python.URI) error {
 	return c.inEitherMode(ctx, uri, func(proxy *core.Proxy) error {
 		defer func() { _ = proxy.Close() }()
@@ -83,8 +83,8 @@ func (c *probeClient) connect(ctx context.Context, uri python.URI) error {
 	})
 }
 
-// inEitherMode gives ping a new proxy, which it must close or keep, in both TLS modes if necessary.
-// If both fail, the error is that of the configured mode.
+// inEitherMode calls ping with a new proxy, which ping must close or keep.  After a possible TLS
+// mismatch it retries in the other mode.  If both fail, the error is that of the configured mode.
 func (c *probeClient) inEitherMode(ctx context.Context, uri python.URI, ping func(*core.Proxy) error) error {
 	try := func(flipTLS bool) error {
 		err := ping(c.proxy(uri, flipTLS))
@@ -181,7 +181,7 @@ func (c *probeClient) setFlipped(uri python.URI, other bool) {
 		delete(c.flipTLS, protocol.Location(uri))
 		return
 	}
-	if len(c.flipTLS) >= maxFlipped { // most of them have left long ago
+	if len(c.flipTLS) >= maxFlipped { // most entries are for servers that left long ago
 		clear(c.flipTLS)
 	}
 	c.flipTLS[protocol.Location(uri)] = true

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// Only a new connection shows a server's current certificate and address.  The ages leave time
-	// for the next probe within half a minute, and their spread keeps the handshakes apart.
+	// A kept connection is closed at a random age in this range, since only a new connection shows a
+	// server's current certificate and address.  The limit leaves time to reconnect within half a
+	// minute, and the jitter spreads the handshakes.
 	minKeptAge = 20 * time.Second
 	maxKeptAge = 28 * time.Second
 
@@ -22,7 +23,7 @@ const (
 // nothing has to be done when a server leaves or the leadership ends.  The zero value is ready.
 type keptConnections struct {
 	mu  sync.Mutex
-	all map[string]*keptConnection // by host:port
+	all map[string]*keptConnection // keyed by host:port
 }
 
 type keptConnection struct {
@@ -37,7 +38,7 @@ func (k *keptConnections) get(address string) *keptConnection {
 	return k.all[address]
 }
 
-// add reports whether it has taken the proxy over.
+// add keeps a connection, and reports whether it did.  If not, the caller must close the proxy.
 func (k *keptConnections) add(address string, proxy *core.Proxy) bool {
 	files := int(openfiles.Current())
 	k.mu.Lock()
@@ -64,7 +65,7 @@ func (k *keptConnections) drop(address string, kept *keptConnection) {
 	}
 	kept.expiry.Stop()
 	k.mu.Unlock()
-	_ = kept.proxy.Close() // Its only error is about oneway calls.
+	_ = kept.proxy.Close() // Close fails only for oneway calls, which probes do not make.
 }
 
 func (k *keptConnections) close() {

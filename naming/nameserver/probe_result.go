@@ -31,7 +31,7 @@ func classifyProbe(err error) probeResult {
 		return probeInconclusive
 	}
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
-		return probeAlive // it rejects this node's certificate
+		return probeAlive // the server runs, but rejects this node's certificate
 	}
 	code, ok := errcode.OfRefusal(err)
 	switch {

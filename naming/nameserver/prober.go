@@ -21,22 +21,23 @@ import (
 const (
 	probeInterval  = 500 * time.Millisecond
 	probeTimeout   = time.Second
-	listInterval   = 5 * time.Second       // between requests for a server's list of objects
-	listRetry      = time.Minute           // the same, for a server that lacks the method
+	listInterval   = 5 * time.Second       // time between requests for a server's list of objects
+	listRetry      = time.Minute           // replaces listInterval for a server that lacks the method
 	probeSpacing   = time.Millisecond      // average time between two probes; beyond 500 servers, rounds get longer
 	probeTick      = 20 * time.Millisecond // probes start in small batches, since waking the process costs more than a ping
-	maxProbeDelay  = 30 * time.Second      // between probes of a server that has long been down
+	maxProbeDelay  = 30 * time.Second      // longest time between probes of a server that is down
 	maxProbes      = 256                   // concurrent probes of live servers
 	maxDownProbes  = 64                    // concurrent probes of servers that are down
 	maxVerdicts    = 256                   // verdicts per command
 	maxReason      = 200                   // characters of a verdict's reason, which quotes the member
 	probesToDown   = 2                     // consecutive unanswered probes until a server is suspected
-	probesInOutage = 5                     // the same while most servers do not answer, which may be this node's fault
+	probesInOutage = 5                     // replaces probesToDown while most servers are silent, which may be this node's fault
 )
 
 // A new leader needs a handshake with every server.  If it began them faster than its CPU finishes
-// them, they would all time out.  So only a few first probes run at a time.  One that takes long no
-// longer counts, since its server may be silent.  An overloaded leader thus begins 80 a second.
+// them, they would all time out.  So only a few first probes run at a time.  A probe frees its slot
+// after firstProbeTurn, since its server may be silent.  An overloaded leader thus begins 80 a
+// second.
 const (
 	maxFirstProbes = 16
 	firstProbeTurn = 200 * time.Millisecond
@@ -119,7 +120,7 @@ type proberRun struct {
 	outage     bool   // most servers do not answer
 
 	mu      sync.Mutex         // guards what follows, and the servers
-	servers map[string]*target // by host:port; nil when not leading
+	servers map[string]*target // keyed by host:port; nil when not leading
 }
 
 // target is a server that hosts members of groups.
@@ -127,12 +128,12 @@ type target struct {
 	uri     python.URI     // URI of its Pyro.Daemon
 	members []targetMember // copy-on-write
 	down    bool           // all its members are suspect
-	since   time.Time      // when the last of them was suspected
-	joined  uint64         // revision at which the last of them joined
+	since   time.Time      // when a member was last suspected
+	joined  uint64         // revision at which a member last joined
 	busy    bool           // a probe is under way
 	turn    int            // selects the member for the next probe
 	silent  int            // probes in a row without an answer
-	reason  string         // error of the last such probe
+	reason  string         // error of the last unanswered probe
 	listing time.Time      // when to ask for the list of objects
 	due     time.Time      // when to probe, if it is down
 }
@@ -198,7 +199,8 @@ func (r *proberRun) round(ctx context.Context) {
 		}
 	}
 	if length > r.Interval {
-		// The next round would begin at once, and leave out the last batch, which is still under way.
+		// Without this pause the next round would begin at once, and skip the servers of the last
+		// batch, which are still being probed.
 		deadline.Sleep(ctx, time.Until(start.Add(length)))
 	}
 }
@@ -327,7 +329,7 @@ func (r *proberRun) start(ctx context.Context, s *target) bool {
 	r.mu.Lock()
 	slots := r.slots
 	if s.down {
-		slots = r.downSlots // dueServers has seen that one is free
+		slots = r.downSlots // dueServers has checked that a slot is free
 	}
 	s.busy = true
 	isFirst := s.turn == 0 && !s.down
@@ -360,8 +362,8 @@ func (r *proberRun) awaitFirstTurn() (endTurn func()) {
 	return endTurn
 }
 
-// examine probes a server and returns the verdicts that follow from its answer.
-// suspectUnresponsive handles the lack of one.
+// examine probes a server and returns the verdicts that follow from its answer.  suspectUnresponsive
+// handles servers that do not answer.
 func (r *proberRun) examine(ctx context.Context, s *target) []fsm.Verdict {
 	r.mu.Lock()
 	members, wasDown := s.members, s.down
@@ -392,8 +394,10 @@ func (r *proberRun) examine(ctx context.Context, s *target) []fsm.Verdict {
 	if answer == confirmed {
 		return verdictsOn(members, fsm.Alive, "")
 	}
-	isNews := answer == withdrawn || result == probeMissing && asked.health == fsm.Alive
-	if len(members) > 1 && (isListDue || isNews) && (err == nil || result == probeMissing) { // a server that refused this connection refuses the next
+	isNews := answer == withdrawn || (result == probeMissing && asked.health == fsm.Alive)
+	// Ask for the list only if the server accepted this connection.  Otherwise it would refuse the
+	// next one too.
+	if len(members) > 1 && (isListDue || isNews) && (err == nil || result == probeMissing) {
 		if verdicts, ok := r.examineAll(ctx, s, members); ok {
 			return verdicts
 		}
@@ -441,7 +445,7 @@ func (r *proberRun) examineAll(ctx context.Context, s *target, members []targetM
 	defer cancel()
 	ids, err := r.list(ctx, s.uri)
 	again := listInterval
-	if err != nil && !errors.Is(err, python.CommunicationError) { // it answered, and has no such method
+	if err != nil && !errors.Is(err, python.CommunicationError) { // the server answered, but lacks the method
 		again = listRetry
 	}
 	r.mu.Lock()

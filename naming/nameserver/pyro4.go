@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// Pyro4's name server has the calls of Pyro5's, but for these: list has filters by metadata in
-// place of yplookup, and metadata are lists, since Python 2 cannot read sets (Pyro4 naming.py).
+// Pyro4's name server differs from Pyro5's in two ways: list has filters by metadata in place of
+// yplookup, and metadata are lists, since Python 2 cannot read sets (Pyro4 naming.py).
 
 // isPyro4 reports whether a call comes from a program of Pyro4.
 func isPyro4(ctx context.Context) bool {
@@ -25,8 +25,8 @@ func given(v any) bool {
 	return !isAbsent
 }
 
-// listArgs returns whether Pyro5's list is to return metadata, which is its third argument.  The
-// method has the parameters of Pyro4's, where that is the fifth.
+// listArgs returns the argument return_metadata of a Pyro5 list call.  It is Pyro5's third argument,
+// but the method is declared with Pyro4's parameters, where it is the fifth.
 func listArgs(args []any) (withTags any, err error) {
 	switch third, fourth, named := args[2], args[3], args[4]; {
 	case given(third) && given(fourth) && given(named):

@@ -31,7 +31,7 @@ type Reaper struct {
 	Store  Store
 	Leader Leadership        // only the leader proposes
 	After  time.Duration     // how long a member must have been dead; zero or less keeps all
-	Proxy  core.ProxyOptions // as [Prober].Proxy
+	Proxy  core.ProxyOptions // see [Prober].Proxy
 	Logger *slog.Logger      // gets each member that left; nil discards
 
 	probe func(ctx context.Context, uri python.URI) error // for tests

@@ -12,7 +12,7 @@ import (
 
 func (s *Server) register(ctx context.Context, args []any) (any, error) {
 	r, err := registration(args)
-	if err != nil || r.Name == protocol.ObjectID { // that entry is immutable, unlike in Pyro
+	if err != nil || r.Name == protocol.ObjectID { // the name server's own entry is immutable, unlike in Pyro
 		return nil, err
 	}
 	lease, err := optionalLease(args[4])
@@ -55,7 +55,7 @@ func (s *Server) registerTogether(ctx context.Context, calls [][]any) (results [
 	for _, args := range calls {
 		r, err := registration(args)
 		n := protocol.EntrySize(r.Name, r.URI, r.Tags)
-		alone := err == nil && args[4] != nil // it has a lease, which needs its own command
+		alone := err == nil && args[4] != nil // a registration with a lease needs its own command
 		if err != nil || r.Name == protocol.ObjectID || alone || bytes+n > protocol.MaxCommandBytes {
 			if refused := flush(); refused != nil {
 				return results, refused
@@ -134,16 +134,18 @@ func (s *Server) registerStock(ctx context.Context, c *fsm.Command, names []fsm.
 		if err != nil {
 			return fsm.Result{}, err
 		}
-		// While commits are slow, a caller that keeps registering a name could win every race.
+		// Stop if a concurrent caller has registered the same values.  While commits are slow, a
+		// caller that keeps doing so could otherwise starve this one.
 		if conflict && areRegistered(v, c.Lease.ID, names) {
 			break
 		}
 		planned, joining := joinInsteadOfReplace(v, names)
 		next := withOrigin(c, registerCommand(c.Lease.ID, planned))
-		if v.Format() > 0 { // before that there are no transactions
+		if v.Format() > 0 { // format 0 has no transactions
 			next = withOrigin(c, fsm.Command{Kind: fsm.KindTransact, Lease: c.Lease})
 			for _, r := range planned {
-				next.Conditions, next.Steps = append(next.Conditions, unchanged(v, r.Name)), append(next.Steps, registerStep(r))
+				next.Conditions = append(next.Conditions, unchanged(v, r.Name))
+				next.Steps = append(next.Steps, registerStep(r))
 			}
 		}
 		result, err := s.commit(ctx, next)
@@ -188,7 +190,7 @@ func areRegistered(v *fsm.View, lease string, names []fsm.Registration) bool {
 // returns those groups too.  A safe registration is left to be refused.
 func joinInsteadOfReplace(v *fsm.View, names []fsm.Registration) (planned []fsm.Registration, joining []string) {
 	planned = slices.Clone(names)
-	made := map[string]bool{} // by the registrations before
+	made := map[string]bool{} // groups that earlier registrations in names create
 	for i, r := range planned {
 		groups := protocol.GroupsOf(r.Tags)
 		if _, isGroup := v.Group(r.Name); (isGroup || made[r.Name]) && !r.Safe && !slices.Contains(groups, r.Name) {

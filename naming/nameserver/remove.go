@@ -68,8 +68,15 @@ func (s *Server) removeStock(ctx context.Context, c *fsm.Command) (count int, er
 			return count, err
 		}
 		if done {
-			names, count, spared = names[p.covered:], count+p.removed, append(spared, p.spared...)
-		} else if v, err = s.view(ctx); err != nil {
+			names = names[p.covered:]
+			count += p.removed
+			spared = append(spared, p.spared...)
+			continue
+		}
+
+		// A name has changed since v, so plan again on a newer view.
+		v, err = s.view(ctx)
+		if err != nil {
 			return count, err
 		}
 	}
@@ -91,9 +98,9 @@ func selected(v *fsm.View, c *fsm.Command) ([]string, error) {
 // removal is one transaction of removeStock.
 type removal struct {
 	command fsm.Command
-	covered int      // how many of the names it covers, from the first
-	removed int      // how many of those it removes
-	spared  []string // those that stay for their live members
+	covered int      // how many leading names the command covers
+	removed int      // how many of the covered names it removes
+	spared  []string // names that stay because they have live members
 }
 
 // planRemoval plans the removal of as many of the names as one command can hold.
@@ -142,11 +149,11 @@ func isLiveMember(v *fsm.View, e *fsm.Entry) bool {
 }
 
 // removableMembers returns the dead members that a group can lose.  A member that made the group
-// active/standby stays unless a live one does so too.  Otherwise all standbys would become active
-// at once.
+// active/standby stays unless a live member requests that too.  Otherwise all standbys would become
+// active at once.
 func removableMembers(g *fsm.Group) []fsm.Member {
 	asked := slices.ContainsFunc(g.Members, func(m fsm.Member) bool { return m.Primary && isAlive(m) })
-	return slices.DeleteFunc(slices.Clone(g.Members), func(m fsm.Member) bool { return isAlive(m) || m.Primary && !asked })
+	return slices.DeleteFunc(slices.Clone(g.Members), func(m fsm.Member) bool { return isAlive(m) || (m.Primary && !asked) })
 }
 
 // Prepare makes a command deterministic.  The leader calls it before the command enters the log.

@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// report takes what a member says about itself, and returns how it is listed afterwards, or None if
-// it is no member.  Keys of the status that this release does not know are ignored.
+// report records a member's own readiness status, and returns its resulting health, or None if it is
+// no member.  Keys of the status that this release does not know are ignored.
 func (s *Server) report(ctx context.Context, args []any) (any, error) {
 	group, id, err := groupAndMember(args)
 	if err != nil {

@@ -23,11 +23,11 @@ func Respond(ctx context.Context, conn net.PacketConn, uri python.URI, ready fun
 		return fmt.Errorf("naming: respond: %v has %d bytes, Pyro's clients read %d: advertise a shorter host", uri, n, protocol.MaxBroadcastReply)
 	}
 	stop := context.AfterFunc(ctx, func() {
-		// It fails only on a closed connection, which ends the reads as well.
+		// SetReadDeadline fails only on a closed connection, which ends the reads as well.
 		_ = conn.SetReadDeadline(time.Unix(1, 0))
 	})
 	defer stop()
-	buf := make([]byte, len(protocol.BroadcastRequest)+1) // one more, so that a longer datagram is seen to be longer
+	buf := make([]byte, len(protocol.BroadcastRequest)+1) // the extra byte detects a longer datagram
 	for {
 		n, from, err := conn.ReadFrom(buf)
 		if ctx.Err() != nil {

@@ -14,7 +14,8 @@ import (
 
 // Store holds the replicated state.  A node of package cluster implements it.
 //
-// If it also has the method NextAbout of such a node, a write wakes only the long polls that it concerns.
+// If it also has the method NextAbout of cluster.Node, a write wakes only the long polls that it
+// concerns.
 type Store interface {
 	// View does a linearizable read: the state has every write acknowledged before the call.
 	View(ctx context.Context) (*fsm.View, error)
@@ -56,9 +57,9 @@ type ServerOptions struct {
 // Server"), and object groups.  Its state is in the [Store], except for its own entry, which each
 // node synthesizes and nobody can change.
 //
-// The name of the event broker is synthesized too, unless somebody registers it: lookup returns
-// this node's broker, and members those of all nodes.  It is not counted or listed, and cannot be
-// removed.
+// The name of the event broker is synthesized too, unless somebody registers it: lookup returns this
+// node's broker, and members returns the brokers of all nodes.  It is not counted or listed, and
+// cannot be removed.
 //
 // Reads and writes are linearizable, unless a [Consistency] says otherwise.  When the store is
 // unavailable the caller gets a ConnectionClosedError, which makes Pyro's clients reconnect,

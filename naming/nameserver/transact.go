@@ -65,7 +65,7 @@ func conditionArg(v any) (fsm.Condition, error) {
 	if err != nil {
 		return fsm.Condition{}, err
 	}
-	if len(parts) != 3 || parts[0] != protocol.ConditionName && parts[0] != protocol.ConditionLock {
+	if len(parts) != 3 || (parts[0] != protocol.ConditionName && parts[0] != protocol.ConditionLock) {
 		return fsm.Condition{}, python.ValueError.New(`a condition is %v, want "name" or "lock", a name, and a number`, v)
 	}
 	name, err := nameArg("the name in a condition", parts[1])

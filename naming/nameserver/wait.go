@@ -20,7 +20,7 @@ func (s *Server) next(ctx context.Context, revision uint64, subjects ...fsm.Subj
 	return s.store.Next(ctx, revision)
 }
 
-// groupSubjects returns all that the result of [Server.group] depends on.
+// groupSubjects returns the subjects that the result of [Server.group] depends on.
 func groupSubjects(name string, ofNodes bool) []fsm.Subject {
 	subjects := []fsm.Subject{
 		{Kind: fsm.AboutName, Name: name},

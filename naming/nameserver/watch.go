@@ -147,7 +147,7 @@ func (s *Server) listAt(ctx context.Context, args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	notOwn := func(f found) bool { return f.name != protocol.ObjectID } // the own name is not in the history
+	notOwn := func(f found) bool { return f.name != protocol.ObjectID } // the name server's own entry is not in the history
 	var withTags any = true
 	if args[2] == any(protocol.InBlocks) {
 		withTags = protocol.InBlocks
@@ -177,7 +177,7 @@ func (s *selection) since(v *fsm.View, after uint64) (list []protocol.ChangeReco
 		if len(list) >= maxChanges && c.Revision != all[i-1].Revision {
 			return list, all[i-1].Revision, nil
 		}
-		if !s.wants(c) || s.tag != "" && !tagged[i] {
+		if !s.wants(c) || (s.tag != "" && !tagged[i]) {
 			continue
 		}
 		if r := protocol.RecordOf(c); r.Action != "" {
@@ -204,10 +204,10 @@ func (s *selection) tagged(v *fsm.View, changes []fsm.Change) []bool {
 	}
 	hasTag := func(e *fsm.Entry) bool { return e != nil && slices.Contains(e.Tags, s.tag) }
 	selected := make([]bool, len(changes))
-	next := map[string]*fsm.Change{} // by name: the next change that tags it or ends its group
+	next := map[string]*fsm.Change{} // maps a name to the next change that tags it or ends its group
 	for i := len(changes) - 1; i >= 0; i-- {
 		c := &changes[i]
-		if c.Kind == fsm.ChangeNameTags || c.Kind == fsm.ChangeMemberLeft && c.OldEntry != nil {
+		if c.Kind == fsm.ChangeNameTags || (c.Kind == fsm.ChangeMemberLeft && c.OldEntry != nil) {
 			next[c.Name] = c
 		}
 		switch later := next[c.Name]; {
@@ -219,7 +219,7 @@ func (s *selection) tagged(v *fsm.View, changes []fsm.Change) []bool {
 		default:
 			// A server that registers its group's name joins first and tags the group then, in one
 			// command.
-			selected[i] = hasTag(later.OldEntry) || later.Revision == c.Revision && hasTag(later.Entry)
+			selected[i] = hasTag(later.OldEntry) || (later.Revision == c.Revision && hasTag(later.Entry))
 		}
 	}
 	return selected
