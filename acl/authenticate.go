@@ -17,8 +17,10 @@ import (
 )
 
 const (
-	nodeTimeout   = 2 * time.Second
-	resumeTimeout = 250 * time.Millisecond // for a client that was verified before; within its timeout for connecting
+	nodeTimeout = 2 * time.Second
+	// resumeTimeout replaces nodeTimeout for a client that was verified before.  It fits within the
+	// client's connect timeout.
+	resumeTimeout = 250 * time.Millisecond
 	maxResumed    = 10_000
 )
 
@@ -29,18 +31,19 @@ type authenticator struct {
 	outage                        atomic.Bool
 
 	mu       sync.Mutex                       // guards verified
-	verified map[string]naming.Authentication // by resumption key
+	verified map[string]naming.Authentication // keyed by resumption key
 }
 
 // client is the value of an authenticated connection.
 type client struct {
 	Caller
-	token, certificate bool // what it has proved
+	token, certificate bool // the credentials that the client has proved
 }
 
 // Authenticate returns a [core.DaemonOptions].ValidateHandshake for a guard from [Follow].  It
-// identifies a client by its server token or certificate, and a routed one by the node's word.  self
-// returns the URI under which an object is registered, as [core.Daemon.URI] does.
+// identifies a client by its server token or certificate, and a routed client by the identity that
+// the forwarding node vouches for.  self returns the URI under which an object is registered, as
+// [core.Daemon.URI] does.
 //
 // A client without the credentials that the nodes require may connect, as health checks do, but
 // [Guard.Intercept] denies its calls.  The validator uses [core.SetConnValue].
@@ -68,7 +71,9 @@ func (g *Guard) Authenticate(ctx context.Context, self func(id string) python.UR
 		core.SetPrincipal(ctx, c.Name)
 		core.SetConnValue(ctx, c)
 		if !g.intercepts.Load() {
-			return "hello", nil // so the status goes on warning that calls may bypass the ACL
+			// Omit the guard's greeting, so that the status keeps warning that calls may bypass the
+			// ACL.
+			return "hello", nil
 		}
 		return servertoken.Greeting, nil
 	}, nil
@@ -91,7 +96,7 @@ func (a *authenticator) verify(ctx context.Context, self python.URI) (naming.Aut
 	a.mu.Lock()
 	last, known := a.verified[key]
 	a.mu.Unlock()
-	if token == "" || known && a.outage.Load() {
+	if token == "" || (known && a.outage.Load()) {
 		return last, nil
 	}
 	timeout := nodeTimeout
@@ -129,6 +134,6 @@ func (a *authenticator) withClient(ctx context.Context) context.Context {
 		return ctx
 	}
 	c, ok := core.ConnValue(ctx).(client)
-	c.Stranger = !ok || a.needsSecret.Load() && !c.token || a.needsCertificate.Load() && !c.certificate
+	c.Stranger = !ok || (a.needsSecret.Load() && !c.token) || (a.needsCertificate.Load() && !c.certificate)
 	return WithCaller(ctx, c.Caller)
 }

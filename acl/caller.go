@@ -96,8 +96,8 @@ func CallerFrom(ctx context.Context) (Caller, bool) {
 }
 
 // IsLocal reports whether the caller runs on this machine: its address is one of the machine's own.
-// An address of the loopback interface does not count if it has dialed another interface, as the
-// sidecar of a service mesh does for the clients on other machines.
+// A loopback address does not count if the caller has dialed another interface, as the sidecar of a
+// service mesh does for the clients on other machines.
 func (c Caller) IsLocal() bool {
 	if c.Local || c.peer == nil {
 		return c.Local

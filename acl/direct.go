@@ -25,7 +25,9 @@ func Direct(next func(ctx context.Context, handshake any) (any, error)) func(ctx
 	return func(ctx context.Context, handshake any) (any, error) {
 		info := core.CallInfoFrom(ctx)
 		_, passed := info.Annotations[forwarded]
-		if name, byGateway := info.Annotations[calledAs]; passed || byGateway && string(name) != info.Object {
+		name, byGateway := info.Annotations[calledAs]
+		isAliased := byGateway && string(name) != info.Object
+		if passed || isAliased {
 			return nil, &auth.Denied{Reason: "a node's own services accept no forwarded calls"}
 		}
 		if next == nil {

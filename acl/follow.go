@@ -59,8 +59,8 @@ func Follow(ctx context.Context, ns *naming.Client, opts GuardOptions) (*Guard, 
 }
 
 // Intercept returns a function for [expose.Options].Intercept that refuses the calls that the ACL
-// denies.  object is the object's name in the rules.  If [naming.Serve] serves several objects, they
-// share the function, and it judges each of them under the name that it is served by.
+// denies.  object is the object's name in the rules.  If [naming.Serve] serves several objects,
+// they share the function, and each is checked under the name that it is served by.
 func (g *Guard) Intercept(object string) func(ctx context.Context, member string, run func(context.Context) error) error {
 	if g != nil {
 		g.intercepts.Store(true)

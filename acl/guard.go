@@ -55,7 +55,7 @@ type compiled struct {
 var defaultRules = func() *Rules {
 	r, err := Parse(Default)
 	if err != nil {
-		panic(err) // a constant
+		panic(err) // Default is a constant
 	}
 	return r
 }()
@@ -77,12 +77,12 @@ func (g *Guard) Rules() *Rules {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if now := g.rules.Load(); now != nil && now.revision == revision {
-		return now.Rules // another call read them meanwhile
+		return now.Rules // another call has parsed this revision meanwhile
 	}
 	next := &compiled{defaultRules, revision}
 	if text != "" {
 		rules, err := Parse(text)
-		if err != nil { // a later version may have written them
+		if err != nil { // a later release may have written the rules
 			g.opts.Logger.Error("cannot read the ACL; all requests are denied", "error", err, "revision", revision)
 			rules = &Rules{}
 		}
@@ -128,7 +128,7 @@ func (g *Guard) Check(ctx context.Context, do Action, name string) error {
 
 // ready returns an error if the caller of ctx has to wait until the rules are known.
 func (g *Guard) ready(ctx context.Context) error {
-	if g.opts.Ready == nil || ctx.Value(callerKey{}) == nil && !core.IsServed(ctx) { // the program itself
+	if g.opts.Ready == nil || (ctx.Value(callerKey{}) == nil && !core.IsServed(ctx)) { // the program itself
 		return nil
 	}
 	return g.opts.Ready(ctx)
@@ -150,7 +150,7 @@ func (g *Guard) Allowed(ctx context.Context, do Action) (func(name string) bool,
 			return true
 		}
 		c, ok := CallerFrom(ctx)
-		return !ok || !c.Stranger && rules.Decide(c, do, name).Allowed
+		return !ok || (!c.Stranger && rules.Decide(c, do, name).Allowed)
 	}, nil
 }
 
@@ -198,7 +198,9 @@ func (g *Guard) Forward(next ForwardFunc) ForwardFunc {
 			g.mu.Lock()
 			g.piped[p] = struct{}{}
 			g.mu.Unlock()
-			if !g.Rules().mayCallAll(c) { // the rules have changed meanwhile, and Changed did not know the client
+			// Check again after registering.  If the rules changed in between, Changed has missed
+			// this client, whose requests would then bypass the new rules.
+			if !g.Rules().mayCallAll(c) {
 				return nil, errors.Join(errors.New("the rules have changed: connect again"), (&guarded{f, g, p}).Close())
 			}
 		}

@@ -54,7 +54,8 @@ func lint(key, value *yaml.Node) (findings []finding) {
 	if value.Kind == yaml.AliasNode {
 		value = value.Alias
 	}
-	items, inList := []*yaml.Node{value}, value.Kind == yaml.SequenceNode
+	items := []*yaml.Node{value}
+	inList := value.Kind == yaml.SequenceNode
 	if inList {
 		items = value.Content
 	}
@@ -141,7 +142,7 @@ func (it item) asList(noun, prefix, names string) finding {
 	if !separated && (it.quoted || !strings.ContainsFunc(names, textfile.IsSpace)) {
 		return finding{}
 	}
-	parts := strings.FieldsFunc(names, func(r rune) bool { return r == ',' || r == ';' || r == '\n' || !separated && textfile.IsSpace(r) })
+	parts := strings.FieldsFunc(names, func(r rune) bool { return r == ',' || r == ';' || r == '\n' || (!separated && textfile.IsSpace(r)) })
 	for i := range parts {
 		parts[i] = prefix + textfile.Trim(parts[i])
 	}

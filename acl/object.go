@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// ObjectRule is what one rule says about the members of one object.
+// ObjectRule is what one rule says about the methods and attributes of one object.
 type ObjectRule struct {
 	Who   []string
 	Allow []string
@@ -33,7 +33,7 @@ func (r *Rules) ForObject(object string, members []string) (list []ObjectRule) {
 	return list
 }
 
-// Restricts reports whether somebody may not call some method of an object, and whether a call
+// Restricts reports whether any caller is denied some method of an object, and whether a call
 // permission names the object.
 func (r *Rules) Restricts(object string) (restricted, named bool) {
 	covers := func(p permission) bool { return p.isAbout(Call) && Matches(p.name, object) }

@@ -11,7 +11,7 @@ import (
 )
 
 // CheckAny returns nil if the caller of ctx may do at least one of the actions to at least one
-// name. It guards what has no name of its own, such as a lease.  The error is that of [Guard.Check]
+// name.  It guards resources without a name, such as a lease.  The error is that of [Guard.Check]
 // for the first action.
 func (g *Guard) CheckAny(ctx context.Context, first Action, others ...Action) error {
 	if g == nil {

@@ -66,9 +66,9 @@ type rule struct {
 // permission allows or denies an action.
 type permission struct {
 	action Action
-	name   string // a pattern; of an object if the action is Call
+	name   string // a pattern; for Call, it matches the object's name
 	method string // a pattern, for Call
-	text   string // as it was written
+	text   string // source text, for messages
 }
 
 // Parse parses rules.  Its errors give the line.  Before storing new rules, also call
@@ -123,13 +123,13 @@ func (r *Rules) isOpen(action Action) bool {
 		if slices.ContainsFunc(x.not, is) {
 			return false
 		}
-		allowed = allowed || slices.Contains(x.who, anyone) &&
-			slices.ContainsFunc(x.may, func(p permission) bool { return is(p) && p.name == "*" && p.method == "*" })
+		allowed = allowed || (slices.Contains(x.who, anyone) &&
+			slices.ContainsFunc(x.may, func(p permission) bool { return is(p) && p.name == "*" && p.method == "*" }))
 	}
 	return allowed
 }
 
-// fileNode is a file with rules that reads itself from YAML.
+// fileNode is the YAML form of a rules file.
 type fileNode []ruleNode
 
 // UnmarshalYAML implements yaml.Unmarshaler.
@@ -140,7 +140,7 @@ func (f *fileNode) UnmarshalYAML(n *yaml.Node) error {
 	return n.Content[1].Decode((*[]ruleNode)(f))
 }
 
-// ruleNode is a rule that reads itself from YAML.
+// ruleNode is the YAML form of a rule.
 type ruleNode rule
 
 // UnmarshalYAML implements yaml.Unmarshaler.
@@ -191,7 +191,7 @@ func checkWho(names []string) error {
 	return nil
 }
 
-// textsOf returns a text, or those of a list.
+// textsOf returns the strings of a scalar, or of a list of scalars.
 func textsOf(n *yaml.Node) ([]string, error) {
 	items := []*yaml.Node{n}
 	if n.Kind == yaml.AliasNode {
