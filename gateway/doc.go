@@ -25,8 +25,9 @@
 //	...
 //	err = http.ListenAndServe("localhost:8080", g)
 //
-// Each request has its own session instance of an object that has such.
+// If an object has per-session instances, each request gets its own instance.
 //
-// Calls follow the rules of package failover: one that surely did not run is sent to another server
-// of the object, and one that may have run only if its method allows that.
+// Calls follow the retry rules of package failover.  A call that certainly did not run is retried
+// at another server.  A call that may have run is retried only if its method's contract allows
+// that.
 package gateway

@@ -37,7 +37,7 @@ func formatNamed(name string) (format, bool) {
 	return asDefault, false
 }
 
-// formatNames returns the names for people.
+// formatNames lists the values of $format, for an error message.
 func formatNames() string {
 	var names []string
 	for _, f := range formats[asJSON:] {
@@ -46,8 +46,8 @@ func formatNames() string {
 	return strings.Join(names, ", ")
 }
 
-// accepted returns the format that a header Accept prefers (RFC 9110, 12.5.1).  It is JSON if the
-// client wants what there is not: Pyro5's gateway answers with JSON whatever is asked for.  For
+// accepted returns the format that a header Accept prefers (RFC 9110, 12.5.1).  It falls back to
+// JSON for unsupported types, because Pyro5's gateway answers with JSON whatever is asked for.  For
 // the same reason JSON wins a tie with plain text, which HTTP libraries accept by default.
 func accepted(header string) format {
 	best, weight := asJSON, 0.0
@@ -62,7 +62,9 @@ func accepted(header string) format {
 				continue
 			}
 		}
-		if f, known := formatOf(media); known && (q > weight || q == weight && best == asText && f == asJSON) {
+		f, known := formatOf(media)
+		winsTie := q == weight && best == asText && f == asJSON
+		if known && (q > weight || winsTie) {
 			best, weight = f, q
 		}
 	}

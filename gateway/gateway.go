@@ -113,7 +113,7 @@ func (g *Gateway) leave() {
 
 // ServeHTTP implements http.Handler.
 func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("X-Content-Type-Options", "nosniff") // results are data, whatever they look like
+	w.Header().Set("X-Content-Type-Options", "nosniff") // keeps browsers from running a result as HTML or script
 	g.originPolicy.announce(w.Header(), r)
 	path := strings.TrimLeft(r.URL.Path, "/")
 	if path == "" || path == "pyro" {
@@ -201,7 +201,8 @@ func splitPath(path string) (object, method string, ok bool) {
 	return path[:slash], path[slash+1:], true
 }
 
-// serveCall answers a request for an object.  It returns an error if nothing was sent.
+// serveCall answers a request for an object.  It returns an error only if it has not begun the
+// response.
 func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) error {
 	id, err := correlationID(r.Header.Get("X-Pyro-Correlation-Id"))
 	if err != nil {
@@ -222,7 +223,8 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 	ctx, cancel := context.WithTimeout(life, c.timeout)
 	defer cancel()
 	d, err := o.describe(ctx, c.method)
-	if refused := g.authorize(ctx, c, d); refused != nil { // this comes first, since err may reveal whether and where the object exists
+	// Authorize before returning err, which could reveal whether and where the object exists.
+	if refused := g.authorize(ctx, c, d); refused != nil {
 		return refused
 	}
 	if err != nil {
@@ -236,7 +238,9 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 		return sendJSON(w, openAPI(c.object, d, g.opts.CheckKey != nil))
 	}
 	result, err := c.run(ctx, o, d)
-	if errcode.IsCallDenied(err, c.object, c.method) { // by the server, which knows an attribute by its name
+	// The server may deny an attribute that the gateway allowed, since it checks attributes by
+	// name.
+	if errcode.IsCallDenied(err, c.object, c.method) {
 		return &refusal{http.StatusForbidden, "403 Forbidden - " + python.ExceptionOf(err).Text()}
 	}
 	if err != nil {
@@ -252,8 +256,8 @@ func (g *Gateway) serveCall(w http.ResponseWriter, r *http.Request, c *request) 
 	return sendStream(life, w, c, result.Stream, g.opts.MaxResultBytes)
 }
 
-// authorizeEarly refuses, before the object is looked up, what authorize would refuse whether the
-// member turns out to be a method or an attribute.
+// authorizeEarly refuses a request before the object is looked up, if the client may use the member
+// neither as a method nor as an attribute.
 func (g *Gateway) authorizeEarly(ctx context.Context, c *request) error {
 	if strings.HasPrefix(c.method, "$") {
 		if g.allowed(ctx, c.object, AboutObject) {
@@ -296,8 +300,8 @@ func (g *Gateway) authorize(ctx context.Context, c *request, d *description) err
 }
 
 // shownResult is the annotation that names the member whose result goes to an HTTP caller.  A typed
-// Python method then masks what its models mask in JSON.  With the name, the annotation has no effect
-// on other methods when a stock server sends it on with calls of its own.
+// Python method then masks what its models mask in JSON.  A stock server may copy the annotation to
+// calls of its own; the name keeps it from affecting other methods.
 const shownResult = "PCGW"
 
 // run makes the call.

@@ -19,7 +19,7 @@ import (
 
 const (
 	maxListed     = 20          // objects on the index page; each is queried for its metadata
-	listedTimeout = time.Second // for all of them
+	listedTimeout = time.Second // limit for the whole index page
 )
 
 //go:embed home.html

@@ -16,7 +16,7 @@ func argumentsFromJSON(text []byte) (any, error) { return verbatim.ParseJSON(tex
 
 func toJSON(value any) ([]byte, error) { return python.JSON{}.AppendValue(nil, value) }
 
-// plainText returns text as it is, and other values as JSON: what a cell of a spreadsheet shows.
+// plainText returns a string unchanged, nil as "", and any other value as JSON.
 func plainText(value any) string {
 	switch value := value.(type) {
 	case nil:
@@ -31,7 +31,8 @@ func plainText(value any) string {
 	return string(text)
 }
 
-// oneLine returns JSON without line breaks, which can only be between its parts.
+// oneLine replaces the line breaks in JSON with spaces.  That is safe, since they occur only
+// between tokens.
 func oneLine(text []byte) []byte {
 	if !bytes.ContainsAny(text, "\r\n") {
 		return text

@@ -20,14 +20,14 @@ import (
 
 const (
 	maxObjects     = 1000             // objects with open connections
-	idleTimeout    = time.Minute      // for the connections to an object
-	descriptionTTL = 10 * time.Second // for the cached metadata of an object
+	idleTimeout    = time.Minute      // an idle object's connections are closed after this time
+	descriptionTTL = 10 * time.Second // lifetime of an object's cached metadata
 	daemonObject   = "Pyro.Daemon"
 )
 
 // calledAs is the annotation that carries, on each connection, the name by which clients call the
-// object.  Nodes refuse connections to their own services under other names: the clients'
-// permissions were checked for those names, and to a node the gateway is a local program.
+// object.  Nodes refuse connections to their own services under other names: the gateway has
+// checked the ACL only for that other name, and the node would trust it as a local program.
 const calledAs = "PCAS"
 
 // objects is an LRU cache of proxies, which requests share.
@@ -44,7 +44,7 @@ type objects struct {
 
 type objectKey struct{ name, client string }
 
-// object is an object that has connections.
+// object is a cached proxy, with the object's metadata.
 type object struct {
 	*failover.Proxy
 	objectKey
@@ -71,7 +71,8 @@ func newObjects(names naming.Registry, opts Options) *objects {
 
 // enter returns the named object.  The caller must call leave.
 func (all *objects) enter(ctx context.Context, name string) (*object, error) {
-	key, token := objectKey{name: name}, all.opts.Proxy.ServerToken
+	key := objectKey{name: name}
+	token := all.opts.Proxy.ServerToken
 	if all.onBehalf != nil {
 		key.client, token = all.onBehalf(ctx)
 	}
@@ -116,7 +117,7 @@ func (all *objects) leave(o *object) {
 	}
 }
 
-// closeIdle is called from time to time for each object.
+// closeIdle drops o if it has been unused for idleTimeout, and otherwise resets its timer.
 func (all *objects) closeIdle(o *object) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -145,7 +146,7 @@ func (all *objects) dropOldestLocked() bool {
 	return oldest != nil
 }
 
-// dropLocked forgets an object, whose last user closes it.
+// dropLocked removes an object from the cache.  If it is in use, the last leave closes it.
 func (all *objects) dropLocked(o *object) {
 	delete(all.open, o.objectKey)
 	if o.users == 0 {
@@ -153,7 +154,7 @@ func (all *objects) dropLocked(o *object) {
 	}
 }
 
-// closeLocked closes an object that nobody uses, which may take a moment.
+// closeLocked closes an object in the background, since closing may block.
 func (all *objects) closeLocked(o *object) {
 	o.timer.Stop()
 	all.closing.Go(func() { o.Close() }) // its error is always nil
@@ -230,7 +231,8 @@ func (o *object) describe(ctx context.Context, method string) (*description, err
 	if now := o.known.Load(); now != known && now.covers(method) {
 		return now, nil
 	}
-	var d *description // of a member that has the method, or else of the first that answered
+	// d describes a member that has the method, or else the first member that answered.
+	var d *description
 	err := o.Do(ctx, "get_metadata", expose.ReadOnly, func(ctx context.Context, member python.URI, conn failover.Conn) error {
 		meta, err := conn.Metadata(ctx)
 		if err != nil {

@@ -37,7 +37,7 @@ func openAPI(name string, d *description, withKey bool) document {
 	all := document{
 		"openapi": "3.1.0",
 		"info": document{
-			"title": name, "version": "1", // objects have none
+			"title": name, "version": "1", // objects have no version
 			"description": cmp.Or(strings.TrimSpace(d.details.Doc), cmp.Or(d.details.Class, "A Pyro object")+"."),
 		},
 		"servers":    []any{document{"url": "/pyro/" + url.PathEscape(name)}},
@@ -92,7 +92,7 @@ func describeMethod(d *description, method string) string {
 	return strings.TrimSpace(strings.Join(parts, " "))
 }
 
-// responses returns the answers to a call with such a result.
+// responses returns the OpenAPI responses of a method with the given result schema.
 func responses(result document) document {
 	all := document{"200": document{"description": "The result.", "content": document{"application/json": document{"schema": result}}}}
 	for status := range failures {
@@ -117,7 +117,7 @@ func failureResponses() document {
 	return all
 }
 
-// exceptionSchema is that of an exception as Pyro sends it.
+// exceptionSchema is the JSON Schema of an exception as Pyro sends it.
 var exceptionSchema = document{
 	"type":     "object",
 	"required": []any{"__class__", "__exception__", "args"},
@@ -185,7 +185,8 @@ func (s *signature) resultSchema() document {
 	return schemaOf(s.result)
 }
 
-// schemaOf returns the JSON Schema of a type that a hint names; that of an unknown one allows all.
+// schemaOf returns the JSON Schema for a type hint.  An empty hint, or a type without a JSON form,
+// allows any value.
 func schemaOf(hint string) document {
 	if choices := splitTop(hint, '|'); len(choices) > 1 {
 		schemas := make([]any, len(choices))

@@ -19,7 +19,7 @@ import (
 // is at most the header Referer.
 type originPolicy struct {
 	any     bool
-	origins []string // such as "https://bank.example.org", in lower case
+	origins []string // lower-case origins, such as "https://bank.example.org"
 	hosts   []string // names of this machine and of the origins
 }
 

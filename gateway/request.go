@@ -23,13 +23,13 @@ type request struct {
 	timeout        time.Duration
 	format         format
 
-	texts  map[string][]string // arguments from the address or a form, by name
-	args   []any               // from JSON
-	kwargs python.Kwargs       // likewise
+	texts  map[string][]string // arguments from the query or a form, by name
+	args   []any               // positional arguments from JSON
+	kwargs python.Kwargs       // keyword arguments from JSON
 }
 
-// readQuery reads the parameters in the address.  Those that begin with "$" are for the gateway,
-// the others are arguments.
+// readQuery reads a query string.  Parameters that begin with "$" are for the gateway, and the
+// others are arguments.
 func (c *request) readQuery(query string) error {
 	values, err := parseQuery(query)
 	if err != nil {
@@ -177,11 +177,11 @@ func (c *request) withTextArguments(ctx context.Context) (context.Context, error
 // correlationID returns the id that a client gives to a call, or a new one.
 func correlationID(text string) (id [16]byte, err error) {
 	if text == "" {
-		rand.Read(id[:]) // which never fails
+		rand.Read(id[:]) // never fails
 		id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
 		return id, nil
 	}
-	// As Python's uuid.UUID takes it.
+	// Accept the same spellings as Python's uuid.UUID.
 	digits := strings.NewReplacer("urn:", "", "uuid:", "").Replace(text)
 	digits = strings.ReplaceAll(strings.Trim(digits, "{}"), "-", "")
 	if n, err := hex.Decode(id[:], []byte(digits[:min(len(digits), 32)])); err != nil || n != 16 || len(digits) != 32 {

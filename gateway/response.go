@@ -16,7 +16,7 @@ import (
 // writeTimeout bounds how long a client may take to read a result, or an item of a stream.
 const writeTimeout = 30 * time.Second
 
-const jsonMedia = "application/json; charset=utf-8" // as Pyro5's gateway writes it
+const jsonMedia = "application/json; charset=utf-8" // the same spelling as in Pyro5's gateway
 
 // send writes a complete response.
 func send(w http.ResponseWriter, status int, media string, body []byte) {
@@ -29,7 +29,7 @@ func send(w http.ResponseWriter, status int, media string, body []byte) {
 	w.Write(body) // the client may have gone
 }
 
-// sendJSON sends a description.
+// sendJSON sends value as JSON, with status 200.
 func sendJSON(w http.ResponseWriter, value any) error {
 	body, err := json.Marshal(value)
 	if err != nil {
@@ -59,7 +59,7 @@ func sendError(w http.ResponseWriter, err error) {
 // was no reply, the exception has the attribute "outcome": "not executed" or "unknown".
 func failure(err error) (status int, e *python.Exception) {
 	call, unanswered := errors.AsType[*failover.CallError](err)
-	_, broken := errors.AsType[*core.TransportError](err) // an item stream is no call
+	_, broken := errors.AsType[*core.TransportError](err) // an item stream fails without a CallError
 	broken = broken || errors.Is(err, core.ErrClosed)     // the gateway is shutting down
 	switch {
 	case !unanswered && !broken, unanswered && call.Attempts == 0 && errors.Is(err, python.NamingError):

@@ -64,8 +64,8 @@ func closing(text string) int {
 	return found
 }
 
-// scanTop calls f for each byte outside of quoted text, with how many brackets are open behind it,
-// until f returns false.
+// scanTop calls f for each byte outside quotes, until f returns false.  depth is the bracket depth
+// after that byte.
 func scanTop(text string, f func(i, depth int) bool) {
 	depth, quote := 0, byte(0)
 	for i := 0; i < len(text); i++ {
@@ -157,7 +157,8 @@ func (s *signature) bind(args []any, texts map[string][]string) (_ []any, named 
 	return args, named
 }
 
-// oneOrList returns a parameter as Pyro5's gateway does: one that is repeated is a list.
+// oneOrList returns a single value as a string and a repeated parameter as a list, as Pyro5's
+// gateway does.
 func oneOrList(texts []string) any {
 	if len(texts) == 1 {
 		return texts[0]
@@ -218,8 +219,8 @@ func isJSON(texts []string) bool {
 	return len(texts) == 1 && (strings.HasPrefix(texts[0], "[") || strings.HasPrefix(texts[0], "{"))
 }
 
-// splitHint returns the name of a type, without its module, and the types in its brackets.  Of
-// "int | None" the first counts.
+// splitHint returns the name of a type, without its module, and the types in its brackets.  For a
+// union such as "int | None", it uses the first type.
 func splitHint(hint string) (name string, items []string) {
 	first, _, _ := cutTop(hint, '|')
 	name, inner, _ := strings.Cut(strings.TrimSpace(first), "[")
@@ -229,7 +230,7 @@ func splitHint(hint string) (name string, items []string) {
 	return name[strings.LastIndexByte(name, '.')+1:], items
 }
 
-// parseSignatures returns those of the methods that have one.
+// parseSignatures parses the signatures by method name, and omits invalid ones.
 func parseSignatures(texts map[string]string) map[string]*signature {
 	all := make(map[string]*signature, len(texts))
 	for method, text := range texts {

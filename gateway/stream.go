@@ -22,15 +22,15 @@ const (
 	lastEvent = "end"
 )
 
-// sendStream sends the items of a stream as they come, until its end or that of ctx.  It returns an
-// error if nothing was sent.
+// sendStream forwards the items of a stream as they arrive, until the stream or ctx ends.  It
+// returns an error only if it has not begun the response.
 func sendStream(ctx context.Context, w http.ResponseWriter, c *request, s *core.Stream, limit int) error {
 	reading, stop := lingering(ctx)
 	defer stop()
 	defer func() {
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
-		s.Close(late) // its error says nothing: the client has what it wanted
+		s.Close(late) // an error no longer matters to the client
 	}()
 	if c.format == asCSV || c.format == asText {
 		value, err := collect(reading, c, s, limit)
@@ -210,7 +210,7 @@ func (o *itemWriter) item(text []byte) error {
 	return o.writeLocked(", %s", text)
 }
 
-// end sends what comes after the last item.
+// end writes the terminator after the last item.
 func (o *itemWriter) end() {
 	if !o.begun {
 		o.begin()
@@ -247,7 +247,8 @@ func (o *itemWriter) fail(err error) {
 	}
 }
 
-// stop has to be called before the handler returns: nothing may be written later.
+// stop cancels the keepalive.  It must be called before the handler returns, or the timer could
+// write to a finished response.
 func (o *itemWriter) stop() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -20,18 +20,18 @@ func sendTable(w http.ResponseWriter, value any) error {
 	if err := rows.WriteAll(table(value)); err != nil {
 		return err
 	}
-	// Without the last line break a single value is what a cell shows.
+	// Omit the last line break, so that a single value can go straight into a spreadsheet cell.
 	send(w, http.StatusOK, formats[asCSV].media+"; charset=utf-8", bytes.TrimSuffix(b.Bytes(), []byte("\r\n")))
 	return nil
 }
 
 // table returns the rows of a result:
 //
-//   - of a list of dicts, a row with all keys, and a row for each dict
-//   - of a list of lists, a row for each
-//   - of another list, a row with one cell for each item
-//   - of a dict, a row with key and value for each of its items
-//   - of anything else, one cell
+//   - a list of dicts gives a row with all keys, and a row for each dict
+//   - a list of lists gives a row for each inner list
+//   - any other list gives a row with one cell for each item
+//   - a dict gives a row with key and value for each of its items
+//   - anything else gives one cell
 func table(value any) [][]string {
 	switch value := value.(type) {
 	case []any:
@@ -53,8 +53,8 @@ func table(value any) [][]string {
 	return [][]string{{cell(value)}}
 }
 
-// columnsOf returns the keys of all dicts in a list, in the order in which they come first; false
-// if there is anything else in the list, or nothing.
+// columnsOf returns the keys of all dicts in a list, in order of first appearance.  ok is false if
+// there are no keys, or an item is not a dict.
 func columnsOf(list []any) (columns []string, ok bool) {
 	seen := make(map[string]bool)
 	for _, item := range list {
@@ -84,7 +84,7 @@ func recordRows(columns []string, records []any) [][]string {
 	return rows
 }
 
-// cells returns the cells of a list, or the one of another value.
+// cells returns one cell for each item of a list, or a single cell for any other value.
 func cells(value any) []string {
 	list, ok := value.([]any)
 	if !ok {
