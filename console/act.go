@@ -253,7 +253,7 @@ func planLeave(n Node, group, id string) (*plan, error) {
 	return x, nil
 }
 
-// apply runs a command that counts what it has changed.
+// apply commits a command, and returns errGone if it changed nothing.
 func apply(ctx context.Context, n Node, c fsm.Command) error {
 	result, err := n.Apply(ctx, c)
 	if err == nil && result.Count == 0 {
@@ -266,7 +266,7 @@ func apply(ctx context.Context, n Node, c fsm.Command) error {
 type planPage struct {
 	*plan
 	Token  string
-	Fields url.Values // of the request
+	Fields url.Values // the request parameters that identify the change
 	Again  bool       // the plan has changed since the user saw it
 	Reason string
 	Failed string
@@ -297,7 +297,7 @@ func (p *Page) mayKnow(w http.ResponseWriter, r *http.Request, q url.Values) boo
 	return err == nil
 }
 
-// askFor shows the form of a change.  with completes it.
+// askFor shows the confirmation form of a change.  with can adjust the page before it is rendered.
 func (p *Page) askFor(w http.ResponseWriter, r *http.Request, q url.Values, with func(*planPage)) {
 	if !p.mayKnow(w, r, q) {
 		return
@@ -381,7 +381,7 @@ func (p *Page) change(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p.opts.Logger.Info("web UI: change made", attrs...)
-	back, _ := url.Parse(x.Back) // made above
+	back, _ := url.Parse(x.Back) // planFor builds only valid URLs
 	to := back.Query()
 	to.Set("note", p.flashMessages.leave(did))
 	back.RawQuery = to.Encode()

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// planRequeue gives back the dead letter with an id, or all if the id is empty.
+// planRequeue plans to requeue the dead letter with the given id, or all dead letters if the id is
+// empty.
 func (p *Page) planRequeue(n Node, topic, group, letter string) (*plan, error) {
 	v := n.LocalView()
 	t, _ := v.Topic(topic)
@@ -26,7 +27,8 @@ func (p *Page) planRequeue(n Node, topic, group, letter string) (*plan, error) {
 		x.Title, x.Button = "Requeue all dead letters of "+group, "Requeue all"
 		x.Said[0] = "The jobs go back to " + group + " with fresh attempts. No other consumer group gets them again."
 		x.Said[1] = "What their earlier attempts have done is not undone."
-		// The count is no part of Said, since it keeps growing while jobs fail.
+		// The count must stay out of Said.  It grows while jobs fail, which would keep invalidating
+		// the form's token.
 		_, count := v.DeadLetters(&cursor)
 		x.Now = "It has " + plural(int(count), "dead letter") + " now."
 	} else {

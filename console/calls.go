@@ -15,9 +15,9 @@ const maxClients = 20
 
 // callsPage shows the node's traffic.
 type callsPage struct {
-	Short       bool // the last five minutes, not all
+	Short       bool // show only the last five minutes
 	Charts      []*chart
-	Rows        []row // the same in numbers
+	Rows        []row // the charts as a table
 	Marks       []Mark
 	Busiest     []busyMethod
 	Since       time.Time // start of the period that Busiest covers
@@ -33,7 +33,7 @@ func (p *Page) showCalls(w http.ResponseWriter, r *http.Request) {
 	if c.Short {
 		length = 5 * time.Minute
 	}
-	// A node that has just started has no more to show.
+	// Limit the charts to the node's uptime.
 	b := p.traffic.bins(time.Now(), min(length, time.Since(p.started).Truncate(time.Minute)+time.Minute))
 	c.Marks = p.visible(r.Context(), p.watch.marks.since(b.begin), 20)
 	c.Charts, c.Rows = append(c.Charts, b.rates()), b.rows()

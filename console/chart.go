@@ -12,7 +12,7 @@ import (
 type chart struct {
 	Title string
 	Text  string // alternative text, for screen readers
-	Grid  []tick // by their height
+	Grid  []tick // horizontal grid lines
 	Times []tick
 	Lines []line
 	Marks []*chartMark
@@ -32,7 +32,7 @@ type line struct {
 
 type chartMark struct {
 	At     float64
-	Number int // in the list of marks; 0 if there is no room for it
+	Number int // position in the list of marks; 0 if there is no room to show it
 	Bad    bool
 }
 
@@ -94,7 +94,8 @@ func (a *axis) times() (list []tick) {
 	return list
 }
 
-// path draws the values that there are; y is a part of the height, from the bottom.
+// path returns an SVG path, with gaps where there is no value.  y returns a fraction of the chart's
+// height, from the bottom.
 func (a *axis) path(y func(i int) (float64, bool)) string {
 	var p strings.Builder
 	drawing := false
@@ -152,12 +153,12 @@ func (b *bins) rates() *chart {
 	return c
 }
 
-// row is a part of the charts in numbers.
+// row is one time span in the table form of the charts.
 type row struct {
 	Time             time.Time
 	Answered, Passed float64 // calls per second
 	Failed           uint64
-	Half, Slowest    string // latencies
+	Half, Slowest    string // p50 and maximum latency
 }
 
 const maxRows = 15
@@ -245,7 +246,7 @@ func newLogScale(least, most time.Duration) logScale {
 	return logScale{low, max(high, low+1)}
 }
 
-// height returns a part of the chart's height, from the bottom.
+// height returns the position of d as a fraction of the chart's height, from the bottom.
 func (s logScale) height(d time.Duration) float64 {
 	return (math.Log10(max(d.Seconds(), 1e-9)) - s.low) / (s.high - s.low)
 }
@@ -266,8 +267,8 @@ func (c *chart) describe() {
 	c.Text = c.Title + ", now: " + strings.Join(texts, ", ")
 }
 
-// mark draws a line for each mark.  The numbers are those of the list, of which neighbours too
-// close to each other share the first.
+// mark draws a line for each mark.  A line is labeled with the mark's position in the list, unless
+// it is too close to the previous label.
 func (c *chart) mark(a *axis, marks []Mark) {
 	last := math.Inf(1)
 	for i, m := range marks { // the latest first
@@ -281,7 +282,7 @@ func (c *chart) mark(a *axis, marks []Mark) {
 	}
 }
 
-// ceiling returns the next number with one digit and zeros.
+// ceiling rounds v up to one significant digit.
 func ceiling(v float64) float64 {
 	unit := math.Pow(10, math.Floor(math.Log10(v)))
 	return math.Ceil(v/unit) * unit

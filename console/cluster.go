@@ -22,7 +22,7 @@ type clusterPage struct {
 	Names        counts
 	Certificates []certificateRow
 	Backups      []backupRow
-	NoBackup     bool // no node saves any
+	NoBackup     bool // no node saves backups
 	Lately       []happening
 	MoreEpisodes int
 	Since        time.Time // when this node started, if that was within the half hour
@@ -97,11 +97,12 @@ func (p *Page) showCluster(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		for _, cert := range n.Certificates {
-			soon := time.Until(cert.Expires) < diagnosis.CertificateWarning || cert.Authority && time.Until(cert.Expires) < diagnosis.AuthorityWarning
+			soon := time.Until(cert.Expires) < diagnosis.CertificateWarning || (cert.Authority && time.Until(cert.Expires) < diagnosis.AuthorityWarning)
 			c.Certificates = append(c.Certificates, certificateRow{title(n), cert, soon})
 		}
 		if n.Backup != nil {
-			c.Backups, c.NoBackup = append(c.Backups, backupRow{title(n), *n.Backup}), false
+			c.Backups = append(c.Backups, backupRow{title(n), *n.Backup})
+			c.NoBackup = false
 		}
 	}
 	slices.SortStableFunc(c.Certificates, func(a, b certificateRow) int { return a.Expires.Compare(b.Expires) })

@@ -88,7 +88,8 @@ func (p *Page) Run(ctx context.Context, n Node) {
 	p.running.Wait()
 }
 
-// serveAsset serves a file with its hash in the address, which therefore never changes.
+// serveAsset serves an embedded file.  Its URL contains its hash, so browsers may cache it for
+// ever.
 func serveAsset(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimPrefix(r.URL.Path, "/assets/")
 	if !fs.ValidPath(name) || name == "." {

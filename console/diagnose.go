@@ -25,7 +25,7 @@ func (p *Page) diagnose(ctx context.Context, now *clusterState) *diagnosis.Statu
 	s := diagnosis.Judge(rows)
 	view := p.current().LocalView()
 	for i := range now.nodes {
-		// The leader reports a node that it knows to be full, and says more.
+		// Skip a node that the leader already reports as full, in more detail.
 		if n := &now.nodes[i]; n.Facts != nil && !(view.IsFull(n.ID) && s.MayFail >= 0) {
 			diagnoseDisk(s, n)
 		}
@@ -41,8 +41,8 @@ func (p *Page) diagnose(ctx context.Context, now *clusterState) *diagnosis.Statu
 	return s
 }
 
-// visibleConditions returns the conditions of a node that answers.  Those of objects and topics
-// that the person may not know about are redacted.
+// visibleConditions returns the conditions of a reachable node.  Conditions on objects and topics
+// that the user may not see are redacted.
 func (p *Page) visibleConditions(ctx context.Context, n *member) []naming.Condition {
 	all := slices.Clone(n.conditions())
 	for i, c := range all {
@@ -53,7 +53,7 @@ func (p *Page) visibleConditions(ctx context.Context, n *member) []naming.Condit
 	return all
 }
 
-// maySee reports whether the person may know about the object and the topic of a condition.
+// maySee reports whether the user may know about the object and the topic of a condition.
 func (p *Page) maySee(ctx context.Context, c naming.Condition) bool {
 	if c.Object != "" && !p.allows(ctx, "lookup", c.Object) {
 		return false

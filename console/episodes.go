@@ -24,12 +24,13 @@ const (
 
 // episode is the time for which the nodes reported one problem or note.
 type episode struct {
-	// Condition is the first report, since a later one may only describe how the trouble fades.
+	// Condition is the first report, since a later one may only describe how the problem fades.
 	naming.Condition
-	Level       string // of its worst report: bad, warn or note
+	Level       string // the worst level reported: bad, warn or note
 	Began, Last time.Time
 	Lasts       bool
-	// Unconfirmed says that the reports ended with their node or its leadership, and so prove no end.
+	// Unconfirmed is true if the reports stopped because their node went down or lost leadership.
+	// The problem may then still exist.
 	Unconfirmed bool
 
 	reporter string // id of the node that reported it last
@@ -51,7 +52,7 @@ func (e *episode) isAbout(c naming.Condition) bool {
 // episodes is the history of the problems.  Each node keeps its own, so it outlasts the leader.
 type episodes struct {
 	mu   sync.Mutex // guards what follows
-	list []*episode // in the order in which they began
+	list []*episode // ordered by start
 	// leaderlessSince is zero while the cluster has a quorum and a leader.
 	leaderlessSince time.Time
 }
@@ -109,7 +110,8 @@ func (h *episodes) recordLocked(f finding, at time.Time) {
 	}
 }
 
-// forgetLocked drops the episodes that have ended long ago, and further ended ones if there are too many.
+// forgetLocked drops episodes that ended more than markAge ago, and further ended episodes while
+// there are more than maxEpisodes.
 func (h *episodes) forgetLocked(at time.Time) {
 	excess := len(h.list) - maxEpisodes
 	h.list = slices.DeleteFunc(h.list, func(e *episode) bool {
@@ -150,8 +152,8 @@ type finding struct {
 	since time.Time // zero unless it is known to have begun earlier
 }
 
-// findings returns the status without any redaction, and the conditions of all nodes that are no mere
-// symptoms of others.
+// findings returns the status without any redaction, and the conditions of all nodes that are not
+// merely symptoms of others.
 func (p *clusterState) findings() (status *diagnosis.Status, found []finding) {
 	rows := make([]diagnosis.Node, len(p.nodes))
 	for i, n := range p.nodes {
@@ -179,7 +181,8 @@ func (p *clusterState) findings() (status *diagnosis.Status, found []finding) {
 	return status, found
 }
 
-// levelIn returns how grave a status takes a condition to be, and false if that is only a symptom.
+// levelIn returns the severity that s gives a condition.  isCause is false if the condition is only
+// a symptom.
 func levelIn(s *diagnosis.Status, c naming.Condition) (level string, isCause bool) {
 	if c.Warning {
 		return "note", c.Cause == ""
@@ -188,7 +191,9 @@ func levelIn(s *diagnosis.Status, c naming.Condition) (level string, isCause boo
 		return p.Condition == c.Kind && p.Object == c.Object && p.Topic == c.Topic && p.Subscription == c.Subscription
 	})
 	switch {
-	case i < 0: // the status sums up the groups that are down, and words a cluster that forms by itself
+	case i < 0:
+		// The status merges the groups that are down into one problem, and has its own text for a
+		// cluster that is still forming.
 		return "bad", c.Kind == diagnosis.GroupDown
 	case s.Problems[i].Outage:
 		return "bad", s.Problems[i].Cause == ""
@@ -196,8 +201,8 @@ func levelIn(s *diagnosis.Status, c naming.Condition) (level string, isCause boo
 	return "warn", s.Problems[i].Cause == ""
 }
 
-// stillChecks reports whether a node checks what it checked at the poll before.  Most checks are the
-// leader's.
+// stillChecks reports whether a node still runs the checks that it ran at the previous poll.  It
+// must be reachable, and must not have lost leadership, since the leader runs most checks.
 func (p *clusterState) stillChecks(id string, before *clusterState) bool {
 	n, was := p.nodeCalled(id), before.nodeCalled(id)
 	if n == nil || n.Facts == nil || was == nil {

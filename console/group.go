@@ -109,7 +109,7 @@ func (p *clusterState) conditionsOfGroup(topic, group string) (found []naming.Co
 // TopicURL returns the address of a topic's page.
 func (*groupPage) TopicURL(topic string) string { return topicURL(topic) }
 
-// WaitingCount returns how many jobs wait, of which the table may have only the first.
+// WaitingCount returns the number of waiting jobs.  The table may list fewer.
 func (x *groupPage) WaitingCount() uint64 { return x.Ready + x.Delayed }
 
 // Headline returns the line of an error that says what went wrong, truncated if it is long.
@@ -126,8 +126,8 @@ const maxHeadline = 200 // characters
 // groupMargin matches what Python draws to the left of the tracebacks in an ExceptionGroup.
 var groupMargin = regexp.MustCompile(`(?m)^ +(\| |\+ Exception Group )`)
 
-// mainLine returns the first line of an error.  Of a traceback of Python, it returns the first line after the last
-// frame that is not indented.
+// mainLine returns the first line of an error.  For a Python traceback, it returns the first
+// unindented line after the last frame.
 func mainLine(text string) string {
 	text = strings.TrimSpace(groupMargin.ReplaceAllString(text, ""))
 	lines := strings.Split(text, "\n")

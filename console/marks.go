@@ -18,7 +18,7 @@ type Mark struct {
 	Name string // the affected object group; may be empty
 }
 
-// Bounds of what is remembered.
+// Limits on the retained marks.
 const (
 	markAge  = span
 	maxMarks = 200
@@ -96,7 +96,7 @@ func (m *marks) compare(before, now *clusterState) {
 func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 	changes, err := v.Since(after)
 	if err != nil {
-		return v.Revision() // what is forgotten needs no mark
+		return v.Revision() // the history no longer has those changes
 	}
 	type verdict struct {
 		group  string
@@ -112,7 +112,7 @@ func (m *marks) follow(v *fsm.View, after uint64) uint64 {
 			}
 		}
 	}
-	for _, of := range order[:min(len(order), 10)] { // when a machine dies, each of its groups has one
+	for _, of := range order[:min(len(order), 10)] { // limited, since a dead machine affects each of its groups
 		text := plural(counts[of], "member") + " of " + of.group
 		if of.health == fsm.Suspect {
 			text += does(counts[of], " is out of service", " are out of service")

@@ -21,13 +21,13 @@ const (
 
 // namePage is about one name.
 type namePage struct {
-	Verdict      naming.Condition // on the service as a whole; zero if there is none
+	Verdict      naming.Condition // condition of the service as a whole; zero if there is none
 	VerdictLevel string
 
 	Name       string
 	Path       []link
 	Group      bool
-	URI        string // of a single object
+	URI        string // set only for a single object
 	Lease      *fsm.Lease
 	Tags       []string
 	Members    []memberRow
@@ -38,7 +38,7 @@ type namePage struct {
 	Replicas   []Replica
 	Stats      []naming.MemberStats
 	Outcomes   outcomesPart
-	ShowErrors bool // which may quote the data of callers
+	ShowErrors bool // whether to show error texts, which may quote callers' data
 	GoObject   bool // the group's members are the replicas of a Go object
 	Unserved   bool // it is a replicated Go object without replicas
 	Offers     *offer
@@ -58,7 +58,7 @@ type memberRow struct {
 	State  string
 	Since  time.Time
 	Where  string
-	Called string // its id, if that says more than the address
+	Called string // the member's id, if it differs from its URI
 }
 
 // contractRow is the contract of one method of a group.
@@ -95,7 +95,8 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 	case isGroup:
 		x.Group, x.Tags, oldest = true, g.Tags, g.Created
 		x.GoObject = isGoObject(v, name)
-		x.Stats, x.ShowErrors = p.opts.Members(name), p.allows(r.Context(), "register", name)
+		x.Stats = p.opts.Members(name)
+		x.ShowErrors = p.allows(r.Context(), "register", name)
 		x.addMembers(&g)
 		if i := slices.IndexFunc(x.Members, func(m memberRow) bool { return !m.Silent }); i >= 0 {
 			x.Offers = p.objects.offer(p.opts.Describe, x.Members[i].URI)
@@ -117,7 +118,7 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 			x.Replicas, _ = p.opts.Replicas(ctx, name)
 		}
 	}
-	x.Group = x.Group && len(x.Replicas) == 0 // which are the same servers
+	x.Group = x.Group && len(x.Replicas) == 0 // the replicas already list the group's members
 	x.Forgot = (isEntry || isGroup) && oldest <= v.Oldest()
 	x.readContract()
 	x.Outcomes = p.outcomesOf(outcomes.Subject{Object: name}, "Calls")
@@ -130,7 +131,7 @@ func (p *Page) showName(w http.ResponseWriter, r *http.Request) {
 
 // IsCallable reports whether clients may call a method.  Only the nodes transfer a replica's state.
 func (x *namePage) IsCallable(method string) bool {
-	return x.Log == nil || method != "pc_get_state" && method != "pc_set_state"
+	return x.Log == nil || (method != "pc_get_state" && method != "pc_set_state")
 }
 
 func isGoObject(v *fsm.View, name string) bool {

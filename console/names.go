@@ -11,8 +11,8 @@ import (
 
 // Bounds of a page of names.
 const (
-	maxItems  = 100 // of one branch, or found
-	maxOpen   = 50  // branches
+	maxItems  = 100 // items per branch, or per page of search results
+	maxOpen   = 50  // open branches
 	maxSearch = 200 // bytes
 )
 
@@ -20,7 +20,7 @@ const (
 type namesPage struct {
 	Query   string
 	Under   string
-	Path    []link // the branches that Under is in
+	Path    []link // breadcrumb links to Under
 	Count   int    // names found, or below Under
 	Items   []treeItem
 	First   string // address of the first page of items; empty on that page
@@ -28,15 +28,15 @@ type namesPage struct {
 	HasNone bool   // there is no name at all
 }
 
-// treeItem is an item with what is open below it.
+// treeItem is an item, with its children if it is open.
 type treeItem struct {
 	item
-	Before, Match, After string // the label, cut at what was searched for
+	Before, Match, After string // the label, split around the search match
 	URL                  string
 	Toggle               string // address of the same page with this branch open, or closed
 	Open                 bool
 	Items                []treeItem
-	More                 bool // items are left out: the branch has a page for itself
+	More                 bool // true if only the branch's own page has the remaining items
 }
 
 // Silent returns how many members of a group are unreachable.
@@ -80,7 +80,7 @@ func (p *Page) showNames(w http.ResponseWriter, r *http.Request) {
 	p.show(w, http.StatusOK, "names.html", frame)
 }
 
-// pathTo returns links to a branch and to those that it is in.
+// pathTo returns links to a branch and its ancestors.
 func pathTo(under string) []link {
 	path := []link{{"All names", "/names"}}
 	for end := range len(under) {
@@ -150,9 +150,10 @@ func (t *tree) items(items []item, depth int) []treeItem {
 	return all
 }
 
-// mark cuts the label at the text that was searched for.
+// mark splits the label around the search text, for highlighting.
 func (i *treeItem) mark(text string) {
-	// Lower case may have other lengths than the text it is of.  Then nothing is marked.
+	// Lowercasing can change byte lengths, and so shift the offset.  In that case nothing is
+	// highlighted.
 	at := strings.Index(strings.ToLower(i.Label), strings.ToLower(text))
 	if end := at + len(text); at >= 0 && end <= len(i.Label) && strings.EqualFold(i.Label[at:end], text) {
 		i.Before, i.Match, i.After = i.Label[:at], i.Label[at:end], i.Label[end:]

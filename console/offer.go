@@ -21,7 +21,7 @@ const (
 // not block a page.
 type objects struct {
 	mu      sync.Mutex      // guards what follows
-	ctx     context.Context // of [Page.Run]; nil before and after
+	ctx     context.Context // the context of [Page.Run]; nil unless Run is running
 	known   map[string]*offer
 	busy    int
 	running sync.WaitGroup
@@ -34,7 +34,8 @@ func (o *objects) run(ctx context.Context) {
 	o.mu.Unlock()
 	<-ctx.Done()
 	o.mu.Lock()
-	o.ctx = nil // no fetch starts from now on
+	// Clear ctx under the lock, or begin could start a fetch after Wait has returned.
+	o.ctx = nil
 	o.mu.Unlock()
 	o.running.Wait()
 }

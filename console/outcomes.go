@@ -29,14 +29,14 @@ type outcomeHistory struct {
 	table *outcomes.Table // nil if there is nothing to draw
 
 	mu          sync.Mutex // guards what follows
-	first, last time.Time  // of the sampling
+	first, last time.Time  // times of the first and the latest sample
 	totals      map[outcomes.Subject]outcomes.Counts
 	samples     map[outcomes.Subject][]outcomeSample // the oldest first
 }
 
-// outcomeSample is what was reported in the time before a sample was taken.
+// outcomeSample covers the calls that were reported since the previous sample.
 type outcomeSample struct {
-	at              int64   // in seconds since 1970
+	at              int64   // Unix time in seconds
 	calls, failures float32 // per second
 	mean            time.Duration
 }
@@ -77,8 +77,8 @@ func (h *outcomeHistory) take(at time.Time) {
 	h.samples = samples
 }
 
-// charts draws the rates and the latency of a subject, or nothing if it has had no calls.  what is the
-// word for its calls.
+// charts draws the rates and the latency of a subject, or nothing if it has had no calls.  The
+// parameter what names the calls in the title, such as "Attempts".
 func (h *outcomeHistory) charts(s outcomes.Subject, what string, marks []Mark) []*chart {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -153,7 +153,8 @@ type outcomesPart struct {
 	Episodes []episode // numbered as the marks in the charts
 }
 
-// outcomesOf is for a page that has checked that its user may see the subject.
+// outcomesOf returns the charts and episodes of a subject.  The caller must have checked that the
+// user may see it.
 func (p *Page) outcomesOf(s outcomes.Subject, what string) (part outcomesPart) {
 	part.Episodes = slices.DeleteFunc(p.watch.episodes.all(), func(e episode) bool {
 		return e.Object != s.Object || e.Topic != s.Topic || e.Subscription != s.Subscription

@@ -58,7 +58,7 @@ type Method struct{ Name, Signature, Contract, Doc string }
 
 // Topic is a topic with subscribers or publishers, as far as this node knows.
 type Topic struct {
-	Name        string // or a pattern
+	Name        string // a topic name or a pattern
 	Subscribers int
 	Published   uint64 // events that this node got from publishers
 }
@@ -174,7 +174,7 @@ func (p *Page) allowed(ctx context.Context, action string) (func(name string) bo
 	return p.opts.Allowed(ctx, action)
 }
 
-// allows applies that filter to one name.
+// allows applies the filter of allowed to one name.
 func (p *Page) allows(ctx context.Context, action, name string) bool {
 	allowed, err := p.allowed(ctx, action)
 	return err == nil && allowed(name)

@@ -23,7 +23,7 @@ var assets embed.FS
 //go:embed pages
 var pages embed.FS
 
-// functions are those of the templates.
+// functions are the helpers that templates can call.
 var functions = template.FuncMap{
 	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": plural, "rate": rate,
 	"clock": clock, "took": duration, "stamp": func(t time.Time) string { return t.Format(time.RFC3339) }, "day": day, "commands": commands,
@@ -31,12 +31,12 @@ var functions = template.FuncMap{
 	"seconds": func(s float64) time.Duration { return time.Duration(s) * time.Second },
 }
 
-// templates are the pages by the names of their files, each in the common frame.  They are
+// templates maps each page's file name to its template, which includes the common frame.  They are
 // parsed on first use: each garbage collection has to walk them, and most commands show no page.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	files, err := pages.ReadDir("pages")
 	if err != nil {
-		panic(err) // embedded files are there
+		panic(err) // the files are embedded
 	}
 	frame := template.Must(template.New("frame.html").Funcs(functions).ParseFS(pages, "pages/frame.html", "pages/parts.html"))
 	all := map[string]*template.Template{}
@@ -53,7 +53,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 func assetPath(name string) string {
 	b, err := assets.ReadFile("assets/" + name)
 	if err != nil {
-		panic(err) // a template with a wrong name, which each test finds
+		panic(err) // a template names a missing asset; tests catch that
 	}
 	sum := sha256.Sum256(b)
 	return "/assets/" + name + "?" + hex.EncodeToString(sum[:6])
@@ -80,7 +80,7 @@ type frame struct {
 type link struct{ Text, URL string }
 
 const (
-	pageRefresh = 750 * time.Millisecond // for live pages
+	pageRefresh = 750 * time.Millisecond // refresh interval of live pages
 	// namesRefresh is the refresh interval of lists of names, which may need a scan of all names.
 	namesRefresh = 2 * time.Second
 )
@@ -134,8 +134,9 @@ func (p *Page) show(w http.ResponseWriter, status int, file string, f *frame) {
 	w.Write(withoutReordering(b.Bytes()))
 }
 
-// withoutReordering replaces the characters by which a name or an error could reverse or break the
-// text around it.  Attributes keep them, because a form must send back the name that it was given.
+// withoutReordering replaces the control characters with which a name or an error could reverse or
+// break the text around it.  Attributes keep them, because a form must send back the name that it
+// was given.
 func withoutReordering(page []byte) []byte {
 	inTag := false // the templates escape all other angle brackets
 	return bytes.Map(func(r rune) rune {

@@ -40,7 +40,7 @@ type service struct {
 	Members, Healthy int
 	Unknown          bool   // the leader has not reported on it
 	Impaired         bool   // it has a problem beyond the health of its members
-	Verdict          health // of the service as a whole; zero if it has none
+	Verdict          health // health of the service as a whole; zero if no condition applies
 	Reason           string
 }
 
@@ -63,7 +63,7 @@ func (s service) Health() health {
 	return cmp.Or(s.Verdict, healthy)
 }
 
-// verdicts has the health of a service for each condition that judges it as a whole.
+// verdicts maps each condition on a service as a whole to the health that it implies.
 var verdicts = map[string]health{
 	diagnosis.GroupMissing:      {"down", "bad"},
 	diagnosis.ServiceCrashing:   {"crashing", "bad"},
@@ -82,8 +82,8 @@ func healthOf(verdict naming.Condition) health {
 	return h
 }
 
-// verdictsByObject returns the conditions that are in verdicts.  Where an object has several, the one
-// that was found last counts, which is the more specific, unless it is less grave.
+// verdictsByObject returns each object's condition among the kinds in verdicts.  If there are
+// several, the last wins as the most specific, unless it would hide a worse one.
 func (p *clusterState) verdictsByObject() map[string]naming.Condition {
 	found := map[string]naming.Condition{}
 	for _, n := range p.nodes {

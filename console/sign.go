@@ -10,7 +10,7 @@ import (
 // signPage is the sign-in form.
 type signPage struct {
 	Next   string
-	Ticket string // from a link that signs in; empty if the person types a secret
+	Ticket string // the ticket of a sign-in link; empty if the user types a secret
 	Plain  bool   // the secret would cross a network without TLS
 	Failed string
 }
@@ -27,7 +27,7 @@ func (p *Page) askSecret(w http.ResponseWriter, r *http.Request, status int, nex
 		return
 	}
 	f := p.frame(r, "Sign in", "")
-	f.Here = localPath(next) // for the link "Sign in", which is on this page, too
+	f.Here = localPath(next) // keeps the destination in the frame's own "Sign in" link
 	f.Refresh, f.Page = 0, &signPage{
 		Next: localPath(next), Ticket: r.URL.Query().Get("ticket"), Plain: r.TLS == nil && !webauth.OverLoopback(r), Failed: failed,
 	}

@@ -84,7 +84,7 @@ func duration(d time.Duration) string {
 	return fmt.Sprintf("%d days", int(d.Hours()/24))
 }
 
-// lasted formats the length of something that people wait for, where parts of a second mean nothing.
+// lasted formats a duration without fractions of a second.
 func lasted(d time.Duration) string {
 	if d < 10*time.Second {
 		return fmt.Sprintf("%d s", int(d.Seconds()))

@@ -24,7 +24,7 @@ const (
 // topicsPage lists topics.
 type topicsPage struct {
 	Durable []topicRow
-	More    string // address of the next ones
+	More    string // URL of the next page
 	Others  []Topic
 	Full    string // the node whose disk is full, so that no topic takes events
 }
@@ -35,7 +35,7 @@ type topicRow struct {
 	Events        uint64
 	Subscriptions int
 	Slowest       string // the subscription with the most events that were not acknowledged
-	Pending       uint64 // those of the slowest
+	Pending       uint64 // number of events that wait for Slowest
 	Dead          uint64 // dead letters of all subscriptions
 }
 
@@ -111,7 +111,7 @@ type topicPage struct {
 	Row           topicRow
 	Subscriptions []subscriptionRow
 	Latest        []Event // the latest first
-	Trouble       string  // why they cannot be read
+	Trouble       string  // why the latest events cannot be read
 	Live          string  // address of the live events; empty if there are none
 }
 
@@ -121,7 +121,7 @@ type subscriptionRow struct {
 	Pending uint64
 	Delayed uint64
 	Dead    uint64
-	Oldest  time.Time // when the first of them was published; zero if that is not known
+	Oldest  time.Time // when the oldest pending event was published or became due; zero if unknown
 }
 
 func (p *Page) showTopic(w http.ResponseWriter, r *http.Request) {
@@ -187,7 +187,7 @@ func subscriptionOf(ctx context.Context, n Node, t *fsm.Topic, c fsm.Cursor) sub
 	return row
 }
 
-// liveEvent is what the script gets: an event, or how many were left out since the last one.
+// liveEvent is an event for the page's script, with the number of events dropped before it.
 type liveEvent struct {
 	Event
 	Clock  string
@@ -272,7 +272,8 @@ type rateLimiter struct {
 	missed int
 }
 
-// pass reports whether an event goes through, and how many did not since the last one that did.
+// pass reports whether an event is within the limit, and if so, how many were dropped since the
+// last event that passed.
 func (s *rateLimiter) pass(now time.Time) (missed int, ok bool) {
 	if now.Unix() != s.second {
 		s.second, s.passed = now.Unix(), 0

@@ -87,7 +87,7 @@ const (
 
 // sample is the traffic of one second.
 type sample struct {
-	at               time.Time // its end
+	at               time.Time // end of the sample
 	took             time.Duration
 	answered, passed compactCalls
 }
@@ -116,7 +116,7 @@ func (s *compactCalls) addTo(c *Calls) {
 // recorder retains samples.  They take about 300 kB.
 type recorder struct {
 	mu          sync.Mutex // guards what follows
-	samples     []sample   // a ring once it is full, whose oldest one is at next
+	samples     []sample   // a ring buffer; the oldest sample is at next
 	next        int
 	last        Traffic
 	lastAt      time.Time
@@ -124,7 +124,7 @@ type recorder struct {
 	connections int
 }
 
-// methodCount is what was counted at a time.
+// methodCount is a snapshot of the per-method counters.
 type methodCount struct {
 	at      time.Time
 	methods []MethodCalls

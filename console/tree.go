@@ -31,7 +31,7 @@ func (i *item) IsBranch() bool { return i.Names > 0 }
 
 // found is the result of a scan of the names.
 type found struct {
-	items []item // not to be changed
+	items []item // shared through the cache, so read-only
 	names int    // total number of names
 	more  bool   // items follow
 }
@@ -87,8 +87,8 @@ func (l *lookups) searchAmong(v *fsm.View, text, after string, allowed func(name
 	return f
 }
 
-// children returns the first items after one, at most limit, of those directly below a
-// prefix.  names counts all names below it, and more tells whether further items follow.
+// children returns up to limit direct children of the prefix under, starting behind the name after.
+// names counts all names with that prefix, and more reports whether further items follow.
 func children(v *fsm.View, under, after string, limit int) (items []item, names int, more bool) {
 	return allowedChildren(v, under, after, limit, nil)
 }
@@ -112,10 +112,10 @@ func allowedChildren(v *fsm.View, under, after string, limit int, allowed func(n
 
 func compareItems(a, b item) int { return cmp.Compare(a.Name, b.Name) }
 
-// gather returns the first items after one, and the total number of names.  The names are sorted,
-// so those of a branch are adjacent.  Most of them are only counted.
+// gather returns up to limit items behind the name after, and the total number of names.  all must
+// be sorted, so that the names of a branch are adjacent.
 func gather[T any](all iter.Seq[T], nameOf func(*T) string, itemOf func(*T) item, under, after string, limit int, allowed func(name string) bool) (items []item, names int) {
-	branch, counting := "", false // whether the last item is that branch
+	branch, counting := "", false // counting is true if branch is the last element of items
 	for x := range all {
 		name := nameOf(&x)
 		if allowed != nil && !allowed(name) {
@@ -153,8 +153,8 @@ func entryItem(e *fsm.Entry) item { return item{Name: e.Name, URI: e.URI, Lease:
 
 func replicatedItem(name *string) item { return item{Name: *name, Replicated: true} }
 
-// replicatedOnly returns the replicated objects with a prefix whose names nobody has registered, in
-// their order.
+// replicatedOnly yields, in order, the replicated objects with a prefix that are neither an entry
+// nor a group.
 func replicatedOnly(v *fsm.View, prefix string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for t := range v.Topics(naming.ReplicatedPrefix + prefix) {
@@ -177,9 +177,9 @@ func groupItem(g *fsm.Group) item {
 	return x
 }
 
-// search returns the first items after one, at most limit, that a text fits, and how many there are
-// in all.  The text is looked for in names, tags and addresses, whatever its case.  Names that are
-// not allowed are left out; nil allows all.
+// search returns up to limit matches behind the name after, and the total number of matches.  It
+// searches names, tags and addresses, ignoring case.  It omits names that are not allowed; nil
+// allows all.
 func search(v *fsm.View, text, after string, limit int, allowed func(name string) bool) (items []item, count int, more bool) {
 	text = strings.ToLower(text)
 	var groups, replicated []item

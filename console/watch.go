@@ -18,10 +18,10 @@ import (
 const (
 	// A page shows a change within two seconds: the sum of pollInterval, reportTimeout and the
 	// script's refresh interval.
-	pollInterval  = 300 * time.Millisecond // while a user has a page open
-	idleInterval  = 2 * time.Second        // otherwise
+	pollInterval  = 300 * time.Millisecond // applies while a user has a page open
+	idleInterval  = 2 * time.Second        // applies while no page is open
 	readFor       = 5 * time.Second        // how long a user counts as active after a request
-	reportTimeout = 700 * time.Millisecond // for a node that does not answer
+	reportTimeout = 700 * time.Millisecond // limit for a node's reply
 
 	// settle is how long the other nodes may take to notice that a node is down.  Until then their
 	// reports that it is alive are ignored.
@@ -32,7 +32,7 @@ const (
 type watch struct {
 	clusterState atomic.Pointer[clusterState] // nil before the first poll
 	read         moment                       // when somebody last read a page here
-	asked        moment                       // when somebody last read one at another node
+	asked        moment                       // when somebody last read a page at another node
 	sooner       chan struct{}                // size 1; ends an idle wait
 	marks        marks
 	episodes     episodes
@@ -44,7 +44,7 @@ type clusterState struct {
 	self  string    // id of this node
 	sees  []naming.NodeHealth
 	nodes []member
-	lost  map[string]time.Time // when this node stopped reaching another, by its id
+	lost  map[string]time.Time // when each unreachable node was lost, by node id
 	names registry
 }
 
@@ -64,7 +64,9 @@ func countNames(v *fsm.View) registry {
 				alive++
 			}
 		}
-		r.groups, r.members, r.alive = r.groups+1, r.members+len(g.Members), r.alive+alive
+		r.groups++
+		r.members += len(g.Members)
+		r.alive += alive
 		if alive == 0 {
 			r.dead = append(r.dead, g.Name)
 		}
@@ -84,7 +86,7 @@ type member struct {
 }
 
 // moment is a time that several goroutines may set.
-type moment struct{ nanoseconds atomic.Int64 } // since 1970
+type moment struct{ nanoseconds atomic.Int64 } // Unix time
 
 func (m *moment) isNow()           { m.nanoseconds.Store(time.Now().UnixNano()) }
 func (m *moment) isRecently() bool { return time.Since(time.Unix(0, m.nanoseconds.Load())) < readFor }
@@ -152,7 +154,8 @@ func (p *Page) poll(ctx context.Context, before *clusterState) *clusterState {
 	}
 	asking, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	reports, asks := make([]*report, len(sees)), reportRequest
+	reports := make([]*report, len(sees))
+	asks := reportRequest
 	if p.watch.read.isRecently() {
 		asks = urgentReportRequest
 	}
@@ -220,7 +223,7 @@ func title(m *member) string { return cmp.Or(m.called, m.Name, m.PyroAddress, m.
 
 // report is a node's reply to another node's poll.
 type report struct {
-	Sees  []naming.NodeHealth `json:"sees"` // as of its last poll
+	Sees  []naming.NodeHealth `json:"sees"` // the sender's view of the nodes at its last poll
 	Facts Facts               `json:"facts"`
 }
 
