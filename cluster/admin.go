@@ -88,21 +88,21 @@ func (n *Node) RemoveMember(ctx context.Context, id string) error {
 // id is empty.  It returns when this node knows the new leader, and does nothing if that node leads
 // already.
 //
-// A node that does not answer, or lacks much of the log, is refused at once.  Writes wait for as
-// long as the next leader takes to be elected, and for one election timeout at most if it falls
-// silent just then.  The error is [ErrUnknownNode], one of [Node.Apply], or says why the node does
-// not lead.
+// A node that does not answer, or lacks much of the log, is refused at once.  Writes wait for as long
+// as the next leader takes to be elected, and for one election timeout at most if that node stops
+// answering during the transfer.  The error is [ErrUnknownNode], one of [Node.Apply], or says why the
+// node does not lead.
 func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 	ctx, cancel := n.forward.bounded(ctx)
 	defer cancel()
-	// A node that lags believes in a leader that has gone, and would take the next one for the
-	// result. A linearizable read makes sure that it knows the present one.
+	// A lagging node may still name a former leader, and would then mistake the current leader for
+	// the result of the transfer.  A linearizable read brings this node up to date first.
 	if _, err := n.View(ctx); err != nil {
 		return err
 	}
 	leader := func() string {
 		if n.IsLeader() {
-			return n.self.ID // the watch may lag behind that
+			return n.self.ID // the watch may lag behind IsLeader
 		}
 		return n.watch.current().ID
 	}
@@ -110,11 +110,11 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 	handedOver := func() bool {
 		now := leader()
 		before = cmp.Or(before, now)
-		return now != "" && (now == id || id == "" && now != before)
+		return now != "" && (now == id || (id == "" && now != before))
 	}
 	err := n.forward.retry(ctx, func(ctx context.Context) error {
-		// The change of leaders ends the request for it, as it ends all others.  Sent again it
-		// would ask the new leader to go as well.
+		// A leader change fails all requests in flight, including this transfer.  Retrying it then
+		// would ask the new leader to step down too.
 		if handedOver() {
 			return nil
 		}
@@ -136,9 +136,9 @@ func (n *Node) TransferLeadership(ctx context.Context, id string) error {
 	}
 }
 
-// Send has another node handle a message ([Options].Message) and returns its answer.  Messages of
-// one sender may be handled at the same time.  They go over a connection of their own, so that they
-// do not delay what the cluster itself sends.
+// Send has another node handle a message ([Options].Message) and returns its answer.  Messages of one
+// sender may be handled at the same time.  They go over a connection of their own, so that they do
+// not delay the cluster's own traffic.
 //
 // The error is [ErrUnknownNode], or wraps [ErrUnknownOutcome] if the message may have been handled.
 // Any other error means that it was not handled, or comes from the handler.

@@ -24,7 +24,7 @@ type admission struct {
 	stored       raft.Configuration // the configuration on disk when the node was opened
 }
 
-// hello returns what this node says of itself when it dials.
+// hello returns the handshake message with which this node identifies itself when it dials.
 func (a *admission) hello(kind transport.ConnKind) transport.Hello {
 	id := a.dir.Identity()
 	self := a.guard.process()
@@ -38,7 +38,7 @@ func (a *admission) hello(kind transport.ConnKind) transport.Hello {
 	return p
 }
 
-// admit judges the hello of another node.
+// admit decides whether to accept the connection of another node, and returns the reply.
 func (a *admission) admit(p *transport.Hello) transport.Reply {
 	id := a.dir.Identity()
 	reply := transport.Reply{Cluster: id.Cluster, ID: a.self.ID, History: id.Incarnations, Last: a.guard.last}
@@ -69,8 +69,9 @@ func (a *admission) admit(p *transport.Hello) transport.Reply {
 	return reply
 }
 
-// isMember reports whether the configuration has the node of a hello, at the address that it advertises.
-// Only such a node is dialed by a hint, which would otherwise hide a mistake in a new address.
+// isMember reports whether the sender of a hello is in raft's configuration, at the address that it
+// advertises.  Address hints are used only for such nodes, since a hint would hide a mistake in a new
+// address.
 func (a *admission) isMember(p *transport.Hello) bool {
 	servers := a.stored.Servers
 	if a.members.runs() {

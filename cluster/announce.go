@@ -17,7 +17,7 @@ import (
 // announcer publishes this node's addresses: at once by a request to each node, and durably by a
 // log entry, which clients see, too.
 type announcer struct {
-	self     fsm.Node // what is published
+	self     fsm.Node // the record to publish
 	opts     *Options
 	dir      *storage.Dir
 	members  *members
@@ -27,22 +27,21 @@ type announcer struct {
 	fail     func(error) // stops the node
 }
 
-// stayKnown tells the others where this node is for as long as they may not know.  That is so after
-// a restart at another address, also if all nodes were restarted so.  It runs until ctx ends, since
-// the configuration may change at any time.
+// stayKnown announces this node's address whenever the other nodes may not know it, as after one or
+// all nodes have restarted at new addresses.  It runs until ctx ends, since the configuration may
+// change at any time.
 func (a *announcer) stayKnown(ctx context.Context) {
 	retry := backoff.New(20*time.Millisecond, time.Second)
 	for {
 		changed := a.watch.changes.Channel()
 		configured, member := a.members.server(a.self.ID)
-		// Raft (v1.7.3) may still name a leader when this node has stood for election against it in
-		// vain.
+		// Raft (v1.7.3) may still name a leader after this node has lost an election against it.
 		known := a.watch.current().ID != "" && a.members.raft.State() != raft.Candidate
 		switch {
 		case member && known && string(configured.Address) == a.self.RaftAddress,
 			!member && a.dir.Identity().Cluster == "":
 			retry = backoff.New(time.Second, time.Second)
-		default: // also if this node was removed, since the others then tell it so
+		default: // a removed node announces itself too, and so learns of its removal
 			a.announce(ctx)
 		}
 		if !sleepJittered(ctx, retry.Next(), changed) {
@@ -51,9 +50,9 @@ func (a *announcer) stayKnown(ctx context.Context) {
 	}
 }
 
-// announce tells this node's address to all nodes that can be found.
+// announce sends this node's address to all nodes that can be found.
 func (a *announcer) announce(ctx context.Context) {
-	a.members.learn(peer{a.self.ID, a.self.RaftAddress}) // in case that this node leads, or comes to
+	a.members.learn(peer{a.self.ID, a.self.RaftAddress}) // this node may be or become the leader
 	ctx, cancel := context.WithTimeout(ctx, a.opts.timing.request)
 	defer cancel()
 	body := (&peer{a.self.ID, a.self.RaftAddress}).append(nil)
@@ -81,9 +80,9 @@ func (a *announcer) announce(ctx context.Context) {
 			found.Store(found.Load() || st.ID != a.self.ID)
 		}
 	})
-	// A node that was told to join another cluster with its old data must not try for ever.  But an
-	// address of Join may have come to another cluster since, and that is no reason to end a node
-	// that has a cluster of its own.
+	// A node that is told to join another cluster with its old data must fail instead of retrying for
+	// ever.  But another cluster may merely have taken over an address of Join, so a node that has
+	// found its own cluster keeps running.
 	if err := elsewhere.Load(); err != nil && !found.Load() && a.watch.seen.Load() == 0 &&
 		!a.dir.Identity().Restored {
 		a.fail(*err)

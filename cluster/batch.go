@@ -16,14 +16,14 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// Bounds of what the leader takes.
+// Limits on the commands that the leader accepts.
 const (
-	maxCommandBytes = 512 << 10       // one command, encoded, but for one with events
+	maxCommandBytes = 512 << 10       // one encoded command without events
 	maxEventsBytes  = 1<<20 + 128<<10 // a command with events: 1 MiB of data, with its ids and keys
-	maxEntryBytes   = 512 << 10       // a log entry, but for one larger command alone in its entry
+	maxEntryBytes   = 512 << 10       // a log entry; a larger command gets an entry of its own
 	maxQueued       = 4096            // commands that wait for the next entry
 	maxInFlight     = 2               // entries; more only make each one smaller
-	largeBatch      = 8               // commands in an entry that make the next one wait for more, see gather
+	largeBatch      = 8               // an entry with this many commands delays the next, see awaitBatch
 	enqueueTimeout  = time.Second
 )
 
@@ -37,15 +37,15 @@ type proposal struct {
 	window  window        // holds size bytes until the caller stops waiting
 	state   atomic.Int32  // queued, then taken or given up
 	done    chan outcome  // gets one outcome if the proposal is taken
-	ended   chan struct{} // of the batcher
+	ended   chan struct{} // closed when the batcher has stopped
 }
 
 func (b *batcher) newProposal(c *fsm.Command, size int) *proposal {
 	return &proposal{command: c, size: size, window: b.windows[laneOf(c.Kind, size)], done: make(chan outcome, 1), ended: b.ended}
 }
 
-// pooledProposal is the memory that [Node.Apply] needs for a command.  It is larger than all else
-// that a write allocates, so it is reused if the command completes within fastPathTimeout.
+// pooledProposal is the memory that [Node.Apply] needs for a command.  It is the largest allocation
+// of a write, so it is reused if the command completes within fastPathTimeout.
 type pooledProposal struct {
 	commands [1]fsm.Command
 	proposal
@@ -81,24 +81,24 @@ type batcher struct {
 	prepare func(*fsm.View, fsm.Command) (fsm.Command, error)
 	now     func() time.Time // reads the wall clock, which may be wrong
 	clock   *termClock
-	observe func(took time.Duration, commands int) // is told of entries that completed; may be nil
+	observe func(took time.Duration, commands int) // called for each applied entry; may be nil
 
-	windows [lanes]window         // bound what each lane has in the queue and in flight
+	windows [lanes]window         // flow control for each lane's queued and in-flight bytes
 	pace    func(context.Context) // delays a bulk command that has its place in the window; may be nil
 
 	queue   chan *proposal
-	pauses  chan chan struct{}            // run stands still until a channel that it got here is closed
+	pauses  chan chan struct{}            // run pauses until the channel that it receives here is closed
 	ended   chan struct{}                 // closed when run has ended; commands in the queue then never run
-	overdue atomic.Pointer[chan struct{}] // what late returns at present, or nil
+	overdue atomic.Pointer[chan struct{}] // the channel that late currently returns, or nil
 
 	inflight atomic.Int32      // entries in flight
-	wanted   atomic.Int64      // commands that run waits for; 0 if it does not
+	wanted   atomic.Int64      // the queue length that run waits for; 0 if it is not waiting
 	enough   chan struct{}     // gets a token when the queue has wanted commands, or when an entry has completed
-	stall    storage.Stopwatch // runs while an entry is waited for, until one is committed
+	stall    storage.Stopwatch // measures how long entries have waited without a commit
 
 	room     chan struct{} // has a token for each entry in flight
-	commands []fsm.Command // empty; room for those of an entry
-	held     *proposal     // was taken from the queue, and did not fit into the last entry
+	commands []fsm.Command // scratch buffer for the commands of one entry
+	held     *proposal     // a dequeued command that did not fit into the last entry
 }
 
 func newBatcher(r *raft.Raft, view func() *fsm.View,
@@ -132,8 +132,9 @@ func (b *batcher) apply(ctx context.Context, c *fsm.Command, size int) (fsm.Resu
 	return p.wait(ctx)
 }
 
-// isTooNew reports whether a node of an earlier version would stop at a command.  Plain
-// registrations take no view here, which makes them cheaper to apply (see [fsm.State]).
+// isTooNew reports whether commands of kind k need a newer log format than the cluster has, so that
+// they would stop a node of an earlier version.  Plain registrations are answered without taking a
+// view, which makes them cheaper to apply (see [fsm.State]).
 func (b *batcher) isTooNew(k fsm.Kind) bool { return k.Format() > 0 && k.Format() > b.view().Format() }
 
 // fastPathTimeout is a bound on the latency of nearly all commands.
@@ -168,7 +169,7 @@ func (b *batcher) begin(d *pooledProposal, size int) (_ fsm.Result, done bool, p
 			p.window.release(size)
 			return o.result, true, nil
 		}
-		p.done <- o
+		p.done <- o // put the error back for proposal.wait
 	case <-b.ended:
 	case <-b.late():
 	}
@@ -193,6 +194,9 @@ func (b *batcher) late() <-chan struct{} {
 // wait returns the outcome of a command in the queue, and frees its place in the window.
 func (p *proposal) wait(ctx context.Context) (fsm.Result, error) {
 	defer p.window.release(p.size)
+
+	// The batcher races with this function for p.state.  Only winning the swap proves that the
+	// command never enters the log, which errNotRun promises.
 	select {
 	case o := <-p.done:
 		return o.result, o.err
@@ -200,7 +204,7 @@ func (p *proposal) wait(ctx context.Context) (fsm.Result, error) {
 		if p.state.CompareAndSwap(queued, givenUp) {
 			return fsm.Result{}, errNotRun
 		}
-		o := <-p.done // it will come: run answers what it has taken before it ends
+		o := <-p.done // run answers every taken proposal before it ends
 		return o.result, o.err
 	case <-ctx.Done():
 		if p.state.CompareAndSwap(queued, givenUp) {
@@ -254,20 +258,20 @@ func (b *batcher) run(ctx context.Context) {
 // or no entry is in flight.
 //
 // When the CPUs are busy, most callers' commands are still on their way when there is room for an
-// entry, and an entry costs the nodes as much as several commands.  Few callers never wait here,
-// and neither do many whose commands arrive faster than entries commit.
+// entry, and an entry costs the nodes as much as several commands.  There is no wait with few
+// callers, or when commands arrive faster than entries commit.
 func (b *batcher) awaitBatch(previous int) {
 	if previous < largeBatch {
 		return
 	}
-	b.wanted.Store(int64(previous - 1)) // the first was taken from the queue
+	b.wanted.Store(int64(previous - 1)) // the first command has already left the queue
 	for b.inflight.Load() > 0 && len(b.queue) < previous-1 {
 		<-b.enough
 	}
 	b.wanted.Store(0)
 }
 
-// arrived is called when a command was put into the queue.
+// arrived wakes awaitBatch if the queue is now long enough.  Call it after each enqueue.
 func (b *batcher) arrived() {
 	if w := b.wanted.Load(); w > 0 && int64(len(b.queue)) >= w {
 		b.signal()
@@ -281,8 +285,8 @@ func (b *batcher) signal() {
 	}
 }
 
-// pause makes commands wait in the queue, where their callers can still give them up, until resume
-// is called or the term ends.  Entries in flight go on.
+// pause makes commands wait in the queue, where their callers can still cancel them, until resume is
+// called or the term ends.  Entries in flight go on.
 func (b *batcher) pause(ctx context.Context) (resume func(), err error) {
 	over := make(chan struct{})
 	select {
@@ -344,6 +348,7 @@ func (b *batcher) release() *proposal {
 // entries in flight complete first, and the command comes first in its entry.  So Prepare sees
 // exactly the state that the command will be applied to.
 func (b *batcher) prepared(p *proposal) bool {
+	// The caller holds one slot.  Taking all the others waits until no entry is in flight.
 	for range maxInFlight - 1 {
 		b.room <- struct{}{}
 	}
@@ -366,7 +371,7 @@ func (b *batcher) prepared(p *proposal) bool {
 	return true
 }
 
-// pack adds what else is queued, as far as it fits into one entry.
+// pack returns first and as many queued commands as fit into one entry with it.
 func (b *batcher) pack(first *proposal) []*proposal {
 	batch, size := []*proposal{first}, first.size
 	for {

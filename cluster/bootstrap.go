@@ -32,7 +32,7 @@ type bootstrapper struct {
 
 	// failure is the error of the last attempt to form or join a cluster; nil if that went well.
 	failure atomic.Pointer[string]
-	heard   time.Time // when the coordinator of the promise was last heard
+	heard   time.Time // when the promise's coordinator last answered
 
 	mu   sync.Mutex        // guards seen
 	seen map[string]string // addresses of fresh nodes that connected to this one, by id
@@ -65,7 +65,8 @@ func (f *bootstrapper) run() {
 	}
 }
 
-// note keeps the error of a step for [joinDiagnostics], and logs it unless it did so within a minute.
+// note records the error of a step for [joinDiagnostics].  It logs the same error at most once a
+// minute.
 func (f *bootstrapper) note(err error) {
 	if err == nil || f.ctx.Err() != nil {
 		f.failure.Store(nil)
@@ -78,7 +79,7 @@ func (f *bootstrapper) note(err error) {
 	}
 }
 
-// step does one thing towards membership.
+// step makes one attempt to join or form a cluster.
 func (f *bootstrapper) step() error {
 	ctx, cancel := context.WithTimeout(f.ctx, f.opts.timing.request)
 	defer cancel()
@@ -97,11 +98,11 @@ func (f *bootstrapper) step() error {
 	case p == nil:
 		return f.coordinate(ctx, others, id.Round)
 	case p.Bound, p.Coordinator == "":
-		// Only after a crash there is something to write.  Else raft's messages come, or a node
-		// that knows the cluster.
+		// bootstrap has something to write only after a crash.  Otherwise this node waits for raft's
+		// messages, or for a node that knows the cluster.
 		return f.bootstrap(p)
 	case p.Coordinator == f.self.ID:
-		return f.promises.release(p.Cluster) // a crash interrupted it; nothing was formed
+		return f.promises.release(p.Cluster) // a crash interrupted this node's attempt; nothing was formed
 	default:
 		return f.watch(ctx, p)
 	}
@@ -188,11 +189,11 @@ func (f *bootstrapper) coordinate(ctx context.Context, others []status, round ui
 			return errors.Join(fmt.Errorf("node %s: %w", m.ID, err), f.promises.release(p.Cluster))
 		}
 	}
-	// From here on the cluster may come to be.
+	// Once this node is bound, the attempt cannot be withdrawn.
 	return f.bind(p.Cluster)
 }
 
-// bind lets raft's messages of a cluster in, or says why not.
+// bind commits this node to a cluster, so that it accepts that cluster's raft messages.
 func (f *bootstrapper) bind(cluster string) error {
 	p, err := f.promises.bind(cluster)
 	if err != nil || p == nil {
@@ -221,8 +222,8 @@ func (f *bootstrapper) bootstrap(p *storage.Promise) error {
 	return nil
 }
 
-// await returns what call returns, or [ErrStopped] if the node stops before.  Raft may never answer
-// the call if the disk failed just then; call ends when raft is shut down.
+// await returns the result of call, or [ErrStopped] if the node stops first.  After a disk failure
+// raft may not answer the call until it is shut down.
 func (f *bootstrapper) await(call func() error) error {
 	c := make(chan error, 1)
 	go func() { c <- call() }()
@@ -234,14 +235,14 @@ func (f *bootstrapper) await(call func() error) error {
 	}
 }
 
-// watch looks whether the coordinator of a promise has given up, or is gone.
+// watch checks whether the coordinator of a promise has given up, or is gone.
 func (f *bootstrapper) watch(ctx context.Context, p *storage.Promise) error {
 	coordinator, _ := p.Member(p.Coordinator)
 	if st, err := f.members.status(ctx, peer(coordinator)); err == nil {
 		f.heard = time.Now()
 		if st.promise != p.Cluster && st.cluster != p.Cluster {
-			// The coordinator promised to itself before it asked anybody, and only it can begin the
-			// cluster.
+			// The coordinator makes its own promise before it asks for others, so it has given up.
+			// No other node can start that cluster, so the promise is safe to release.
 			return f.promises.release(p.Cluster)
 		}
 		return nil

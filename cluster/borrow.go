@@ -11,11 +11,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// maxBorrowBytes bounds the events in one answer, except for the first, so that it fits a frame.
+// maxBorrowBytes limits the events in one reply, so that it fits a frame.  The first event is always
+// sent, whatever its size.
 const maxBorrowBytes = 1 << 20
 
-// borrowEvents reads events at another node, for a node that has kept them off its full disk.  It
-// returns at least one, and none that this node's own state lacks.
+// borrowEvents reads events from another node, because this node's disk was too full to store them.
+// It returns at least one event, and none that this node has not applied yet.
 func (n *Node) borrowEvents(ctx context.Context, node, topic string, from uint64, maxBytes int) (events []fsm.Event, err error) {
 	v := n.LocalView()
 	t, _ := v.Topic(topic)
@@ -38,7 +39,7 @@ func (n *Node) borrowEvents(ctx context.Context, node, topic string, from uint64
 		answer = answer[size:]
 	}
 	if len(events) == 0 {
-		return nil, segments.ErrRemoved // this node is about to apply that, too
+		return nil, segments.ErrRemoved // this node is about to apply the removal too
 	}
 	return events, nil
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// newTimekeeper returns what keeps the clock of the term's batcher close to that of a quorum.
+// newTimekeeper returns the timekeeper that keeps the batcher's clock close to the wall clocks of a
+// quorum.
 func (t *term) newTimekeeper() *timekeeper {
 	return &timekeeper{
 		Clock: t.batcher.clock, Self: t.id, Timeout: t.opts.timing.election, Log: t.opts.Logger,
@@ -74,8 +75,9 @@ func (t *term) stepClock(ctx context.Context, by time.Duration) error {
 	return nil
 }
 
-// TimeOf returns the present time of the cluster in nanoseconds since 1970, to be compared with the times
-// in a view.  On the leader, one wrong wall clock does not change it.  Other nodes go by their own.
+// TimeOf returns the present time of the cluster in nanoseconds since 1970, to be compared with the
+// times in a view.  On the leader, one wrong wall clock does not change it.  Other nodes use their
+// own wall clocks.
 func (n *Node) TimeOf(v *fsm.View) int64 {
 	t, err := n.leadership.term()
 	if err != nil {
@@ -83,7 +85,8 @@ func (n *Node) TimeOf(v *fsm.View) int64 {
 	}
 	stepped := t.stepped.Load()
 	now := t.batcher.clock.Stamp(n.opts.wall())
-	// A step moves the times in the state and the clock, one after the other.
+	// A clock step first moves the times in the state, and then the clock.  The clock cannot be
+	// compared with a view from before or during the step.
 	if v.Index() < stepped || t.stepped.Load() != stepped {
 		return v.Time()
 	}

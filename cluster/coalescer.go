@@ -12,10 +12,10 @@ import (
 // callers that arrive during a run share the next one, so each gets a result that was computed
 // after it asked.
 type coalescer struct {
-	Context context.Context // of the runs
+	Context context.Context // passed to Run
 	Run     func(context.Context) (uint64, error)
-	// Try, if not nil, is a run that gives up after a moment.  A caller that finds no run in flight
-	// calls it itself, which spares it the wait for another goroutine.
+	// Try, if not nil, is the fast path: a variant of Run with a short timeout.  If no run is in
+	// flight, the caller runs Try itself, which saves a switch to another goroutine.
 	Try func() (result uint64, ok bool)
 	wg  sync.WaitGroup
 
@@ -27,7 +27,7 @@ type coalescer struct {
 
 type coalescedRun struct {
 	done  chan struct{}
-	soon  chan struct{} // closed after done, or when the round is as old as contextCheckAfter
+	soon  chan struct{} // closed after done, or after contextCheckAfter
 	timer *time.Timer   // closes soon
 	index uint64
 	err   error
@@ -108,7 +108,7 @@ func (r *coalescer) join() *coalescedRun {
 
 func (r *coalescer) loop() {
 	for {
-		runtime.Gosched() // callers that can run join first: a run costs as much as several of them
+		runtime.Gosched() // let runnable callers join first, since a run costs as much as several callers
 		r.mu.Lock()
 		current := r.next
 		if current == nil {

@@ -9,30 +9,30 @@ import (
 
 // deadVoters finds voters that have been dead for long and that a live node has replaced.
 //
-// One may be removed only when the number of voters is even: the rest then need one node less for a
-// quorum, and tolerate as many failures as before.  So three nodes of which one is dead stay three.
-// When a new node is promoted they are four, and the dead one is removed.
+// A dead voter may be removed only when the number of voters is even: the rest then need one node
+// less for a quorum, and tolerate as many failures as before.  So three nodes of which one is dead
+// stay three.  When a new node is promoted they are four, and the dead one is removed.
 type deadVoters struct {
 	after time.Duration // zero or less keeps dead voters
 	now   func() time.Time
 	heard time.Time                   // when Hear was called last
 	since map[raft.ServerID]time.Time // when the leader first missed each voter that does not answer
-	told  map[raft.ServerID]time.Time // since, as of the latest call of IsNews for a voter
+	told  map[raft.ServerID]time.Time // each voter's value in since at the latest call of IsNews
 }
 
-// newDeadVoters returns Voters of whom none is known to be dead.  They leave when they have been dead for the
-// time after; zero or less keeps them.
+// newDeadVoters returns an empty tracker.  A voter may be removed once it has been dead for the
+// duration after; zero or less disables removal.
 func newDeadVoters(after time.Duration) *deadVoters {
 	return &deadVoters{after: after, now: time.Now, told: map[raft.ServerID]time.Time{}}
 }
 
-// Due reports whether it is time to ask the voters again: twenty times within the time after which
-// they leave, and at least every five seconds.  That is never if they stay.
+// Due reports whether it is time to poll the voters again: twenty times within v.after, and at least
+// every five seconds.  It is always false if removal is disabled.
 func (v *deadVoters) Due() bool {
 	return v.after > 0 && v.now().Sub(v.heard) >= min(v.after/20, 5*time.Second)
 }
 
-// Hear learns which voters answer.
+// Hear records which voters answered a poll.
 func (v *deadVoters) Hear(voters []raft.Server, answers map[string]bool) {
 	missing := map[raft.ServerID]time.Time{}
 	for _, s := range voters {
@@ -50,14 +50,14 @@ func (v *deadVoters) Hear(voters []raft.Server, answers map[string]bool) {
 // For returns for how long a voter has been dead.
 func (v *deadVoters) For(id raft.ServerID) time.Duration { return v.now().Sub(v.since[id]) }
 
-// IsNews reports whether this is the first such call for a voter since it was missed.
+// IsNews returns true only once for each outage of a voter.
 func (v *deadVoters) IsNews(id raft.ServerID) bool {
 	before := v.told[id]
 	v.told[id] = v.since[id]
 	return !before.Equal(v.since[id])
 }
 
-// Replaced returns the voter that is to leave, if there is one.
+// Replaced returns the voter to remove, if there is one.
 func (v *deadVoters) Replaced(voters []raft.Server) (id raft.ServerID, ok bool) {
 	live := len(voters) - len(v.since)
 	if v.after <= 0 || len(voters)%2 == 1 || live <= len(voters)/2 {
@@ -72,12 +72,12 @@ func (v *deadVoters) Replaced(voters []raft.Server) (id raft.ServerID, ok bool) 
 	return id, id != ""
 }
 
-// replaceDead asks the voters how they are, and removes one that was replaced.
+// replaceDead polls the voters, and removes a dead one if a live node has replaced it.
 func (t *term) replaceDead(d *deadVoters) error {
 	if !d.Due() {
 		return nil
 	}
-	// Not longer: a voter whose machine is lost must not keep the others from what they need.
+	// The timeout is short, so that an unreachable voter does not delay other membership changes.
 	ctx, cancel := context.WithTimeout(t.ctx, t.opts.timing.election)
 	defer cancel()
 	answers := map[string]bool{t.id: true}

@@ -34,8 +34,8 @@ import (
 // After a restart of all nodes there is no leader to suspect.  The best node of a quorum then
 // stands for election as soon as these have found each other.
 //
-// Neither safety nor liveness depends on this: raft decides who is elected, and its own timeouts
-// keep running.
+// Neither safety nor liveness depends on the detector: raft decides who is elected, and its own
+// timeouts keep running.
 type faultDetector struct {
 	self      string // id of this node
 	raft      *raft.Raft
@@ -46,10 +46,10 @@ type faultDetector struct {
 	unfit     func() error // see [termConfig.unfit]
 	log       *slog.Logger
 
-	// awake is the time, in nanoseconds after epoch, since when this node has run without standing
-	// still.  Silence from before says nothing about the leader.
+	// awake is when this process last resumed from a pause, in nanoseconds after epoch.  Heartbeats
+	// missed before then say nothing about the leader.
 	awake     atomic.Int64
-	missed    chan peer  // of size 1; gets a leader that another voter misses, and this node does, too
+	missed    chan peer  // capacity 1; receives a leader that both this node and another voter suspect
 	replacing sync.Mutex // held by replace
 }
 
@@ -74,7 +74,7 @@ func (d *faultDetector) run(ctx context.Context) {
 	}
 }
 
-// findFirst has a leader elected after a start, and returns when this node knows one.
+// findFirst triggers the first election after a start, and returns when this node knows a leader.
 func (d *faultDetector) findFirst(ctx context.Context) {
 	retry := backoff.New(10*time.Millisecond, d.timing.election)
 	for d.watch.seen.Load() == 0 && retry.Wait(ctx) {
@@ -82,7 +82,7 @@ func (d *faultDetector) findFirst(ctx context.Context) {
 	}
 }
 
-// watchProcess looks for the end of the leader's process, until ctx ends.
+// watchProcess detects the exit of the leader's process, until ctx ends.
 func (d *faultDetector) watchProcess(ctx context.Context, leader peer) {
 	retry := backoff.New(10*time.Millisecond, d.timing.election)
 	for {
@@ -112,9 +112,9 @@ func (d *faultDetector) refuses(ctx context.Context, p peer) bool {
 	return sockerr.IsRefused(err)
 }
 
-// watchSilence detects a silent leader, until ctx ends.  It checks when half of the allowed silence
-// may be over, and then every eighth of it.  If its own timer fires late, this node was paused or
-// starved and the leader's messages may be waiting in its sockets, so the count starts again.
+// watchSilence detects a heartbeat timeout of the leader, until ctx ends.  It checks after half of
+// [timing.silence], and then after every eighth.  If its own timer fires late, this node was paused
+// or starved and the leader's messages may be waiting in its sockets, so the timeout starts again.
 func (d *faultDetector) watchSilence(ctx context.Context) {
 	defer socket.Timed()()
 	period := d.timing.silence() / 8
@@ -141,7 +141,8 @@ func (d *faultDetector) watchSilence(ctx context.Context) {
 			d.awake.Store(int64(time.Since(epoch)))
 		}
 		switch leader := d.watch.current(); {
-		case missed != nil && time.Since(replaced) > period: // or else two nodes that are no quorum would ask each other all the time
+		// Without the rate limit, two nodes that are no quorum would keep triggering each other.
+		case missed != nil && time.Since(replaced) > period:
 			d.replace(ctx, *missed, "another node misses it, too")
 			replaced = time.Now()
 		case missed == nil && leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.silence():
@@ -156,7 +157,7 @@ func (d *faultDetector) watchSilence(ctx context.Context) {
 func (d *faultDetector) silent() time.Duration {
 	heard := d.raft.LastContact()
 	if heard.IsZero() || d.raft.State() == raft.Leader {
-		return 0 // this node has no leader to miss
+		return 0 // this node follows no leader
 	}
 	if heard.Sub(d.transport.LastEntries()) > raftext.IdleAfter/2 {
 		heard = heard.Add(max(d.timing.heartbeat()-2*commitTimeout, 0))
@@ -164,8 +165,8 @@ func (d *faultDetector) silent() time.Duration {
 	return min(time.Since(heard), time.Since(epoch)-time.Duration(d.awake.Load()))
 }
 
-// replace makes this node stand for election if a quorum misses the leader, and none of it is a
-// better candidate.  The zero peer stands for the first leader of nodes that are new.
+// replace makes this node stand for election if a quorum suspects the leader, and none of those
+// voters is a better candidate. leader is the zero peer if there has been none since the start.
 func (d *faultDetector) replace(ctx context.Context, leader peer, why string) {
 	if !d.replacing.TryLock() {
 		return
@@ -216,10 +217,10 @@ func (d *faultDetector) replace(ctx context.Context, leader peer, why string) {
 	}
 }
 
-// errLeaderAlive is the answer of a node that does not miss the leader.
+// errLeaderAlive is the answer of a node that does not suspect the leader.
 var errLeaderAlive = errors.New("cluster: this node does not miss the leader")
 
-// ask returns the claim of a voter that misses the leader, too.
+// ask returns a voter's claim if that voter suspects the leader too, and an error otherwise.
 func (d *faultDetector) ask(ctx context.Context, p peer, question []byte) (claim, error) {
 	c := claim{id: p.ID}
 	body, err := d.members.call(ctx, p, requestMissing, question, nil)
@@ -229,7 +230,7 @@ func (d *faultDetector) ask(ctx context.Context, p peer, question []byte) (claim
 	return c, err
 }
 
-// handleMissing answers another voter that misses the leader of a term.
+// handleMissing answers another voter that suspects the leader of a term.
 func (d *faultDetector) handleMissing(ctx context.Context, body []byte) ([]byte, error) {
 	f := transport.NewReader(body)
 	id, term := f.Text(transport.MaxString), f.Uint()
@@ -239,8 +240,8 @@ func (d *faultDetector) handleMissing(ctx context.Context, body []byte) ([]byte,
 	leader, missed := d.misses(ctx, id, term)
 	switch {
 	case !missed && id == "":
-		// This node has had a leader, or stands for election.  No other one is to stand against
-		// that.
+		// This node has had a leader, or is a candidate.  An unbeatable claim keeps the asking node
+		// from starting an election.
 		return (&claim{term: math.MaxUint64}).append(nil), nil
 	case !missed:
 		return nil, errLeaderAlive
@@ -253,9 +254,9 @@ func (d *faultDetector) handleMissing(ctx context.Context, body []byte) ([]byte,
 	return c.append(nil), nil
 }
 
-// misses checks at once whether the leader of a term is gone.  Half of the silence suffices here:
-// the asking node has waited for all of it, and the two did not last hear from the leader at the
-// same moment.  An empty id asks whether this node has had no leader since it was opened.
+// misses checks at once whether the leader of a term is gone.  Half of the timeout suffices here: the
+// asking node has waited for all of it, and the two did not last hear from the leader at the same
+// moment.  An empty id asks whether this node has had no leader since it was opened.
 func (d *faultDetector) misses(ctx context.Context, id string, term uint64) (leader peer, missed bool) {
 	if id == "" {
 		return leader, d.watch.seen.Load() == 0 && d.raft.State() == raft.Follower
@@ -263,7 +264,7 @@ func (d *faultDetector) misses(ctx context.Context, id string, term uint64) (lea
 	server, known := d.members.server(id)
 	leader = peer{id, string(server.Address)}
 	_, follows := d.raft.LeaderWithID()
-	if !known || follows != "" && follows != server.ID || d.raft.CurrentTerm() > term {
+	if !known || (follows != "" && follows != server.ID) || d.raft.CurrentTerm() > term {
 		return leader, false
 	}
 	return leader, d.silent() >= d.timing.silence()/2 || d.refuses(ctx, leader)
@@ -272,22 +273,22 @@ func (d *faultDetector) misses(ctx context.Context, id string, term uint64) (lea
 // claim is a node's qualification as a candidate: how complete its log is.
 type claim struct {
 	id          string
-	term, index uint64 // of the last entry of its log
+	term, index uint64 // position of the last log entry
 }
 
-// claim returns that of this node.  A stalled or full node yields to all others, since it would have to
-// transfer leadership at once.
+// claim returns this node's claim.  A stalled or full node yields to all others, since it would have
+// to transfer leadership at once.
 func (d *faultDetector) claim() claim {
 	if d.unfit() != nil {
 		return claim{id: d.self}
 	}
-	// Raft tells the term of the last entry nowhere else.
+	// Raft exposes the term of the last entry only in its statistics.
 	term, _ := strconv.ParseUint(d.raft.Stats()["last_log_term"], 10, 64)
 	return claim{id: d.self, term: term, index: d.raft.LastIndex()}
 }
 
-// beats reports whether c is to stand for election rather than other.  Of two equal logs, that of
-// the smaller id wins, so that the votes are not split.
+// beats reports whether c is a better candidate than other.  With equal logs the smaller id wins, so
+// that the votes are not split.
 func (c claim) beats(other claim) bool {
 	switch {
 	case c.term != other.term:

@@ -10,21 +10,21 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-const diskAlarmTick = time.Second // how often a node looks at its disk; see also [diskAlarm].Grown
+const diskAlarmTick = time.Second // how often a node checks its disk; see also [diskAlarm].Grown
 
-// diskAlarm reports to the cluster when this node's disk is too full for more events, and when it
-// has room again.  room.go has what follows from that.
+// diskAlarm reports to the cluster when this node's disk is too full for more events, and when it has
+// room again.  room.go handles the consequences.
 type diskAlarm struct {
-	ID     string // of this node
+	ID     string // this node's id
 	View   func() *fsm.View
 	Apply  func(context.Context, fsm.Command) (fsm.Result, error)
-	Space  func() (size, free int64, err error) // of the disk
+	Space  func() (size, free int64, err error) // returns the disk's size and free space in bytes
 	Growth func() int64                         // bytes that the log and snapshots may still take
 	Grown  <-chan struct{}                      // has a token whenever many events were written
 	Log    *slog.Logger
 }
 
-// Run looks at the disk until ctx ends.
+// Run monitors the disk until ctx ends.
 func (r *diskAlarm) Run(ctx context.Context) {
 	for {
 		select {
@@ -33,14 +33,14 @@ func (r *diskAlarm) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if size, free, err := r.Space(); err == nil { // else the node finds out when it writes
+		if size, free, err := r.Space(); err == nil { // after an error, the next write reveals a full disk
 			r.tell(ctx, size, free)
 		}
 	}
 }
 
-// tell tells the cluster if the disk has become full, or has room again.  If that fails, the next
-// look tries again.
+// tell reports to the cluster that the disk has become full, or has room again.  If that fails, the
+// next check retries.
 func (r *diskAlarm) tell(ctx context.Context, size, free int64) {
 	v := r.View()
 	was := v.IsFull(r.ID)
@@ -64,7 +64,8 @@ func (r *diskAlarm) tell(ctx context.Context, size, free int64) {
 }
 
 // isFull reports whether a disk is too full for events.  It keeps room for growth, but a small disk
-// still gives half of itself to events.  One that was full needs more, so that the answer does not flap.
+// still gives half of itself to events.  A disk that was full needs more free space, so that the
+// answer does not flap.
 func isFull(was bool, size, free, growth int64) bool { return free < reserveOf(was, size, growth) }
 
 func reserveOf(wasFull bool, size, growth int64) int64 {

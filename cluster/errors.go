@@ -24,8 +24,8 @@ var (
 	ErrDuplicate      = errors.New("cluster: another process runs this node")
 	ErrUnknownNode    = errors.New("cluster: no such node")
 	ErrNameTaken      = errors.New("cluster: another node has the name")
-	// ErrEventsLost means that no node has events any more that should be there.  They are gone for
-	// readers when the topic is purged up to them (fsm.KindPurge).
+	// ErrEventsLost means that events which a topic should have exist on no node.  Readers get past
+	// them once the topic is purged up to them (fsm.KindPurge).
 	ErrEventsLost = segments.ErrLost
 	// ErrNewerVersion refuses data that a newer version of the program has written.  It is not damaged.
 	ErrNewerVersion = versions.ErrNewer
@@ -38,7 +38,8 @@ var (
 // it may have run.
 var errNotRun, errLost = transport.ErrNotRun, transport.ErrLost
 
-// explainUnknown says why the state machine does not know a log entry whose checksum is right.
+// explainUnknown wraps an unknown command in [ErrNewerVersion]: the entry's checksum was valid, so it
+// is not damage.
 func explainUnknown(err error) error {
 	if errors.Is(err, fsm.ErrUnknownCommand) {
 		return fmt.Errorf("cluster: the log was %w: %w", ErrNewerVersion, err)

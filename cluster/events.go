@@ -68,8 +68,8 @@ type Held struct {
 type LostEvents = segments.Lost
 
 // LostEvents returns the events that this node lacks and no other node has, as far as reads and the
-// background scrub have found them.  Events leave the list when they are purged.  It waits for
-// nobody.
+// background scrub have found them.  Events leave the list when they are purged.  It contacts no
+// other node.
 func (n *Node) LostEvents() []LostEvents { return n.repairer.Lost() }
 
 // Hold does a linearizable read like [Node.View], and pins the events of that state on this node's
@@ -90,8 +90,8 @@ func Hold(ctx context.Context, n *Node) (*Held, error) { return n.Hold(ctx) }
 // Release unpins the events.
 func (h *Held) Release() { h.held.Release() }
 
-// WriteEvents writes all events as [Restore] reads them, and releases them.  What this node lacks
-// comes from the others.
+// WriteEvents writes all events as [Restore] reads them, and releases them.  Missing events are
+// fetched from other nodes.
 func (h *Held) WriteEvents(w io.Writer) (lost []LostEvents, err error) {
 	return h.held.Write(h.node.ctx, w, h.View)
 }

@@ -10,12 +10,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// raiseFormat lets the log have the commands of this program's format, once all members can read
-// them.  A member that does not answer may run an earlier version, so it counts as one that does.
-// Any member can hold the format.  raiseFormat reports whether there is a new one.
+// raiseFormat raises the log format to the newest that all members support, and reports whether it
+// did.  A member that does not answer prevents that, since it may run an earlier version.  So does a
+// member with [Options].HoldFormat.
 func (t *term) raiseFormat() bool {
 	want, present := *t.opts.format, t.view().Format()
-	// A new cluster has no earlier release to go back to, and would lack even leases at format 0.
+	// A new cluster ignores HoldFormat: it has no earlier release to go back to, and would lack even
+	// leases at format 0.
 	question, mayHold := formatToRead, present > 0
 	if mayHold {
 		question = formatToRaise
@@ -64,12 +65,13 @@ func (t *term) checkFormat(ctx context.Context, p peer) error {
 	return nil
 }
 
-// formatQuestion is the body of a requestFormat.  Releases up to 0.4 ignore it, and hold nothing.
+// formatQuestion is the body of a requestFormat.  Releases up to 0.4 ignore it, and never hold the
+// format.
 type formatQuestion string
 
 const (
 	formatToRead  formatQuestion = ""      // the highest format that the node can read
-	formatToRaise formatQuestion = "raise" // the same, or 0 if the node holds the format
+	formatToRaise formatQuestion = "raise" // like formatToRead, but 0 with [Options].HoldFormat
 )
 
 func (n *Node) handleFormat(_ context.Context, _ *transport.Hello, question []byte) ([]byte, error) {
@@ -84,7 +86,7 @@ func (n *Node) handleFormat(_ context.Context, _ *transport.Hello, question []by
 func (m *members) format(ctx context.Context, to peer, question formatQuestion) (uint8, error) {
 	body, err := m.links.Call(ctx, to.Address, to.ID, requestFormat, []byte(question), nil)
 	if errors.Is(err, errAnswer) {
-		return 0, nil // an earlier version does not know the question
+		return 0, nil // an earlier version does not know the request
 	}
 	if err != nil {
 		return 0, err

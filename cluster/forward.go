@@ -59,6 +59,7 @@ func (f *forwarder) retryUntimed(ctx context.Context, try func(context.Context) 
 		if ctx.Err() != nil {
 			return gaveUp(ctx, unknown, last)
 		}
+		// Get the channel before the attempt, or a leader change during it would not end the backoff.
 		changed := f.watch.changes.Channel()
 		err := try(ctx)
 		switch {
@@ -106,7 +107,7 @@ func (f *forwarder) onLeader(ctx context.Context, kind transport.RequestKind, bo
 // callLeader sends a request once to the leader, which is another node.
 func (f *forwarder) callLeader(ctx context.Context, links *transport.Pool, kind transport.RequestKind,
 	body []byte) ([]byte, error) {
-	// A leader that hangs is given up as soon as there is another one.
+	// The call is abandoned when the leader changes, since the old leader may hang.
 	changed := f.watch.changes.Channel()
 	leader := f.watch.current()
 	if leader.ID == "" || leader.ID == f.self {
@@ -115,8 +116,8 @@ func (f *forwarder) callLeader(ctx context.Context, links *transport.Pool, kind 
 	return links.Call(ctx, f.members.whereIs(leader), leader.ID, kind, body, changed)
 }
 
-// apply runs a command of size bytes on whichever node leads.  If this one does, begun may be the
-// command in the queue of its batcher, or nil.
+// apply runs a command of size bytes on whichever node leads.  begun is the command's proposal if it
+// is already queued in this node's batcher, or nil.
 func (f *forwarder) apply(ctx context.Context, c *fsm.Command, size int, begun *proposal) (result fsm.Result, err error) {
 	ctx, cancel := f.bounded(ctx)
 	defer cancel()
@@ -130,8 +131,8 @@ func (f *forwarder) apply(ctx context.Context, c *fsm.Command, size int, begun *
 		return err
 	}
 	if laneOf(c.Kind, size) == bulkLane {
-		// A second copy would only queue behind the first.  The attempt still ends when the leader
-		// changes, or the connection fails its keepalive.
+		// A bulk attempt has no timeout, since a retry would only queue behind it.  The attempt still
+		// ends when the leader changes, or the connection fails its keepalive.
 		err = f.retryUntimed(ctx, try)
 	} else {
 		err = f.retry(ctx, try)
@@ -165,7 +166,8 @@ func (f *forwarder) applyOnce(ctx context.Context, c *fsm.Command, size int) (fs
 	return parseResult(answer)
 }
 
-// request runs a request without an answer on the leader, until it works or ctx ends.
+// request runs a request that has no reply body on the leader, and retries until it succeeds or ctx
+// ends.
 func (f *forwarder) request(ctx context.Context, kind transport.RequestKind, body []byte,
 	local func(context.Context, *term) error) error {
 	ctx, cancel := f.bounded(ctx)
@@ -178,9 +180,9 @@ func (f *forwarder) request(ctx context.Context, kind transport.RequestKind, bod
 	})
 }
 
-// handleJoin lets a node in that asked this one.  A fresh node does not know the leader, so this is
-// the one request that a node sends on.  It does so only for a node that asks for itself: a request
-// that was sent on already is not sent again.
+// handleJoin handles a request to join the cluster.  A fresh node does not know the leader, so this
+// is the only request that a follower forwards for another node.  It is forwarded at most once: only
+// if it comes from the joining node itself.
 func (f *forwarder) handleJoin(ctx context.Context, from *transport.Hello, body []byte) error {
 	p, err := parsePeer(body)
 	if err != nil {

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	healthTimeout = 2 * time.Second // for the answer of another node
-	// readyTimeout bounds how long a node looks at itself.  It is shorter than healthTimeout, so
-	// that a node without a quorum answers in time.
+	healthTimeout = 2 * time.Second // how long to wait for another node's answer
+	// readyTimeout bounds a node's own readiness check.  It is shorter than healthTimeout, so that a
+	// node without a quorum answers in time.
 	readyTimeout = time.Second
 )
 
@@ -35,7 +35,7 @@ type Health struct {
 
 // healthChecker runs health checks, and answers those of other nodes.
 type healthChecker struct {
-	id      string // of this node
+	id      string // this node's id
 	store   LogStore
 	ready   func(ctx context.Context) error
 	watch   *leaderWatch
@@ -52,7 +52,7 @@ func (c *healthChecker) check(ctx context.Context, h *Health) {
 		var err error
 		body, err = c.members.call(ctx, peer{h.ID, h.RaftAddress}, requestHealth, withLogStore, nil)
 		if err != nil {
-			// An older version answers that it does not know the question.
+			// An older version answers that it does not know the request.
 			h.Alive, h.Reason = errors.Is(err, errAnswer), explain(err)
 			return
 		}

@@ -55,8 +55,8 @@ func (r *roster) noteDurable(id string, index uint64) {
 }
 
 // incarnationGuard ensures that only one process runs each node, even if its data directory was
-// cloned.  It judges the processes that claim to run a node, and stops this one if another has
-// taken its place.  DESIGN.md has the argument.
+// cloned.  It checks the processes that claim to run a node, and stops this one if another has taken
+// its place.  DESIGN.md has the argument.
 type incarnationGuard struct {
 	self peer
 	last uint64 // index of the last log entry when the node was opened
@@ -70,7 +70,7 @@ type incarnationGuard struct {
 	introducing atomic.Bool // set while introduce runs
 }
 
-// process returns what this process says of itself.
+// process describes this process to other nodes.
 func (a *incarnationGuard) process() process {
 	id := a.dir.Identity()
 	return process{
@@ -79,8 +79,8 @@ func (a *incarnationGuard) process() process {
 	}
 }
 
-// recognize judges a process that claims to run a node.  It probes whether the node's previous
-// process still runs, which takes an election timeout if nothing answers there.
+// recognize admits or rejects a process that claims to run a node.  It probes whether the node's
+// previous process still runs, which takes an election timeout if nothing answers there.
 func (a *incarnationGuard) recognize(p process) (transport.Status, string) {
 	if p.id == a.self.ID {
 		return a.judgeSelf(p)
@@ -121,7 +121,8 @@ func (a *incarnationGuard) verify(address string, r *transport.Reply) (transport
 	return a.recognize(process{id: r.ID, address: address, history: r.History, last: r.Last})
 }
 
-// isRunning reports whether the node answers at p's address with another incarnation than but.
+// isRunning reports whether the node answers at p's address with any incarnation except the one in
+// the argument but.
 func (a *incarnationGuard) isRunning(p process, but uint64) bool {
 	if p.address == "" || p.history.Latest() == 0 {
 		return false
@@ -135,14 +136,14 @@ func (a *incarnationGuard) isRunning(p process, but uint64) bool {
 	return reply != nil && reply.ID == p.id && storage.History(reply.History).Latest() != but
 }
 
-// judgeSelf judges a process that claims to run this very node, so that exactly one of the two
-// stays.  A running process rejects one that is starting.  If both are starting, the older one
+// judgeSelf admits or rejects a process that claims to run this very node, so that exactly one of the
+// two stays.  A running process rejects one that is starting.  If both are starting, the older one
 // rejects the other.  If both are running the log decides, since this one may have been partitioned
 // while the others admitted its successor.
 func (a *incarnationGuard) judgeSelf(p process) (transport.Status, string) {
 	own := a.process()
 	theirs, ours := p.history.Latest(), own.history.Latest()
-	if theirs == ours || !p.starting || own.starting && theirs < ours {
+	if theirs == ours || !p.starting || (own.starting && theirs < ours) {
 		return transport.StatusOK, ""
 	}
 	return transport.StatusDuplicate, fmt.Sprintf("node %s runs at %s", a.self.ID, own.address)
@@ -153,11 +154,11 @@ func (a *incarnationGuard) judgeSelf(p process) (transport.Status, string) {
 // after a restart of the whole cluster, the node goes on.
 func (a *incarnationGuard) introduce(ctx context.Context, members raft.Configuration, links *transport.Pool) error {
 	if len(a.process().history) == 1 {
-		return nil // this process made the directory, so that there is no copy yet
+		return nil // this process created the directory, so no clone can exist yet
 	}
 	a.introducing.Store(true)
 	defer a.introducing.Store(false)
-	// A node that answers may need one election timeout for it, see recognize.
+	// A node may take one election timeout to answer, see recognize.
 	asking, cancel := context.WithTimeout(ctx, 2*a.opts.timing.election)
 	defer cancel()
 	targets := map[peer]bool{a.self: true}
@@ -183,7 +184,7 @@ func (a *incarnationGuard) introduce(ctx context.Context, members raft.Configura
 		if silent[l.Peer.ID] {
 			delete(silent, l.Peer.ID)
 			if len(silent) == 0 {
-				cancel() // all have answered, though perhaps elsewhere than where they were
+				cancel() // all members have answered, though perhaps at new addresses
 			}
 		}
 	})
@@ -208,7 +209,7 @@ func (a *incarnationGuard) duplicate(why string) error {
 	return fmt.Errorf("%w: %s: empty %s and start again, to join as a new node", ErrDuplicate, why, a.dir.Path)
 }
 
-// observe looks at what a log entry changed: the log overrules what this node remembers.
+// observe enforces the incarnations that a log entry has recorded.  The log overrules the roster.
 func (a *incarnationGuard) observe(changes []fsm.Change) {
 	for _, c := range changes {
 		switch c.Kind {
@@ -258,7 +259,7 @@ func (a *incarnationGuard) logStart(ctx context.Context, v *fsm.View, to registr
 			return false
 		}
 	}
-	// Starts before this one are settled, so that the directory can forget them.
+	// The log has this incarnation now, so the directory can forget the earlier ones.
 	err := a.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		changed := len(id.Incarnations) > 1
 		id.Incarnations = l[len(l)-1:]

@@ -19,8 +19,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
-// How long a node waits without progress before it says why it has no leader, and the longest pause
-// before it says so again.
+// A node logs why it has no leader after diagnoseAfter without progress, and repeats that at
+// intervals of up to maxDiagnoseInterval.
 const (
 	diagnoseAfter       = 3 * time.Second
 	maxDiagnoseInterval = 10 * time.Minute
@@ -51,15 +51,17 @@ func (e *joinDiagnostics) run() {
 		if now != stage {
 			wait, since, stage = diagnoseAfter, time.Now(), now
 		}
-		if time.Since(since) < wait || stage.in && checked {
+		if time.Since(since) < wait || (stage.in && checked) {
 			continue
 		}
 		since = time.Now()
 		var reasons []string
 		if stage.in {
-			reasons, checked = e.unreachableFor(e.otherAddresses()), true
+			reasons = e.unreachableFor(e.otherAddresses())
+			checked = true
 		} else {
-			reasons, wait = e.obstacles(), min(10*wait, maxDiagnoseInterval)
+			reasons = e.obstacles()
+			wait = min(10*wait, maxDiagnoseInterval)
 		}
 		if e.stage() != stage || len(reasons) == 0 {
 			continue // solved meanwhile
@@ -75,10 +77,9 @@ func (e *joinDiagnostics) run() {
 	}
 }
 
-// joinStage says how far a node is on its way into a cluster.  It makes progress while that
-// changes.
+// joinStage is how far a node has come in joining a cluster.  Any change counts as progress.
 type joinStage struct {
-	in               bool // it knows a leader
+	in               bool // the node knows a leader
 	cluster, promise string
 	bound            bool
 }
@@ -92,7 +93,7 @@ func (e *joinDiagnostics) stage() joinStage {
 	return s
 }
 
-// otherAddresses returns the addresses of other nodes that this one was told or knows.
+// otherAddresses returns the other nodes in raft's configuration and in [Options].Join.
 func (e *joinDiagnostics) otherAddresses() []peer {
 	var others []peer
 	for _, s := range e.members.servers() {
@@ -109,7 +110,7 @@ func (e *joinDiagnostics) otherAddresses() []peer {
 	return others
 }
 
-// obstacles says what keeps this node from a leader, and what to do about each.
+// obstacles returns the reasons why this node has no leader, each with advice.
 func (e *joinDiagnostics) obstacles() []string {
 	others := e.otherAddresses()
 	if len(others) == 0 {
@@ -142,7 +143,7 @@ func (e *joinDiagnostics) explainAlone() string {
 // mismatches says why nodes that reach each other form no cluster.
 func (e *joinDiagnostics) mismatches(others []peer) []string {
 	if e.dir.Identity().Cluster != "" {
-		return nil // they elect, which raft logs
+		return nil // an election is under way, which raft logs
 	}
 	ctx, cancel := context.WithTimeout(e.ctx, healthTimeout)
 	defer cancel()
@@ -172,8 +173,8 @@ func (e *joinDiagnostics) mismatches(others []peer) []string {
 	return reasons
 }
 
-// unreachableFor asks other nodes whether they reach this one.  It names those that do not, and
-// those that do not answer.
+// unreachableFor asks other nodes whether they reach this one.  It returns a message for each node
+// that cannot, or that does not answer.
 func (e *joinDiagnostics) unreachableFor(others []peer) []string {
 	ctx, cancel := context.WithTimeout(e.ctx, e.opts.timing.request)
 	defer cancel()
@@ -189,7 +190,7 @@ func (e *joinDiagnostics) unreachableFor(others []peer) []string {
 				switch {
 				case otherVersion:
 					reasons[i] = fmt.Sprintf("%s: %v", p.Address, v)
-				case in && p.ID != leader: // one that got in does without those that are down
+				case in && p.ID != leader: // a node that has a leader does not need the other followers
 				case in:
 					reasons[i] = fmt.Sprintf("the leader, node %s, cannot be reached at %s: %s: check its --raft-advertise",
 						p.ID, p.Address, e.explainDialled(p.Address, err))
@@ -254,7 +255,7 @@ const textOtherService = "another service answers there"
 // explain says in plain words why a node cannot be reached.
 func explain(err error) string {
 	if e, ok := errors.AsType[*transport.InsecureError](err); ok {
-		return e.Error() // says what to do
+		return e.Error() // the text already includes advice
 	}
 	if v, ok := errors.AsType[transport.VersionError](err); ok {
 		return v.Error()

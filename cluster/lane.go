@@ -77,7 +77,8 @@ type uplink struct {
 }
 
 // newUplinks returns the uplinks of all lanes.  The control lane shares its connections with reads
-// and renewals.  A window has room for one entry on the wire besides those in the leader's.
+// and renewals.  Each window is one entry larger than the leader's, for the entry that is on the
+// wire.
 func newUplinks(port *transport.Port, control *transport.Pool, t *timing) [lanes]uplink {
 	events, bulk := transport.NewPool(port, t.request, errorOf), transport.NewPool(port, t.request, errorOf)
 	events.PingAfter = t.election

@@ -32,9 +32,9 @@ func (l *leadership) term() (*term, error) {
 	return nil, errNotRun
 }
 
-// awaitTerm returns the term of this node for a request of another one.  The other node may know of
-// the election before this one has begun its term.  It would ask again only after a pause, so the
-// request waits here.
+// awaitTerm returns this node's term for serving another node's request.  The sender may learn of the
+// election before the term has begun here.  It would retry only after a backoff, so the request waits
+// for the term instead of failing.
 func (l *leadership) awaitTerm(ctx context.Context) (*term, error) {
 	for {
 		changed := l.config.watch.changes.Channel()
@@ -50,7 +50,7 @@ func (l *leadership) isLeader() bool {
 	return t != nil && t.leads()
 }
 
-// leads reports whether this node leads and has another node in its configuration.
+// leads reports whether this node leads and has the node id in its configuration.
 func (l *leadership) leads(id raft.ServerID) bool {
 	if !l.isLeader() {
 		return false
@@ -59,8 +59,8 @@ func (l *leadership) leads(id raft.ServerID) bool {
 	return ok
 }
 
-// run starts a term when raft says on led that this node leads, and ends it when raft says that it
-// does not, until ctx ends.  It calls changed first.
+// run starts and ends terms as raft reports leadership changes on led, until ctx ends.  It calls
+// changed before it acts on each report.
 func (l *leadership) run(ctx context.Context, led <-chan bool, changed func()) {
 	stop := func() {}
 	defer func() { stop() }()
@@ -100,7 +100,7 @@ func (l *leadership) runTerm(ctx context.Context) {
 	t := newTerm(ctx, number, l.config)
 	t.start()
 	if fresh {
-		t.raiseFormat() // before anybody asks for what it allows
+		t.raiseFormat() // must precede the first command that needs the new format
 	}
 	l.current.Store(t)
 	l.config.watch.changes.Wake()
@@ -114,7 +114,7 @@ func (l *leadership) runTerm(ctx context.Context) {
 // firstEntry commits an entry of this term, in which a new cluster gets its id.  It returns the
 // term when the entry is applied.
 func (l *leadership) firstEntry(ctx context.Context) (uint64, error) {
-	c := fsm.Command{Kind: fsm.KindNoop} // without a time: nobody has checked this node's clock yet
+	c := fsm.Command{Kind: fsm.KindNoop} // no timestamp: this node's clock has not been checked yet
 	if id := l.dir.Identity(); id.Cluster == "" {
 		c.Kind = fsm.KindInit
 		c.ClusterID = storage.NewClusterID()
@@ -174,7 +174,7 @@ func (l *leadership) handleReadIndex(ctx context.Context, v voucher, body []byte
 	return binary.AppendUvarint(nil, index), err
 }
 
-// handleNamed runs do for a request whose body is an id: that of a node, or of a lease.
+// handleNamed runs do for a request whose body is a node id or a lease id.
 func (l *leadership) handleNamed(ctx context.Context, body []byte,
 	do func(*term, context.Context, string) error) error {
 	id, err := parseString(body)
@@ -191,11 +191,11 @@ func (l *leadership) handleNamed(ctx context.Context, body []byte,
 // Lead waits until this node leads.  The context term ends when it loses leadership, which may be
 // after another node has begun to lead.
 //
-// Work that two leaders must not do at once uses until, which returns the end of the leader lease:
-// a time before which no other node can lead.  That usually costs no message.  The time is zero
-// while there is no lease, as during a membership change; ask again later.  An error means that no
-// quorum answers, or that the term is over.  Without an error, no other node has led since the term
-// began.  The lease assumes of clocks what [Node.LeaseView] does.
+// Work that two leaders must not do at once uses until, which returns the end of the leader lease: a
+// time before which no other node can lead.  That usually costs no message.  The time is zero while
+// there is no lease, as during a membership change; ask again later.  An error means that no quorum
+// answers, or that the term is over.  Without an error, no other node has led since the term began.
+// The lease makes the same assumption about clocks as [Node.LeaseView].
 func (n *Node) Lead(ctx context.Context) (term context.Context, until func(context.Context) (time.Time, error), err error) {
 	for {
 		changed := n.watch.changes.Channel()

@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
-// renew renews leases, and then confirms that this node still leads.  So whoever leads next begins
-// to count after the renewal was asked for.
+// renew renews leases, and then confirms that this node still leads.  This guarantees that the next
+// leader starts its TTL countdown after the renewal was requested.
 func (t *term) renew(ctx context.Context, v voucher, ids []string) (gone []string, err error) {
 	gone = t.leases.Renew(ids)
 	if _, err := t.readIndex(ctx, v, t.reads); err != nil {
@@ -64,8 +64,8 @@ func (t *term) timeLeft(ctx context.Context, id string) ([]byte, error) {
 	return binary.AppendUvarint(nil, uint64(t.leases.Left(id))), err
 }
 
-// TimeLeft implements nameserver.Store.  It asks the leader how long a lease lasts if nobody renews it.
-// It returns 0 if the lease has ended or never was.
+// TimeLeft implements nameserver.Store.  It asks the leader how long a lease lasts if nobody renews
+// it.  It returns 0 if the lease has expired or never existed.
 //
 // The errors are those of [Node.Renew], and [errors.ErrUnsupported] if the leader runs a version
 // that does not know the request.
@@ -85,7 +85,7 @@ func (n *Node) TimeLeft(ctx context.Context, id string) (time.Duration, error) {
 	return time.Duration(left), cmp.Or(err, malformed)
 }
 
-// handleTimeLeft tells a follower the time left of a lease.
+// handleTimeLeft returns a lease's remaining TTL to a follower.
 func (l *leadership) handleTimeLeft(ctx context.Context, body []byte) (answer []byte, err error) {
 	err = l.handleNamed(ctx, body, func(t *term, ctx context.Context, id string) (err error) {
 		answer, err = t.timeLeft(ctx, id)

@@ -22,8 +22,8 @@ import (
 type machine struct {
 	state  *fsm.State
 	events *segments.Files // nil for a directory that is only read
-	stored error           // of writing the events of the last entry that had some
-	// fail stops the node.  changed is told of each new state.  Raft's goroutine calls both, so
+	stored error           // result of the latest write of events
+	// fail stops the node.  changed is called with each new state.  Raft's goroutine calls both, so
 	// they must be quick.  changed must not keep the view.
 	fail    func(error)
 	changed func(*fsm.View)
@@ -32,11 +32,11 @@ type machine struct {
 
 	applying storage.Stopwatch // runs while an entry is applied
 
-	stateBytes atomic.Int64 // of the state in the latest snapshot, before compression
+	stateBytes atomic.Int64 // uncompressed size of the state in the latest snapshot
 	eventMark  atomic.Int64 // written() at the latest snapshot
 
 	mu       sync.Mutex
-	applied  uint64           // index of the last entry in state, also if only raft understands it
+	applied  uint64           // index of the last applied entry, including raft's internal ones
 	progress notify.Broadcast // wakes when applied changes
 	failed   error            // why nothing is applied any more
 }
@@ -55,7 +55,7 @@ func newMachine(fail func(error), changed func(*fsm.View)) *machine {
 	return &machine{state: state, waiters: waiters.New(state), fail: fail, changed: changed}
 }
 
-// storeEvents has the events of topics written to files, before anybody can see the state that has them.
+// storeEvents makes the state machine write events to files before their state becomes visible.
 func (m *machine) storeEvents(events *segments.Files) {
 	m.events = events
 	m.state.Store(func(writes []fsm.Write) { m.stored = events.Write(writes) })
@@ -148,6 +148,7 @@ func (m *machine) wait(ctx context.Context, index uint64) error {
 // next returns the state as soon as it has a later revision than the given one.
 func (m *machine) next(ctx context.Context, revision uint64) (*fsm.View, error) {
 	for {
+		// Read the index before the view, or the wait would miss an entry that is applied in between.
 		applied := m.index()
 		if v := m.state.View(); v.Revision() > revision {
 			return v, nil
@@ -192,8 +193,8 @@ func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
 	return s.snapshot.Persist(sink)
 }
 
-// Release implements raft.FSMSnapshot.  Raft calls it when it has recorded the snapshot as its
-// newest and has shortened the log, or has given up.
+// Release implements raft.FSMSnapshot.  Raft calls it when it has recorded the snapshot as its newest
+// and has compacted the log, or has given up.
 func (s *ownSnapshot) Release() {
 	if s.sink != nil {
 		s.sink.Release()
@@ -241,7 +242,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 
 func (m *machine) restore(r io.Reader) (index uint64, err error) {
 	buffered := bufio.NewReader(r)
-	// Readers rely on the state never going back.  Package raftext keeps such snapshots away.
+	// Readers rely on the state never going back.  Package raftext filters out older snapshots.
 	if index, ok := storage.PeekIndex(buffered); ok && index < m.index() {
 		return 0, fmt.Errorf("%w: snapshot up to entry %d, but entry %d is applied", ErrDiverged, index, m.index())
 	}

@@ -35,15 +35,15 @@ type members struct {
 	told map[string]toldAddress
 }
 
-// toldAddress is the address that a node told while the configuration had another one for it.  A
-// change of the configuration is newer, so told counts only as long as configured is still there.
+// toldAddress is an address that a node has announced (told), with the address that raft's
+// configuration had at that time (configured).  A later change of the configuration overrides it.
 type toldAddress struct{ told, configured string }
 
 func newMembers(port *transport.Port, l *transport.Pool) *members {
 	return &members{port: port, links: l, running: make(chan struct{}), told: map[string]toldAddress{}}
 }
 
-// run says that raft runs.
+// run sets m.raft, and wakes the goroutines that wait for it.
 func (m *members) run(r *raft.Raft) {
 	m.raft = r
 	close(m.running)
@@ -70,7 +70,7 @@ func (m *members) runs() bool {
 	}
 }
 
-// commit returns raft's commit index, and its term as of a moment after that.
+// commit returns raft's commit index, and then its term, read in that order.
 func (m *members) commit() (index, term uint64) {
 	if !m.runs() {
 		return 0, 0
@@ -123,8 +123,8 @@ func (m *members) addressOf(id raft.ServerID) string {
 	return string(s.Address)
 }
 
-// currentAddress returns where to dial a node: the address that it told, else the one in the
-// configuration, else known.
+// currentAddress returns where to dial a node: the address that it announced, else the one in the
+// configuration, else the argument known.
 func (m *members) currentAddress(id raft.ServerID, known raft.ServerAddress) raft.ServerAddress {
 	<-m.running
 	configured := cmp.Or(raft.ServerAddress(m.addressOf(id)), known)
@@ -161,7 +161,7 @@ func (m *members) line(ctx context.Context, p peer) (*transport.Line, error) {
 	return m.links.Line(ctx, m.whereIs(p), p.ID)
 }
 
-// dial connects to a node's port, and says nothing.
+// dial opens a TCP connection to a node's port, without a handshake.
 func (m *members) dial(ctx context.Context, p peer) (net.Conn, error) {
 	return m.port.DialTCP(ctx, m.whereIs(p))
 }

@@ -21,9 +21,9 @@ const (
 	promoteAfter  = 2
 )
 
-// maintain keeps the configuration in order until the term ends.
+// maintain reconciles the membership and the log format periodically, until the term ends.
 func (t *term) maintain() {
-	ready := map[string]int{} // how often in a row each nonvoter was close to the leader
+	ready := map[string]int{} // consecutive checks at which each nonvoter was caught up
 	voters := newDeadVoters(t.opts.ReplaceDead)
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		for _, s := range t.members.servers() {
@@ -43,8 +43,9 @@ func (t *term) maintain() {
 	}
 }
 
-// reconcile does what one member needs.  It removes it from the configuration if it has a tombstone
-// (earlier versions write that first), updates its address, or promotes it to a voter.
+// reconcile makes the next change that one member needs.  It removes the member from the
+// configuration if it has a tombstone (earlier versions write that first), updates its address, or
+// promotes it to a voter.
 func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 	id := string(s.ID)
 	if v, ok := t.view().Node(id); ok && v.Removed {
@@ -63,7 +64,8 @@ func (t *term) reconcile(s raft.Server, ready map[string]int) error {
 	defer cancel()
 	st, err := t.members.status(ctx, peer{id, string(s.Address)})
 	// A node that has applied nothing may still wait for a snapshot, however short the log is.
-	if err != nil || st.applied == 0 || st.applied+promoteWithin < t.raft.CommitIndex() || t.wantsEvents(ctx, s) {
+	isLagging := err != nil || st.applied == 0 || st.applied+promoteWithin < t.raft.CommitIndex()
+	if isLagging || t.wantsEvents(ctx, s) {
 		ready[id] = 0
 		return nil
 	}
@@ -106,8 +108,8 @@ func (t *term) wantsEvents(ctx context.Context, s raft.Server) bool {
 
 // move writes a member's new address into the configuration, after the member answered there.
 func (t *term) move(s raft.Server, to raft.ServerAddress) error {
-	// A configuration has each address once.  So members that have swapped theirs keep the old ones
-	// there, and are dialed where they have announced themselves.
+	// A configuration cannot have an address twice.  So members that have swapped addresses keep
+	// their old ones in it, and are dialed at their announced addresses.
 	isTaken := slices.ContainsFunc(t.members.servers(), func(other raft.Server) bool { return other.Address == to })
 	if isTaken {
 		return nil
@@ -145,7 +147,7 @@ func (t *term) remove(ctx context.Context, id string) error {
 		case !known:
 			return fmt.Errorf("%w: %s", ErrUnknownNode, id)
 		case v.Removed:
-			return nil // done before
+			return nil // already removed
 		}
 		return t.writeTombstone(ctx, id)
 	}
@@ -161,7 +163,7 @@ func (t *term) remove(ctx context.Context, id string) error {
 		if err := t.transfer(ctx, ""); err != nil {
 			return err
 		}
-		return errNotRun // the next leader does it
+		return errNotRun // the caller retries at the next leader
 	}
 	if err := t.change(func() raft.IndexFuture { return t.raft.RemoveServer(s.ID, 0, enqueueTimeout) }); err != nil {
 		return err
@@ -179,7 +181,9 @@ func (t *term) writeTombstone(ctx context.Context, id string) error {
 // finishRemovals writes the tombstones of nodes that have run as members and are no longer in the
 // configuration.
 func (t *term) finishRemovals() error {
-	v := t.view() // before the configuration, which a node enters before it enters the state
+	// Read the state before the configuration.  A joining node enters the configuration first, so in
+	// the other order it could look removed and get a tombstone.
+	v := t.view()
 	for _, n := range v.Nodes() {
 		if _, member := t.members.server(n.ID); !member && v.Incarnation(n.ID) != 0 {
 			if err := t.writeTombstone(t.ctx, n.ID); err != nil {
@@ -210,8 +214,7 @@ func (t *term) checkQuorumWithout(ctx context.Context, id string) error {
 	return nil
 }
 
-// join lets a node in, without a vote at first.  If the node is a member already, join gives it its
-// new address.
+// join adds a node as a nonvoter.  If the node is a member already, join gives it its new address.
 func (t *term) join(ctx context.Context, p peer) error {
 	if v, ok := t.view().Node(p.ID); ok && v.Removed {
 		return fmt.Errorf("%w: %s", ErrRemoved, p.ID)
@@ -236,7 +239,8 @@ func (t *term) join(ctx context.Context, p peer) error {
 	if err := t.checkFormat(ctx, p); err != nil {
 		return err
 	}
-	// The node may take the name of one whose removal was interrupted, which only a tombstone frees.
+	// The joining node may reuse the name of a node whose removal was interrupted.  Only a tombstone
+	// frees that name.
 	if err := t.finishRemovals(); err != nil {
 		return err
 	}
@@ -272,7 +276,7 @@ func (t *term) replace(ctx context.Context, old raft.Server, p peer) error {
 	elsewhere := peer{string(old.ID), string(t.members.currentAddress(old.ID, old.Address))}
 	if elsewhere.Address != p.Address {
 		if _, err := t.members.status(ask, elsewhere); err == nil {
-			return nil // it has moved, and is about to write that to the log
+			return nil // old has moved, and is about to write its new address to the log
 		}
 	}
 	return t.remove(ctx, string(old.ID))

@@ -15,7 +15,7 @@ type peer struct {
 	Address string
 }
 
-// status is what a node tells of itself.
+// status is a node's answer to a requestStatus.
 type status struct {
 	peer
 	cluster   string // committed cluster id, empty if not known
@@ -25,7 +25,7 @@ type status struct {
 	round     uint64 // see storage.Identity.Round
 	expect    uint64 // [Options].Expect
 	term      uint64
-	lastIndex uint64 // of its log
+	lastIndex uint64 // index of the last log entry
 	applied   uint64
 	leader    peer
 }
@@ -78,9 +78,9 @@ func parseUint(b []byte) (uint64, error) {
 	return v, f.End()
 }
 
-// progress is what a voter tells before it is handed leadership.
+// progress is a voter's answer to a requestProgress, before a leadership transfer.
 type progress struct {
-	lastIndex uint64 // of its log
+	lastIndex uint64 // index of the last log entry
 	clock     uint64 // milliseconds since the node was opened
 }
 
@@ -110,7 +110,7 @@ func appendStrings(b []byte, list []string) []byte {
 func parseStrings(b []byte) ([]string, error) {
 	f := transport.NewReader(b)
 	n := f.Uint()
-	list := slices.Grow([]string(nil), int(min(n, uint64(len(b)/16)))) // room for n, unless n is a lie
+	list := slices.Grow([]string(nil), int(min(n, uint64(len(b)/16)))) // n is untrusted, so cap the allocation
 	for ; n > 0 && f.Err() == nil; n-- {
 		list = append(list, f.Text(transport.MaxString))
 	}

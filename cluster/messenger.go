@@ -20,7 +20,7 @@ type messenger struct {
 	dir     *storage.Dir
 	view    func() *fsm.View
 	members *members
-	links   *transport.Pool // of its own, so that messages do not delay what the cluster itself sends
+	links   *transport.Pool // a separate pool, so that messages do not delay the cluster's own traffic
 	// receive is [Options].Message; nil refuses messages.
 	receive func(ctx context.Context, from string, body []byte) ([]byte, error)
 }
@@ -30,8 +30,7 @@ func (m *messenger) send(ctx context.Context, node string, body []byte) ([]byte,
 		return nil, fmt.Errorf("cluster: message of %d bytes to node %s: want at most %d",
 			len(body), node, MaxMessage)
 	}
-	// A connection that is made now would say for as long as it lasts that this node is in no
-	// cluster.
+	// The cluster id is sent only in the handshake, so a connection made now would never have it.
 	if m.dir.Identity().Cluster == "" {
 		return nil, errors.New("cluster: this node is not part of a cluster yet: it sends no messages")
 	}

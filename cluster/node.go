@@ -34,10 +34,10 @@ type Node struct {
 	data      storage.DirSize
 	machine   *machine
 	port      *transport.Port
-	links     *transport.Pool // for requests of the cluster itself
-	messages  *transport.Pool // for Send
-	copies    *transport.Pool // for events that this node lacks
-	uplinks   [lanes]uplink   // for commands
+	links     *transport.Pool // carries the cluster's own requests
+	messages  *transport.Pool // carries the messages of Send
+	copies    *transport.Pool // fetches events that this node lacks
+	uplinks   [lanes]uplink   // carry commands to the leader
 	transport *raftext.Transport
 	raft      *raft.Raft
 	compactor *storage.Compactor
@@ -52,21 +52,21 @@ type Node struct {
 	detector     *faultDetector
 	forward      *forwarder
 	reads        *reader
-	numbers      seqno.Source[string] // for commands that come without a session
+	numbers      seqno.Source[string] // idempotency keys for commands that come without a session
 	messenger    *messenger
 	health       *healthChecker
 	repairer     *segments.Repairer
 	responder    *responder
-	proposals    sync.Pool // of *pooledProposal
+	proposals    sync.Pool // holds *pooledProposal
 	warned       raftext.Warnings
 
 	leaving   atomic.Bool     // set when Shutdown has begun
 	ctx       context.Context // ends when the node stops; its cause is why
 	cancel    context.CancelCauseFunc
-	wg        sync.WaitGroup // of all goroutines that end with ctx
+	wg        sync.WaitGroup // tracks all goroutines that end with ctx
 	done      chan struct{}
 	err       error // set before done is closed
-	abandoned error // likewise; why parts of the node could not be stopped
+	abandoned error // why parts of the node could not be stopped; set before done is closed
 }
 
 // errClosed is the cause when the node was told to stop.
@@ -161,8 +161,8 @@ func openDisk(opts *Options) (*storage.Disk, error) {
 	return d, err
 }
 
-// startRaft makes raft run, and the parts that need it.  Raft answers some errors of the disk with
-// a panic, which becomes an error here.
+// startRaft starts raft and the components that need it.  Some disk errors cause a panic in raft,
+// which becomes an error here.
 func (n *Node) startRaft() (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -192,9 +192,10 @@ func (n *Node) startRaft() (err error) {
 		Durable:           n.guard.roster.noteDurable,
 	})
 	n.port.Go(func() { n.transport.Serve(n.port.Context(), n.transport.NetworkTransport.Consumer()) })
-	n.disk.Snapshots.Fail, n.disk.Log.Stored = n.fail, n.transport.End.Set
+	n.disk.Snapshots.Fail = n.fail
+	n.disk.Log.Stored = n.transport.End.Set
 	n.disk.Log.Overlaps = n.members.leadsVoters
-	led := make(chan bool, 16) // raft waits for room in it
+	led := make(chan bool, 16) // raft blocks while this is full
 	n.raft, err = raft.NewRaft(n.opts.newRaftConfig(n.self.ID, led),
 		n.machine, n.disk.Log, n.transport.Stable, n.disk.Snapshots, n.transport)
 	if cause := context.Cause(n.ctx); errors.Is(cause, ErrNewerVersion) {
@@ -219,7 +220,8 @@ func (n *Node) startRaft() (err error) {
 	return nil
 }
 
-// connect makes the parts that need raft.  It must be done before other nodes are answered.
+// connect creates the components that need raft.  It must run before [members.run] lets requests of
+// other nodes through, since it sets their handlers.
 func (n *Node) connect() {
 	n.leadership.config = termConfig{
 		id: n.self.ID, opts: &n.opts, raft: n.raft, members: n.members, watch: n.watch,
@@ -350,7 +352,7 @@ func (n *Node) status() []byte {
 	return s.append(nil)
 }
 
-// start starts what runs for as long as the node does.
+// start starts the node's background goroutines.
 func (n *Node) start() {
 	id := n.disk.Dir.Identity()
 	if id.Cluster != "" || !n.promises.empty {
@@ -415,12 +417,11 @@ func (n *Node) supervise() {
 	close(n.done)
 }
 
-// releaseAll ends all that was started, each part before those that it needs.  The node's context
-// has ended.
+// releaseAll stops each component before its dependencies.  The node's context must have ended.
 func (n *Node) releaseAll() {
-	// What was proposed must be answered while raft still runs: when raft shuts down it forgets
-	// entries that it has committed but not applied.  The answers come at the latest when the
-	// leader, cut off, gives up leading.
+	// Proposals must complete while raft still runs: at shutdown raft drops entries that are
+	// committed but not applied, and their callers would hang.  They complete at the latest when the
+	// leader loses its quorum and steps down.
 	n.wg.Wait()
 	if n.reads != nil {
 		n.reads.asks.Wait()
@@ -545,7 +546,7 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 		defer end()
 	}
 	d := n.proposals.Get().(*pooledProposal)
-	d.commands[0] = c // is large, and from here on not copied
+	d.commands[0] = c // a command is large, so it is passed by pointer from here on
 	command := d.commands[:]
 	size, err := fsm.EntrySize(command)
 	if err != nil {
@@ -576,6 +577,7 @@ func (n *Node) Apply(ctx context.Context, c fsm.Command) (fsm.Result, error) {
 		d.free(&n.proposals)
 		return result, nil
 	}
+	// Slow path.  d does not return to the pool, since the batcher may still refer to it.
 	return n.forward.apply(ctx, &command[0], size, p)
 }
 

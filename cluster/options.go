@@ -63,15 +63,15 @@ type Options struct {
 	// HoldFormat keeps the cluster at its log format for as long as this node is a member, even when
 	// all nodes know a newer one.  A new cluster still begins with the newest.
 	HoldFormat bool
-	// Name is what people call the node, beside its id.  It may be empty.  No two nodes may have
-	// the same name.  Nodes of a version that knows no names stop when they hear one: upgrade all
-	// nodes before you name any.
+	// Name is what people call the node, beside its id.  It may be empty.  No two nodes may have the
+	// same name.  Nodes of a version that knows no names stop when they find one in the log: upgrade
+	// all nodes before you name any.
 	Name        string
 	Listen      string // host:port for raft and node-to-node requests; port 0 picks one
 	Advertise   string // host:port under which the other nodes reach Listen; empty means Listen
 	PyroAddress string // host:port for clients, published to clients and other nodes
 	HTTPAddress string
-	Version     string // of the program, published
+	Version     string // the program's version, published to clients and other nodes
 
 	// Expect is how many fresh nodes form a new cluster.  It only matters while DataDir is empty
 	// and no node of Join belongs to a cluster.  Zero never forms one.
@@ -91,8 +91,8 @@ type Options struct {
 	// CAs to trust.  Nil means plain TCP, which is refused on other than loopback addresses unless
 	// Insecure is set.
 	TLS *tls.Config
-	// TLSSource, when not nil, returns what TLS would be.  It is called at each handshake, for
-	// certificates that change.
+	// TLSSource, when not nil, returns the configuration to use in place of TLS.  It is called at
+	// each handshake, for certificates that change.
 	TLSSource func() *tls.Config
 	// NodeURI is the URI that certificates of nodes have among their subject alternative names.
 	// Peers without it are rejected.  Empty means [DefaultNodeURI].  Clusters that share a CA need
@@ -121,8 +121,8 @@ type Options struct {
 	// will be applied to.
 	Prepare func(v *fsm.View, c fsm.Command) (fsm.Command, error)
 	Logger  *slog.Logger // nil discards
-	// Message handles what other nodes sent with [Node.Send].  Its ctx ends when the sender waits
-	// no more.  It may keep the body.  Nil refuses messages.  Message may be called before Open has
+	// Message handles what other nodes sent with [Node.Send].  Its ctx ends when the sender stops
+	// waiting.  It may keep the body.  Nil refuses messages.  Message may be called before Open has
 	// returned.
 	Message func(ctx context.Context, from string, body []byte) ([]byte, error)
 	// HandOver is called on the leader before a planned transfer of leadership, to finish work that the
@@ -138,7 +138,7 @@ type Options struct {
 	// Observer receives timings.  [Node.Stats] has the other figures.
 	Observer Observer
 
-	stopping func() bool // for raft's log; set by Open
+	stopping func() bool // tells raft's logger that the node is stopping; set by Open
 
 	// These are for tests, and are where a simulation takes over: network is all listening, dialing
 	// and resolving; disk wraps the log store, and space reports a disk's size and free bytes; wall
@@ -149,7 +149,7 @@ type Options struct {
 	cut        func() bool
 	disk       func(storage.Backend) storage.Backend
 	network    transport.Network
-	format     *uint8 // the highest that the node says it can read
+	format     *uint8 // the highest log format that the node claims to read
 	space      func(path string) (size, free int64, err error)
 	wall       func() time.Time
 }
@@ -168,11 +168,11 @@ type Observer struct {
 	Snapshot func(took time.Duration, bytes int64, err error)
 }
 
-// timing is what a profile means.
+// timing holds the timeouts of a profile.
 type timing struct {
 	election       time.Duration // heartbeat and election timeout
-	lease          time.Duration // at most election
-	request        time.Duration // of a raft message, and of one try of a node-to-node request
+	lease          time.Duration // raft's LeaderLeaseTimeout; at most election
+	request        time.Duration // timeout of a raft message, and of one attempt of a node-to-node request
 	promiseTimeout time.Duration // how long a coordinator may be silent before its promise is given up
 }
 
@@ -181,7 +181,7 @@ type timing struct {
 //
 // A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a
 // packet: raft sends something every 20 to 40 ms without waiting for answers, which makes TCP
-// repeat at once what was lost.  An idle leader sends less, and is allowed more, see
+// retransmit the lost packet at once.  An idle leader sends less, and gets a longer timeout, see
 // [faultDetector.silent] and [raftext.LogEnd.Heartbeat].
 func (t *timing) silence() time.Duration {
 	return min(max(t.election/2, 200*time.Millisecond), t.election*4/5)
@@ -207,7 +207,7 @@ func (p Profile) timing() (timing, error) {
 	return timing{}, fmt.Errorf("cluster: profile %q: want lan, default or wan", string(p))
 }
 
-// check completes the options and refuses what cannot work.
+// check fills in defaults and validates the options.
 func (o *Options) check() error {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -285,7 +285,7 @@ func CheckName(name string) error {
 
 var (
 	mintedID = regexp.MustCompile(`^n-[0-9a-f]{8}$`)
-	nodeName = regexp.MustCompile(`^[\pL\pN._-]+$`) // with a count in it, it would take megabytes
+	nodeName = regexp.MustCompile(`^[\pL\pN._-]+$`) // a length limit in the pattern would compile to megabytes
 )
 
 func (o *Options) checkJoin() error {

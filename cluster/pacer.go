@@ -34,10 +34,13 @@ type bulkCommit struct {
 func (p *pacer) committed(index uint64, size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.recent, p.bytes = append(p.recent, bulkCommit{index, size}), p.bytes+size
+	p.recent = append(p.recent, bulkCommit{index, size})
+	p.bytes += size
 	for p.bytes > maxLagBytes {
 		oldest := p.recent[0]
-		p.recent, p.bytes, p.due = p.recent[1:], p.bytes-oldest.size, max(p.due, oldest.index)
+		p.recent = p.recent[1:]
+		p.bytes -= oldest.size
+		p.due = max(p.due, oldest.index)
 	}
 }
 

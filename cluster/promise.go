@@ -39,7 +39,7 @@ func (r *promiseRequest) parse(b []byte) error {
 	return f.End()
 }
 
-// vote is a node's answer when another one asks it to refuse an attempt to bootstrap.
+// vote is a node's answer to a requestRefuse, which asks it to stay out of a bootstrap attempt.
 type vote byte
 
 const (
@@ -55,7 +55,7 @@ var errStale = errors.New("cluster: promised otherwise")
 // decides by what is on disk, and returns when the change is durable.
 type promises struct {
 	dir    *storage.Dir
-	id     string // of this node
+	id     string // this node's id
 	expect int    // [Options].Expect
 	empty  bool   // raft had no data when the node was opened; set before raft runs
 
@@ -89,7 +89,7 @@ func (p *promises) bind(cluster string) (bound *storage.Promise, err error) {
 		bound = id.Promise
 		isMember := id.Cluster != "" && id.Cluster == cluster
 		isPromised := id.Cluster == "" && bound != nil && bound.Cluster == cluster && !bound.Abandoned
-		if cluster == "" || !isMember && !isPromised {
+		if cluster == "" || (!isMember && !isPromised) {
 			return false, fmt.Errorf("not a member of cluster %q", cluster)
 		}
 		if isMember || bound.Bound {
@@ -110,12 +110,13 @@ func (p *promises) release(cluster string) error {
 			return errStale
 		}
 		id.Promise = nil
-		id.Round++ // requests for the promise that come late find another round
+		id.Round++ // invalidates requests for the promise that are still in flight
 		return nil
 	})
 }
 
-// abandon keeps a promise whose coordinator is gone, but lets no message of raft in from then on.
+// abandon marks a promise whose coordinator is gone.  The node keeps the promise, but accepts no raft
+// messages for it from then on.
 func (p *promises) abandon(cluster string) error {
 	return p.dir.Update(func(id *storage.Identity) error {
 		if id.Promise == nil || id.Promise.Cluster != cluster || id.Promise.Bound {
@@ -128,8 +129,8 @@ func (p *promises) abandon(cluster string) error {
 	})
 }
 
-// revive takes back that a promise was abandoned: the cluster lives for certain, so nobody can have
-// counted on it being dead.
+// revive undoes abandon.  That is safe once the cluster is known to exist, since no node can then
+// have concluded that the attempt is dead.
 func (p *promises) revive(cluster string) error {
 	return p.dir.Update(func(id *storage.Identity) error {
 		if id.Promise == nil || id.Promise.Cluster != cluster {
@@ -148,9 +149,9 @@ func (p *promises) follow(via status) error {
 	return p.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		was := id.Promise
 		switch {
-		case was == nil || was.Cluster != via.cluster && !was.Bound:
-			// Leaving a promise for a cluster that exists is safe: it only makes the promised one
-			// less likely.
+		case was == nil || (was.Cluster != via.cluster && !was.Bound):
+			// It is safe to drop an unbound promise in order to join an existing cluster.  At worst
+			// the promised cluster does not form.
 			id.Promise = &storage.Promise{Cluster: via.cluster}
 			id.Round++
 			return true, nil
@@ -159,7 +160,7 @@ func (p *promises) follow(via status) error {
 				ErrWrongCluster, via.ID, via.cluster, was.Cluster)
 		case was.Abandoned:
 			alive := *was
-			alive.Abandoned = false // the cluster lives, so nobody can have counted on it being dead
+			alive.Abandoned = false // safe for the same reason as in revive
 			id.Promise = &alive
 			return true, nil
 		}
@@ -182,7 +183,7 @@ func (p *promises) handlePromise(body []byte) error {
 	return p.give(req.promise, req.round)
 }
 
-// handleRefuse tells another member of an abandoned promise where this node stands.
+// handleRefuse returns this node's [vote] on a bootstrap attempt that another member has abandoned.
 //
 // A node that refuses does so permanently.  It is not promised to that cluster, and it goes to the
 // next round, so that a request for the promise that is still in flight comes too late.
@@ -198,7 +199,7 @@ func (p *promises) handleRefuse(body []byte) ([]byte, error) {
 	err = p.dir.UpdateIf(func(id *storage.Identity) (bool, error) {
 		held := id.Promise
 		switch {
-		case id.Cluster == cluster || held != nil && held.Cluster == cluster && held.Bound:
+		case id.Cluster == cluster || (held != nil && held.Cluster == cluster && held.Bound):
 			answer = voteBound
 		case held != nil && held.Cluster == cluster && !held.Abandoned:
 			answer = voteHolds
@@ -212,7 +213,7 @@ func (p *promises) handleRefuse(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	if answer == voteRefuses {
-		// Remembered, so that refusing again needs no write.
+		// Remember the refusal, so that repeating it needs no disk write.
 		p.mu.Lock()
 		if len(p.refused) < 1<<10 {
 			p.refused[cluster] = true

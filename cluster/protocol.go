@@ -34,7 +34,7 @@ const (
 	// requestReach asks a node to dial back to the address that the asking node advertises.  The
 	// answer is empty if that node answered there, and else says what is wrong.
 	requestReach transport.RequestKind = 15
-	// requestMissing asks a voter whether it misses the leader, too.
+	// requestMissing asks a voter whether it suspects the leader, too.
 	requestMissing transport.RequestKind = 16
 	// requestFormat has a [formatQuestion].
 	requestFormat transport.RequestKind = 17
@@ -53,7 +53,7 @@ const (
 	requestClock transport.RequestKind = 24
 	// requestStored has the index of an entry.  It fails unless the node stores all events up to there.
 	requestStored transport.RequestKind = 25
-	// requestBorrow asks a node to read events for one whose disk is full.
+	// requestBorrow asks a node to read events on behalf of a node whose disk is full.
 	requestBorrow transport.RequestKind = 26
 	// requestComplete is like requestStored, but a node whose disk is full succeeds too if it lacks nothing.
 	requestComplete transport.RequestKind = 27
@@ -117,7 +117,7 @@ func errorOf(c byte, text string) error {
 	return &answerError{errAnswer, fmt.Sprintf("cluster: answer of unknown code %d: %s", c, text)}
 }
 
-// requestServer returns a server whose requests handle answers.
+// requestServer returns a server that passes each request to handle.
 func requestServer(timeout time.Duration, handle func(context.Context, transport.RequestKind, []byte) ([]byte, error)) transport.Server {
 	return transport.Server{
 		Timeout: timeout,

@@ -12,8 +12,8 @@ import (
 type reader struct {
 	forward *forwarder
 	machine *machine
-	// asks are the questions to the leader while this node follows, and leaseAsks those that the
-	// leader may answer by its lease.  A leader uses [term.reads] and [term.leaseReads].
+	// asks and leaseAsks coalesce a follower's read-index requests.  The leader may answer leaseAsks
+	// from its lease.  A leader uses [term.reads] and [term.leaseReads] instead.
 	asks, leaseAsks *coalescer
 	// complete is the latest time, in nanoseconds after epoch, as of which this node's state is
 	// known to be complete: it has all that was committed before.  0 means never.
@@ -39,7 +39,7 @@ func (r *reader) catchUp(ctx context.Context) error {
 	return r.reach(ctx, r.asks)
 }
 
-// catchUpByLease does the same, and trusts the leader's lease.
+// catchUpByLease is like catchUp, but relies on the leader lease.
 func (r *reader) catchUpByLease(ctx context.Context) error {
 	if t, err := r.forward.leadership.term(); err == nil {
 		return r.reach(ctx, t.leaseReads)
@@ -47,7 +47,7 @@ func (r *reader) catchUpByLease(ctx context.Context) error {
 	return r.reach(ctx, r.leaseAsks)
 }
 
-// reach returns when this node has applied the read index that reads finds.
+// reach gets a read index from reads, and waits until this node has applied it.
 func (r *reader) reach(ctx context.Context, reads *coalescer) error {
 	if err := r.forward.refusal(ctx); err != nil {
 		return err
@@ -73,8 +73,7 @@ func (r *reader) reach(ctx context.Context, reads *coalescer) error {
 	return nil
 }
 
-// isWithin reports whether this node's state has all that was committed until a time that is at
-// most age ago.
+// isWithin reports whether this node's state is known to be stale by at most age.
 func (r *reader) isWithin(age time.Duration) bool {
 	complete := r.complete.Load()
 	return complete > 0 && time.Since(epoch)-time.Duration(complete) <= age

@@ -31,17 +31,17 @@ import (
 // For lease reads a round also asks the voters for a leader lease.  While the leases of a quorum
 // last, no further round is needed.
 type readIndexer struct {
-	ctx     context.Context // the term's
-	id      string          // of this node
+	ctx     context.Context // ends with the term
+	id      string          // this node's id
 	number  uint64          // raft's term
 	raft    *raft.Raft
 	members *members
 	timing  *timing
 	leads   func() bool    // reports whether raft still leads in this term
-	askers  sync.WaitGroup // the goroutines that run poll
+	askers  sync.WaitGroup // the goroutines that run serveVoter
 
 	quick  atomic.Bool   // the last round took less than hedgeAfter
-	signal chan struct{} // of size 1; gets a token when something below has changed
+	signal chan struct{} // capacity 1; signaled when a field below has changed
 
 	mu      sync.Mutex // guards what follows
 	asked   uint64     // rounds so far
@@ -51,26 +51,26 @@ type readIndexer struct {
 	leasing      uint64    // the last round that asks for leases
 	leaseEnd     time.Time // zero without a lease
 	grantedUntil time.Time // until when voters may refuse to elect another leader
-	suspended    int       // how many changes go on during which there must be no lease
-	settled      time.Time // when the last of them ended
+	suspended    int       // number of transfers and membership changes that currently forbid a lease
+	settled      time.Time // when the last suspension ended
 }
 
 // voter is another voter, as the readIndexer knows it.
 type voter struct {
 	id   raft.ServerID
-	wake chan struct{} // of size 1; tells poll that a round waits for the voter
+	wake chan struct{} // capacity 1; tells serveVoter that a round waits for the voter
 
 	// A round that gets this lock at once asks the voter itself.  Otherwise serveVoter does, and it
 	// also takes over when the reply is late.
 	asking  chanlock.Mutex  // guards the next three
 	line    *transport.Line // nil if there is no connection
-	pending uint64          // the round that the question in flight is for; 0 if there is none
-	sent    time.Time       // when that question was
+	pending uint64          // the round of the request in flight; 0 if there is none
+	sent    time.Time       // when the pending request was sent
 
 	// readIndexer.mu guards the rest.
 	known   uint64        // the last round that this voter has confirmed
 	granted uint64        // the last round for which it has given its lease
-	took    time.Duration // until the last answer came; a long time while a question is in flight, or was in vain
+	took    time.Duration // latest latency; the request timeout while a request is pending or after it failed
 }
 
 // round returns the leader's commit index after it has confirmed that this node leads.  All changes
@@ -78,7 +78,7 @@ type voter struct {
 // anybody has read.
 func (c *readIndexer) round(ctx context.Context) (uint64, error) { return c.confirm(ctx, false) }
 
-// lease returns what round does.  It makes a round only if this node has no lease.
+// lease is like round, but skips the round while this node holds a leader lease.
 func (c *readIndexer) lease(ctx context.Context) (uint64, error) {
 	if index, ok := c.leased(); ok {
 		return index, nil
@@ -88,16 +88,17 @@ func (c *readIndexer) lease(ctx context.Context) (uint64, error) {
 
 // leased returns the leader's commit index if this node has a lease.
 func (c *readIndexer) leased() (index uint64, ok bool) {
-	index = c.raft.CommitIndex() // read first: the lease must last until then
+	// Read the index before checking the lease.  Otherwise the lease could expire in between, and the
+	// index would miss the writes of a new leader.
+	index = c.raft.CommitIndex()
 	c.mu.Lock()
 	end := c.leaseEnd
 	c.mu.Unlock()
 	return index, time.Until(end) > 0 && c.leads()
 }
 
-// try is round with a timeout of hedgeAfter, for the voters that are asked first.  Where those are
-// usually slower, it would only delay the round that has to follow, so it does nothing after a slow
-// round.
+// try is the fast path of round: it waits only for the fastest voters, and only for hedgeAfter.  It
+// does nothing after a slow round, since it would probably just delay the full round.
 func (c *readIndexer) try() (index uint64, ok bool) {
 	if !c.quick.Load() {
 		return 0, false
@@ -224,7 +225,7 @@ func (c *readIndexer) begin(servers []raft.Server, lease bool) (number uint64, f
 	}
 	others := c.othersLocked(servers)
 	slices.SortFunc(others, func(a, b *voter) int { return cmp.Compare(a.took, b.took) })
-	enough := (len(others) + 1) / 2 // this node is the one more that a quorum needs
+	enough := (len(others) + 1) / 2 // this node completes the quorum
 	if c.asked%measureEvery == 0 {
 		for _, v := range others[enough:] {
 			wakeUp(v.wake)
@@ -260,7 +261,7 @@ func (c *readIndexer) othersLocked(servers []raft.Server) []*voter {
 	return others
 }
 
-// quorum reports whether a majority of the voters agrees.  This node does.
+// quorum reports whether a majority of the voters agrees.  This node always counts as agreeing.
 func (c *readIndexer) quorum(servers []raft.Server, agrees func(*voter) bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -270,7 +271,7 @@ func (c *readIndexer) quorum(servers []raft.Server, agrees func(*voter) bool) bo
 			continue
 		}
 		voters++
-		if v := c.voters[s.ID]; string(s.ID) == c.id || v != nil && agrees(v) {
+		if v := c.voters[s.ID]; string(s.ID) == c.id || (v != nil && agrees(v)) {
 			agree++
 		}
 	}
@@ -296,7 +297,7 @@ func (c *readIndexer) serveVoter(v *voter) {
 		number := c.asked // rounds that begin later wake the voter again, if they need it
 		c.mu.Unlock()
 		for tries := 0; c.awaits(v, number); tries++ {
-			// No pause after the first try: its connection may lead to a process that has ended.
+			// The first failure is retried at once, since it may only mean a stale connection.
 			if !c.askVoter(v) && tries > 0 && !sleepJittered(c.ctx, 10*time.Millisecond, nil) {
 				return
 			}
@@ -311,13 +312,13 @@ func (c *readIndexer) awaits(v *voter, number uint64) bool {
 	return v.known < number && !c.deposed
 }
 
-// askVoter reports whether the voter has answered a question.  If it does not in time, the next
-// question gets another connection: the network may have forgotten this one.
+// askVoter sends a request, and reports whether the voter answered in time.  If not, it closes the
+// connection, which the network may have dropped silently.
 func (c *readIndexer) askVoter(v *voter) bool {
 	v.asking.Lock()
 	defer v.asking.Unlock()
 	if v.line == nil {
-		v.line, _ = c.members.line(c.ctx, peer{string(v.id), c.members.addressOf(v.id)}) // raft logs who cannot be reached
+		v.line, _ = c.members.line(c.ctx, peer{string(v.id), c.members.addressOf(v.id)}) // raft logs unreachable nodes
 	}
 	if v.pending == 0 {
 		c.send(v)
@@ -340,7 +341,9 @@ func (v *voter) hangUp() {
 // send asks a voter for its term, and for a lease if a round wants one.  The caller holds v.asking.
 func (c *readIndexer) send(v *voter) {
 	c.mu.Lock()
-	number := c.asked // read before the question is sent: rounds that begin later need another one
+	// Read the round before sending.  A reply proves nothing about a round that began after its
+	// request was sent.
+	number := c.asked
 	v.took = c.timing.request
 	question := binary.BigEndian.AppendUint32(nil, transport.MaxWaitMillis)
 	if c.leasing > v.known && c.suspended == 0 {

@@ -38,7 +38,8 @@ func Recover(dir string) (id Identity, old string, err error) {
 	if err != nil {
 		return id, "", errors.Join(err, os.RemoveAll(next.Path))
 	}
-	id, old = Identity{seeded.ID, seeded.Cluster}, d.File("before-recovery-"+time.Now().UTC().Format("20060102T150405Z"))
+	id = Identity{seeded.ID, seeded.Cluster}
+	old = d.File("before-recovery-" + time.Now().UTC().Format("20060102T150405Z"))
 	if err := d.Replace(next, old); err != nil {
 		return id, old, fmt.Errorf("cluster: recover: %w", err)
 	}
@@ -46,7 +47,7 @@ func Recover(dir string) (id Identity, old string, err error) {
 }
 
 // readWithEvents is readDir that also writes the log's events to their files.  The files stay in
-// place: the old state, should it be used after all, overwrites what comes after it.
+// place: if the old state is used again, it overwrites any later events.
 func readWithEvents(d *storage.Dir) (*Stopped, error) {
 	if _, err := os.Lstat(d.File(storage.IdentityFile)); err != nil {
 		return readDir(d, nil)

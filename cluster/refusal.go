@@ -10,8 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
 )
 
-// cutOffAfter is the number of election timeouts without a leader after which a node takes itself to be
-// cut off.  An election takes less, so calls wait for its end at the node.
+// cutOffAfter is the number of election timeouts without a leader after which a node considers itself
+// partitioned.  An election takes less, so calls wait for its end at the node.
 const cutOffAfter = 4
 
 // Refusal returns an [ErrNoLeader] if ctx belongs to the call of a remote client, which should try another
@@ -40,8 +40,8 @@ func (f *forwarder) refusal(ctx context.Context) error {
 	return nil
 }
 
-// stallRefusal is the refusal of a remote client's call that would wait for this node's disk.  A leader
-// refuses nothing, since no other node would do better.
+// stallRefusal returns the error that refuses a remote client's call that would wait for this node's
+// disk.  A leader refuses nothing, since no other node would do better.
 func (f *forwarder) stallRefusal(ctx context.Context) error {
 	stall := f.leadership.config.stall()
 	if stall == nil || f.leadership.isLeader() {

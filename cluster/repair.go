@@ -9,8 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
-// newRepairer makes the part that gets events from other nodes which this one lacks.  It has
-// connections of its own, so that large answers do not delay what the cluster itself sends.
+// newRepairer creates the component that fetches missing events from other nodes.  It has its own
+// connections, so that large replies do not delay the cluster's own traffic.
 func newRepairer(n *Node) *segments.Repairer {
 	return &segments.Repairer{
 		Files: n.disk.Events, View: n.LocalView, Log: n.opts.Logger,
@@ -35,8 +35,7 @@ func newRepairer(n *Node) *segments.Repairer {
 
 // askForCopies sends a request on the connection for events that this node lacks.
 func (n *Node) askForCopies(ctx context.Context, node string, kind transport.RequestKind, body []byte) ([]byte, error) {
-	// A connection that is made now would say for as long as it lasts that this node is in no
-	// cluster.
+	// The cluster id is sent only in the handshake, so a connection made now would never have it.
 	if n.disk.Dir.Identity().Cluster == "" {
 		return nil, errNotRun
 	}
@@ -61,7 +60,7 @@ func (n *Node) handleEvents(_ context.Context, from *transport.Hello, request []
 	return n.repairer.Answer(request)
 }
 
-// handleWanted says how many segments this node still has to get.
+// handleWanted reports how many segments this node still has to fetch.
 func (n *Node) handleWanted(context.Context, *transport.Hello, []byte) ([]byte, error) {
 	wanted, _ := n.repairer.Missing()
 	return binary.AppendUvarint(nil, uint64(wanted)), nil

@@ -8,8 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// expireTick is how late events may go that are too old.  To look at 10,000 topics takes the
-// leader about a millisecond.
+// expireTick is how often retention by age is enforced.  Checking 10,000 topics takes the leader
+// about a millisecond.
 const expireTick = time.Second
 
 // expireEvents enforces retention by age until ctx ends.  Only the leader runs it.  clock returns

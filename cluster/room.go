@@ -21,7 +21,7 @@ import (
 // This file lets a quorum go on while the disks of other nodes are full.  DESIGN.md has the argument,
 // under "Full disks".
 
-// sparesDisk reports whether a node keeps new events off its disk in this state.
+// sparesDisk reports whether a node is in disk-full mode in v, and so keeps new events off its disk.
 func sparesDisk(v *fsm.View, node string) bool {
 	return v.IsFull(node) && v.Format() >= fsm.QuorumRoomFormat
 }
@@ -32,7 +32,8 @@ func (t *timing) storedTimeout() time.Duration { return t.request / 2 }
 
 var errLacksEvents = errors.New("cluster: this node does not store all events")
 
-// confirming returns a handler that succeeds if this node has applied an entry, and hasEvents is true then.
+// confirming returns a handler that waits until this node has applied the requested index, and then
+// succeeds if hasEvents returns true.
 func (n *Node) confirming(hasEvents func() bool) func(context.Context, *transport.Hello, []byte) ([]byte, error) {
 	return func(ctx context.Context, _ *transport.Hello, body []byte) ([]byte, error) {
 		index, err := parseUint(body)
@@ -51,7 +52,8 @@ func (n *Node) confirming(hasEvents func() bool) func(context.Context, *transpor
 
 // storesEvents reports whether this node has all events of its state, and will store the next ones.
 func (n *Node) storesEvents() bool {
-	// The order matters: what a node has kept off its disk is listed before it stops sparing that.
+	// The order matters: a node lists its skipped events as missing before it leaves disk-full mode.
+	// Checked the other way round, both checks could pass while events are missing.
 	if n.disk.Events.IsSparing() {
 		return false
 	}
@@ -61,14 +63,15 @@ func (n *Node) storesEvents() bool {
 
 // lacksNoEvents reports whether this node has all events of its state, even if its disk is full.
 func (n *Node) lacksNoEvents() bool {
-	if n.disk.Events.Settle() != nil { // which lists what it has kept off its disk
+	if n.disk.Events.Settle() != nil { // Settle lists the skipped events as missing
 		return false
 	}
 	wanted, _ := n.repairer.Missing()
 	return wanted == 0
 }
 
-// storedElsewhere reports whether other nodes that are a quorum store all events committed so far.
+// storedElsewhere reports whether a quorum, not counting this node, stores all events committed so
+// far.
 func (n *Node) storedElsewhere() bool {
 	if !n.members.runs() {
 		return false
@@ -93,8 +96,8 @@ func (m *members) voters() (voters []peer) {
 	return voters
 }
 
-// confirm reports whether so many of these nodes confirm a requestStored or a requestComplete, for all
-// events that this node knows to be committed.
+// confirm reports whether the needed number of nodes confirms a requestStored or a requestComplete,
+// for all events that this node knows to be committed.
 func (m *members) confirm(ctx context.Context, kind transport.RequestKind, nodes []peer, needed int) bool {
 	if needed <= 0 || len(nodes) < needed {
 		return needed <= 0
@@ -114,7 +117,7 @@ func (m *members) confirm(ctx context.Context, kind transport.RequestKind, nodes
 	return confirmed.Load() >= int64(needed)
 }
 
-// watchRoom has topics refuse events while a disk is full and no quorum stores them, until the term
+// watchRoom makes topics refuse events while a disk is full and no quorum stores them, until the term
 // ends.  Otherwise the full node would have to store them in its reserve.
 func (t *term) watchRoom() {
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
@@ -226,7 +229,8 @@ func (t *term) checkEventsStayWithout(ctx context.Context, s raft.Server) error 
 	}
 	leaving := peer{string(s.ID), string(s.Address)}
 	staying := slices.DeleteFunc(t.members.voters(), func(p peer) bool { return p.ID == leaving.ID })
-	// Both are asked at once, or a node that hangs would use up the time of the one that leaves.
+	// Ask the leaving and the staying nodes concurrently.  Otherwise a staying node that hangs would
+	// use up the timeout.
 	leavingHasAll := make(chan bool, 1)
 	asking.Go(func() { leavingHasAll <- anyHasAll([]peer{leaving}) })
 	if anyHasAll(staying) || !<-leavingHasAll {

@@ -41,7 +41,8 @@ func (t *term) watchDisk() {
 }
 
 // endWhenReplaced ends the term when another node leads while a write to the log hangs.  Raft would
-// notice that only after the write, and until then all that depends on the term would accept calls.
+// notice that only after the write, and until then the services of the old term would keep accepting
+// calls.
 func (t *term) endWhenReplaced() {
 	for deadline.WaitTick(t.ctx, t.opts.timing.election/2) {
 		if t.writing.Elapsed() < t.opts.timing.election {

@@ -26,16 +26,16 @@ type Stats struct {
 	// is 0 when the leader is idle.
 	WritesWaiting time.Duration
 
-	Voters, Nonvoters int // in the configuration
+	Voters, Nonvoters int // member counts in raft's configuration
 	PlainConns        int // open connections with other nodes that have no TLS
 
 	SnapshotIndex uint64    // 0 if there is no snapshot
 	SnapshotTime  time.Time // when the newest snapshot was begun; zero if there is none
 	LogStore      LogStore  // the store in use; never empty
-	LogBytes      int64     // size of the log's file; 0 if that cannot be told
+	LogBytes      int64     // size of the log's file; 0 if unknown
 	DataBytes     int64     // size of all files in the data directory, a moment ago
-	// DiskBytes and DiskFreeBytes are the size of the data directory's file system and its free
-	// part, without the empty blocks that it holds back for root. They are 0 if that cannot be told.
+	// DiskBytes and DiskFreeBytes are the size of the data directory's file system and its free part,
+	// without the empty blocks that it holds back for root.  They are 0 if unknown.
 	DiskBytes, DiskFreeBytes int64
 	// DiskWantedBytes is the free space from which a node that was full takes events again.
 	DiskWantedBytes int64

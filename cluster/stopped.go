@@ -19,8 +19,8 @@ type Stopped struct {
 	Dir string
 	Identity
 	LogStore LogStore  // the kind of store that the directory has
-	Voters   []string  // ids, in the node's last configuration
-	Term     uint64    // of the last entry
+	Voters   []string  // ids of the voters in the node's last configuration
+	Term     uint64    // term of the last entry
 	Last     uint64    // index of the last entry, in the log or in the newest snapshot
 	Written  time.Time // when a leader made the last entry; zero if only a snapshot has it
 	Snapshot uint64    // index of the last entry in the newest snapshot, 0 if there is none
@@ -51,8 +51,8 @@ var ErrNoNode = errors.New("cluster: there is no data of a node")
 // ReadStopped reads all of a data directory, makes the checks that a start makes, and applies all
 // entries to an empty state.  It changes nothing, and keeps the node from starting meanwhile.
 //
-// The error joins what is wrong with each part of the directory: [ErrDamaged], mostly.  It is
-// [ErrNoNode], [ErrNewerVersion], or [ErrInUse] if the node runs.
+// The error joins the errors of all parts of the directory: [ErrDamaged], mostly.  It is [ErrNoNode],
+// [ErrNewerVersion], or [ErrInUse] if the node runs.
 func ReadStopped(dir string) (_ *Stopped, err error) {
 	d := storage.DirAt(dir)
 	if err := d.LockExisting(); err != nil {
@@ -62,12 +62,12 @@ func ReadStopped(dir string) (_ *Stopped, err error) {
 	return readDir(d, nil)
 }
 
-// readDir reads the directory.  It has events written that the log has, unless events is nil.
+// readDir reads the directory.  If events is not nil, it also writes the log's events there.
 func readDir(d *storage.Dir, events *segments.Files) (*Stopped, error) {
 	s := &Stopped{Dir: d.Path}
 	identified := d.Load()
 	if errors.Is(identified, ErrNewerVersion) {
-		return nil, identified // the other files cannot be judged
+		return nil, identified // this version cannot check the other files
 	}
 	if errors.Is(identified, fs.ErrNotExist) {
 		identified = d.CheckFresh()

@@ -21,7 +21,7 @@ type successor struct {
 	opened    time.Time // when the node was opened
 }
 
-// progress returns how far this node's log is, and the time on its clock.
+// progress returns this node's last log index, and the time on its clock.
 func (s *successor) progress() *progress {
 	return &progress{lastIndex: s.raft.LastIndex(), clock: uint64(time.Since(s.opened).Milliseconds())}
 }

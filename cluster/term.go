@@ -13,9 +13,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// termConfig is what every term of this node works with.
+// termConfig holds the dependencies that all terms of this node share.
 type termConfig struct {
-	id      string // of this node
+	id      string // this node's id
 	opts    *Options
 	raft    *raft.Raft
 	members *members
@@ -36,16 +36,16 @@ type term struct {
 	termConfig
 	number      uint64 // raft's term
 	ctx         context.Context
-	end         context.CancelCauseFunc // of ctx
+	end         context.CancelCauseFunc // cancels ctx
 	batcher     *batcher
 	pacer       *pacer
 	readIndexer *readIndexer
-	reads       *coalescer // read indices
-	leaseReads  *coalescer // the same, by this leader's lease
+	reads       *coalescer // read indexes confirmed by a round
+	leaseReads  *coalescer // read indexes that may rely on the leader lease
 	leases      *lessor
 	timekeeper  *timekeeper
 	wg          sync.WaitGroup
-	// stepped is the index of the latest step of the clock in this term, and the highest number during one.
+	// stepped is the log index of the latest clock step in this term, or MaxUint64 during a step.
 	stepped atomic.Uint64
 
 	// changing is held for reading while the configuration is changed, and for writing while
@@ -75,7 +75,7 @@ func newTerm(ctx context.Context, number uint64, c termConfig) *term {
 	return t
 }
 
-// start runs what every term needs.  wait ends it.
+// start starts the goroutines of the term.  They stop when its context ends, see wait.
 func (t *term) start() {
 	t.wg.Go(func() { t.batcher.run(t.ctx) })
 	t.wg.Go(t.watchDisk)
@@ -88,9 +88,10 @@ func (t *term) start() {
 	t.wg.Go(func() { expireEvents(t.ctx, t.batcher.clock.Now, t.view, t.apply) })
 }
 
-// wait returns when all goroutines of the term have ended; its context must have.
+// wait returns when all goroutines of the term have ended.  The term's context must be canceled.
 func (t *term) wait() {
-	t.reads.Wait() // these come first, since a round may begin to ask another voter
+	// Wait for the rounds first, since a running round may add a goroutine to askers.
+	t.reads.Wait()
 	t.leaseReads.Wait()
 	t.readIndexer.askers.Wait()
 	t.wg.Wait()
@@ -110,7 +111,8 @@ func (t *term) submit(ctx context.Context, c *fsm.Command, size int) (fsm.Result
 	if laneOf(c.Kind, size) != bulkLane {
 		return t.batcher.apply(ctx, c, size)
 	}
-	// No timeout ends this attempt, and a batcher whose disk hangs outlives its term.
+	// A bulk attempt has no timeout, and a batcher whose disk hangs outlives its term.  So the
+	// attempt is canceled when the term ends.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(t.ctx, cancel)()
@@ -138,7 +140,7 @@ func (t *term) change(f func() raft.IndexFuture) error {
 	}
 }
 
-// otherVoters returns the voters except this node and the one named but.
+// otherVoters returns the voters except this node and the node with the id in but.
 func (t *term) otherVoters(but string) []peer {
 	var peers []peer
 	for _, s := range t.members.servers() {

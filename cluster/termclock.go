@@ -16,7 +16,7 @@ const clockTolerance = 10 * time.Second
 // quorum.
 type termClock struct {
 	mu    sync.Mutex // guards what follows
-	base  int64      // the cluster's time at the moment since
+	base  int64      // the cluster's time when since was read
 	since time.Time  // only its monotonic reading is used
 }
 

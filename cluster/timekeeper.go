@@ -32,10 +32,10 @@ type timekeeper struct {
 	Clock  *termClock      // starts at the time of the last command in the state
 	Self   string          // id of this node
 	Others func() []string // ids of the other voters
-	// Read returns the wall clock of a voter, also that of this node.  The error is
-	// [errors.ErrUnsupported] if the voter runs a version that cannot tell.
+	// Read returns the wall clock of a voter, which may be this node.  The error is
+	// [errors.ErrUnsupported] if the voter runs a version that does not report its clock.
 	Read    func(ctx context.Context, id string) (time.Time, error)
-	Timeout time.Duration // of Read; well below Tolerance
+	Timeout time.Duration // timeout of Read; well below clockTolerance
 	// Step moves Clock and the time of the state without aging anything, see [fsm.KindSetClock].
 	Step func(ctx context.Context, by time.Duration) error
 	Log  *slog.Logger
@@ -57,7 +57,9 @@ type clockReading struct {
 func (k *timekeeper) Begin(ctx context.Context, hasCommands bool) {
 	own := k.read(ctx, k.Self)
 	gap, confirmed := own.offset, true
-	if !clocksAgree(gap, 0) { // else the last command confirms this node's clock, and a failover waits for nobody
+	// If this node's clock agrees with the last command, no poll is needed, so a failover is not
+	// delayed.
+	if !clocksAgree(gap, 0) {
 		readings, quorum := k.poll(ctx, true)
 		for attempt := 1; attempt < beginAttempts && len(readings) < quorum; attempt++ {
 			readings, quorum = k.poll(ctx, true)
@@ -70,8 +72,10 @@ func (k *timekeeper) Begin(ctx context.Context, hasCommands bool) {
 	if gap <= 0 {
 		return // if the state is ahead, Run moves it back
 	}
-	// The step fails while a node runs an earlier version.  The gap then counts, as it does there.
-	if doubtful := hasCommands && (!confirmed || gap > maxTermGap); !doubtful || k.step(ctx, gap) != nil {
+	// A doubtful gap is skipped with a step, which ages nothing.  The step fails while a node runs an
+	// earlier version.  The gap then counts as elapsed time, as it does in that version.
+	doubtful := hasCommands && (!confirmed || gap > maxTermGap)
+	if !doubtful || k.step(ctx, gap) != nil {
 		k.Clock.Add(gap)
 	}
 }
@@ -79,14 +83,14 @@ func (k *timekeeper) Begin(ctx context.Context, hasCommands bool) {
 // Run follows the clocks of the voters until ctx ends.
 func (k *timekeeper) Run(ctx context.Context) {
 	var pending time.Duration // offset on which a quorum agrees
-	var since time.Time       // when it began to; zero if no step is pending
+	var since time.Time       // when the quorum began to agree; zero if no step is pending
 	for deadline.WaitTick(ctx, clockPollPeriod) {
 		readings, quorum := k.poll(ctx, false)
 		offset, ok := quorumOffset(readings, quorum)
 		k.report(readings)
 		switch {
 		case ok && clocksAgree(offset, 0):
-			k.Clock.Add(offset) // drift
+			k.Clock.Add(offset) // correct the drift
 			since = time.Time{}
 		case !ok || k.Clock.Now()+int64(offset) < fsm.Epoch:
 			since = time.Time{}
@@ -153,7 +157,7 @@ func (k *timekeeper) poll(ctx context.Context, hurry bool) (readings []clockRead
 	ctx, cancel := context.WithTimeout(ctx, k.Timeout)
 	defer cancel()
 	others := k.Others()
-	answers := make(chan clockReading, len(others)) // so that no goroutine blocks
+	answers := make(chan clockReading, len(others)) // buffered, so that no goroutine blocks
 	for _, id := range others {
 		wg.Go(func() { answers <- k.read(ctx, id) })
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
 )
 
-// DefaultNodeURI is the alternative name that makes a certificate one of a node.  Clients and
-// object servers may have certificates of the same CA, so the CA alone does not tell
-// who may join.  Issuing a certificate with this name is what lets a machine in.
+// DefaultNodeURI is the subject alternative name that marks a node certificate.  Clients and object
+// servers may have certificates of the same CA, so the CA alone does not tell who may join.  Issuing
+// a certificate with this name is what lets a machine in.
 const DefaultNodeURI = "pyro-cluster:node"
 
-// checkTLS completes what the options say about certificates.  It refuses to start a node whose own
-// certificate is not that of a node, since all others would refuse it.
+// checkTLS fills in and validates the TLS options.  It refuses to start a node whose own certificate
+// is not a node certificate, since all others would refuse it.
 func (o *Options) checkTLS() error {
 	u, err := url.Parse(cmp.Or(o.NodeURI, DefaultNodeURI))
 	if err != nil || u.Scheme == "" {

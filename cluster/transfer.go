@@ -41,8 +41,8 @@ func (t *term) transfer(ctx context.Context, id string) error {
 	return t.transferTo(ctx, peer{id, string(s.Address)})
 }
 
-// transferToBest tries one voter after the other, that with the longest log first.  The best one
-// may fall silent after it was asked, so one attempt is not enough.
+// transferToBest tries the voters in turn, longest log first.  One attempt is not enough, since the
+// best candidate may fail after it has reported its progress.
 func (t *term) transferToBest(ctx context.Context) error {
 	candidates := gather(t.otherVoters(""), func(p peer) (candidate, error) {
 		return t.progressOf(ctx, p)
@@ -50,7 +50,7 @@ func (t *term) transferToBest(ctx context.Context) error {
 	v := t.view()
 	rank := func(c candidate) uint64 {
 		if sparesDisk(v, c.ID) {
-			return 0 // it would pass leadership on
+			return 0 // a full node would transfer leadership again
 		}
 		return c.lastIndex
 	}
@@ -71,7 +71,7 @@ type candidate struct {
 }
 
 // progressOf asks a node for its progress, for one election timeout at most.  It asks twice, since
-// the first question may go out on a connection that the network has forgotten.
+// the first request may go out on a connection that the network has dropped silently.
 func (t *term) progressOf(ctx context.Context, p peer) (found candidate, err error) {
 	found.peer = p
 	for range 2 {
@@ -111,7 +111,7 @@ func (t *term) transferTo(ctx context.Context, p peer) error {
 	if errors.Is(err, errAnswer) {
 		return fmt.Errorf("%v: node %s remains the leader: name another node", err, t.id)
 	} else if err != nil {
-		// Without errNotRun's text and type: this is final, and about the other node.
+		// Strip errNotRun, so that the caller does not retry: the failure is the other node's.
 		err = errors.New(strings.TrimPrefix(err.Error(), errNotRun.Error()+": "))
 		return fmt.Errorf("cluster: node %s does not answer (%v): node %s remains the leader: "+
 			"start that node, or name another one",
@@ -119,7 +119,7 @@ func (t *term) transferTo(ctx context.Context, p peer) error {
 	}
 	if t.changing.TryLock() {
 		defer t.changing.Unlock()
-	} else if t.stall() == nil { // a change that hangs with this node would hold the lock for ever
+	} else if t.stall() == nil { // on a stalled node, a membership change may hold the lock for ever
 		return fmt.Errorf("%w: the members are being changed", errNotRun)
 	}
 	if last := t.raft.LastIndex(); to.lastIndex+promoteWithin < last {
@@ -130,7 +130,7 @@ func (t *term) transferTo(ctx context.Context, p peer) error {
 	waiting, cancel := context.WithTimeout(ctx, t.opts.timing.election)
 	defer cancel()
 	resume := func() {}
-	if t.stall() == nil { // else the batcher is stuck behind the entries in flight, and cannot pause
+	if t.stall() == nil { // a stalled batcher is stuck behind the entries in flight, and cannot pause
 		if resume, err = t.batcher.pause(waiting); err != nil {
 			return err
 		}
@@ -151,8 +151,8 @@ func (t *term) transferTo(ctx context.Context, p peer) error {
 // meanwhile, and the shortest pause is longer than a fast disk needs for the last entry.
 const eagerQuestions = 16
 
-// elect has a voter stand for election.  It returns nil when this node is deposed, or the other one
-// says that it leads.
+// elect waits until a voter has the whole log, and tells it to stand for election.  It returns nil
+// when this node is deposed, or the other one says that it leads.
 func (t *term) elect(ctx context.Context, to candidate) (err error) {
 	for asked := 0; t.logMayGrow() || to.lastIndex < t.raft.LastIndex(); asked++ {
 		if asked >= eagerQuestions && !sleepJittered(ctx, time.Millisecond, nil) {
@@ -176,9 +176,9 @@ func (t *term) elect(ctx context.Context, to candidate) (err error) {
 	return errors.New("it was not elected")
 }
 
-// logMayGrow reports whether an entry in flight may still get into this node's log, all of which a
-// successor needs.  An entry never gets there while the log hangs.  And one that waits behind a slow
-// state machine is there already, although it does not complete.
+// logMayGrow reports whether an entry in flight may still be appended to this node's log.  A
+// successor needs the whole log, so it must wait for such an entry.  Two cases do not count: a log
+// that hangs appends nothing, and an entry behind a slow state machine is already appended.
 func (t *term) logMayGrow() bool {
 	return t.batcher.inflight.Load() > 0 && t.stall() == nil && t.applying.Elapsed() < t.opts.timing.election/4
 }

@@ -17,7 +17,7 @@ import (
 //	RecentView  has every change acknowledged until a bounded time before the call
 //	LocalView   has what this node has applied so far
 //
-// The error of those with a context is [ErrNoLeader] or [ErrStopped], with ctx's cause.  Without a
+// The reads that take a context fail with [ErrNoLeader] or [ErrStopped], with ctx's cause.  Without a
 // deadline they wait 10 s.
 
 // View implements nameserver.Store with a linearizable read (Raft thesis, section 6.4).  On any node
@@ -51,7 +51,7 @@ func (n *Node) ViewAt(ctx context.Context, revision uint64) (*fsm.View, error) {
 	if v := n.LocalView(); v.Revision() >= revision {
 		return v, nil
 	}
-	return n.View(ctx) // has all revisions that anybody can know of
+	return n.View(ctx) // a linearizable read has every revision that a client can have seen
 }
 
 // RecentView is a read with bounded staleness: the state has every change acknowledged until age
@@ -86,10 +86,10 @@ func (n *Node) NextAbout(ctx context.Context, revision uint64, subjects ...fsm.S
 // LocalView returns what this node has applied so far, which may be old.
 func (n *Node) LocalView() *fsm.View { return n.machine.state.View() }
 
-// read returns this node's state after catchUp has worked.
+// read returns this node's state after catchUp has succeeded.
 func (n *Node) read(ctx context.Context, catchUp func(context.Context) error) (*fsm.View, error) {
-	// Mostly the first try works.  It needs no context of its own, since all that it waits for ends
-	// by itself.
+	// Fast path: the first attempt usually succeeds.  It needs no derived context, since each of its
+	// waits has its own timeout.
 	if catchUp(ctx) == nil {
 		return n.LocalView(), nil
 	}

@@ -43,8 +43,8 @@ func (l *leadership) handleVouched(ctx context.Context, from *transport.Hello, b
 	return nil, fmt.Errorf("cluster: voucher with a request of kind %d", kind)
 }
 
-// readIndex returns what [readIndexer.round] does: at once if v makes a quorum with this node, and
-// else by reads.
+// readIndex returns a read index like [readIndexer.round].  It needs no round if the voucher and this
+// node form a quorum, and otherwise gets the index from reads.
 func (t *term) readIndex(ctx context.Context, v voucher, reads *coalescer) (uint64, error) {
 	index := t.raft.CommitIndex()
 	vouches := func(other *voter) bool { return string(other.id) == v.id && v.term <= t.number }

@@ -15,7 +15,7 @@ func wakeUp(c chan struct{}) {
 	}
 }
 
-// epoch makes times of the monotonic clock fit into an integer.
+// epoch is the reference point for storing monotonic times as integers.
 var epoch = time.Now()
 
 // sleepJittered waits for a random time between d/2 and 3d/2, or until wake is closed.  It returns false if
@@ -31,8 +31,8 @@ func sleepJittered(ctx context.Context, d time.Duration, wake <-chan struct{}) b
 	return ctx.Err() == nil
 }
 
-// gather calls f for all items at once, and once for equal ones.  When all calls have returned it
-// returns the results of those without an error.
+// gather calls f concurrently, once for each distinct item.  It waits for all calls, and returns the
+// results of the successful ones.
 func gather[K comparable, T any](items []K, f func(K) (T, error)) []T {
 	var mu sync.Mutex
 	var results []T
