@@ -7,8 +7,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
-// LogEnd is the last index of the leader's log, on which idle pipelines wait.  The zero value is
-// that of an empty log.  It is safe for concurrent use.
+// LogEnd is the last index of the leader's log, on which idle pipelines wait.  The zero value means
+// an empty log.  It is safe for concurrent use.
 type LogEnd struct {
 	mu    sync.Mutex // guards what follows
 	index uint64

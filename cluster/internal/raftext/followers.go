@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 )
 
-// Followers has the match index of each follower, which raft keeps to itself.  The zero value is
+// Followers tracks the match index of each follower, which raft does not expose.  The zero value is
 // ready, and safe for concurrent use.
 type Followers struct {
 	mu      sync.Mutex // guards what follows
@@ -34,8 +34,8 @@ func (f *Followers) accepted(id raft.ServerID, index uint64) {
 	f.moved.Wake()
 }
 
-// Await waits, for at most timeout, until all followers have the log up to index.  It ignores those
-// that have accepted no entry for that long: they are down, or would not gain from waiting.
+// Await waits, for at most timeout, until all followers have the log up to index.  It ignores
+// followers that have accepted no entry for that long: they are down, or would not gain from waiting.
 func (f *Followers) Await(ctx context.Context, index uint64, timeout time.Duration) {
 	for start := time.Now(); ; {
 		heard, moved := f.lagging(index)

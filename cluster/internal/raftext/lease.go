@@ -9,7 +9,7 @@ import (
 // with the grants of a quorum knows that no other node is elected before then.  The DESIGN.md of
 // package cluster has the argument.
 type LeaderLease struct {
-	longest time.Duration // that this node gives
+	longest time.Duration // the longest lease that this node grants
 
 	mu     sync.Mutex // guards what follows
 	until  time.Time
@@ -54,5 +54,5 @@ func (p *LeaderLease) EndVote() {
 func (p *LeaderLease) Left() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return max(time.Until(p.until)+1, 0) // a moment longer than until
+	return max(time.Until(p.until)+1, 0) // one nanosecond more, since BeginVote needs a time after until
 }

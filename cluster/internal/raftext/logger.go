@@ -19,16 +19,16 @@ import (
 // the normal course of an election.  Messages in [wordings] are reworded.
 type raftLogger struct {
 	l        *slog.Logger
-	stopping func() bool // while it returns true raft's complaints do not matter; may be nil
-	said     *Warnings   // raft says the same of a node that is down many times a second
+	stopping func() bool // while it returns true, raft logs at debug level; may be nil
+	said     *Warnings   // rate limit: raft reports a down node many times a second
 	name     string
 	args     []any
 }
 
 var _ hclog.Logger = (*raftLogger)(nil)
 
-// NewLogger adapts l for raft.  While stopping, which may be nil, returns true, raft's complaints
-// are of no interest.
+// NewLogger adapts l for raft.  While stopping returns true, all messages are logged at debug level.
+// stopping may be nil.
 func NewLogger(l *slog.Logger, stopping func() bool) hclog.Logger {
 	return &raftLogger{l: l, stopping: stopping, said: &Warnings{}, name: "raft"}
 }
@@ -71,13 +71,14 @@ func (r *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	if w, ok := wordings[msg]; ok {
 		at, text = w.level, w.text
 	}
-	if r.stopping != nil && r.stopping() || msg == startsElection && !hadLeader(args) {
+	isStopping := r.stopping != nil && r.stopping()
+	if isStopping || (msg == startsElection && !hadLeader(args)) {
 		at = slog.LevelDebug
 	}
 	if at == slog.LevelWarn && !r.said.Due(subject(msg, args)) {
 		at = slog.LevelDebug
 	}
-	ctx := context.Background() // the interface has none to pass on
+	ctx := context.Background() // hclog passes no context
 	if r.l.Enabled(ctx, at) {
 		r.l.Log(ctx, at, text, append(append([]any(nil), r.args...), args...)...)
 	}
@@ -152,7 +153,7 @@ func (r *raftLogger) StandardWriter(o *hclog.StandardLoggerOptions) io.Writer {
 
 const (
 	warnPause   = time.Minute
-	maxWarnings = 100 // within warnPause, so that strangers can fill neither the log nor the memory
+	maxWarnings = 100 // distinct keys per warnPause, so that unknown peers cannot fill the log or the memory
 )
 
 // Warnings rate-limits log messages to one a minute for each key.  The zero value is ready.

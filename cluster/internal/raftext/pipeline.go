@@ -45,22 +45,22 @@ type pipeline struct {
 	// next is the request without entries that may follow the latest one.  It has the commit index
 	// that the follower was told.
 	next     raft.AppendEntriesRequest
-	news     time.Time     // time of the latest request that told the follower something
+	news     time.Time     // when the pipeline was last busy, see isIdle
 	accepted atomic.Uint64 // the last entry that the follower has accepted
 }
 
 // leaderState is what a pipeline knows of its node.
 type leaderState struct {
-	// Commit returns raft's commit index, and its term as of a moment after that.
+	// Commit returns raft's commit index, and then its term, read in that order.
 	Commit func() (index, term uint64)
 	End    *LogEnd
 	Stop   <-chan struct{} // closed when the node stops
-	// IdlePeriod is between two requests to an idle follower.  They find a connection that has
-	// ended, and tell a follower that was restarted what is committed.
+	// IdlePeriod is the interval between requests to an idle follower.  These requests detect a
+	// broken connection, and give a restarted follower the commit index.
 	IdlePeriod time.Duration
 }
 
-// sendCommitAfter is how long a commit waits for an entry that takes it along.
+// sendCommitAfter is how long a new commit index waits to be piggybacked on the next entry.
 const sendCommitAfter = 2 * time.Millisecond
 
 // IdleAfter is how long after its latest entry a follower still gets each of raft's requests.
@@ -93,7 +93,7 @@ func newPipeline(p raft.AppendPipeline, leader leaderState, success func(*raft.A
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.isIdle(req) && !p.idleWait(req) {
-		return &failedRequest{req: req}, nil // raft waits for no answer but those of Consumer
+		return &failedRequest{req: req}, nil // raft ignores this future, and reads responses only from Consumer
 	}
 	p.sending.Lock()
 	defer p.sending.Unlock()
@@ -180,8 +180,8 @@ func (p *pipeline) sendCommit() {
 	}
 }
 
-// collect takes answers until the pipeline is closed.  Raft's own pipeline sends nothing while an
-// answer waits.
+// collect moves responses to held until the pipeline is closed.  Raft's own pipeline would stop
+// sending while a response is unread.
 func (p *pipeline) collect(held chan<- raft.AppendFuture) {
 	for {
 		select {
@@ -197,7 +197,7 @@ func (p *pipeline) collect(held chan<- raft.AppendFuture) {
 	}
 }
 
-// forward passes answers on until one is a refusal, or the pipeline is closed.
+// forward passes responses to raft until one is a rejection, or the pipeline is closed.
 func (p *pipeline) forward(held <-chan raft.AppendFuture) {
 	for {
 		var f raft.AppendFuture
@@ -238,7 +238,8 @@ func (p *pipeline) Close() error {
 	return p.AppendPipeline.Close()
 }
 
-// failedRequest is the answer to a request that was not sent, or does not count: a refusal.
+// failedRequest is a synthetic rejection, for a request that was not sent or whose response must not
+// count.
 type failedRequest struct {
 	req   *raft.AppendEntriesRequest
 	start time.Time

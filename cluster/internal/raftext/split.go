@@ -6,14 +6,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxAppendBytes is how many bytes of entries one request has, unless a single entry is larger.
-// Raft only counts entries, which may be large.  A request with all that a follower lacks would
-// take longer than a request may.
+// maxAppendBytes is how many bytes of entries one request has, unless a single entry is larger.  Raft
+// only counts entries, which may be large.  A single request with a follower's whole backlog would
+// time out.
 const maxAppendBytes = 2 << 20
 
 // split yields the requests in which req is sent, in order.  That is req itself if it is small
-// enough.  All of them are to be sent: raft has read the entries from disk, and would read again
-// what is left over.
+// enough.  The caller should send all parts, or raft would read the remaining entries from disk
+// again.
 func split(req *raft.AppendEntriesRequest) iter.Seq[*raft.AppendEntriesRequest] {
 	return func(yield func(*raft.AppendEntriesRequest) bool) {
 		if fitting(req.Entries) == len(req.Entries) {

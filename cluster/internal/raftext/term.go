@@ -25,7 +25,7 @@ type TermGuard struct {
 func newTermGuard(disk raft.StableStore) *TermGuard {
 	s := &TermGuard{StableStore: disk}
 	current, err := disk.GetUint64([]byte(currentTerm))
-	if err != nil { // there is none yet, or raft finds the error as well
+	if err != nil { // no term is stored yet, or raft will hit the same error
 		current = math.MaxUint64
 	}
 	s.current.Store(current)

@@ -21,13 +21,13 @@ type Config struct {
 	// Stream dials addresses of the form "id@host:port", and reports a node that is down as an
 	// [*UnreachableError].
 	Stream raft.StreamLayer
-	Stable raft.StableStore // give raft [Transport].Stable in its place
+	Stable raft.StableStore // raft itself must get the wrapper [Transport].Stable
 	Writes Writes
 	Logger hclog.Logger
 
-	RequestTimeout   time.Duration // of one of raft's requests
+	RequestTimeout   time.Duration // timeout of one raft request
 	ElectionTimeout  time.Duration
-	HeartbeatTimeout time.Duration // after which a heartbeat counts as late, see [LogEnd.Heartbeat]
+	HeartbeatTimeout time.Duration // a slower heartbeat counts as late, see [LogEnd.Heartbeat]
 	LeaderLease      time.Duration // the longest lease that this node grants
 
 	// CurrentAddress returns where a node is now, which it may have announced since the
@@ -38,15 +38,15 @@ type Config struct {
 	// MaybePromoted reports whether a candidate, whose log ends with the entry last, may have become
 	// a voter in an entry that this node does not have yet.
 	MaybePromoted func(candidate raft.ServerID, last uint64) bool
-	// Leads reports whether this node leads, and has the other one in its configuration.
+	// Leads reports whether this node leads, and has the node id in its configuration.
 	Leads func(id raft.ServerID) bool
-	// Commit returns raft's commit index, and its term as of a moment after that.
+	// Commit returns raft's commit index, and then its term, read in that order.
 	Commit func() (index, term uint64)
 	// Snapshot returns the last entry of this node's newest snapshot.
 	Snapshot func() (index, term uint64)
 	// Covers reports whether this node has everything up to an entry, in its snapshot or its log.
 	Covers func(index, term uint64) bool
-	// Durable is told up to which committed entry another node has the log on disk.
+	// Durable is called with the highest committed index that another node has on disk.
 	Durable func(id string, index uint64)
 }
 
@@ -65,7 +65,7 @@ type Transport struct {
 	Lease  *LeaderLease // the lease that this node grants its leader
 	End    *LogEnd      // the log store reports new entries to it
 
-	Followers Followers // their progress, while this node leads
+	Followers Followers // replication progress, while this node leads
 
 	c      Config
 	ctx    context.Context // ends when this node stops
@@ -190,7 +190,7 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 		t.fitAppend(&rpc)
 		vote, isVote := rpc.Command.(*raft.RequestVoteRequest)
 		if isVote && t.c.MaybePromoted(raft.ServerID(vote.ID), vote.LastLogIndex) {
-			vote.ID = nil // raft does not look then
+			vote.ID = nil // without an id, raft skips its check that the candidate is a voter
 		}
 		preVote, isPreVote := rpc.Command.(*raft.RequestPreVoteRequest)
 		if isVote && !t.Lease.BeginVote() {
@@ -217,13 +217,15 @@ func (t *Transport) Serve(ctx context.Context, requests <-chan raft.RPC) {
 				t.Lease.EndVote()
 			}
 			if r, ok := a.Response.(*raft.RequestPreVoteResponse); ok && isPreVote {
-				r.Granted = r.Granted || r.Term <= preVote.Term && t.c.MaybePromoted(raft.ServerID(preVote.ID), preVote.LastLogIndex)
+				r.Granted = r.Granted || (r.Term <= preVote.Term && t.c.MaybePromoted(raft.ServerID(preVote.ID), preVote.LastLogIndex))
 				r.Granted = r.Granted && int64(time.Since(epoch)) >= t.standsUntil.Load()
 			}
 			if r, ok := a.Response.(*raft.AppendEntriesResponse); ok && r.Success {
-				r.Success = t.c.Writes.Await(math.MaxUint64, ctx.Done()) == nil // it may have led until just now
+				// This node may have led until just now, and may still have a background write
+				// pending.  It must not acknowledge entries that are not on its disk.
+				r.Success = t.c.Writes.Await(math.MaxUint64, ctx.Done()) == nil
 			}
-			asker <- a // the network transport made room for it
+			asker <- a // the network transport's channel is buffered
 		case <-ctx.Done():
 			return
 		}
@@ -262,11 +264,11 @@ func (t *Transport) fitAppend(rpc *raft.RPC) {
 		t.gotEntries.Store(int64(time.Since(epoch)))
 	}
 	r.LeaderCommitIndex = min(r.LeaderCommitIndex, max(r.PrevLogEntry+n, endIndex))
-	if r.PrevLogEntry == 0 || r.PrevLogEntry > endIndex || r.PrevLogEntry == endIndex && r.PrevLogTerm != endTerm {
+	if r.PrevLogEntry == 0 || r.PrevLogEntry > endIndex || (r.PrevLogEntry == endIndex && r.PrevLogTerm != endTerm) {
 		return
 	}
 	r.Entries = r.Entries[min(endIndex-r.PrevLogEntry, n):]
-	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // raft does not look then
+	r.PrevLogEntry, r.PrevLogTerm = 0, 0 // makes raft skip its check of the previous entry
 }
 
 var (
@@ -297,7 +299,7 @@ func (t *Transport) acknowledged(id raft.ServerID, req *raft.AppendEntriesReques
 	last := req.PrevLogEntry + uint64(len(req.Entries))
 	t.c.Durable(string(id), min(last, req.LeaderCommitIndex))
 	if len(req.Entries) == 0 {
-		return nil // raft counts nothing by it
+		return nil // an empty request does not advance raft's match index
 	}
 	t.Followers.accepted(id, last)
 	return t.c.Writes.Await(last, t.ctx.Done())
@@ -312,7 +314,8 @@ func (t *Transport) acknowledged(id raft.ServerID, req *raft.AppendEntriesReques
 // while AddVoter rewrites it, which is a data race (v1.7.3: replication.go, updateLastAppended).
 func (t *Transport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0 {
+	isHeartbeat := req.PrevLogEntry == 0 && req.LeaderCommitIndex == 0 && len(req.Entries) == 0
+	if isHeartbeat {
 		return t.End.Heartbeat(t.c.HeartbeatTimeout, func() error { return t.appendEntries(id, a, req, resp) })
 	}
 	accepted := 0
@@ -324,10 +327,11 @@ func (t *Transport) AppendEntries(id raft.ServerID, a raft.ServerAddress,
 				*resp = answer
 				return err
 			}
-			req.Entries = req.Entries[:accepted] // raft goes on from there, and meets the failure itself
+			req.Entries = req.Entries[:accepted] // raft continues after the accepted entries, and then sees the failure
 			return nil
 		}
-		*resp, accepted = answer, accepted+len(part.Entries)
+		*resp = answer
+		accepted += len(part.Entries)
 	}
 	return nil
 }
@@ -370,9 +374,9 @@ func (t *Transport) RequestPreVote(id raft.ServerID, a raft.ServerAddress,
 // maxPool is how many idle connections to each node raft keeps.
 const maxPool = 3
 
-// retryStale calls ask until it has used a new connection.  Raft's pooled connections may lead to a
-// process that has ended.  Raft would take the error for a refusal, and an election might fail for
-// want of that vote.  Asking twice is harmless.
+// retryStale calls ask again after an error, until the pooled connections are used up.  Raft's pooled
+// connections may lead to a process that has ended.  Raft would take the error for a refusal, and an
+// election might fail for want of that vote.  Asking twice is harmless.
 func retryStale(ask func() error) (err error) {
 	for range maxPool + 1 {
 		err = ask()
