@@ -22,7 +22,7 @@ import (
 //	branch element  position u32, key size u32, page u64
 //	leaf element    flags u32 (1: the value is a bucket), position u32, key size u32, value size u32
 //
-// A position counts from its element.
+// A position is relative to the start of its element.
 const (
 	boltMagic       = 0xED0CDAED
 	boltVersion     = 2
@@ -33,11 +33,12 @@ const (
 	boltLeafPage    = 2
 	boltBucketValue = 1
 	boltBucket      = 16
-	boltMaxDepth    = 64 // of pages and of buckets: far more than can be
+	boltMaxDepth    = 64 // nesting limit for pages and buckets, far above any real depth
 )
 
-// checkBolt returns how many bytes of the file are free, or an error that tells what is wrong with it.
-// Known reports whether a bucket may have a key; the bucket "" has all others.
+// checkBolt returns how many bytes of the file are free, or an error that tells what is wrong with
+// it.  Known reports whether a bucket may have a key; the bucket "" is the root, whose keys are the
+// other buckets.
 func checkBolt(path string, known func(bucket string, key []byte) bool) (free int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -66,12 +67,13 @@ type boltChecker struct {
 	in       string // the bucket that is being checked
 }
 
-// meta finds the newer of the valid meta pages, and returns the page of the root bucket.  One of
-// the two may be torn, if a crash interrupted its writing.  The older one is right then, but not if
-// just a bit of the newer one is flipped.
+// meta finds the newer of the valid meta pages, and returns the page of the root bucket.  One of the
+// two may be torn, if a crash interrupted its writing.  The older one is then correct.  But a single
+// flipped bit means damage, and is an error.
 func (c *boltChecker) meta() (root uint64, err error) {
 	var newest []byte
-	// The second one is behind the first page, whose size only a meta page tells.
+	// The second meta page follows the first.  The page size is not known yet, so try each possible
+	// one.
 	for at := int64(0); at <= 64<<10; at = max(1024, at*2) {
 		b := make([]byte, boltMeta)
 		if _, err := c.r.ReadAt(b, at+boltPageHeader); err != nil {
@@ -104,7 +106,7 @@ func validMeta(b []byte) bool {
 		binary.LittleEndian.Uint64(b[boltMeta-8:]) == h.Sum64()
 }
 
-// flipped reports whether one other bit would make a meta page valid.
+// flipped reports whether flipping one bit would make an invalid meta page valid.
 func flipped(b []byte) bool {
 	if validMeta(b) {
 		return false
@@ -173,7 +175,7 @@ func (c *boltChecker) elements(b, low, high []byte, depth int) error {
 			before, ordered = keys[i-1], 1
 		}
 		tooLow := before != nil && bytes.Compare(key, before) < ordered
-		if tooLow || high != nil && bytes.Compare(key, high) >= 0 {
+		if tooLow || (high != nil && bytes.Compare(key, high) >= 0) {
 			return fmt.Errorf("element %d: key out of order", i)
 		}
 		keys[i] = key

@@ -9,11 +9,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// ShrinkAbove is how many bytes of a file may always be free.
+// ShrinkAbove is the free space, in bytes, below which a file is never shrunk.
 const ShrinkAbove = 16 << 20
 
 // shrinkBolt replaces a file by a smaller one with the same data, if more than ShrinkAbove and more
-// than half of it is free: bbolt gives nothing back.  The new file takes the place of the old one
+// than half of it is free: bbolt never shrinks its file.  The new file takes the place of the old one
 // when it is on disk, so a crash leaves one of the two.  The caller syncs the directory.
 func shrinkBolt(path string, free int64) (err error) {
 	copied := path + ".new"

@@ -19,7 +19,7 @@ var errChecksum = errors.New("damaged")
 // read what sealedStore writes.
 type sealedStore struct {
 	Backend
-	// Check, if not nil, judges the data of each command that is read, also of one without a seal.
+	// Check, if not nil, validates the data of each command that is read, even without a checksum.
 	Check func(data []byte) error
 }
 
@@ -64,7 +64,7 @@ func (s sealedStore) GetLog(index uint64, l *raft.Log) error {
 	case err != nil: // the entry cannot be decoded
 		return fmt.Errorf("%w: %w", errChecksum, err)
 	}
-	if l.Index != index || len(l.Extensions) > 0 && !slices.Equal(l.Extensions, sumOf(l)) {
+	if l.Index != index || (len(l.Extensions) > 0 && !slices.Equal(l.Extensions, sumOf(l))) {
 		return errChecksum
 	}
 	if l.Type == raft.LogCommand && s.Check != nil && s.Check(l.Data) != nil {
@@ -74,8 +74,8 @@ func (s sealedStore) GetLog(index uint64, l *raft.Log) error {
 	return nil
 }
 
-// A value is followed by sealed and its checksum.  None of raft's values has that byte there: they
-// are numbers of 8 bytes and an address.
+// A stable value is followed by the marker byte sealed and a checksum.  No unsealed value can be
+// mistaken for that: raft stores only 8-byte numbers and an address.
 const sealed = 0
 
 // Set implements [raft.StableStore].
@@ -98,7 +98,7 @@ func (s sealedStore) Get(key []byte) ([]byte, error) {
 	value, isSealed := b[:n-1], b[n-1] == sealed
 	isSound := sumOfValue(key, append(slices.Clone(value), sealed)) == binary.BigEndian.Uint32(b[n:])
 	switch {
-	case isSound != isSealed: // the flipped bit may be in the byte that says so
+	case isSound != isSealed: // either the data or the marker byte is corrupt
 		return nil, errChecksum
 	case isSealed:
 		return value, nil
@@ -126,8 +126,8 @@ func (s sealedStore) GetUint64(key []byte) (uint64, error) {
 // stableKeys are the keys under which raft keeps its few values beside the log.
 var stableKeys = []string{"CurrentTerm", "LastVoteTerm", "LastVoteCand", "LastVote"}
 
-// knownKey reports whether raft's log store has such a key in one of its buckets.  The bucket "" has
-// the others.
+// knownKey reports whether raft's log store has such a key in one of its buckets.  The bucket "" is
+// the root.
 func knownKey(bucket string, key []byte) bool {
 	switch bucket {
 	case "":

@@ -11,15 +11,14 @@ import (
 )
 
 const (
-	// SnapshotBytes is how many bytes of entries there are after a snapshot at least before the
-	// next one is taken, while writes go on.  A node that starts applies them in about a second.
-	// Even a small state has a history of some 10 MB, which a lower bound would have the node write
-	// all the time.  With a large state there are more: as many as the state has.  So snapshots
-	// cost no more than the log.
+	// SnapshotBytes is the minimum size of the entries between two snapshots while writes continue.
+	// A starting node replays that much in about a second.  A lower value would cause constant
+	// snapshots, since even a small state has some 10 MB of history.  For a larger state the
+	// threshold is the state's size, so snapshots never cost more than the log.
 	SnapshotBytes = 64 << 20
 	// trailingBytes is how many bytes of entries stay in the log before a snapshot, for followers
-	// that are behind.  While there are many events, up to trailingEvents stay beside that: a
-	// follower that is started again needs more then.
+	// that are behind.  Under a load of events up to trailingEvents more are kept, since a restarted
+	// follower is then further behind.
 	trailingBytes  = 8 << 20
 	trailingEvents = 24 << 20
 )
@@ -28,16 +27,16 @@ const (
 // suffice then: idleBytes, and 1/idlePart of the state.  Bytes of events do not count, since
 // replaying them is only a copy.
 const (
-	idleAfter = 500 * time.Millisecond // without another entry
+	idleAfter = 500 * time.Millisecond // a node is idle after this long without a new entry
 	idleBytes = 1 << 20
 	idlePart  = 8
 )
 
 // LatestSnapshot describes the newest snapshot.
 type LatestSnapshot struct {
-	Index      uint64 // of its last entry
-	StateBytes int64  // before compression
-	EventBytes int64  // that were written since
+	Index      uint64 // index of the snapshot's last entry
+	StateBytes int64  // uncompressed size of the state
+	EventBytes int64  // bytes of events written since the snapshot
 }
 
 // Compactor triggers snapshots, and sets how much of the log raft retains, by bytes.  Raft itself
@@ -49,7 +48,7 @@ type Compactor struct {
 	logger   *slog.Logger
 	trailing uint64 // the most entries to keep before a snapshot
 
-	snapshot sync.WaitGroup // waits for one that is being taken
+	snapshot sync.WaitGroup // tracks the snapshot in progress
 }
 
 // NewCompactor returns a compactor for the log that meter counts.
@@ -97,10 +96,10 @@ func (c *Compactor) IsDue(isIdle bool) bool {
 	return latest.isOld(c.meter.Since(latest.Index), isIdle)
 }
 
-// isOld reports whether the next snapshot is due, with so many bytes of entries after this one.
+// isOld reports whether the next snapshot is due, given the bytes of entries after this one.
 func (s LatestSnapshot) isOld(entries int64, isIdle bool) bool {
 	return entries >= max(SnapshotBytes, s.StateBytes) ||
-		isIdle && entries-s.EventBytes >= max(idleBytes, s.StateBytes/idlePart)
+		(isIdle && entries-s.EventBytes >= max(idleBytes, s.StateBytes/idlePart))
 }
 
 // keep tells raft how many entries to keep before the next snapshot, which it may take by itself.
@@ -110,14 +109,14 @@ func (c *Compactor) keep() error {
 	return c.raft.ReloadConfig(config)
 }
 
-// takeSnapshot returns when ctx has ended, even without a snapshot: an error of the disk may have
-// ended the goroutine of raft that the snapshot needs.
+// takeSnapshot asks raft for a snapshot.  It stops waiting when ctx ends, since a disk error may have
+// ended the raft goroutine that the snapshot needs.
 func (c *Compactor) takeSnapshot(ctx context.Context) error {
 	before, done := c.latest().Index, make(chan error, 1)
 	c.snapshot.Go(func() { done <- c.raft.Snapshot().Error() })
 	select {
 	case err := <-done:
-		if errors.Is(err, raft.ErrNothingNewToSnapshot) || c.latest().Index > before { // the leader may have sent one
+		if errors.Is(err, raft.ErrNothingNewToSnapshot) || c.latest().Index > before { // the leader may have sent a snapshot
 			return nil
 		}
 		return err

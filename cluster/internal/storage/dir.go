@@ -19,7 +19,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 
-// What a data directory holds.
+// The files of a data directory.
 const (
 	IdentityFile  = "node.json"
 	LockFile      = "LOCK"
@@ -34,7 +34,7 @@ const (
 	boltLogName = "boltdb"
 	walLogName  = "boltdb+journal"
 
-	maxIDBytes       = 512 // as much as the handshake between nodes carries
+	maxIDBytes       = 512 // the limit of the handshake between nodes
 	maxIdentityBytes = 1 << 20
 )
 
@@ -60,13 +60,12 @@ type Identity struct {
 	Format     int    `json:"format"`
 	ID         string `json:"id"`         // minted when the directory was made
 	Log        string `json:"log"`        // kind of the log store
-	LogCreated bool   `json:"logCreated"` // if true, a missing log is a damage
+	LogCreated bool   `json:"logCreated"` // if true, a missing log means damage
 
-	// Incarnations gets one more start each time that the directory is opened, before anything else
-	// is done.
+	// Incarnations grows by one each time that the directory is opened, before anything else is done.
 	Incarnations History `json:"incarnations,omitempty"`
 
-	Cluster string `json:"cluster,omitempty"` // id, once this node has applied it
+	Cluster string `json:"cluster,omitempty"` // cluster id, once this node has applied it
 
 	// Restored says that the cluster took the place of another one, whose nodes may still be met at
 	// addresses of [Options].Join.
@@ -77,7 +76,7 @@ type Identity struct {
 	Round   uint64   `json:"round,omitempty"`
 	Promise *Promise `json:"promise,omitempty"`
 
-	Checksum string `json:"checksum"` // CRC-32C of this in compact form without the checksum
+	Checksum string `json:"checksum"` // CRC-32C of the compact JSON with an empty checksum
 }
 
 // Kind returns the kind of log store that the directory has.
@@ -152,7 +151,7 @@ func (d *Dir) Lock() error {
 	return d.hold(f)
 }
 
-// hold locks the directory by its file, until close or until the process ends in whatever way.
+// hold takes the file lock on f.  The lock lasts until Close, or until the process ends.
 func (d *Dir) hold(f *os.File) error {
 	if err := flock.Lock(f); err != nil {
 		f.Close()
@@ -188,7 +187,7 @@ func (d *Dir) Load() error {
 	}
 	id, err := parseIdentity(b)
 	if err != nil {
-		if hasChecksum(b) { // so all of it was meant
+		if hasChecksum(b) { // the file is intact, so a newer version wrote it
 			return fmt.Errorf("cluster: %s: %w", path, versions.ErrNewer)
 		}
 		return Damaged(path, err.Error())
@@ -277,7 +276,7 @@ func (d *Dir) Update(change func(*Identity) error) error {
 	return d.UpdateIf(func(id *Identity) (bool, error) { return true, change(id) })
 }
 
-// UpdateIf is like update, and writes nothing if change returns false.
+// UpdateIf is like Update, but writes nothing if change returns false.
 func (d *Dir) UpdateIf(change func(*Identity) (bool, error)) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -301,8 +300,8 @@ func (d *Dir) UpdateIf(change func(*Identity) (bool, error)) error {
 	return nil
 }
 
-// LockExisting is acquire for a directory in which nothing may change.  Without a lock file, as
-// in a copy, there is nothing to lock.
+// LockExisting is like Lock, but creates no file.  Without a lock file, as in a copy, there is
+// nothing to lock.
 func (d *Dir) LockExisting() error {
 	f, err := os.Open(d.File(LockFile))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -22,7 +22,7 @@ const (
 
 // Config describes a node's disk.
 type Config struct {
-	Path string // of the data directory
+	Path string // the data directory
 	Kind Kind   // empty keeps what the directory has, and is BoltDB for a new one
 	// Logger gets the node's id as an attribute.  RaftLogger adapts it for raft's snapshot store.
 	Logger     *slog.Logger
@@ -94,8 +94,8 @@ func (d *Disk) checkLog(s Position) error {
 	return d.Log.Verify(s.Index)
 }
 
-// Configuration returns the last configuration that was on disk at Open.  Raft tells it only once it
-// runs.
+// Configuration returns the last configuration that was on disk at Open.  Raft exposes it only once
+// it runs.
 func (d *Disk) Configuration() raft.Configuration {
 	if len(d.Log.Configuration.Servers) > 0 {
 		return d.Log.Configuration

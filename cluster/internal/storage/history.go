@@ -19,7 +19,7 @@ type History []uint64
 const MaxHistory = 128
 
 // Next returns the history with one more start.  If there are too many it drops one in the middle:
-// the cluster knows the first one or one soon after it, and other nodes may have met the last ones.
+// the log has one of the first starts, and other nodes may have met the last ones.
 func (l History) Next() History {
 	l = append(slices.Clone(l), (l.Latest()>>32+1)<<32|uint64(rand.Uint32()))
 	if len(l) > MaxHistory {
@@ -36,8 +36,8 @@ func (l History) Latest() uint64 {
 	return l[len(l)-1]
 }
 
-// Outdates reports whether the cluster saw a later start than i before the directory was read.
-// Then it is settled what i did.
+// Outdates reports whether incarnation i is older than the whole history.  The cluster has then
+// already recorded a later start, so i cannot conflict with it.
 func (l History) Outdates(i uint64) bool { return len(l) > 0 && i>>32 < l[0]>>32 }
 
 // Follows reports whether i is a start of the same directory, and not of a copy.

@@ -45,7 +45,7 @@ func openLogStore(d *Dir, c Config) (*Log, error) {
 	return s, nil
 }
 
-// open opens raft-boltdb, and puts in front of it what the kind of store needs.
+// open opens raft-boltdb, and wraps it in the write-ahead log or a boltLog.
 //
 // Both kinds share raft.db, so a migration only adds or drains the write-ahead log.  Its commit
 // point is the atomic update of node.json.  Before that the old kind is complete, and after it the
@@ -57,7 +57,7 @@ func (s *Log) open(d *Dir, logger *slog.Logger) error {
 	bolt, err := raftboltdb.New(raftboltdb.Options{
 		Path: s.Path,
 		BoltOptions: &bbolt.Options{
-			Timeout:        time.Second, // for the file's own lock
+			Timeout:        time.Second, // how long to wait for bbolt's file lock
 			NoFreelistSync: true,
 			FreelistType:   bbolt.FreelistMapType,
 		},
@@ -91,7 +91,7 @@ func (s *Log) open(d *Dir, logger *slog.Logger) error {
 	return s.openBolt(d)
 }
 
-// migrate changes the directory from the kind old, which is empty for a new log, to s.kind.
+// migrate changes the directory from the kind old, which is empty for a new log, to s.Kind.
 func (s *Log) migrate(d *Dir, old Kind) error {
 	var err error
 	if old == WAL {
@@ -113,12 +113,12 @@ func (s *Log) migrate(d *Dir, old Kind) error {
 	return err
 }
 
-// createFiles durably creates what s.kind needs beside raft.db.
+// createFiles durably creates the files that s.Kind needs beside raft.db.
 func (s *Log) createFiles(d *Dir) error {
 	if s.Kind == WAL {
 		return errors.Join(wal.Create(s.Path), atomicfile.SyncDir(d.Path))
 	}
-	// A release that knows no such file may have run since it was written.
+	// An old bound may be stale: a release that does not maintain the file may have run since.
 	return errors.Join(removeFiles(d.File(lastIndexFile)), atomicfile.SyncDir(d.Path))
 }
 
@@ -206,7 +206,7 @@ func (d *Dir) logFiles() (paths []string) {
 	return append(paths, wal.Paths(d.File(LogFile))...)
 }
 
-// removeFiles removes those of the files that exist.
+// removeFiles removes files, and ignores missing ones.
 func removeFiles(paths ...string) error {
 	for _, path := range paths {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {

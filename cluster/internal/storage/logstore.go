@@ -27,7 +27,8 @@ type Log struct {
 	// broken is set by a panic inside bbolt, which may still hold its locks.
 	broken atomic.Bool
 
-	// Configuration is the last one in the log after the snapshot, or empty.  Verify sets it.
+	// Configuration is raft's last configuration in the log after the snapshot, or empty.  Verify
+	// sets it.
 	Configuration raft.Configuration
 
 	// Overlaps reports whether entries may be written in the background now; nil means never.  Only
@@ -79,9 +80,9 @@ func (s *Log) check(op string, err error) error {
 	return err
 }
 
-// must is check for errors that raft would answer with a panic.  It ends raft's goroutine instead,
-// so that the process survives and the node can report why it stops.  Raft's deferred functions
-// run, which is all that it needs to shut down.
+// must is like check, for errors on which raft would panic.  It ends raft's goroutine instead, so
+// that the process survives and the node can report why it stops.  Raft's deferred functions run,
+// which is all that it needs to shut down.
 func (s *Log) must(op string, err error) error {
 	if s.check(op, err) != nil && s.fail.Load() != nil {
 		runtime.Goexit()
@@ -107,9 +108,9 @@ func (s *Log) GetLog(index uint64, l *raft.Log) error {
 	}
 	err := s.guard("read", func() error { return s.backend.GetLog(index, l) })
 	if err == raft.ErrLogNotFound {
-		return err // an answer, not a fault
+		return err // a normal result, not a disk fault
 	}
-	// Damage is found before the entry goes anywhere.
+	// A damaged entry stops the node before it can be applied or replicated.
 	if errors.Is(err, errChecksum) {
 		err = Damaged(s.Path, fmt.Sprintf("entry %d", index))
 	}
@@ -125,7 +126,8 @@ func (s *Log) StoreLogs(logs []*raft.Log) error {
 	if len(logs) > 0 && s.Stored != nil {
 		defer s.Stored(logs[len(logs)-1].Index)
 	}
-	if s.Kind == WAL && len(logs) > 0 && logs[0].Type != raft.LogConfiguration && s.Overlaps != nil && s.Overlaps() {
+	mayOverlap := s.Kind == WAL && len(logs) > 0 && logs[0].Type != raft.LogConfiguration
+	if mayOverlap && s.Overlaps != nil && s.Overlaps() {
 		return s.Background.Begin(logs, s.write)
 	}
 	if err := s.Background.Wait(); err != nil {
@@ -190,7 +192,7 @@ func (s *Log) found(err error) error {
 // Close closes the file.  If bbolt has panicked it may hold its own locks, and then the file stays
 // open until the process ends.
 func (s *Log) Close() error {
-	_ = s.Background.Wait() // its error has stopped the node
+	_ = s.Background.Wait() // a failed write has already stopped the node
 	if s.backend == nil || s.broken.Load() {
 		return nil
 	}
@@ -243,7 +245,7 @@ func (s *Log) Verify(snapshotIndex uint64) error {
 		}
 	}
 	if configuration != nil {
-		// Raft panics if it cannot decode one.
+		// Raft panics if it cannot decode a configuration.
 		err := s.guard("configuration", func() error {
 			s.Configuration = raft.DecodeConfiguration(configuration)
 			return nil
@@ -284,7 +286,7 @@ func (s *Log) Repair(snapshot Position) (deleted bool, err error) {
 		case err != nil:
 			return false, err
 		default:
-			differs = l.Term < term || i == index && l.Term != term
+			differs = l.Term < term || (i == index && l.Term != term)
 		}
 	}
 	if !differs {

@@ -11,7 +11,7 @@ const markBytes = 256 << 10
 // Meter measures the bytes of entries between two indexes of the log, to within markBytes and one
 // entry.
 type Meter struct {
-	Grown chan struct{} // of size 1: there is another mark; nil if nobody waits for that
+	Grown chan struct{} // capacity 1; signaled at each new mark; may be nil
 
 	mu    sync.Mutex // guards what follows
 	marks []mark
@@ -29,7 +29,7 @@ func (m *Meter) Add(index uint64, bytes int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for n := len(m.marks); n > 0 && m.marks[n-1].index >= index; n-- {
-		m.marks = m.marks[:n-1] // entries that were replaced
+		m.marks = m.marks[:n-1] // drop the marks of overwritten entries
 	}
 	m.last = mark{index, m.last.total + int64(bytes)}
 	if n := len(m.marks); n == 0 || m.last.total-m.marks[n-1].total >= markBytes {
@@ -60,7 +60,8 @@ func (m *Meter) Forget(low, high uint64) {
 	m.marks = slices.DeleteFunc(m.marks, func(mark mark) bool { return mark.index >= low && mark.index <= high })
 }
 
-// Trailing returns how many of the last entries add up to about the given bytes, capped at most.
+// Trailing returns how many of the last entries add up to about the given bytes.  The argument most
+// caps the result.
 func (m *Meter) Trailing(bytes int64, most uint64) uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

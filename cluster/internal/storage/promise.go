@@ -12,12 +12,12 @@ type Promise struct {
 	Coordinator string `json:"coordinator"`
 	Members     []Peer `json:"members,omitempty"`
 
-	// Bound means that this node has let raft's messages of that cluster in or, as coordinator, has
-	// all promises.  There is no way back.  A bound member has the configuration in its log before
-	// raft hears anything, so that it needs no other node for that.
+	// Bound means that this node has accepted raft messages of that cluster or, as coordinator, has
+	// collected all promises.  It is irreversible.  A bound member writes the configuration to its
+	// log before raft receives anything, so it depends on no other node for it.
 	Bound bool `json:"bound,omitempty"`
-	// Abandoned means that the coordinator is gone, and that this node lets no message of raft in.
-	// The way back is open only if the cluster lives for certain.
+	// Abandoned means that the coordinator is gone, and that this node accepts no raft messages.  It
+	// is undone only if the cluster is known to exist.
 	Abandoned bool `json:"abandoned,omitempty"`
 }
 

@@ -15,8 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 )
 
-// unreachable is the address of the new node until it is started, and writes its own one into the
-// configuration.  Raft wants one.
+// unreachable is a placeholder for the address that raft requires.  The new node writes its real
+// address into the configuration when it starts.
 const unreachable = "127.0.0.1:1"
 
 // Seed writes the data of the first node of a new cluster, with the state v and the events that
@@ -61,7 +61,7 @@ func (d *Dir) seedSnapshot(id Identity, v *fsm.View) error {
 	return sink.Close()
 }
 
-// Replace moves the node's data to the directory old, and that of next into its place.  The
+// Replace moves the node's data to the directory old, and the data of next into its place.  The
 // identity changes last, atomically.  Until then its log is missing, so no node starts on it.
 func (d *Dir) Replace(next *Dir, old string) error {
 	if err := os.Mkdir(old, 0o700); err != nil {

@@ -28,9 +28,8 @@ type SnapshotMeta struct {
 }
 
 // CheckSnapshots returns the newest of the snapshots in a directory, which is zero if there is none.
-// The error is [ErrDamaged] if the newest one is not sound, or if the file store would leave one
-// out.  unfinished is what a crash has left: of a snapshot that was being written, or of an old one
-// that was being deleted.
+// The error is [ErrDamaged] if the newest one is not sound, or if the file store would leave one out.
+// unfinished lists the directories of snapshots whose writing or deletion a crash has interrupted.
 func CheckSnapshots(path string) (newest SnapshotMeta, unfinished []string, err error) {
 	var without []SnapshotMeta // snapshots that have lost their meta.json
 	dirs, err := os.ReadDir(path)
@@ -73,11 +72,11 @@ func CheckSnapshots(path string) (newest SnapshotMeta, unfinished []string, err 
 
 const metaFile = "meta.json"
 
-// metaOf returns what the name of a snapshot says.
+// metaOf parses the term and the index from a snapshot's directory name.
 func metaOf(name string) (m SnapshotMeta) {
 	m.ID = name
 	if n, err := fmt.Sscanf(name, "%d-%d-", &m.Term, &m.Index); n < 2 || err != nil {
-		m.Term = math.MaxUint64 // no name of a snapshot: nothing is newer
+		m.Term = math.MaxUint64 // an invalid name sorts as the newest, and is reported as damage
 	}
 	return m
 }
@@ -87,7 +86,7 @@ func (m *SnapshotMeta) compare(other *SnapshotMeta) int {
 	return cmp.Or(cmp.Compare(m.Term, other.Term), cmp.Compare(m.Index, other.Index), cmp.Compare(m.ID, other.ID))
 }
 
-// File returns the path of the snapshot's state, given that of all snapshots.
+// File returns the path of the snapshot's state, given the directory of all snapshots.
 func (m *SnapshotMeta) File(snapshots string) string {
 	return filepath.Join(snapshots, m.ID, "state.bin")
 }
@@ -116,14 +115,14 @@ func (m *SnapshotMeta) check(snapshots string) error {
 	return nil
 }
 
-// sum returns the checksum of what is known when a snapshot is begun.
+// sum returns the checksum of the metadata that is known when a snapshot is begun.
 func (m *SnapshotMeta) sum() ([]byte, error) {
 	b, err := json.Marshal([]any{m.ID, m.Index, m.Term, m.Configuration, m.ConfigurationIndex})
 	return fmt.Appendf(nil, "%016x", crc64.Checksum(b, crc64.MakeTable(crc64.ECMA))), err
 }
 
-// sumFile is the file with that checksum, beside the files of raft.  Snapshots of earlier versions
-// have none.
+// sumFile holds the checksum of the metadata, beside the files of raft.  Snapshots of earlier
+// versions have none.
 const sumFile = "meta.sum"
 
 // beginSnapshot begins a snapshot in a file store.  Its files keep their names after a power cut.

@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/segments"
 )
 
-// Snapshots is raft's file snapshot store, with what that lacks.  The file store writes to a
-// temporary directory, syncs its files, renames it, and verifies a checksum of the state when it
+// Snapshots adds durability and damage checks to raft's file snapshot store.  The file store writes
+// to a temporary directory, syncs its files, renames it, and verifies a checksum of the state when it
 // opens a snapshot.
 //
 // But it does not sync the snapshot's own directory, without which the files' names may be lost.
@@ -32,11 +32,11 @@ type Snapshots struct {
 	Fail func(error)
 	done func(took time.Duration, bytes int64, err error) // may be nil
 
-	configuration raft.Configuration // that of the newest snapshot when the store was opened
+	configuration raft.Configuration // the newest snapshot's configuration when the store was opened
 
-	// closing has a token while a snapshot becomes the newest one.  Raft closes its own snapshots
+	// closing is a lock, held while a snapshot becomes the newest one.  Raft closes its own snapshots
 	// and those of the leader in two goroutines, and takes the one that it records last for the
-	// newest.  So an own snapshot keeps the token until raft has recorded it.
+	// newest.  So a local snapshot keeps the lock until raft has recorded it.
 	closing chan struct{}
 
 	mu       sync.Mutex // guards what follows
@@ -72,7 +72,7 @@ func openSnapshots(d *Dir, c Config) (*Snapshots, error) {
 		}
 	}
 	if newest.Index > 0 {
-		// A process that was killed may have given it its name, and not have synced that.
+		// A killed process may have renamed the snapshot without syncing the directory.
 		if err := atomicfile.SyncDir(s.path); err != nil {
 			return nil, fmt.Errorf("cluster: open snapshots: %w", err)
 		}
@@ -104,9 +104,11 @@ func (s *Snapshots) Latest() (Position, time.Time) {
 // Covers reports whether this node has all entries up to the given one, in its own snapshot or in
 // its log.  That includes every entry that it has applied.
 func (s *Snapshots) Covers(index, term uint64) bool {
-	// The log comes first: an entry leaves it only after a snapshot has it.
+	// Check the log first.  An entry is compacted only after a snapshot has it, so in the other order
+	// a concurrent snapshot could hide it from both checks.
 	var last raft.Log
-	return s.logs.GetLog(index, &last) == nil && last.Term == term || index <= s.End().Index
+	isInLog := s.logs.GetLog(index, &last) == nil && last.Term == term
+	return isInLog || index <= s.End().Index
 }
 
 // Open implements raft.SnapshotStore.  It stops the node if it cannot open a snapshot that the
@@ -148,8 +150,8 @@ type Sink struct {
 	end   Position
 	start time.Time
 	bytes int64
-	Own   bool // set by this node's state machine
-	ended bool // set by finish, which raft causes twice
+	Own   bool // true for a local snapshot, false for one from the leader
+	ended bool // set by finish; raft may end a sink twice
 	holds bool // this sink has the token of store.closing
 }
 
@@ -169,13 +171,13 @@ func (s *Sink) Cancel() error {
 // errCancelled tells the observer that a snapshot was given up.
 var errCancelled = errors.New("cluster: snapshot given up")
 
-// errSuperseded keeps raft from recording an own snapshot that is older than the newest one.
+// errSuperseded keeps raft from recording a local snapshot that is older than the newest one.
 var errSuperseded = errors.New("cluster: snapshot dropped, since the leader has sent a newer one")
 
 // Close makes the snapshot durable, unless there is a newer one by now.
 func (s *Sink) Close() error {
 	if s.ended {
-		return nil // raft closes an own snapshot again after Persist has succeeded
+		return nil // raft closes a local snapshot again after Persist has succeeded
 	}
 	s.store.closing <- struct{}{}
 	s.holds = true
@@ -199,7 +201,7 @@ func (s *Sink) Release() {
 	}
 }
 
-// finish tells the observer, once.
+// finish notifies the observer, once.
 func (s *Sink) finish(err error) {
 	if !s.ended && s.store.done != nil {
 		s.store.done(time.Since(s.start), s.bytes, err)

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	spaceInterval = 5 * time.Second // between two looks at the room on the disk
+	spaceInterval = 5 * time.Second // how often the free space is checked
 	spaceShort    = 10              // a disk is short of room when less than 1/spaceShort of it is free
 )
 
@@ -25,11 +25,11 @@ type DirSize struct {
 
 	mu   sync.Mutex // guards what follows
 	size int64
-	next time.Time // when the size is found out again
+	next time.Time // when the cached size expires
 }
 
-// Size returns the total size of the files.  It caches the result, and the longer, the longer a
-// scan takes.
+// Size returns the total size of the files.  It caches the result for scanShare times the duration of
+// the scan.
 func (d *DirSize) Size() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -60,7 +60,7 @@ func sizeOf(path string) (size int64) {
 // has halved, until ctx ends.  A node that cannot write its log stops, and then it is too late for
 // a metric.
 func WatchSpace(ctx context.Context, log *slog.Logger, space func() (size, free int64, err error)) {
-	warned := int64(-1) // what was free at the last warning; negative if there was none
+	warned := int64(-1) // free bytes at the last warning; negative if there was none
 	tick := time.NewTicker(spaceInterval)
 	defer tick.Stop()
 	for {
@@ -72,7 +72,7 @@ func WatchSpace(ctx context.Context, log *slog.Logger, space func() (size, free 
 		size, free, err := space()
 		isShort := free < size/spaceShort
 		switch {
-		case err != nil: // the node itself finds out when it writes
+		case err != nil: // the next write will reveal a broken disk
 		case !isShort && warned >= 0:
 			warned = -1
 			log.Info("cluster: the disk of the data directory has room again",
@@ -92,13 +92,13 @@ const (
 	MaxReserve   = 1 << 30
 )
 
-// Reserve returns how much of a disk of a size must be free for events to be taken.
+// Reserve returns the free space that a disk of the given size needs to accept events.
 func Reserve(size int64) int64 { return min(size/reserveShare, MaxReserve) }
 
 // Growth returns how much more room a node may need for its log and its next snapshot, given the sizes
 // of the log's files and of the state.
 func Growth(log, state int64) int64 {
-	const step = 16 << 20 // by which bbolt grows its file
+	const step = 16 << 20 // bbolt grows its file in steps of this size
 	// Entries keep coming while a snapshot is written, and bbolt does not fill its pages.
 	longest := 2*max(SnapshotBytes, state) + trailingBytes + trailingEvents
 	return max(longest-log, 0) + step + state

@@ -4,8 +4,8 @@ package storage
 
 import "syscall"
 
-// DiskSpace returns how much the file system that path is on can hold, and how much of that a
-// process without privileges can still take.
+// DiskSpace returns the size of the file system at path, and the bytes available to an unprivileged
+// process.
 func DiskSpace(path string) (size, free int64, err error) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(path, &s); err != nil {

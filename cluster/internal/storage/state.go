@@ -25,12 +25,12 @@ const (
 	stateMagic = "pyrosnp\x01"
 	// StateHeaderBytes is how long the header of a state is.
 	StateHeaderBytes = 20
-	// windowBytes is how far back the compression looks.  Names are in order, so what is alike is
-	// near, and a small window stays in the processor's cache.
+	// windowBytes is the compression window.  Names are sorted, so similar data is close together,
+	// and a small window stays in the CPU cache.
 	windowBytes = 256 << 10
 )
 
-// ErrBadState means that a state has other bytes than were written.
+// ErrBadState means that a stored state is corrupt.
 var ErrBadState = errors.New("snapshot")
 
 // WriteState writes a state with the entries up to index, and returns its size before compression.
@@ -51,7 +51,7 @@ func WriteState(w io.Writer, v *fsm.View, index uint64) (bytes int64, err error)
 	return counted.bytes, err
 }
 
-// ReadState replaces a state by what [WriteState] wrote.  After an error the state is what it was.
+// ReadState replaces a state by what [WriteState] wrote.  After an error the state is unchanged.
 func ReadState(r io.Reader, s *fsm.State) (index uint64, bytes int64, err error) {
 	h := make([]byte, StateHeaderBytes)
 	if _, err := io.ReadFull(r, h); err != nil {
@@ -70,7 +70,8 @@ func ReadState(r io.Reader, s *fsm.State) (index uint64, bytes int64, err error)
 	defer z.Close()
 	counted := &counter{reader: z}
 	if err := s.Restore(counted); errors.Is(err, fsm.ErrUnknownCommand) {
-		if _, damage := io.Copy(io.Discard, z); damage != nil { // the checksum is at the end
+		// Read on to the checksum at the end, to distinguish damage from a newer version.
+		if _, damage := io.Copy(io.Discard, z); damage != nil {
 			return 0, 0, fmt.Errorf("%w: %w", ErrBadState, damage)
 		}
 		return 0, 0, fmt.Errorf("%w: %w", versions.ErrNewer, err)

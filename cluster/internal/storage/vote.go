@@ -18,8 +18,8 @@ const (
 // and could cast a second one in the same term.
 //
 // The joined vote is cleared last, so a crash only repeats the migration.  It must be cleared: after
-// a downgrade it would hide the votes that were cast since.  The release reads raft's keys when it
-// is empty.
+// a downgrade it would hide the votes that were cast since.  Release 541cb90b reads raft's keys when
+// it is empty.
 func (s *Log) migrateVote() error {
 	vote, err := s.Get([]byte(joinedVote))
 	if err != nil && err != raftboltdb.ErrKeyNotFound {
