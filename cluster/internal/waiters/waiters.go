@@ -1,5 +1,5 @@
 // Package waiters lets readers wait for a part of the replicated state, so that a write wakes only
-// those whom it concerns.
+// the readers that it concerns.
 package waiters
 
 import (
@@ -19,7 +19,7 @@ type List struct {
 	prefixLengths map[int]int // how many awaited prefixes have each length
 }
 
-// New returns the list of a state machine, whose [fsm.State.Announce] it calls.
+// New returns a list that subscribes to a state machine with [fsm.State.Announce].
 func New(state *fsm.State) *List {
 	l := &List{state: state, bySubject: map[fsm.Subject]map[waiter]bool{}, prefixLengths: map[int]int{}}
 	state.Announce(l.wake)
