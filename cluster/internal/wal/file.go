@@ -55,22 +55,23 @@ var ErrDamaged = errors.New("journal damaged")
 // file is one of the files of a journal.
 type file struct {
 	*os.File
-	count      int // of the files of the journal, if this is the first one
+	count      int // number of files in the journal; valid only in the first file
 	generation uint64
 	finished   bool // its entries are in the log store, or deleted
-	// last is the index of the last entry that the log store had when this file's had moved.  It is
-	// 0 if later entries may have been deleted since.
+	// last is the index of the last entry that the log store had after this file's entries were moved
+	// there.  It is 0 if later entries may have been deleted since.
 	last   uint64
-	cut    uint64 // the index from which on its entries are deleted, or 0
-	end    int64  // of the last record
+	cut    uint64 // entries from this index on are deleted; 0 if none are
+	end    int64  // byte offset after the last record
 	length int64
 }
 
-// location is where an entry is.
+// location is the position of an entry in a journal file.
 type location struct {
 	file     *file
 	at, size uint32
-	// The checksum of its record up to the entry, and with it.  So an entry can be checked alone.
+	// before and after are the record's running checksum before and after this entry, so that the
+	// entry can be verified alone.
 	before, after uint32
 }
 
@@ -125,9 +126,9 @@ func (f *file) readHeader() (err error) {
 	return nil
 }
 
-// scan returns the places of all entries, and the index of the first one.  The write that a crash
-// has interrupted may have left a part of a record.  Nothing was written after that part, so a
-// sound record behind it means damage.
+// scan returns the locations of all entries, and the index of the first one.  The write that a crash
+// has interrupted may have left a part of a record.  Nothing was written after that part, so a valid
+// record after it means damage.
 func (f *file) scan() (first uint64, places []location, err error) {
 	if f.finished {
 		return 0, nil, nil
@@ -148,7 +149,9 @@ func (f *file) scan() (first uint64, places []location, err error) {
 				return 0, nil, fmt.Errorf("%w: %s: entry at %d", ErrDamaged, f.Name(), f.end)
 			}
 			p := f.locationOf(body[:size(l)], f.end, sum)
-			places, body, sum = append(places, p), rest, p.after
+			places = append(places, p)
+			body = rest
+			sum = p.after
 			f.end += size(l)
 		}
 	}
@@ -172,12 +175,12 @@ func (f *file) scan() (first uint64, places []location, err error) {
 	return first, places, nil
 }
 
-// locationOf returns the place of an encoded entry.  sum is the checksum of its record so far.
+// locationOf returns the location of an encoded entry.  sum is the checksum of its record so far.
 func (f *file) locationOf(entry []byte, at int64, sum uint32) location {
 	return location{f, uint32(at), uint32(len(entry)), sum, crc32.Update(sum, castagnoli, entry)}
 }
 
-// read returns the entries at some places, which follow each other.  It is safe for concurrent use.
+// read returns the entries at consecutive locations.  It is safe for concurrent use.
 func (f *file) read(places ...location) ([]*raft.Log, error) {
 	start, last := places[0].at, places[len(places)-1]
 	b := make([]byte, last.at+last.size-start)
@@ -195,7 +198,7 @@ func (f *file) read(places ...location) ([]*raft.Log, error) {
 	return entries, nil
 }
 
-// record returns the entries of the record at a place, or nil if there is none.
+// record returns the entries of the record at a byte offset, or nil if there is none.
 func (f *file) record(b []byte, at int64) []byte {
 	if at+recordHeader > int64(len(b)) {
 		return nil
@@ -217,14 +220,13 @@ func (f *file) begin(generation uint64) error {
 	return f.writeHeader()
 }
 
-// finish notes that the entries are not needed any more, and which one is the last of the log
-// store, or 0.
+// finish durably marks the file's entries as obsolete. last is the log store's last index, or 0.
 func (f *file) finish(last uint64) error {
 	f.finished, f.last = true, last
 	return f.saveHeader()
 }
 
-// truncate gives the room of a finished file back.
+// truncate frees the disk space of a finished file.
 func (f *file) truncate() error {
 	f.length = headerBytes
 	return f.Truncate(headerBytes)
@@ -254,8 +256,8 @@ func (f *file) writeHeader() error {
 	return err
 }
 
-// encode returns the next record of the file, in the memory of room, and the places that its
-// entries will have.
+// encode builds the file's next record in the buffer room, and returns it with the future locations
+// of its entries.
 func (f *file) encode(room []byte, entries []*raft.Log) (record []byte, places []location) {
 	b := binary.LittleEndian.AppendUint64(append(room, make([]byte, 8)...), f.generation)
 	sum := crc32.Checksum(b[8:], castagnoli)
@@ -279,7 +281,7 @@ func (f *file) append(record []byte) error {
 	f.end += int64(len(record))
 	if f.end > f.length {
 		f.length = f.end
-		if len(record) < growBytes/8 { // else the zeros cost more than they save
+		if len(record) < growBytes/8 { // for large records, preallocation costs more than it saves
 			if err := f.grow(); err != nil {
 				return err
 			}
@@ -288,8 +290,8 @@ func (f *file) append(record []byte) error {
 	return host.SyncData(f.File)
 }
 
-// zeros are written at a time.  Linux keeps what one call has written in one piece of its cache (a
-// folio).  With pieces of 1 MB, each later write and sync took a fifth more of the processor.
+// zeros is the chunk with which files are preallocated.  It is small, because Linux caches the data
+// of one write call in one folio.  With 1 MB folios, each later write and sync took a fifth more CPU.
 var zeros [64 << 10]byte
 
 // grow adds zeros up to the next multiple of growBytes.

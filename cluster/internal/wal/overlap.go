@@ -34,9 +34,9 @@ type pendingWrite struct {
 	err     error // set before done is closed
 }
 
-// Begin waits for the previous write, and calls store in the background.  The entries, of which
-// there is at least one, follow each other without a gap.  The error is that of an earlier write:
-// after a failure nothing is written any more.
+// Begin waits for the previous write, and calls store in the background.  The entries must be
+// consecutive, and not empty.  The error is that of an earlier write: after a failure nothing is
+// written any more.
 func (w *Overlap) Begin(entries []*raft.Log, store func([]*raft.Log) error) error {
 	if err := w.Wait(); err != nil {
 		return err
@@ -86,8 +86,8 @@ func (w *Overlap) Err() error {
 	}
 }
 
-// Entry returns an entry that is being written, or nil.  Ask before the log store, which has the
-// entry by the time that the Writer forgets it.
+// Entry returns an entry that is being written, or nil.  Call it before reading the log store: in the
+// other order, a write that completes in between would hide the entry from both.
 func (w *Overlap) Entry(index uint64) *raft.Log {
 	p := w.pending.Load()
 	if p == nil || index-p.entries[0].Index >= uint64(len(p.entries)) { // a lower index wraps around

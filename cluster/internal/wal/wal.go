@@ -30,8 +30,8 @@ import (
 
 // limits say how large a journal gets.
 type limits struct {
-	// fileBytes is how many bytes of entries a file gets, unless one write has more.  As many of
-	// the latest entries are in memory.
+	// fileBytes is how many bytes of entries a file gets, unless one write has more.  It also limits
+	// the cache of recent entries.
 	fileBytes int64
 	files     int
 }
@@ -49,24 +49,26 @@ type Log struct {
 	store  Store
 	path   string
 	limits limits
-	// guard runs what the journal does in the background with the log store.
+	// guard wraps background writes to the log store.  It is nil in read-only mode and in Drain.
 	guard func(func() error) error
 
 	// writing is held while entries are written or deleted.  It guards what follows, and the files.
-	// A move in the background has the oldest file, spare and failed for itself, until moving.Wait.
+	// A move in the background owns the oldest file and the fields spare and failed until
+	// moving.Wait.
 	writing    chanlock.Mutex
-	files      []*file // by their number
-	active     *file   // gets new entries; nil if they begin another one
-	spare      []*file // those without entries
-	generation uint64  // the latest
-	record     []byte  // room for the next one
+	files      []*file // indexed by file number
+	active     *file   // receives new entries; nil if the next write must rotate
+	spare      []*file // files without entries
+	generation uint64  // the latest generation of any file
+	record     []byte  // buffer for the next record
 	moving     sync.WaitGroup
-	failed     error // of the last move
-	// unwritten is the error of a write, after which nobody knows what its file has.
+	failed     error // error of the last background move
+	// unwritten is the error of a failed write.  The file's content is then unknown, so later writes
+	// fail too.
 	unwritten error
 
 	mu sync.RWMutex // guards what follows
-	// places says where the entries are, from the one with the index first on, without a gap.
+	// locations holds the positions of consecutive entries, starting at the index first.
 	first     uint64
 	locations []location
 	// recent are the last entries, for followers that are a little behind, and recentBytes their
@@ -153,7 +155,8 @@ func (l *Log) open(flag int) error {
 		l.files = append(l.files, f)
 		known, l.generation = max(known, f.last), max(l.generation, f.generation)
 	}
-	// A flipped bit in the log store may hide its latest pages, which nothing else would tell.
+	// A flipped bit in the log store may hide its latest pages, and only this check would detect
+	// that.
 	last, err := l.store.LastIndex()
 	if err != nil {
 		return err
@@ -189,8 +192,8 @@ func (l *Log) open(flag int) error {
 // StoreLog implements [raft.LogStore].
 func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements [raft.LogStore].  The entries follow each other without a gap.  After one
-// could not be written the log takes no more of them.
+// StoreLogs implements [raft.LogStore].  The entries must be consecutive.  After a failed write, all
+// later calls fail.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
@@ -227,7 +230,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// maxKeptRecord is how much room is kept for the next record: enough for an event of 1 MiB.
+// maxKeptRecord is the largest buffer that is kept for the next record: enough for an event of 1 MiB.
 const maxKeptRecord = 2 << 20
 
 // rotate starts the next file.  If that is the last one that the limits allow, the entries of the
@@ -241,7 +244,7 @@ func (l *Log) rotate() (err error) {
 	case len(l.spare) > 0:
 	case len(l.files) < l.limits.files:
 		err = l.addFile()
-	default: // a crash has interrupted that move
+	default: // a crash interrupted the background move
 		err = l.moveOldest()
 	}
 	if err != nil {
@@ -277,7 +280,7 @@ func (l *Log) addFile() error {
 	return nil
 }
 
-// awaitMove waits until no entries move.
+// awaitMove waits for the background move, and returns its error.
 func (l *Log) awaitMove() error {
 	l.moving.Wait()
 	return l.failed
@@ -365,7 +368,7 @@ func (l *Log) DeleteRange(low, high uint64) error {
 	return fmt.Errorf("journal: entries %d to %d are in the middle of the log", low, high)
 }
 
-// deleteUpTo deletes the first entries, and leaves some.
+// deleteUpTo deletes a prefix of the log. high must be below the last index.
 func (l *Log) deleteUpTo(high uint64) error {
 	if err := l.deleteStored(0, high); err != nil {
 		return err
@@ -381,16 +384,18 @@ func (l *Log) deleteUpTo(high uint64) error {
 	return nil
 }
 
-// deleteFrom deletes the last entries.
+// deleteFrom deletes the entries from the index low on.
 func (l *Log) deleteFrom(low uint64) error {
 	for n := len(l.locations); n > 0 && l.next() > low; n = len(l.locations) {
 		f := l.locations[n-1].file
 		kept := slices.IndexFunc(l.locations, func(p location) bool { return p.file == f })
 		l.active = nil
 		if low > l.first+uint64(kept) {
-			f.cut, kept = low, int(low-l.first)
+			f.cut = low
+			kept = int(low - l.first)
 		} else {
-			f.finished, l.spare = true, append(l.spare, f)
+			f.finished = true
+			l.spare = append(l.spare, f)
 		}
 		l.unwritten = f.saveHeader()
 		if l.unwritten != nil {
@@ -418,8 +423,8 @@ func (l *Log) deleteStored(low, high uint64) error {
 	return l.store.DeleteRange(max(low, first), min(high, last))
 }
 
-// remember adds entries that are on the disk, from the one with the index first on.  entries is nil
-// for those of an earlier process.
+// remember indexes entries that are on disk, starting at the index first. entries is nil if an
+// earlier process wrote them.
 func (l *Log) remember(first uint64, places []location, entries []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -448,7 +453,7 @@ func (l *Log) keep(n int) {
 	l.locations, l.recent, l.recentBytes = l.locations[:n], nil, 0
 }
 
-// trimLocked drops entries from memory that are too many, or not in the journal any more.
+// trimLocked evicts cached entries that exceed the size limit, or have left the journal.
 func (l *Log) trimLocked() {
 	for len(l.recent) > len(l.locations) || l.recentBytes > l.limits.fileBytes {
 		l.recentBytes -= size(l.recent[0])
@@ -456,11 +461,11 @@ func (l *Log) trimLocked() {
 	}
 }
 
-// next returns the index after that of the journal's last entry.  The caller has mu, or is the only
-// one who changes the places.
+// next returns the index after the journal's last entry.  The caller holds mu, or is the only
+// goroutine that changes locations.
 func (l *Log) next() uint64 { return l.first + uint64(len(l.locations)) }
 
-// follows reports whether an entry with that index leaves no gap after those of the journal.
+// follows reports whether an entry with that index would continue the journal without a gap.
 func (l *Log) follows(index uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -479,7 +484,8 @@ func (l *Log) bounds() (first, last uint64) {
 
 // FirstIndex implements [raft.LogStore].
 func (l *Log) FirstIndex() (uint64, error) {
-	own, _ := l.bounds() // read first, since entries may move meanwhile
+	// Read the journal before the store, or entries that move in between would be missed in both.
+	own, _ := l.bounds()
 	stored, err := l.store.FirstIndex()
 	if own == 0 || stored == 0 {
 		return max(own, stored), err
@@ -489,13 +495,13 @@ func (l *Log) FirstIndex() (uint64, error) {
 
 // LastIndex implements [raft.LogStore].
 func (l *Log) LastIndex() (uint64, error) {
-	_, own := l.bounds() // read first, since entries may move meanwhile
+	// Read the journal before the store, as in FirstIndex.
+	_, own := l.bounds()
 	stored, err := l.store.LastIndex()
 	return max(own, stored), err
 }
 
-// GetLog implements [raft.LogStore].  The error is [ErrDamaged] if a file of the journal has
-// something else than what was written.
+// GetLog implements [raft.LogStore].  The error is [ErrDamaged] if a file of the journal is corrupt.
 func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 	for {
 		known, p := l.find(index)
@@ -511,13 +517,15 @@ func (l *Log) GetLog(index uint64, entry *raft.Log) error {
 			*entry = *read[0]
 			return nil
 		}
-		if _, now := l.find(index); now == p { // else the file has other entries by now
+		// The read holds no lock, so the entry may have moved and its file been reused.  The error
+		// counts only if the location is unchanged.
+		if _, now := l.find(index); now == p {
 			return err
 		}
 	}
 }
 
-// find returns an entry if it is in memory, and its place if it is in the journal.
+// find returns an entry if it is in memory, and its location if it is in the journal.
 func (l *Log) find(index uint64) (*raft.Log, location) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -536,7 +544,7 @@ func (l *Log) Close() error {
 	l.writing.Lock()
 	defer l.writing.Unlock()
 	var err error
-	if l.guard != nil { // else nothing may change
+	if l.guard != nil { // the log is not read-only
 		if err = l.empty(); err == nil {
 			err = l.shrink()
 		}
