@@ -6,7 +6,8 @@ import "slices"
 func (t *txn) command(c *Command) Result {
 	t.time = max(t.time, c.Time)
 	t.actor, t.reason = c.Actor, c.Reason
-	if t.swept != t.time && t.sessions.sweep(t.time) { // all commands of an entry have the same time
+	// All commands of an entry have the same time, so one complete sweep serves them all.
+	if t.swept != t.time && t.sessions.sweep(t.time) {
 		t.swept = t.time
 	}
 	t.forget()
@@ -150,7 +151,8 @@ func (t *txn) transact(c *Command) Result {
 		before.changes = new(slices.Clip(*t.changes))
 	}
 	mark := t.entries.edit
-	t.edit(0) // before must stay as it is
+	// Disable in-place edits, which would also change the rollback copy in before.
+	t.edit(0)
 	t.lease = c.Lease.ID
 	for i := range c.Steps {
 		if r := t.do(&c.Steps[i]); r.Code != OK {
@@ -196,7 +198,7 @@ func (t *txn) startNode(id string, incarnations []uint64) Code {
 		return NodeRemoved
 	}
 	latest, started := t.incarnations.get(id)
-	if len(incarnations) == 0 || started && !slices.Contains(incarnations, latest) {
+	if len(incarnations) == 0 || (started && !slices.Contains(incarnations, latest)) {
 		return NodeSuperseded
 	}
 	if next := incarnations[len(incarnations)-1]; !started || next != latest {

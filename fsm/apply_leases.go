@@ -19,7 +19,9 @@ func (t *txn) endLeases(ids []string) int {
 			continue
 		}
 		n++
-		t.leases = t.leases.remove(id) // first, so that keep ignores what is removed next
+		// Remove the lease first, so that keep does not update it for each item that is removed
+		// below.
+		t.leases = t.leases.remove(id)
 		for _, k := range l.kept.all() {
 			switch k.kind {
 			case keptEntry:
@@ -113,7 +115,7 @@ func (t *txn) setClaims(old Lock, claims []Claim) {
 func (c *Condition) holds(v *View) bool {
 	if c.Lock {
 		l, ok := v.locks.get(c.Name)
-		return ok && l.Holder().Fence == c.Revision || !ok && c.Revision == 0
+		return (ok && l.Holder().Fence == c.Revision) || (!ok && c.Revision == 0)
 	}
 	if e, ok := v.entries.get(c.Name); ok {
 		return c.Revision == e.Modified

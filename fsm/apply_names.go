@@ -10,7 +10,7 @@ func (t *txn) register(c *Command) Code {
 	groups := groupsOf(tags)
 	asMember := slices.Contains(groups, c.Name)
 	isEntry := false
-	if c.Safe { // otherwise an entry is overwritten, and searching for it is most of the work
+	if c.Safe { // only Safe needs this lookup, which is most of the work
 		_, isEntry = t.entries.get(c.Name)
 	}
 	_, isGroup := t.groups.get(c.Name)
@@ -90,7 +90,7 @@ func (t *txn) setTags(name string, tags []string) Code {
 	return OK
 }
 
-// anyIsEntry reports whether one of the names cannot be that of a group.
+// anyIsEntry reports whether one of the group names is reserved, or taken by an entry.
 func (t *txn) anyIsEntry(groups []string) bool {
 	return slices.ContainsFunc(groups, func(name string) bool {
 		_, ok := t.entries.get(name)
@@ -187,7 +187,7 @@ func (t *txn) join(group string, m Member) {
 	var before *Member // a copy, since changes outlive the slice
 	if found {
 		before = new(old.Members[i])
-		if before.sameServer(&m) && (before.Health == Alive || before.IsDrained() && m.IsDrained()) {
+		if before.sameServer(&m) && (before.Health == Alive || (before.IsDrained() && m.IsDrained())) {
 			return
 		}
 		t.keep(memberOf(group, m.ID), before.Lease, m.Lease)
@@ -195,7 +195,7 @@ func (t *txn) join(group string, m Member) {
 		g.Members[i] = m
 	} else {
 		t.keep(memberOf(group, m.ID), "", m.Lease)
-		// Clip makes Insert copy the slice: others read the old one.
+		// Clip makes Insert copy the slice: earlier views still read the old one.
 		g.Members = slices.Insert(slices.Clip(g.Members), i, m)
 	}
 	g.Version = t.revision
@@ -211,7 +211,7 @@ func (t *txn) leave(group, id string, byTag bool) int {
 		return 0
 	}
 	i, found := old.find(id)
-	if !found || byTag && !old.Members[i].ByTag {
+	if !found || (byTag && !old.Members[i].ByTag) {
 		return 0
 	}
 	m := old.Members[i]
@@ -265,10 +265,11 @@ func (t *txn) judge(v *Verdict) int {
 		return 0
 	}
 	m := old.Members[i]
-	if !(Member{Health: v.Health, Reason: v.Reason}).IsDead() && t.isDrained(v.Group, v.Member) {
+	saysDead := (Member{Health: v.Health, Reason: v.Reason}).IsDead()
+	if !saysDead && t.isDrained(v.Group, v.Member) {
 		v = &Verdict{v.Group, v.Member, v.Joined, Suspect, drainedReason}
 	}
-	if m.Joined != v.Joined || m.Health == v.Health && m.Reason == v.Reason {
+	if m.Joined != v.Joined || (m.Health == v.Health && m.Reason == v.Reason) {
 		return 0
 	}
 	if v.Health == Alive && m.Health != Alive {

@@ -34,7 +34,7 @@ func (t *txn) subscribe(c *Subscriber) int {
 	return len(s.Patterns) - before
 }
 
-// subscribedBy returns the command's actor, if the state may keep it.
+// subscribedBy returns the command's actor, or "" before format 3, which cannot store it.
 func subscribedBy(t *txn) string {
 	if t.format < 3 {
 		return ""
@@ -52,7 +52,7 @@ func (t *txn) own(s *Subscriber, owner string) {
 // unsubscribe removes patterns, or all if none are named, and returns how many it removed.
 func (t *txn) unsubscribe(uri string, patterns []string, ifModified uint64) int {
 	old, ok := t.subscribers.get(uri)
-	if !ok || ifModified != 0 && ifModified != old.Modified {
+	if !ok || (ifModified != 0 && ifModified != old.Modified) {
 		return 0
 	}
 	s := *old

@@ -142,7 +142,8 @@ func (t topicTxn) append(c *Command, checksDelays bool) (r Result) {
 			continue
 		}
 		t.appendNew(&changed, &s, Event{ID: e.ID, Key: e.Key, Data: e.Data})
-		r.Count, r.Number = r.Count+1, changed.Last
+		r.Count++
+		r.Number = changed.Last
 		if e.ID != "" {
 			t.eventIDs.add(idKey(old.Created, e.ID), changed.Last)
 		}
@@ -159,8 +160,9 @@ func (t topicTxn) append(c *Command, checksDelays bool) (r Result) {
 	return r
 }
 
-// AppendWhileFull returns the result that a command with events would have, if topics
-// refuse events for a full disk.  It then stores nothing, and succeeds only as a retry.
+// AppendWhileFull computes the result of a command with events, without changing the state, while
+// topics refuse events because a disk is full.  Only a retry of an earlier append succeeds. full is
+// false if topics accept events.
 func (v *View) AppendWhileFull(c *Command) (r Result, full bool) {
 	if v.FullNode() == "" {
 		return r, false
@@ -191,7 +193,7 @@ func (t topicTxn) appendNew(topic *Topic, s *Segment, e Event) {
 	start := len(t.events)
 	t.events = AppendEvent(t.events, &e)
 	added := t.events[start:]
-	w.Data = t.events[start-len(w.Data):] // what it had comes just before
+	w.Data = t.events[start-len(w.Data):] // the write's earlier data directly precedes the new event
 	s.Last, s.Ended = topic.Last, t.time
 	s.Bytes += uint64(len(added))
 	s.Sum = crc32.Update(s.Sum, castagnoli, added)
@@ -246,7 +248,7 @@ func (t topicTxn) purge(name string, before uint64) Result {
 	return Result{Count: int(changed.First - old.First)}
 }
 
-// expire drops the events of all topics that are too old, and returns from how many topics.
+// expire drops the events of all topics that are too old, and returns the number of topics affected.
 func (t topicTxn) expire() (n int) {
 	for _, old := range t.topics.all() {
 		if !old.Expired(t.time) {
@@ -341,13 +343,13 @@ func (t topicTxn) acknowledge(c *Command) Code {
 	return code
 }
 
-// settle acknowledges events in the copy of a cursor, and stores that.
+// settle acknowledges events in changed, which must be a copy of the cursor, and stores it.
 func (t topicTxn) settle(old *Topic, changed *Cursor, events []Range) {
 	scheduled := changed.Schedule.Len()
 	for _, r := range events {
 		changed.Schedule.removeIn(t.topics.edit, r, false)
 	}
-	changed.Next = max(changed.Next, old.First) // what is gone needs no acknowledgement
+	changed.Next = max(changed.Next, old.First) // dropped events need no acknowledgement
 	changed.acknowledge(events, old.Last)
 	t.forgetFailures(changed, Range{First: 0, Last: changed.Next - 1})
 	t.forgetFailures(changed, events...)

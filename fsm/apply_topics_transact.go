@@ -17,11 +17,11 @@ func (t topicTxn) transactTopics(c *Command) Result {
 		return Result{Code: DiskFull, Text: node}
 	}
 	for _, step := range c.Steps {
-		step.Expect = 0 // it has held before the first step
+		step.Expect = 0 // checkStep has verified it, and earlier steps may have appended since
 		if step.Kind == KindAck {
 			t.acknowledge(&step)
 		} else {
-			t.append(&step, false) // its events are committed already, so no delay may hold them back
+			t.append(&step, false) // the events are committed already, so the limits on delays must not refuse them
 		}
 	}
 	return Result{Count: len(c.Steps)}

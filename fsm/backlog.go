@@ -8,11 +8,11 @@ import (
 
 // Backlog describes the events that a cursor has not acknowledged.
 type Backlog struct {
-	Ready   uint64 // events that can be delivered, or have been
+	Ready   uint64 // events that are deliverable, or delivered and not acknowledged
 	Waiting uint64 // events that wait for their time, or for a retry
 	// Oldest is the offset of the first ready event that is not in the cursor's [Schedule], or 0.
 	Oldest uint64
-	// DueSince is the time of the first ready event that is in it, or 0.
+	// DueSince is the due time of the first ready event in the [Schedule], or 0.
 	DueSince int64
 }
 
@@ -82,7 +82,7 @@ func (t *Topic) countUnscheduled(c *Cursor) uint64 {
 // IsPending reports whether a cursor has yet to acknowledge an event, and can still get it.
 func (t *Topic) IsPending(c *Cursor, number uint64) bool {
 	isRetained := t.First <= number && number <= t.Last
-	return c.Schedule.has(number) || isRetained && !c.HasPassed(number)
+	return c.Schedule.has(number) || (isRetained && !c.HasPassed(number))
 }
 
 // NextUnscheduled returns the first offset from number on that is neither acknowledged nor in the

@@ -75,7 +75,7 @@ type Change struct {
 // view sees.
 type history struct {
 	changes []Change
-	floor   uint64 // revision; changes up to this one may be missing
+	floor   uint64 // changes up to this revision may be missing
 }
 
 func (h *history) add(c Change) {

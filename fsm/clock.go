@@ -4,9 +4,10 @@ import "slices"
 
 // setClock runs a KindSetClock.  Nothing expires by it: a step of the clock is not elapsed time.
 //
-// A step forward moves the timestamps along by which events and sessions expire.  Timestamps that
-// users see stay, because they were right.  A step backward clamps every timestamp that would lie in
-// the future, so that it starts to age now.  The timestamps in the files of events never change.
+// A step forward also advances the timestamps that determine when events and sessions expire.
+// Timestamps that users see stay, because they were right.  A step backward clamps every timestamp
+// that would lie in the future, so that it starts to age now.  The timestamps in the files of events
+// never change.
 func (t *txn) setClock(to int64) {
 	defer t.edit(t.entries.edit)
 	t.edit(0) // the loops below change the trees that they iterate over
@@ -27,7 +28,7 @@ func (t *txn) moveExpiry(move func(at int64) int64) {
 			moved := *s
 			moved.Begun, moved.Ended = move(s.Begun), move(s.Ended)
 			if topic.Limits.Age == 0 && moved.Ended > s.Ended {
-				continue // it does not expire, and lag is measured by these times
+				continue // without an age limit the times only measure lag, so they stay
 			}
 			topic.segments = topic.segments.put(first, &moved)
 		}

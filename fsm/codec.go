@@ -22,9 +22,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 const crcBytes = 4
 
-// EncodeEntry packs commands into one log entry: version, commands, and a CRC-32C of both.  Of each
-// command it packs the fields that its kind uses.  There must be at least one command.  An error
-// that wraps [ErrUnknownCommand] says that DecodeEntry would not take the entry.
+// EncodeEntry packs commands into one log entry: version, commands, and a CRC-32C of both.  It packs
+// only the fields that each command's kind uses.  There must be at least one command.  An error that
+// wraps [ErrUnknownCommand] says that DecodeEntry would reject the entry.
 //
 // EncodeEntry packs a KindRemoveMatching, so that a follower can send it to the leader in this
 // form.  [State.Apply] refuses it.
@@ -34,7 +34,7 @@ func EncodeEntry(commands []Command) ([]byte, error) {
 		return nil, err
 	}
 	e := newEncoder()
-	e.buf.Grow(size) // so that large events are copied once
+	e.buf.Grow(size) // avoids copying large events again as the buffer grows
 	e.buf.WriteByte(entryVersion)
 	e.array(len(commands))
 	for i := range commands {
@@ -47,7 +47,7 @@ func EncodeEntry(commands []Command) ([]byte, error) {
 	return binary.BigEndian.AppendUint32(entry, crc32.Checksum(entry, castagnoli)), nil
 }
 
-// EntrySize returns the length of what [EncodeEntry] returns for commands, or its error.  It copies
+// EntrySize returns the size of the entry that [EncodeEntry] would return, or the error.  It copies
 // nothing.
 func EntrySize(commands []Command) (int, error) {
 	if len(commands) == 0 {
@@ -315,7 +315,7 @@ func codeFields(c coder, cmd *Command) {
 	}
 }
 
-// codeHeader begins the array of fields.  After the header follow n more.
+// codeHeader begins a command's array of fields. n is the number of fields after the header.
 func codeHeader(c coder, cmd *Command, n int) {
 	c.fields(headerFields + n)
 	c.int(&cmd.Time)
@@ -333,7 +333,7 @@ func codeCondition(c coder, x *Condition) {
 	c.uint(&x.Revision)
 }
 
-// codeStep codes a command inside of a KindTransact, which cannot be one itself.
+// codeStep codes a step of a KindTransact.  Transactions cannot be nested.
 func codeStep(c coder, cmd *Command) { codeStepIf(c, cmd, Kind.isStep) }
 
 // codeTopicStep codes a command inside of a KindTransactTopics.

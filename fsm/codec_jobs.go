@@ -1,6 +1,6 @@
 package fsm
 
-// codeJobsHeader begins a command of format 8 about a cursor.  After it follow n more fields.
+// codeJobsHeader begins a command of format 8 about a cursor.  n is the number of fields that follow.
 func codeJobsHeader(c coder, cmd *Command, n int) {
 	if cmd.Cursor == nil {
 		cmd.Cursor = &Cursor{}

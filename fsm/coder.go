@@ -111,8 +111,8 @@ func (s *sizer) fail(err error) {
 	}
 }
 
-// head counts the shortest form of a number or a length.  One below small fits into the byte that
-// tells the type.  Others follow that byte, in 1, 2, 4 or 8 bytes.
+// head counts the shortest form of a number or a length.  A value below small fits into the type
+// byte.  Larger values follow that byte, in 1, 2, 4 or 8 bytes.
 func (s *sizer) head(n, small uint64) {
 	s.size++
 	switch {
@@ -138,7 +138,7 @@ func (s *sizer) int(n *int64) {
 
 func (s *sizer) fields(n int) {
 	if n >= 16 {
-		n = max(n, math.MaxUint16) // arrays have no length of one byte
+		n = max(n, math.MaxUint16) // msgpack has no array header with a one-byte length
 	}
 	s.head(uint64(n), 16)
 }
@@ -156,7 +156,7 @@ func (s *sizer) strs(list *[]string) { codeList(s, list, 1, coder.str) }
 // stack.
 type decoder struct {
 	data []byte
-	r    *bytes.Reader // over data
+	r    *bytes.Reader // reads data
 	dec  *msgpack.Decoder
 	err  error
 	last string // previous string of a list: most entries have the same tag as their predecessor
@@ -201,7 +201,7 @@ func (d *decoder) str(s *string) {
 	}
 }
 
-// bytes does not copy: *b is a part of what is read.
+// bytes does not copy: *b aliases the input.
 func (d *decoder) bytes(b *[]byte) { *b = d.raw("bytes") }
 
 // raw returns the next string or bytes.
@@ -289,7 +289,7 @@ func decodeTo[T any](d *decoder, to *T, decode func() (T, error)) {
 	*to = v
 }
 
-// codeOptional codes what a pointer points to as a list of one, and nil as an empty one.
+// codeOptional codes a pointer as a list with one element, or as an empty list if it is nil.
 func codeOptional[T any](c coder, p **T, code func(coder, *T)) {
 	n := 0
 	if *p != nil {

@@ -22,13 +22,13 @@ const (
 	KindRemoveMatching Kind = 5
 	// KindSetTags uses Name and Tags, which replace the tags.
 	KindSetTags Kind = 6
-	// KindJoin uses Name, which is the group, and of Member the ID (empty means the URI), URI, Zone
+	// KindJoin uses Name, which is the group, and Member's fields ID (empty means the URI), URI, Zone
 	// and Weight.  It creates or updates the member, and marks it alive.
 	KindJoin Kind = 7
 	// KindLeave uses Name, which is the group, and Member.ID.  If an entry's tag made the member,
 	// the entry stays.  Counts 1 if it was a member.
 	KindLeave Kind = 8
-	// KindHealth uses Verdicts.  Counts those that changed something.
+	// KindHealth uses Verdicts.  Counts the verdicts that changed something.
 	KindHealth Kind = 9
 	// KindPutNode uses Node, without Removed.
 	KindPutNode Kind = 10
@@ -43,7 +43,7 @@ const (
 	// patterns; none means all.  A subscriber is removed with its last pattern.  Counts the removed
 	// patterns.
 	KindUnsubscribe Kind = 14
-	// KindAssign uses Assignments.  Counts those that changed something.
+	// KindAssign uses Assignments.  Counts the assignments that changed something.
 	KindAssign Kind = 15
 	// KindStartNode uses Node.ID and Incarnations.  A process sends it at its start, to claim the
 	// node.
@@ -51,7 +51,8 @@ const (
 	// KindJoinPrimary is like KindJoin, and sets [Member].Primary.
 	KindJoinPrimary Kind = 17
 	// KindRegisterAll does what KindRegister does for each of Registrations, in their order, until
-	// one is refused.  Counts those before it; Result.Code is that of the refused one.
+	// one is refused.  Counts the successful registrations.  Result.Code is the reason for the
+	// refusal.
 	KindRegisterAll Kind = 18
 	// KindLeaveDead uses Verdicts and Safe.  It removes each member that a verdict names, if the
 	// member is still suspect and has not rejoined since.  With Safe it spares the last member of a
@@ -87,7 +88,7 @@ const (
 	// there is one, and is removed when the lease ends.
 	KindTransact Kind = 26
 
-	// The kinds below are of format 2.  Their names are those of topics, which have their own
+	// The kinds below are of format 2.  Their Name and Names refer to topics, which have their own
 	// namespace.
 
 	// KindPutTopic uses Name, Limits and Settings.  It creates the topic, or updates these fields.
@@ -103,11 +104,11 @@ const (
 	// KindExpire drops the events of all topics that are older than [Limits].Age.  Counts the
 	// affected topics.
 	KindExpire Kind = 31
-	// KindPutCursor uses Name, and of Cursor all but Created and Acked.  It creates the cursor, or
-	// changes its settings.  Next applies only to a new one; 0 means the next event to be appended.
+	// KindPutCursor uses Name, and all fields of Cursor except Created and Acked.  It creates the
+	// cursor, or changes its settings.  Next applies only to a new cursor; 0 means the next event to
+	// be appended.
 	KindPutCursor Kind = 32
-	// KindAck uses Name, and of Cursor the Name and Acked, which are the events that were
-	// acknowledged.
+	// KindAck uses Name, Cursor.Name and Cursor.Acked, which lists the events to acknowledge.
 	KindAck Kind = 33
 	// KindRemoveCursor uses Name and Cursor.Name.  Counts 1 if there was one.
 	KindRemoveCursor Kind = 34
@@ -130,9 +131,10 @@ const (
 
 	// KindExpireLeases is like KindEndLeases, and remembers the groups that end: [View.ExpiredGroups].
 	KindExpireLeases Kind = 39
-	// KindDrainMember and KindResumeMember use Name, which is the group, and Member.ID.  They take the
-	// member out of service and put it back.  A drained member stays so if it rejoins within a day.  The
-	// code is [UnknownName] without such a member, and [ConditionFailed] if no other could take its calls.
+	// KindDrainMember and KindResumeMember use Name, which is the group, and Member.ID.  They take
+	// the member out of service and put it back.  A drained member stays so if it rejoins within a
+	// day.  The code is [UnknownName] without such a member, and [ConditionFailed] if no other member
+	// could take its calls.
 	KindDrainMember  Kind = 40
 	KindResumeMember Kind = 41
 
@@ -143,18 +145,19 @@ const (
 	KindTransactTopics Kind = 42
 
 	// KindFailEvents is of format 7.  It uses Name, Cursor.Name and Failures.  It stores each failure
-	// that is newer than the stored one of its event, until that event is acknowledged.  Counts them.
+	// that supersedes its event's stored failure, until that event is acknowledged.  Counts them.
 	KindFailEvents Kind = 43
 
-	// KindClaimLock and KindUnclaimLock are of format 7.  They are KindLock and KindUnlock with Claim,
-	// which tells apart the callers that share a lease; the older kinds count as an empty Claim.  A lease
-	// has one claim of a lock at most.  While that is another caller's, locking is refused with
-	// [LockHeld], and unlocking does nothing.  KindUnclaimLock may be a step of KindTransact.
+	// KindClaimLock and KindUnclaimLock are of format 7.  They are KindLock and KindUnlock with
+	// Claim, which tells apart the callers that share a lease; the older kinds count as an empty
+	// Claim.  A lease has one claim of a lock at most.  While that claim belongs to another caller,
+	// locking is refused with [LockHeld], and unlocking does nothing.  KindUnclaimLock may be a step
+	// of KindTransact.
 	KindClaimLock   Kind = 44
 	KindUnclaimLock Kind = 45
 
 	// The kinds below are of format 8.  Those that use Cursor.Created are refused with [OtherCursor]
-	// unless it is that of the cursor, or 0.
+	// unless it matches the stored cursor, or is 0.
 
 	// KindAppendDelayed is KindAppend with [NewEvent].Delay.  It is refused by [Topic.CheckDelays], except
 	// as a step of KindTransactTopics.  The delays count from the time in Number, or from now if that is 0.
@@ -164,13 +167,14 @@ const (
 	// KindFailJobs is KindFailEvents with Cursor.Created and [Failure].Running.  It puts an event that is
 	// retried into the cursor's [Schedule], and stores no failure for it.
 	KindFailJobs Kind = 48
-	// KindBury uses Name, of Cursor the Name, Created and Dead, one of Events without its ID, Letter and
-	// Expect.  It appends a dead letter to the topic Cursor.Dead, and acknowledges the event Letter.Number.
-	// It does nothing unless that event is pending, and Expect is its [Scheduled.Life].  Counts the letter.
+	// KindBury uses Name, Cursor (Name, Created and Dead), Events (exactly one, without its ID),
+	// Letter and Expect.  It appends a dead letter to the topic Cursor.Dead, and acknowledges the
+	// event Letter.Number.  It does nothing unless that event is pending, and Expect is its
+	// [Scheduled.Life].  Counts the letter.
 	KindBury Kind = 49
-	// KindRequeue uses Name, of Cursor the Name, Created and Dead, Requeues, and Number, which is
-	// [Topic].Created of Cursor.Dead.  It schedules the events of those letters that are still dead, with
-	// no attempts.  Counts them.
+	// KindRequeue uses Name, Cursor (Name, Created and Dead), Requeues, and Number, which is
+	// [Topic].Created of Cursor.Dead.  It schedules the events of those letters that are still dead,
+	// and resets their delivery attempts.  Counts them.
 	KindRequeue Kind = 50
 
 	lastKind = KindRequeue
@@ -210,7 +214,7 @@ const reservedName = "Pyro.NameServer"
 // group's name.
 const groupTag = "group:"
 
-// primarySuffix ends such a tag if the member wants to be [Member].Primary.
+// primarySuffix ends a group tag if the member wants to be [Member].Primary.
 const primarySuffix = ":primary"
 
 // Command is one change of the state.  Each entry of the log holds one or more of them.
@@ -328,8 +332,8 @@ const (
 	ConditionFailed Code = 7
 	// LeaseEnded refuses a KindLock or KindTransact with a lease that has ended, or never existed.
 	LeaseEnded Code = 8
-	// LockHeld refuses a KindLock with Safe, and any claim of a lease that has one for another caller.
-	// Result.Text is the id of the lease that has the lock.
+	// LockHeld refuses a KindLock with Safe, and any claim of a lease that already claims the lock
+	// for another caller.  Result.Text is the id of the lease that has the lock.
 	LockHeld Code = 9
 	// FormatNeeded refuses a command of a format that the state does not have yet.
 	FormatNeeded Code = 10
@@ -354,8 +358,8 @@ type Result struct {
 	Code     Code
 	Count    int
 	Revision uint64 // revision of the command; 0 with the code Forgotten
-	Text     string // for KindInit, the cluster's id; see also the codes
-	Number   uint64 // for KindAppend, the offset of the last event
+	Text     string // the cluster's id after KindInit; see also the codes
+	Number   uint64 // the offset of the last event after KindAppend
 }
 
 // Registration is one of the names that a KindRegisterAll registers.

@@ -13,7 +13,7 @@ const (
 	// event broker delivers no new ones.  It leaves room for retries while MaxDelayed events wait.
 	MaxScheduled = 2 * MaxDelayed
 
-	// leastSweep is how many delays that are over a command removes from its topic, if there are as many.
+	// leastSweep is the minimum batch size in which a command removes elapsed delays from its topic.
 	leastSweep = 64
 )
 
@@ -21,7 +21,7 @@ const (
 // after it.
 func (v *View) SchedulesJobs() bool { return v.format >= jobsFormat }
 
-// Delayed returns the number of events that are not due at a time.
+// Delayed returns the number of events that are not due at the time now.
 func (t *Topic) Delayed(now int64) int {
 	return t.delays.Len() - t.delays.countDue(now, t.delays.Len())
 }
@@ -68,13 +68,13 @@ func (t topicTxn) delay(topic *Topic, keys []string) {
 	topic.changeSchedules(addTo)
 }
 
-// sweepDelays forgets some delays that are over, and at least as many as a command adds or
-// acknowledges.  To forget all at once could stall the log.
+// sweepDelays removes a batch of elapsed delays, no smaller than the number of events that the
+// command adds or acknowledges.  Removing all at once could stall the log.
 func (t topicTxn) sweepDelays(topic *Topic, events int) {
 	topic.delays.removeDue(t.topics.edit, t.time, max(events, leastSweep))
 }
 
-// unschedule forgets the times of events that a topic has dropped.
+// unschedule removes the events that a topic has dropped from its schedules, except requeued ones.
 func (t topicTxn) unschedule(topic *Topic, dropped Range) {
 	remove := func(s *Schedule) { s.removeIn(t.topics.edit, dropped, true) }
 	remove(&topic.delays)

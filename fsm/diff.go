@@ -19,7 +19,7 @@ func changedKeys[V comparable](old, now tree[string, V]) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		addedOrChanged := func(key string, value V) bool {
 			before, ok := old.get(key)
-			return ok && before == value || yield(key)
+			return (ok && before == value) || yield(key)
 		}
 		removed := func(key string, _ V) bool {
 			_, ok := now.get(key)

@@ -29,7 +29,8 @@ func (v *View) quorumHasRoom() bool {
 	if _, noRoom := v.documents.get(NoRoomDocument); noRoom || v.format < QuorumRoomFormat {
 		return false
 	}
-	// Disks of one size fill up together.  The count stops events then, without waiting for the leader.
+	// Disks of equal size fill up together.  Counting the nodes here stops events at once, before the
+	// leader writes NoRoomDocument.
 	nodes, withRoom := 0, 0
 	for id, n := range v.nodes.all() {
 		if n.Removed {

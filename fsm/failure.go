@@ -14,12 +14,13 @@ import (
 const (
 	failuresFormat = 7
 	// failuresPrefix is followed by [Cursor].Created and the offset.  The text is the number of
-	// attempts, and then the delay in nanoseconds if a retry was requested, or after runningWord.
+	// attempts, and then the delay in nanoseconds if a retry was requested.  For a running attempt,
+	// runningWord precedes the delay.
 	failuresPrefix = "event-failure/"
 	runningWord    = "running "
 )
 
-// Failure says that the delivery attempts of an event have failed so far.
+// Failure records the failed delivery attempts of an event.
 type Failure struct {
 	Number   uint64 // offset of the event
 	Attempts int
@@ -28,8 +29,9 @@ type Failure struct {
 	// may still be at work.
 	Retry bool
 	Delay time.Duration
-	// Running says that only the attempts before the last one have failed.  A new leader keeps the event
-	// for Delay, for the subscriber that works on it.  Delay is 0 if that one has released it.
+	// Running means that the last attempt is still in progress, and only the earlier ones have
+	// failed.  A new leader reserves the event for its subscriber for the duration Delay.  Delay is 0
+	// if the subscriber has released the event.
 	Running bool
 }
 
@@ -81,8 +83,8 @@ var everyOffset = Range{First: 0, Last: math.MaxUint64}
 // KeepsFailures reports whether the state has the format that takes [KindFailEvents].
 func (v *View) KeepsFailures() bool { return v.format >= failuresFormat }
 
-// Failures yields the failures of a cursor's events that were stored after a revision, by offset.
-// Each comes with the time at which it was stored, in nanoseconds since 1970.
+// Failures yields the failures of a cursor's events that were stored after a revision, sorted by
+// offset.  Each comes with the time at which it was stored, in nanoseconds since 1970.
 func (v *View) Failures(c *Cursor, after uint64) iter.Seq2[Failure, int64] {
 	return func(yield func(Failure, int64) bool) {
 		if !v.hasFailures() {
@@ -96,8 +98,8 @@ func (v *View) Failures(c *Cursor, after uint64) iter.Seq2[Failure, int64] {
 	}
 }
 
-// hasFailures reports whether any cursor has a failure.  It allocates no name, since every
-// acknowledgement asks.
+// hasFailures reports whether any cursor has a failure.  It does not allocate, since it runs for
+// every acknowledgement.
 func (v *View) hasFailures() bool {
 	for name := range v.documents.from(failuresPrefix) {
 		return strings.HasPrefix(name, failuresPrefix)
@@ -122,7 +124,8 @@ func (t topicTxn) fail(c *Command) (r Result) {
 	if code != OK {
 		return Result{Code: code}
 	}
-	// If every event fails, no acknowledgement ever removes the failures of those that retention drops.
+	// Remove the failures of events that retention has dropped.  Acknowledgements do that too, but
+	// there are none if every event fails.
 	t.forgetFailures(cursor, Range{First: 0, Last: topic.First - 1})
 	changed := *cursor
 	for _, f := range c.Failures {
@@ -149,12 +152,12 @@ func (t topicTxn) isNewFailure(c *Cursor, f Failure) bool {
 	return !exists || f.supersedes(failureOf(stored))
 }
 
-// scheduleRetry moves an event into the schedule of a cursor's copy.
+// scheduleRetry moves an event into the schedule of c, which must be a copy of the stored cursor.
 func (t topicTxn) scheduleRetry(c *Cursor, f Failure) {
 	x, _ := c.Schedule.Get(f.Number)
 	x.Due, x.Attempts = t.time+int64(f.Delay), f.Attempts
 	if c.Tries > 0 && f.Attempts >= c.Tries {
-		x.Due = t.time // it goes to the dead-letter topic
+		x.Due = t.time // no attempts are left, so the event is due for the dead-letter topic now
 	}
 	c.Schedule.put(t.topics.edit, f.Number, x)
 	t.documents = t.documents.remove(failureName(c, f.Number))

@@ -8,16 +8,19 @@ import (
 	"strings"
 )
 
-// From format 5 on, two marks outlive a group's members.  They are stored as documents, so that a
-// snapshot needs no new records, and make no [Change] of their own.
+// From format 5 on, the state marks expired groups and drained members, and these marks outlive the
+// members.  They are stored as documents, so that a snapshot needs no new records, and make no
+// [Change] of their own.
 const (
-	marksFormat   = 5
-	marksPrefix   = "group-mark/"
-	expiredPrefix = marksPrefix + "expired/" // and the group; the text is the URI of its last member
-	drainedPrefix = marksPrefix + "drained/" // and the quoted group, and the member; the text is the group
+	marksFormat = 5
+	marksPrefix = "group-mark/"
+	// expiredPrefix is followed by the group's name.  The text is the URI of its last member.
+	expiredPrefix = marksPrefix + "expired/"
+	// drainedPrefix is followed by the quoted group name and the member's id.  The text is the group.
+	drainedPrefix = marksPrefix + "drained/"
 
 	markAge    = 24 * 3600e9 // nanoseconds after which the mark of an absent group or member ends
-	maxExpired = 1000        // groups that are remembered; the oldest make room
+	maxExpired = 1000        // the most expired groups that are remembered; the oldest are evicted
 
 	drainedReason = "drained by an operator"
 )
@@ -25,17 +28,19 @@ const (
 // ExpiredGroup is a group whose last member did not leave, but lost its lease.
 type ExpiredGroup struct {
 	Name       string
-	LastMember string // its URI
-	Since      int64  // in nanoseconds since 1970
+	LastMember string // URI of the last member
+	Since      int64  // time of expiry, in nanoseconds since 1970
 }
 
-// ExpiredGroups yields, by name, the groups that expired in the day before now, and whose names have
-// been neither used nor removed since.
+// ExpiredGroups yields, sorted by name, the groups that expired in the day before now, and whose
+// names have been neither used nor removed since.
 func (v *View) ExpiredGroups(now int64) iter.Seq[ExpiredGroup] {
 	return func(yield func(ExpiredGroup) bool) {
 		for d := range v.Documents(expiredPrefix) {
 			g := ExpiredGroup{d.Name[len(expiredPrefix):], d.Text, d.Time}
-			_, served := v.groups.get(g.Name) // before the format was raised again, after a restore
+			// After a restore, a group may return before the format is raised again, and keep a stale
+			// mark.
+			_, served := v.groups.get(g.Name)
 			if !served && now-g.Since < markAge && !yield(g) {
 				return
 			}
@@ -110,9 +115,12 @@ func (t *txn) sweepMarks() {
 		ended := t.time-d.Time >= markAge
 		if id, drained := strings.CutPrefix(d.Name, drainedMark(d.Text, "")); drained {
 			ended = !t.isDrained(d.Text, id)
-		} else if expired++; expired > maxExpired {
-			ended = true
-			t.touch(Subject{Kind: AboutName, Name: strings.TrimPrefix(d.Name, expiredPrefix)})
+		} else {
+			expired++
+			if expired > maxExpired {
+				ended = true
+				t.touch(Subject{Kind: AboutName, Name: strings.TrimPrefix(d.Name, expiredPrefix)})
+			}
 		}
 		if ended {
 			t.documents = t.documents.remove(d.Name)
@@ -131,8 +139,8 @@ func (t *txn) isDrained(group, id string) bool {
 	return present || t.time-d.Time < markAge
 }
 
-// renewDrained keeps the mark of a member that joins or leaves for another day, or removes one that
-// has ended.  It reports whether the member is drained.
+// renewDrained extends a member's drain mark by a day when the member joins or leaves, or removes the
+// mark if it has expired.  It reports whether the member is drained.
 func (t *txn) renewDrained(group, id string) bool {
 	name, drained := drainedMark(group, id), t.isDrained(group, id)
 	if drained {

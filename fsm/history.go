@@ -11,7 +11,7 @@ import (
 // Bounds of the history.  They are part of the state machine: changing one changes the meaning of
 // existing logs.
 const (
-	historyLength = 50_000 // changes
+	historyLength = 50_000 // the most changes that are kept
 	historyAge    = int64(30 * 24 * time.Hour)
 )
 
@@ -37,9 +37,9 @@ func (v *View) Since(revision uint64) ([]Change, error) {
 // Oldest returns the lowest revision that Since and At accept.
 func (v *View) Oldest() uint64 { return v.history.floor }
 
-// At returns a view of only the names and groups, as of a revision.  The Version of a group that
-// has changed since is 0.  The error is [ErrForgotten] if the history does not go back that far,
-// and another one if the revision is in the future.
+// At returns a view of only the names and groups, as of a revision.  The Version of a group that has
+// changed since is 0.  The error is [ErrForgotten] if the history does not go back that far.  A
+// revision in the future is a different error.
 func (v *View) At(revision uint64) (*View, error) {
 	if revision > v.revision {
 		return nil, fmt.Errorf("fsm: revision %d is still to come: the latest is %d", revision, v.revision)

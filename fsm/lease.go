@@ -12,9 +12,9 @@ import (
 type Lease struct {
 	ID      string
 	TTL     time.Duration // the lease lasts at least this long after each renewal
-	Granted uint64        // revision; 0 if the lease is not renewable
+	Granted uint64        // revision of the grant; 0 if the lease is not renewable
 
-	kept tree[string, kept] // by kept.key
+	kept tree[string, kept] // the attached items, keyed by kept.key
 }
 
 // OneLockPrefix begins the id of a lease that exists for a single lock: its owner claims no other
@@ -28,9 +28,9 @@ func (l *Lease) Renewable() bool { return l.Granted != 0 }
 
 // kept is something that is attached to a lease: an entry, a member, or the claim of a lock.
 type kept struct {
-	kind   byte   // one of those below
-	name   string // of the entry, the group or the lock
-	member string // id
+	kind   byte   // keptEntry, keptClaim or keptMember
+	name   string // name of the entry, the group or the lock
+	member string // member id, only for keptMember
 }
 
 const (
@@ -67,27 +67,27 @@ func (l *Lease) Keeps() (names, locks []string) {
 // A lock exists while it has claims.  Locks have their own namespace.
 type Lock struct {
 	Name   string
-	Claims []Claim // in the order of their revisions; the first one holds the lock
+	Claims []Claim // sorted by revision; the first one holds the lock
 }
 
 // Claim is a lease's place in the queue of a lock.
 type Claim struct {
-	Lease string // id
+	Lease string // lease id
 	Value string // the claimant's description of itself, such as a URI
 	Actor string // who made the claim
-	Asked uint64 // revision
+	Asked uint64 // revision at which the claim was made
 	// Fence is the fencing token: the revision at which this claim acquired the lock, or 0 while it
 	// waits.  It grows with each holder.  A resource that refuses tokens below the highest one it
 	// has seen is safe from a holder that has lost the lock without knowing.
 	Fence uint64
-	Since int64 // time of Asked, or of Fence, in nanoseconds since 1970
+	Since int64 // when the claim was made, or acquired the lock, in nanoseconds since 1970
 }
 
 // Holder returns the claim that holds the lock.
 func (l *Lock) Holder() Claim { return l.Claims[0] }
 
-// claimMark names the document that has the id of a claim.  As a document it needs no new record in
-// snapshots, which the backups of released clients have no room for.
+// claimMark names the document that has the id of a claim.  Using a document avoids a new snapshot
+// record, which released clients could not read in backups.
 func claimMark(lock, lease string) string { return "lock-claim/" + strconv.Quote(lock) + lease }
 
 // ClaimID returns the id of a lease's claim of a lock, see [KindClaimLock].  It is empty if the claim
@@ -99,14 +99,15 @@ func (v *View) ClaimID(lock, lease string) string {
 	}
 	mark, isMarked := v.documents.get(claimMark(lock, lease))
 	i := l.find(lease)
-	// A state that was restored in an older format keeps the marks of the claims that end there.
+	// The mark may be stale: after a restore, claims that end before the format is raised leave their
+	// marks behind.
 	if !isMarked || i < 0 || mark.Modified != l.Claims[i].Asked {
 		return ""
 	}
 	return mark.Text
 }
 
-// find returns the place of a lease's claim, or -1.
+// find returns the index of a lease's claim, or -1.
 func (l *Lock) find(lease string) int {
 	for i := range l.Claims {
 		if l.Claims[i].Lease == lease {

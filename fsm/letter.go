@@ -8,12 +8,12 @@ import (
 
 // Letter describes the event that a dead letter is a copy of, and why it failed.
 type Letter struct {
-	ID           string // of the failed event
+	ID           string // the failed event's id
 	Topic, Group string
-	Number       uint64 // its offset in Topic
-	Time         int64  // when it was published
+	Number       uint64 // the event's offset in Topic
+	Time         int64  // when the event was published
 	Attempts     int
-	Error        string // of the last attempt
+	Error        string // the last attempt's error
 }
 
 // appendTo encodes a letter as it is stored with its event: the texts with their lengths, and all numbers
@@ -48,20 +48,20 @@ type LetterPlace struct {
 // Requeue names a dead letter that is to go back to its cursor.
 type Requeue struct {
 	Letter uint64 // offset of the letter
-	Number uint64 // offset of the event that it is a copy of
+	Number uint64 // offset of the original event
 	// Plain says that the letter was written before format 8, so that the state does not list it as dead.
 	Plain bool
 }
 
-// letters is what a cursor knows about its letters, in the dead-letter topic that it has used last.
+// letters tracks a cursor's dead letters in the dead-letter topic that it used last.
 type letters struct {
 	topic   string
 	created uint64    // [Topic].Created
 	dead    offsetSet // the letters from format 8 on that were not requeued
-	plain   offsetSet // the earlier letters that were
+	plain   offsetSet // the letters from before format 8 that were requeued
 }
 
-// in returns what is known about a dead-letter topic.
+// in returns l if it tracks the topic dead, and otherwise an empty record for that topic.
 func (l letters) in(dead *Topic) letters {
 	if l.created != dead.Created {
 		return letters{topic: dead.Name, created: dead.Created}
@@ -91,8 +91,8 @@ func (c *Cursor) CanRequeue(dead *Topic, r Requeue) bool {
 	return known.dead.has(r.Letter)
 }
 
-// Life returns the offset of the letter from which an event was requeued, or 0.  It tells the attempts
-// after a requeue from those before.
+// Life returns the offset of the letter from which an event was requeued, or 0.  It distinguishes the
+// attempts after a requeue from those before.
 func (x Scheduled) Life() uint64 {
 	if x.Letter == nil {
 		return 0
@@ -133,7 +133,9 @@ func (t topicTxn) bury(c *Command) Result {
 	t.retain(&dead)
 	t.setTopic(&dead)
 
-	topic, cursor, _ = t.cursorFor(c) // a cursor of an early release may have its own topic for dead letters
+	// Look the topic up again.  An early release let a topic be its own dead-letter topic, in which
+	// case it has just changed.
+	topic, cursor, _ = t.cursorFor(c)
 	changed := *cursor
 	changed.letters = cursor.letters.in(&dead)
 	changed.letters.dead.removeBefore(dead.First)

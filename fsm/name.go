@@ -11,8 +11,8 @@ type Entry struct {
 	Name     string
 	URI      string
 	Tags     []string // sorted, without duplicates
-	Created  uint64   // revision
-	Modified uint64   // revision
+	Created  uint64   // revision of the first registration
+	Modified uint64   // revision of the last change
 	Lease    string   // id of the entry's lease; empty if it stays until it is removed
 }
 
@@ -26,8 +26,8 @@ func (e *Entry) equals(o *Entry) bool {
 type Group struct {
 	Name    string
 	Tags    []string // sorted, without duplicates
-	Members []Member // in the order of their ids
-	Created uint64   // revision
+	Members []Member // sorted by id
+	Created uint64   // revision at which the group was created
 	Version uint64   // revision of the last change of the members or their health, but not of the tags
 }
 
@@ -37,8 +37,8 @@ type Member struct {
 	URI    string
 	Zone   string
 	Weight int // 0 means 1
-	// ByTag says that the entry with the name ID has the tag "group:NAME", and so made the member.
-	// The member leaves when that entry goes.  Joining explicitly ends this.
+	// ByTag means that the member was created by the tag "group:NAME" on the entry whose name is ID.
+	// The member leaves when that entry is removed.  An explicit join clears ByTag.
 	ByTag bool
 	// Primary requests active/standby for the group, see [Group.Primary].
 	Primary bool
@@ -55,9 +55,9 @@ type Member struct {
 }
 
 // Primary returns the active member, if any member of the group requests active/standby.  It is the
-// member that has been alive for longest.  So it changes only when the primary dies or leaves, and
-// a member that returns becomes a standby.  If no member is alive, it is the one that was alive
-// last, and an unready one comes before a drained one, and that before a dead one.
+// member that has been alive for longest.  So it changes only when the primary dies or leaves, and a
+// member that returns becomes a standby.  If no member is alive, the order of preference is unready,
+// drained, dead, and among equals the one that was alive last.
 //
 // AliveSince of the primary grows with each change of primary, so it can serve as a fencing token.
 // That does not hold while no member is alive.
@@ -93,7 +93,7 @@ func (m Member) IsUnready() bool {
 // IsDead reports whether the member is suspect because the nodes cannot reach it.
 func (m Member) IsDead() bool { return m.Health == Suspect && !m.IsUnready() && !m.IsDrained() }
 
-// rank orders members by their claim to calls, the best first.
+// rank orders members by their fitness for calls: 0 is alive, 1 unready, 2 drained and 3 dead.
 func (m Member) rank() int {
 	return slices.Index([]bool{m.Health == Alive, m.IsUnready(), m.IsDrained(), true}, true)
 }
@@ -116,10 +116,10 @@ func (m *Member) sameServer(o *Member) bool {
 func (g *Group) needs(i int) bool {
 	others := slices.Concat(g.Members[:i], g.Members[i+1:])
 	isPrimary := func(m Member) bool { return m.Primary }
-	return len(others) == 0 || g.Members[i].Primary && !slices.ContainsFunc(others, isPrimary)
+	return len(others) == 0 || (g.Members[i].Primary && !slices.ContainsFunc(others, isPrimary))
 }
 
-// find returns the place of the member with that id, or the place where it would be.
+// find returns the index of the member with that id, or the index at which to insert it.
 func (g *Group) find(id string) (int, bool) {
 	return slices.BinarySearchFunc(g.Members, id, func(m Member, id string) int {
 		return strings.Compare(m.ID, id)
@@ -174,7 +174,7 @@ func missing(a, b []string) []string {
 	})
 }
 
-// asEntry returns what a [Change] tells of a group itself.
+// asEntry returns the group as the [Entry] that represents it in a [Change].
 func (g *Group) asEntry() *Entry {
 	return &Entry{Name: g.Name, Tags: g.Tags, Created: g.Created, Modified: g.Version}
 }

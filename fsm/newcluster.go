@@ -5,7 +5,7 @@ import "strings"
 // commandTime is a lower bound of the time that a cluster needs for a command, in nanoseconds.
 const commandTime = 10_000
 
-// leastRise is by how much the revision of a new cluster rises if its clock is behind.
+// leastRise is the minimum increase of the revision in a new cluster, whose clock may be behind.
 const leastRise = 100_000
 
 // Epoch is 2025-01-01 UTC in nanoseconds since 1970.  No cluster is older, so a clock that shows an

@@ -3,7 +3,7 @@ package fsm
 // offsetSet is a set of offsets that takes little memory if they are added in runs.  The zero value
 // is empty.
 type offsetSet struct {
-	runs tree[uint64, uint64] // the first offset of each run, by its last
+	runs tree[uint64, uint64] // maps the last offset of each run to its first
 }
 
 // runOf returns the run that has an offset.

@@ -3,9 +3,9 @@ package fsm
 // portableFormat is the format of the oldest release that reads backups.
 const portableFormat = 3
 
-// Portable returns the same state in a format that all released clients read.  It drops nothing that
-// outlives the events: they send one request both to export names and to save a backup without events.
-// A cluster that is restored from it raises the format again.
+// Portable returns the same state in a format that all released clients read.  It must drop nothing
+// but data about single events, because those clients use the same request to export names and to
+// save a backup without events.  A cluster that is restored from it raises the format again.
 //
 // It must not be saved with events, whose records may need the present format.
 func (v *View) Portable() *View {

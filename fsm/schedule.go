@@ -7,18 +7,18 @@ import (
 	"slices"
 )
 
-// Schedule holds events that are delivered by a time of their own, and not in the order of their
-// offsets: those that were published with a delay, that await a retry, or that were requeued.  The
-// zero value is empty.  Two schedules of different views are equal if nothing has changed between them.
+// Schedule holds events that are delivered at a due time, and not in the order of their offsets:
+// those that were published with a delay, that await a retry, or that were requeued.  The zero value
+// is empty.  Two schedules of different views are equal if nothing has changed between them.
 type Schedule struct {
 	byOffset tree[uint64, Scheduled]
-	byDue    tree[string, struct{}] // by dueKey
+	byDue    tree[string, struct{}] // keyed by dueKey
 }
 
 // Scheduled is the state of an event in a [Schedule].
 type Scheduled struct {
 	Due      int64 // in the cluster's time, nanoseconds since 1970
-	Attempts int   // that have failed
+	Attempts int   // number of failed delivery attempts
 	// Letter is where a requeued event can be read after its topic has dropped it.  It is nil for an
 	// event that was never requeued.
 	Letter *LetterPlace
@@ -27,7 +27,7 @@ type Scheduled struct {
 // signBit makes negative times sort before the others in a dueKey.
 const signBit = 1 << 63
 
-// dueKey sorts events by their times, and those of the same time by their offsets.
+// dueKey returns a key that sorts events by due time, and then by offset.
 func dueKey(due int64, number uint64) string {
 	var key [16]byte
 	binary.BigEndian.PutUint64(key[:], uint64(due)^signBit)
@@ -65,7 +65,7 @@ func (s Schedule) ByDue() iter.Seq2[uint64, int64] {
 	}
 }
 
-// countDue counts the events that are due at a time, up to most.
+// countDue counts the events that are due by now.  The argument most caps the count.
 func (s Schedule) countDue(now int64, most int) (n int) {
 	for _, due := range s.ByDue() {
 		if due > now || n >= most {
@@ -90,7 +90,7 @@ func (s Schedule) skip(number uint64) uint64 {
 // edit sets the mark under which the trees are changed in place.  A stored schedule has none.
 func (s *Schedule) edit(mark uint64) { s.byOffset.edit, s.byDue.edit = mark, mark }
 
-// put adds or replaces an event.  mark is that of the log entry, see [tree].
+// put adds or replaces an event.  mark is the log entry's edit mark, see [tree].
 func (s *Schedule) put(mark, number uint64, x Scheduled) {
 	s.remove(mark, number)
 	s.add(mark, dueKey(x.Due, number), x)
@@ -127,7 +127,8 @@ func (s *Schedule) removeIn(mark uint64, r Range, spareRequeued bool) {
 			numbers = append(numbers, number)
 		}
 	}
-	// Retention or a purge may drop so many that to remove them one by one would stall the log for seconds.
+	// Retention or a purge may drop so many events that removing them one by one would stall the log
+	// for seconds.
 	if isCopyFaster := len(numbers) > 1+s.Len()/16; isCopyFaster {
 		*s = s.filtered(func(number uint64, _ int64) bool {
 			_, isRemoved := slices.BinarySearch(numbers, number)
@@ -140,7 +141,7 @@ func (s *Schedule) removeIn(mark uint64, r Range, spareRequeued bool) {
 	}
 }
 
-// removeDue removes up to most of the events that are due at a time.
+// removeDue removes events that are due by now.  The argument most caps their number.
 func (s *Schedule) removeDue(mark uint64, now int64, most int) {
 	for range s.countDue(now, most) {
 		key, _ := s.byDue.first()
@@ -177,7 +178,7 @@ func (s Schedule) shifted(by int64) Schedule {
 	return scheduleOf(byOffset.tree())
 }
 
-// scheduleOf builds the index by time.
+// scheduleOf returns the schedule of the given events, and builds its index by due time.
 func scheduleOf(byOffset tree[uint64, Scheduled]) Schedule {
 	order := make([]pair[int64, uint64], 0, byOffset.len())
 	for number, x := range byOffset.all() {

@@ -13,7 +13,7 @@ const (
 	sessionRenew      = int64(time.Minute)
 	maxSessions       = 100_000
 	maxSessionResults = 1024
-	maxResults        = 1 << 20 // of all sessions
+	maxResults        = 1 << 20 // cached results across all sessions
 	// sweepPerCommand is how many idle sessions one command expires.  A command creates at most one
 	// session, so the idle ones dwindle, and no single command is slow.
 	sweepPerCommand = 4
@@ -23,7 +23,7 @@ const (
 type session struct {
 	floor   uint64 // commands with lower numbers are forgotten
 	queued  uint64 // key in sessions.queue
-	used    int64  // when it got that key, at most sessionRenew before its last use
+	used    int64  // when the session was last queued, at most sessionRenew before its last use
 	results results
 }
 
@@ -32,7 +32,7 @@ type session struct {
 type results struct {
 	earlier  tree[uint64, Result]
 	last     Result
-	sequence uint64 // of last
+	sequence uint64 // sequence number of last
 	hasLast  bool   // false if there are no results
 }
 
@@ -102,8 +102,8 @@ func resultsOf(t tree[uint64, Result]) (r results) {
 type sessions struct {
 	byID    tree[string, *session]
 	queue   tree[uint64, string] // ids, least recently used first
-	tickets uint64               // last key given in queue
-	results int                  // of all sessions
+	tickets uint64               // the latest key assigned in queue
+	results int                  // number of cached results across all sessions
 }
 
 // lookup returns the session with that id, or a new one if there is none.
@@ -125,13 +125,13 @@ func (s *sessions) put(id string, p session, now int64) {
 		s.results -= old.results.len()
 	}
 	if old == nil || now-p.used >= sessionRenew {
-		s.queue = s.queue.remove(p.queued) // key 0 is never given
+		s.queue = s.queue.remove(p.queued) // a new session has the key 0, which is never in the queue
 		s.tickets++
 		p.queued, p.used = s.tickets, now
 		s.queue = s.queue.put(p.queued, id)
 	}
 	s.results += p.results.len()
-	for s.byID.len() > maxSessions || s.results > maxResults && s.byID.len() > 1 {
+	for s.byID.len() > maxSessions || (s.results > maxResults && s.byID.len() > 1) {
 		s.dropFirst()
 	}
 }

@@ -1,7 +1,7 @@
 package fsm
 
-// WithTopicSettings returns the state in which change has rewritten the settings of the topics with
-// a prefix.  It is for a restore, which starts a new cluster from the result.
+// WithTopicSettings returns a copy of the state, with change applied to the settings of each topic
+// whose name begins with prefix.  It is for a restore, which starts a new cluster from the result.
 func (v *View) WithTopicSettings(prefix string, change func(settings string) string) *View {
 	next := *v
 	for t := range v.Topics(prefix) {

@@ -32,7 +32,7 @@ package fsm
 // Records of one kind are in the order of their keys.
 const (
 	snapshotMagic   = "pyrofsm"
-	snapshotVersion = 12 // 1 to 11 can be read
+	snapshotVersion = 12 // versions 1 to 11 can be read too
 )
 
 type head struct {
@@ -74,7 +74,7 @@ func codeEntryFields(c coder, e *Entry, n int) {
 	c.uint(&e.Modified)
 }
 
-// groupRecord is a group with the number of its members in place of them.
+// groupRecord is a group in a snapshot.  Its members follow as separate records.
 type groupRecord struct {
 	Group
 	members uint64
@@ -172,7 +172,7 @@ func codeExtras(c coder, x *extras) {
 	c.uint(&x.locks)
 }
 
-// sessionRecord is a session with the number of its results in place of them.
+// sessionRecord is a session in a snapshot.  Its results follow as separate records.
 type sessionRecord struct {
 	session
 	id    string
@@ -287,8 +287,7 @@ func codeDocument(c coder, d *Document) {
 	c.str(&d.Actor)
 }
 
-// topicRecord is a topic in a snapshot, with the numbers of its segments and cursors in place of
-// them.
+// topicRecord is a topic in a snapshot.  Its segments and cursors follow as separate records.
 type topicRecord struct {
 	Topic
 	segments, cursors uint64
@@ -337,7 +336,7 @@ func codeCursorFields(c coder, x *Cursor, n int) {
 	codeList(c, &x.Acked, 3, codeRange)
 }
 
-// topicsHead begins what a snapshot has of topics.
+// topicsHead begins the topics section of a snapshot.
 type topicsHead struct{ topics, ids, lastID, full uint64 }
 
 func codeTopicsHead(c coder, h *topicsHead) {

@@ -47,7 +47,7 @@ func (v *View) persistJobs(sw *snapshotWriter) {
 
 func (s Schedule) persist(sw *snapshotWriter) {
 	put(sw, codeCount, new(uint64(s.Len())))
-	var r scheduledRecord // one for all, since it escapes to the heap
+	var r scheduledRecord // reused, since it escapes to the heap
 	for r.number, r.Scheduled = range s.From(0) {
 		put(sw, codeScheduled, &r)
 	}

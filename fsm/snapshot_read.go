@@ -22,7 +22,7 @@ type snapshotReader struct {
 	err    error
 	tags   *tagCache
 
-	// These read what the snapshot's version has.
+	// These decoders depend on the snapshot's version.
 	codeEntry  func(coder, *Entry)
 	codeMember func(coder, *Member)
 	codeNode   func(coder, *Node)
@@ -175,13 +175,13 @@ func (sr *snapshotReader) extras(v *View) {
 	v.history.floor = h.floor
 	var c Change
 	for range h.count {
-		c = Change{Actor: c.Actor, Reason: c.Reason} // which many changes in a row share
+		c = Change{Actor: c.Actor, Reason: c.Reason} // reuse the strings, which consecutive changes often share
 		get(sr, codeChange, &c)
 		if sr.err != nil {
 			return
 		}
 		if now, ok := v.entries.get(c.Name); ok && c.Entry != nil && now.equals(c.Entry) {
-			c.Name, c.Entry = now.Name, now // most changes made what is there now
+			c.Name, c.Entry = now.Name, now // share memory with the current entry
 		}
 		v.history.add(c)
 	}
@@ -224,7 +224,7 @@ func (sr *snapshotReader) keep(v *View) {
 			sr.corrupt("lease %q is not there, and keeps %q", id, pairs[0].value.name)
 			return
 		}
-		l.kept = treeOf(pairs) // nobody else has l yet
+		l.kept = treeOf(pairs) // no reader has l yet, so it may be changed in place
 	}
 }
 
@@ -248,7 +248,7 @@ func (sr *snapshotReader) index(s *sessions) {
 	}
 	slices.SortFunc(queue, func(a, b pair[uint64, string]) int { return cmp.Compare(a.key, b.key) })
 	for i, p := range queue {
-		if p.key == 0 || p.key > s.tickets || i > 0 && p.key == queue[i-1].key {
+		if p.key == 0 || p.key > s.tickets || (i > 0 && p.key == queue[i-1].key) {
 			sr.corrupt("session %q has ticket %d of %d", p.value, p.key, s.tickets)
 		}
 	}
@@ -322,7 +322,7 @@ func (sr *snapshotReader) read(n uint64) []byte {
 		return b
 	}
 	sr.record.Reset()
-	got, err := io.CopyN(&sr.record, sr.r, int64(n)) // grows with what comes
+	got, err := io.CopyN(&sr.record, sr.r, int64(n)) // n is untrusted, so the buffer grows only as data arrives
 	sr.sum.Write(sr.record.Bytes())
 	sr.offset += got
 	if err != nil {

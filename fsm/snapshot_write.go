@@ -104,7 +104,7 @@ func (v *View) persistExtras(sw *snapshotWriter) {
 // snapshotWriter does nothing after its first error.
 type snapshotWriter struct {
 	w   *bufio.Writer
-	sum hash.Hash32 // of what w has flushed
+	sum hash.Hash32 // checksum of the bytes that w has flushed
 	enc *encoder
 	err error
 }

@@ -26,18 +26,18 @@ type State struct {
 	room     []Command // empty; reused for the commands of each entry, which are large
 
 	announce func(changed iter.Seq[Subject]) // nil if nobody waits
-	recorded int                             // changes that the history has got since AboutHistory was announced
+	recorded int                             // changes added to the history since AboutHistory was announced
 
 	mu     sync.Mutex           // held to set latest or lent, and while latest is changed in place
 	latest *View                // replaced as a whole, once per log entry
-	lent   atomic.Pointer[View] // latest if a reader has got it, else nil
+	lent   atomic.Pointer[View] // equals latest once a reader has it, and is nil before
 }
 
 // leastUnread is how many consecutive views must have had no reader before an entry changes one in
 // place.  So frequent readers never wait.
 const leastUnread = 4
 
-// quickNames is how many names such an entry may register, which takes a few milliseconds.
+// quickNames is how many names an entry may register in place.  That takes a few milliseconds.
 const quickNames = 1000
 
 // keepCommands bounds the capacity of State.room.
@@ -62,8 +62,8 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 		s.room = commands[:0]
 		defer clear(commands)
 	}
-	names := 0    // that are registered
-	plain := true // nothing else is done, and none of them joins a group
+	names := 0    // how many names the entry registers
+	plain := true // the entry only registers names, and none of them joins a group
 	for i := range commands {
 		switch c := &commands[i]; c.Kind {
 		case KindRegister:
@@ -100,11 +100,13 @@ func (s *State) Apply(index uint64, entry []byte) ([]Result, error) {
 		}
 		results[i] = t.command(&commands[i])
 	}
-	t.edit(0) // what readers see is never changed in place, see View.At
+	// Clear the edit mark before publishing.  Otherwise code that derives a view, such as View.At,
+	// would change shared tree nodes in place.
+	t.edit(0)
 	if s.store != nil && len(t.writes) > 0 {
 		s.store(t.writes)
 	}
-	if !inPlace {
+	if !inPlace { // for an in-place entry, begin has already locked s.mu
 		s.mu.Lock()
 	}
 	s.publishLocked(&t.View)

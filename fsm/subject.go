@@ -2,7 +2,7 @@ package fsm
 
 import "iter"
 
-// Subject is a part of the state for whose change a reader can wait, see [State.Announce].
+// Subject is a part of the state that a reader can watch, see [State.Announce].
 type Subject struct {
 	Kind  SubjectKind
 	Name  string
@@ -16,7 +16,8 @@ type SubjectKind uint8
 const (
 	// AboutName is the entry, the group, the expired group and the lock's holder with that name.
 	AboutName SubjectKind = iota + 1
-	// AboutPrefix is AboutName for all names with that prefix.  Only those names are announced.
+	// AboutPrefix is AboutName for all names with that prefix.  It is never announced itself, only
+	// the individual names are.
 	AboutPrefix
 	// AboutTag is the entries and groups that have, get or lose that tag.
 	AboutTag
@@ -48,7 +49,7 @@ func (s *State) announceEntry(t *txn) {
 	s.announce(t.subjects)
 }
 
-// touch records a subject that no [Change] tells of.
+// touch records a changed subject for which there is no [Change].
 func (t *txn) touch(s Subject) { t.touched = append(t.touched, s) }
 
 // subjects yields what the log entry has changed.

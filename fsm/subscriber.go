@@ -3,7 +3,7 @@ package fsm
 // Subscriber is a callback object that receives events.  The state machine stores it, and which
 // node delivers to it.  Only the event broker interprets its patterns, policy and serializer.
 type Subscriber struct {
-	URI        string // its identity
+	URI        string // identifies the subscriber
 	Serializer string
 	Patterns   []string // sorted, without duplicates
 	Policy     string
@@ -15,7 +15,7 @@ type Subscriber struct {
 	// since it shows that the subscriber is alive.
 	Modified uint64
 	// By lists the actors that subscribed, see [Command].Actor, the latest last and at most maxBy.
-	// It is empty if that was before format 3.
+	// It is empty for subscriptions from before format 3.
 	By []string
 }
 

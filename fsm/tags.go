@@ -6,7 +6,7 @@ import "slices"
 // direct-mapped: a collision evicts the older list.
 type tagCache [256][]string
 
-// share returns tags, or equal ones that are in use already.
+// share returns tags, or an equal slice from the cache.
 func (c *tagCache) share(tags []string) []string {
 	if len(tags) == 0 {
 		return tags

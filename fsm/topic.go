@@ -24,9 +24,10 @@ type Topic struct {
 	First, Last uint64
 	Bytes       uint64 // total size of the segments
 
-	segments tree[uint64, *Segment] // by their first events; the last one still grows
+	segments tree[uint64, *Segment] // keyed by first offset; the last segment still grows
 	cursors  tree[string, *Cursor]
-	// delays has the events that are not due, for cursors that are created later, and some that are.
+	// delays holds the delayed events, from which new cursors get their schedules.  It may still have
+	// events that are already due.
 	delays Schedule
 }
 
@@ -89,7 +90,7 @@ func (t *Topic) lastSegment() Segment {
 	return *t.segments.last()
 }
 
-// keep takes a segment into the topic, if it has events.
+// keep stores a segment in the topic, unless the segment is empty.
 func (t *Topic) keep(s Segment) {
 	if s.First > 0 {
 		t.segments = t.segments.put(s.First, &s)
@@ -102,7 +103,7 @@ func (l *Limits) isFull(s *Segment, now int64) bool {
 	if l.Bytes > 0 {
 		most = min(most, max(l.Bytes/segmentShare, minSegmentBytes))
 	}
-	return s.Bytes >= most || l.Age > 0 && now-s.Begun >= int64(l.Age)/segmentShare
+	return s.Bytes >= most || (l.Age > 0 && now-s.Begun >= int64(l.Age)/segmentShare)
 }
 
 // Expired reports whether the topic has events that are too old at the given time, in nanoseconds
@@ -117,9 +118,9 @@ func (t *Topic) Expired(now int64) bool {
 
 // eventIDs holds the idempotency keys of the latest events, across all topics.
 type eventIDs struct {
-	byID  tree[string, uint64] // numbers, by idKey
+	byID  tree[string, uint64] // event offsets, keyed by idKey
 	queue tree[uint64, string]
-	last  uint64 // key in queue
+	last  uint64 // the latest key assigned in queue
 }
 
 // maxEventIDs is part of the state machine, like the bounds of sessions.
@@ -145,7 +146,7 @@ func (x *eventIDs) add(key string, number uint64) {
 // million events can wait between acknowledged ones, and Acked stays short.
 type Cursor struct {
 	Name    string
-	Created uint64 // revision
+	Created uint64 // revision at which the cursor was created
 	// Next is the offset of the oldest unacknowledged event.  It may be lower than the topic's
 	// First, since retention drops events regardless.
 	Next  uint64

@@ -20,12 +20,12 @@ import (
 type tree[K cmp.Ordered, V any] struct {
 	root  *treeNode[K, V]
 	count int
-	edit  uint64 // zero copies each time
+	edit  uint64 // the edit mark; zero means that every change copies
 }
 
-// treeNode is a leaf, with a value for each key, or has a child for each key.  The keys of a child
-// are not smaller than its key here, and smaller than the next child's.  The first key does not
-// count: whatever is smaller than the second belongs to the first child.
+// treeNode is a leaf with a value for each key, or an inner node with a child for each key.  Child i
+// holds the keys in [keys[i], keys[i+1]). keys[0] is not a bound: every key below keys[1] belongs to
+// the first child.
 type treeNode[K cmp.Ordered, V any] struct {
 	edit     uint64
 	keys     []K
@@ -34,7 +34,7 @@ type treeNode[K cmp.Ordered, V any] struct {
 }
 
 const (
-	maxKeys = 16 // of a node
+	maxKeys = 16 // keys per node
 	// minKeys is the number below which a node is joined with a neighbour, if one node can hold
 	// both.
 	minKeys = maxKeys / 4
@@ -42,7 +42,7 @@ const (
 
 func (t tree[K, V]) len() int { return t.count }
 
-// find returns the place of key in a leaf, or where it would be.
+// find returns the index of key in a leaf, or where it would be.
 func (n *treeNode[K, V]) find(key K) (int, bool) {
 	i := after(n.keys, key)
 	if i > 0 && n.keys[i-1] == key {
@@ -51,7 +51,7 @@ func (n *treeNode[K, V]) find(key K) (int, bool) {
 	return i, false
 }
 
-// branch returns the place of the child that key belongs to.
+// branch returns the index of the child that key belongs to.
 func (n *treeNode[K, V]) branch(key K) int { return after(n.keys[1:], key) }
 
 // after returns how many of the sorted keys are not larger than key.
@@ -137,7 +137,7 @@ func (n *treeNode[K, V]) editable(edit uint64) *treeNode[K, V] {
 	return &treeNode[K, V]{edit: edit, keys: withRoom(n.keys), values: withRoom(n.values)}
 }
 
-// withRoom returns a copy with room for one more.  It returns nil for nil.
+// withRoom returns a copy with room for one more element.  It returns nil for nil.
 func withRoom[T any](s []T) []T {
 	if s == nil {
 		return nil
@@ -145,7 +145,7 @@ func withRoom[T any](s []T) []T {
 	return append(make([]T, 0, len(s)+1), s...)
 }
 
-// insert is slices.Insert that leaves less room unused: there are many small slices.
+// insert is like slices.Insert, but grows the capacity less, since there are many small slices.
 func insert[T any](s []T, i int, v T) []T {
 	if len(s) == cap(s) {
 		s = append(make([]T, 0, len(s)+len(s)/4+1), s...)
@@ -159,7 +159,7 @@ func (n *treeNode[K, V]) put(edit uint64, key K, value V) (old V, added bool) {
 		i, found := n.find(key)
 		if found {
 			old = n.values[i]
-			n.keys[i], n.values[i] = key, value // the old key may keep memory of the old value
+			n.keys[i], n.values[i] = key, value // replace the key too, which may pin the old value's memory
 			return old, false
 		}
 		n.keys, n.values = insert(n.keys, i, key), insert(n.values, i, value)
@@ -251,7 +251,7 @@ func (n *treeNode[K, V]) join(edit uint64, i int) {
 	end := len(left.keys)
 	left.keys = append(left.keys, right.keys...)
 	if left.children != nil {
-		left.keys[end] = n.keys[i+1] // right's first key did not count
+		left.keys[end] = n.keys[i+1] // right.keys[0] was not a bound, so use the parent's key
 	}
 	left.values = append(left.values, right.values...)
 	left.children = append(left.children, right.children...)
@@ -341,7 +341,8 @@ type treeBuilder[K cmp.Ordered, V any] struct {
 	count  int
 }
 
-// add adds a key that is larger than those before.  left is how many are still to come, with it.
+// add appends a key, which must be larger than all earlier ones. left is the number of remaining
+// keys, including this one.
 func (b *treeBuilder[K, V]) add(key K, value V, left uint64) {
 	if b.count%maxKeys == 0 {
 		room := min(left, maxKeys)

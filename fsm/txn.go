@@ -4,18 +4,18 @@ package fsm
 type txn struct {
 	View
 	changes       *[]Change // nil if nobody observes
-	touched       []Subject // what has changed in ways that changes does not tell
+	touched       []Subject // changed subjects that have no Change
 	recorded      int       // changes that were added to the history
-	actor, reason string    // of the current command
+	actor, reason string    // copied from the current command
 	lease         string    // lease for what the command registers; empty if there is none
-	swept         int64     // a time at which no session was idle
+	swept         int64     // the time of the last sweep that left no idle session
 	tags          *tagCache
-	writes        []Write // of the files of topics
+	writes        []Write // pending writes to the files of topics
 	events        []byte  // the data of writes, one after the other
 }
 
-// edit lets the transaction change nodes with its mark in place, in the trees that many commands of
-// one log entry change.  Other trees are always copied, which is equally correct.
+// edit sets the edit mark (see [tree]) on the trees that many commands of one log entry change, so
+// that they are changed in place.  Other trees are always copied, which is equally correct.
 func (t *txn) edit(mark uint64) {
 	t.entries.edit, t.groups.edit = mark, mark
 	t.sessions.byID.edit, t.sessions.queue.edit = mark, mark
@@ -43,7 +43,7 @@ func (t *txn) note(c Change) {
 // forget compacts the history to its bounds.  The changes of one revision are dropped together.
 func (t *txn) forget() {
 	h := &t.history
-	if len(h.changes) == 0 || len(h.changes) <= historyLength && t.time-h.changes[0].Time < historyAge {
+	if len(h.changes) == 0 || (len(h.changes) <= historyLength && t.time-h.changes[0].Time < historyAge) {
 		return
 	}
 	n := max(0, len(h.changes)-historyLength)
@@ -57,7 +57,7 @@ func (t *txn) forget() {
 	h.changes = h.changes[n:]
 }
 
-// setFormat begins the history, if the state had none so far.
+// setFormat raises the format.  The history begins when the state leaves format 0.
 func (t *txn) setFormat(format uint8) {
 	if t.format == 0 && format > 0 {
 		t.history.floor = t.revision
@@ -65,7 +65,7 @@ func (t *txn) setFormat(format uint8) {
 	t.format = max(t.format, format)
 }
 
-// keep moves k from the lease from to the lease to.  Either may be empty.
+// keep detaches k from one lease and attaches it to another.  Either id may be empty.
 func (t *txn) keep(k kept, from, to string) {
 	if from == to {
 		return

@@ -12,7 +12,7 @@ type Node struct {
 	PyroAddress string // host:port, advertised
 	RaftAddress string
 	HTTPAddress string // may be empty
-	Version     string // of the program
+	Version     string // the program's version
 	Removed     bool
 }
 
@@ -25,7 +25,7 @@ type View struct {
 	time      int64
 
 	entries  tree[string, *Entry]
-	groups   tree[string, *Group] // no name is in both
+	groups   tree[string, *Group] // a name is never both an entry and a group
 	nodes    tree[string, *Node]
 	sessions sessions
 
@@ -67,7 +67,7 @@ func (v *View) Group(name string) (Group, bool) { return value(v.groups.get(name
 func (v *View) Entries(prefix string) iter.Seq[Entry] { return withPrefix(v.entries, prefix) }
 func (v *View) Groups(prefix string) iter.Seq[Group]  { return withPrefix(v.groups, prefix) }
 
-// Count returns the number of names, which is that of entries and groups.
+// Count returns the number of names: entries plus groups.
 func (v *View) Count() int { return v.entries.len() + v.groups.len() }
 
 // Node returns the node with that id, also if it was removed.  Nodes returns the nodes that were

@@ -41,11 +41,11 @@ func (v *View) WithoutUserEvents() *View {
 	return v.withEmptyTopics(func(t *Topic) bool { return !t.storesObject() })
 }
 
-// withEmptyTopics drops the events of the topics that selects reports.  It forgets their ids too, or an
-// event that is published again to replace a lost one would be dropped as a duplicate.
+// withEmptyTopics drops the events of the topics for which selects returns true.  It forgets their
+// ids too, or an event that is published again to replace a lost one would be dropped as a duplicate.
 func (v *View) withEmptyTopics(selects func(*Topic) bool) *View {
 	next := *v
-	var keptPrefixes []string // of the keys of ids
+	var keptPrefixes []string // idKey prefixes of the topics that keep their events
 	for _, topic := range v.topics.all() {
 		if !selects(topic) {
 			keptPrefixes = append(keptPrefixes, idKey(topic.Created, ""))
