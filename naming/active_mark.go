@@ -16,12 +16,12 @@ import (
 // activeMark tells the other members of an active/standby group that this one may be running calls.
 //
 // It is a lock, so nodes of earlier releases store it too.  Its value is the member's URI and its
-// drain timeout.  The renewals of its short lease are the heartbeats that tell a member which
-// finishes its calls from a dead one.
+// drain timeout.  The renewals of its short lease are the heartbeats that distinguish a member that
+// is finishing its calls from a dead one.
 type activeMark struct {
 	ns         *Client
 	group, uri string
-	fence      atomic.Uint64 // orders the marks of a group
+	fence      atomic.Uint64 // the lock's fencing token, which orders the marks of a group
 	remove     func(context.Context) error
 }
 
@@ -52,7 +52,7 @@ func (m *activeMark) patience(ctx context.Context) (time.Duration, error) {
 	var longest time.Duration
 	for _, other := range marks {
 		uri, timeout, _ := strings.Cut(other.Value, " ")
-		// A mark with this member's URI is from a process that it has replaced.
+		// A mark with this member's URI is left over from an earlier process of this member.
 		isPredecessor := other.Fence < m.fence.Load() && uri != m.uri
 		if !isPredecessor {
 			continue

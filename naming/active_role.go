@@ -26,19 +26,20 @@ import (
 // nobody waits for it.
 
 const (
-	// settleTime is how long the old member goes on as before, so that clients hear of the change.
-	// A client that reconnected before that would be taken for one that calls by the member's own URI.
+	// settleTime is how long the old member keeps serving, so that clients learn of the change.  A
+	// client that reconnected before that would be taken for one that calls by the member's own URI.
 	settleTime = 250 * time.Millisecond
 	// handoverPoll is how often the members check whether the old one has finished.
 	handoverPoll = 25 * time.Millisecond
 	// roleRetryDelay is the pause after the nodes have failed to answer.
 	roleRetryDelay = 500 * time.Millisecond
-	// deniedRetryDelay replaces it for a server that may join its group but not look it up.  Each
-	// denial goes into the audit log.
+	// deniedRetryDelay replaces roleRetryDelay for a server that may join its group but not look it
+	// up.  Each denial goes into the audit log.
 	deniedRetryDelay = time.Minute
 )
 
-// activeRole is the part of one served object in the handovers of its group.
+// activeRole tracks whether one served object is the active member of its group, and runs its
+// handovers.
 type activeRole struct {
 	group        string
 	daemon       *core.Daemon
@@ -51,7 +52,7 @@ type activeRole struct {
 	mark *activeMark // nil while the member is a standby
 
 	isActive     atomic.Bool   // the predecessors have finished, and this member has not handed over
-	isUninformed atomic.Bool   // the nodes did not answer the last time
+	isUninformed atomic.Bool   // the last review failed
 	isDismissing atomic.Bool   // the connections from before the change are draining
 	running      atomic.Int64  // calls that a successor has to wait for
 	wanted       chan struct{} // size 1; asks run for a review of the role
@@ -60,11 +61,11 @@ type activeRole struct {
 	reviewed chan struct{} // closed at the end of the next review that begins, or by activate
 }
 
-// activeRoles are those of a server, by the names of its objects.
+// activeRoles holds a server's roles, keyed by object name.
 type activeRoles map[string]*activeRole
 
-// newActiveRoles returns the roles of a server's objects, and makes their calls depend on them.  There
-// are none unless the server asks for active/standby.
+// newActiveRoles returns the roles of a server's objects, and installs their interceptors in options.
+// There are none unless the server asks for active/standby.
 func newActiveRoles(ctx context.Context, d *core.Daemon, options map[string]expose.Options, opts *ServeOptions) activeRoles {
 	if opts.Group == nil || !opts.Group.Primary || handover.IsOwn(ctx) {
 		return nil
@@ -81,8 +82,8 @@ func newActiveRoles(ctx context.Context, d *core.Daemon, options map[string]expo
 	return roles
 }
 
-// start follows the groups until stop is called, which gives the roles up.  The roles have a client of
-// their own, because they outlast the memberships by the time that the calls take to end.
+// start follows the groups until stop is called, which gives the roles up.  The roles have a client
+// of their own, because they must outlive the memberships until the running calls have ended.
 func (roles activeRoles) start(ctx context.Context, uris map[string]python.URI, opts *ServeOptions) (stop func(), err error) {
 	if len(roles) == 0 {
 		return func() {}, nil
@@ -128,7 +129,8 @@ func (r *activeRole) intercept(ctx context.Context, _ string, run func(context.C
 			return context.Cause(ctx)
 		}
 	}
-	// A draining connection starts only oneway calls.  Other calls come by the member's own URI.
+	// A draining connection starts only oneway calls.  So during a handover any other call comes by
+	// the member's own URI, and the successor need not wait for it.
 	if !r.isDismissing.Load() || corehook.IsOneway(ctx) {
 		r.running.Add(1)
 		defer r.running.Add(-1)
@@ -136,8 +138,8 @@ func (r *activeRole) intercept(ctx context.Context, _ string, run func(context.C
 	return run(ctx)
 }
 
-// requestReview returns a channel that is closed when the role agrees with what the nodes say now, or
-// when they have failed to answer.  It is also closed once the member is active.
+// requestReview returns a channel that is closed when a new review of the role has finished or
+// failed.  It is also closed once the member is active.
 func (r *activeRole) requestReview() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -224,7 +226,8 @@ func (r *activeRole) review(ctx context.Context) error {
 	return nil
 }
 
-// takeOver returns when the earlier active members have finished, are dead, or have had their time.
+// takeOver returns when the earlier active members have finished, are dead, or have exceeded their
+// drain timeout.
 func (r *activeRole) takeOver(ctx context.Context) error {
 	began := time.Now()
 	asking, cancel := context.WithTimeout(ctx, handover.Silence)
@@ -236,7 +239,7 @@ func (r *activeRole) takeOver(ctx context.Context) error {
 	r.mark = mark
 	defer r.activate()
 
-	patience := handover.Silence // for the first answer of the nodes
+	patience := handover.Silence // the timeout until the nodes have reported the predecessors' drain timeout
 	for {
 		asking, cancel := context.WithDeadline(ctx, began.Add(patience+settleTime))
 		needed, err := mark.patience(asking)
@@ -267,7 +270,7 @@ func (r *activeRole) handOver(ctx context.Context) {
 	r.isDismissing.Store(true)
 	defer r.isDismissing.Store(false)
 
-	// One look is not enough, since it may fall between two oneway calls that wait for each other.
+	// Require two idle polls in a row.  A single poll may fall between two consecutive oneway calls.
 	for idleLooks := 0; idleLooks < 2 && deadline.Sleep(draining, handoverPoll); {
 		idleLooks++
 		if !areGone() || r.running.Load() > 0 {
@@ -285,6 +288,6 @@ func (r *activeRole) release(ctx context.Context) {
 	}
 	removing, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockGrace)
 	defer cancel()
-	_ = r.mark.remove(removing) // or else it expires
+	_ = r.mark.remove(removing) // if this fails, the mark expires
 	r.mark = nil
 }

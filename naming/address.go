@@ -27,7 +27,7 @@ func nodeURIs(nodes []string) ([]python.URI, error) {
 func nodeURI(node string) (python.URI, error) {
 	node = strings.TrimSpace(node)
 	if uri, err := python.ParseURI(node); err == nil && uri.Protocol == "PYRO" && uri.Object == ObjectID {
-		return uri, nil // as a node prints it when it starts
+		return uri, nil // the form that a node prints when it starts
 	}
 	switch {
 	case node == "":

@@ -20,13 +20,14 @@ import (
 
 const (
 	defaultTimeout = 10 * time.Second
-	// attemptTimeout makes a read leave a node that answers pings, but is cut off from the quorum.
+	// attemptTimeout makes a read fail over from a node that answers pings, but is cut off from the
+	// quorum.
 	attemptTimeout = 750 * time.Millisecond
 	// leaderTimeout is how long a write waits for the leader before it is also sent to another
 	// node.  A leader that hangs is replaced after about this time.
 	leaderTimeout = 300 * time.Millisecond
-	// periodicPatience is how long a periodic call waits for one node.  A fleet that left slow nodes
-	// sooner would answer their overload with thousands of handshakes.
+	// periodicPatience is the attempt timeout of periodic calls.  With a shorter one, a fleet of
+	// clients would fail over from overloaded nodes, and add thousands of handshakes to the load.
 	periodicPatience = 2 * time.Second
 )
 
@@ -84,7 +85,7 @@ type Client struct {
 	legacy        atomic.Bool        // a stock or older node lacks the methods entry and register_all
 
 	periodic *failover.Proxy // Pyro.NameServer, for callPeriodic
-	homeKey  string          // chooses the node of those calls
+	homeKey  string          // random key that pins periodic calls to one node
 
 	lists       memberLists // the members of the groups that the client reads
 	memberships memberships // the memberships to restore if they vanish
@@ -126,7 +127,7 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	}
 	opts = opts.withDefaults()
 	c := &Client{opts: opts, homeKey: rand.Text()}
-	// The backoff stays out of c.opts, since a question to one certain node is not retried.
+	// The backoff stays out of c.opts, since a request to one specific node is not retried.
 	opts.Proxy.Backoff = cmp.Or(opts.Proxy.Backoff, new(core.ConnectBackoff))
 	c.nodes = nodelist.New(uris, opts.Proxy)
 	c.names = failover.New(ObjectID, c.nodes, opts.proxyOptions(nameContracts))
@@ -146,9 +147,9 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 	return c, nil
 }
 
-// callPeriodic is call for what every program of a fleet repeats while it is idle.  It sticks to one
-// node, and bears with a slow one.  Only a call with little time, such as the renewal of a short
-// lease, moves on as quickly as any other.
+// callPeriodic is like call, for requests that every idle client repeats.  It sticks to one node, and
+// tolerates a slow one.  A call with a close deadline, such as the renewal of a short lease, fails
+// over as quickly as any other.
 func (c *Client) callPeriodic(ctx context.Context, method string, out any, args ...any) error {
 	end, hasDeadline := ctx.Deadline()
 	if hasDeadline && time.Until(end) < 2*periodicPatience {
@@ -163,7 +164,7 @@ func (c *Client) renew(ctx context.Context, ids []string) (gone []string, err er
 	return gone, err
 }
 
-// Addresses returns where the nodes are that the client asks.  The event servers are there, too:
+// Addresses returns the addresses of the nodes that the client uses.  They serve events too:
 //
 //	names, err := naming.Locate(ctx, nil, naming.ClientOptions{})
 //	...
@@ -221,7 +222,7 @@ func (c *Client) call(ctx context.Context, p core.Caller, method string, out any
 	return withSentinel(p.Call(ctx, method, out, args...))
 }
 
-// invoke is call for a method whose result the caller decodes directly, without boxing.
+// invoke is like call, for a method whose result the caller decodes directly, without boxing.
 func (c *Client) invoke(ctx context.Context, p *failover.Proxy, call *core.Invocation) error {
 	ctx, cancel := c.opts.bounded(ctx)
 	defer cancel()

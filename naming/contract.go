@@ -26,7 +26,7 @@ const newContractVariable = "PCLUSTER_NEW_CONTRACT"
 
 // newContractFromEnv returns the value of newContractVariable, which is false if it is empty.
 func newContractFromEnv() (bool, error) {
-	value := strings.TrimRight(os.Getenv(newContractVariable), "\r\n") // from a file with CRLF
+	value := strings.TrimRight(os.Getenv(newContractVariable), "\r\n") // the value may come from a file with CRLF
 	if value == "" {
 		return false, nil
 	}
@@ -37,7 +37,7 @@ func newContractFromEnv() (bool, error) {
 	return isSet, nil
 }
 
-// withContractAdvice adds to the refusal of another contract how to admit it.
+// withContractAdvice adds advice on deploying a new contract to an [ErrDisagreement].
 func withContractAdvice(err error) error {
 	if !errors.Is(err, ErrDisagreement) {
 		return err

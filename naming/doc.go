@@ -7,7 +7,7 @@
 //
 // A Client has the methods of its two embedded parts as well: [Coordinator] has leases, locks and
 // transactions, and [Operator] administers the cluster.  It also works with a stock Pyro5 name
-// server, as far as that has the feature.
+// server, for the features that it has.
 //
 // The server side is package [nameserver].  Its names remain here as deprecated aliases.
 package naming

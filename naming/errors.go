@@ -59,7 +59,7 @@ type nameError struct {
 	sentinel error
 }
 
-// Unwrap makes both known to errors.Is and errors.As.
+// Unwrap exposes both the exception and the sentinel to errors.Is and errors.As.
 func (e *nameError) Unwrap() []error { return []error{e.Exception, e.sentinel} }
 
 // withSentinel attaches the sentinel to a NamingError.

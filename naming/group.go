@@ -14,10 +14,10 @@ type JoinOptions struct {
 	Member string // id of the member; empty means the URI
 	Zone   string
 	Weight int // share of the calls, relative to the other members; 0 means 1
-	// Primary makes the group active/standby, for servers with state.  The member that has been
-	// alive longest gets all calls, and the next takes over when it dies or leaves.  It is enough
-	// that one member sets it.  But only among servers of [Serve] that set it does the next one wait,
-	// in a planned change, until the calls of the old one have ended.
+	// Primary makes the group active/standby, for servers with state.  The member that has been alive
+	// longest gets all calls, and the next takes over when it dies or leaves.  It is enough that one
+	// member sets it.  In a planned handover the new active member waits for the old one's calls to
+	// end, but only if both use [Serve] and set Primary.
 	Primary bool
 	// Contract declares the retry semantics of each method, see [ContractOf].  Join returns
 	// [ErrDisagreement] if the group declares one of them differently.  Nil skips the check.
@@ -86,7 +86,7 @@ func (c *Client) LeaveDead(ctx context.Context, group string) (int, error) {
 		// Not c.writes: this call may take longer than leaderTimeout.
 		err := c.session.Change(ctx, func(ctx context.Context) error { return c.call(ctx, c.names, "leave_dead", &n, group) })
 		if total > 0 && errors.Is(err, ErrUnknownName) {
-			return total, nil // the last one has left
+			return total, nil // the group ended with its last member
 		}
 		total += n
 		if err != nil || n == 0 {
@@ -110,7 +110,7 @@ type MemberHealth struct {
 	Weight  int    `pyro:"weight"`
 	Alive   bool   `pyro:"alive"`
 	Reason  string `pyro:"reason"`  // why it is not alive; begins with "unready: " if its own health check fails
-	Standby bool   `pyro:"standby"` // it gets no calls: another member is the active one, or is ready while it is not
+	Standby bool   `pyro:"standby"` // gets no calls, since another member is active, or this one is not ready and another is
 }
 
 // Members returns all members of a group with their health, including those that cannot be called.

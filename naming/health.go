@@ -48,7 +48,7 @@ type viewCollector struct {
 
 	mu    sync.Mutex // guards what follows
 	asked map[string]bool
-	views map[string]NodeView // by the id of the node
+	views map[string]NodeView // keyed by node id
 	err   error               // the first failure
 }
 

@@ -68,8 +68,8 @@ func (k *keeper) awaitLoss(ctx context.Context) bool {
 // recover replaces the lost lease.  It returns false if ctx ends or the client is closed first.
 //
 // The nodes may still have the lost lease, as they do after a restore.  Revoking it looks like a
-// graceful shutdown to clients, which then do not wait for the name.  So that comes last, unless
-// its locks or names may stand in the way of the new ones.
+// graceful shutdown to clients, which then do not wait for the name.  So the lost lease is revoked
+// last, unless its locks or names may conflict with the new ones.
 func (k *keeper) recover(ctx context.Context) bool {
 	for isRetry := false; ; isRetry = true {
 		mustRevokeFirst := isRetry || k.lease.isTimed.Load()
@@ -99,7 +99,7 @@ func (k *keeper) replaceLease(ctx context.Context, mustRevokeFirst bool) error {
 	}
 	k.lease = next
 	if !mustRevokeFirst {
-		_ = lost.Revoke(ctx) // or else it expires
+		_ = lost.Revoke(ctx) // if this fails, the lease expires
 	}
 	return nil
 }

@@ -32,10 +32,10 @@ type Coordinator struct {
 // Lease ties names, group members and locks to the life of this program.  If a lease is not renewed
 // within its TTL, it expires, and the name server removes everything attached to it.
 //
-// The [Client] renews all its leases in the background with one request, every third of the
-// shortest TTL.  If renewal fails for too long, because the program was paused, its machine slept
-// or it reaches no node, the lease is lost.  Lost and Context signal that a tenth of the TTL before
-// the name server can expire it.
+// The [Client] renews all its leases in the background with one request, every third of the shortest
+// TTL.  If renewal fails for too long, because the program was paused, its machine slept or it
+// reaches no node, the lease is lost.  Lost and Context signal the loss early: a tenth of the TTL
+// before the name server can expire the lease.
 //
 // A Lease is safe for concurrent use.
 type Lease struct {
@@ -45,8 +45,8 @@ type Lease struct {
 	life   context.Context // canceled when the lease is lost; not used for calls
 	end    context.CancelCauseFunc
 
-	isKept  bool        // it was granted by [Coordinator.Keep]
-	isTimed atomic.Bool // the program relies on its time, so it is lost at until even if it is kept
+	isKept  bool        // the lease was granted by [Coordinator.Keep]
+	isTimed atomic.Bool // the program relies on the TTL, so even a kept lease is lost when the TTL runs out
 	turns   lockTurns
 
 	// Guarded by renewer.mu.
@@ -109,14 +109,14 @@ func (l *Lease) Left() time.Duration {
 
 // Lost returns a channel that is closed when the lease is lost or was revoked.
 func (l *Lease) Lost() <-chan struct{} {
-	l.Left() // ends the lease if its time is over
+	l.Left() // marks the lease as timed, and ends it if it has expired
 	return l.life.Done()
 }
 
 // Context returns a context that is canceled with parent or when the lease is lost, in which case
 // the cause is [ErrLeaseEnded].  Call cancel to release it.
 func (l *Lease) Context(parent context.Context) (ctx context.Context, cancel context.CancelFunc) {
-	l.Left() // ends the lease if its time is over
+	l.Left() // marks the lease as timed, and ends it if it has expired
 	return l.context(parent)
 }
 
@@ -150,7 +150,8 @@ func leaseArgs(l *Lease) []any {
 // renewTimeout bounds one renewal request.
 const renewTimeout = 5 * time.Second
 
-// wakeCheck is how soon after the machine has woken the leases that ended in its sleep are lost.
+// wakeCheck is how often the client checks whether the machine was suspended, and so how soon it
+// notices leases that expired meanwhile.
 const wakeCheck = 250 * time.Millisecond
 
 // moment is a time on a clock that goes on while the machine sleeps.
@@ -180,9 +181,9 @@ type renewer struct {
 	done   chan struct{} // closed when run returns; nil before it starts
 	closed bool
 
-	watchesSleep bool          // wake is set, which it is while there are leases
+	watchesSleep bool          // the wake timer is running, as it does while there are leases
 	wake         *time.Timer   // runs checkSleep
-	knownSleep   time.Duration // what slept returned to checkSleep
+	knownSleep   time.Duration // the result of slept at the last checkSleep
 }
 
 func newRenewer(send func(context.Context, []string) ([]string, error)) *renewer {
@@ -253,8 +254,8 @@ func (r *renewer) expire(l *Lease) {
 }
 
 // checkLocked returns the time that a lease has left, and marks it lost if there is none.  The
-// exception is a lease that only keeps registrations: nobody is harmed if it goes on, so the nodes
-// decide when it ends.
+// exception is a lease that only keeps registrations: it is harmless to keep renewing that one, so
+// the nodes decide when it ends.
 func (r *renewer) checkLocked(l *Lease) (left time.Duration) {
 	if l.life.Err() != nil {
 		return 0
@@ -267,7 +268,7 @@ func (r *renewer) checkLocked(l *Lease) (left time.Duration) {
 	return left
 }
 
-// checkSleep corrects the timers if the machine has slept, since they have stood still.
+// checkSleep corrects the timers if the machine has slept, since timers stop during sleep.
 func (r *renewer) checkSleep() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// listAttempts is how often a client starts a list that is interrupted before its caller has seen
-// an entry.
+// listAttempts limits the attempts of an interrupted list.  A list is restarted only if the caller
+// has not seen an entry yet.
 const listAttempts = 3
 
 // List returns the names that q selects, sorted, as of one revision.  An entry with a malformed URI
@@ -68,7 +68,7 @@ type pastQuery struct {
 
 func (q pastQuery) invoke(ctx context.Context, c *Client, read func(*core.Invocation) error) error {
 	err := invokeList(ctx, c, read, "list_at", q.revision, q.prefix, protocol.InBlocks)
-	if errors.Is(err, python.TypeError) && !errors.Is(err, errInterrupted) { // a node of an earlier version
+	if errors.Is(err, python.TypeError) && !errors.Is(err, errInterrupted) { // an earlier version lacks the last argument
 		err = invokeList(ctx, c, read, "list_at", q.revision, q.prefix)
 	}
 	return err

@@ -22,9 +22,9 @@ type LockOptions struct {
 	Value string
 	// TTL is how long the lock stays held after this program dies.  Zero means [DefaultTTL].
 	TTL time.Duration
-	// Lease is the lease to attach the lock to.  If nil, the lock gets its own, with TTL.  Calls
-	// that share a lease exclude each other like any others.  But only the first of them has a place in
-	// the lock's queue, and the next one joins it when that has unlocked.
+	// Lease is the lease to attach the lock to.  If nil, the lock gets its own, with TTL.  Calls that
+	// share a lease exclude each other like any others.  But only the first of them has a place in
+	// the lock's queue, and the next one joins it when the first has unlocked.
 	Lease *Lease
 	// Wait is how long to wait for a held lock before returning [ErrLocked].  Zero means forever,
 	// negative not at all.  If the nodes do not answer, Lock fails at most two seconds later.
@@ -42,23 +42,23 @@ type Lock struct {
 	lease *Lease
 	owned bool // the lease is for this lock alone
 
-	// These are for a lease that is shared.
-	claim    string              // id by which the nodes tell this call from others; empty if they are too old
+	// The fields below are used only with a shared lease.
+	claim    string              // distinguishes this call from others with the lease; empty if the nodes are too old
 	requests *leaderwrite.Series // keeps a delayed request from claiming the lock after its release
 	turn     *lockTurn
 	release  sync.Once
 	released *lockRelease
 }
 
-// lockGrace is the time that the nodes have for a reply that its caller no longer waits for: after
-// [LockOptions].Wait, or after a context has ended.
+// lockGrace is the extra time that the nodes get to reply after [LockOptions].Wait has passed, or a
+// context has ended.
 const lockGrace = time.Second
 
-// Lock acquires the lock of that name, or returns ctx's cause when ctx ends.  Waiters get the lock
-// in the order of their requests, and outlast an outage once a node has answered.  In an election,
-// which is a lock with a Value, it is enough that one has answered an earlier Lock or Grant of this
-// client.  So a program can run again after each loss.  Locks have a namespace of their own, and are
-// not reentrant.
+// Lock acquires the lock of that name, or returns ctx's cause when ctx ends.  Waiters get the lock in
+// the order of their requests, and keep waiting through an outage once a node has answered.  In an
+// election, which is a lock with a Value, it is enough that a node has answered an earlier Lock or
+// Grant of this client.  So a program can stand for election again after each loss.  Locks have a
+// namespace of their own, and are not reentrant.
 func (c *Coordinator) Lock(ctx context.Context, name string, opts LockOptions) (*Lock, error) {
 	until := time.Now().Add(opts.Wait)
 	if opts.Wait != 0 {
@@ -102,8 +102,8 @@ func unanswered(method string, cause error) error {
 	return &failover.CallError{Group: ObjectID, Method: method, Outcome: core.CallUnknown, Attempts: 1, Err: cause}
 }
 
-// revokeLater takes a claim back in the background, or it might get the lock later.  It tries for as
-// long as the claim's lease can last.
+// revokeLater withdraws a claim in the background, so that it cannot acquire the lock later.  It
+// retries for up to the lease's TTL.
 func (l *Lock) revokeLater(ctx context.Context) <-chan struct{} {
 	done := make(chan struct{})
 	go func() {
@@ -115,8 +115,8 @@ func (l *Lock) revokeLater(ctx context.Context) <-chan struct{} {
 	return done
 }
 
-// awaitWithdrawal gives the nodes a moment to take back a claim that has failed with err, unless they
-// have had that moment already.
+// awaitWithdrawal waits up to lockGrace for the withdrawal of a claim that failed with err.  It
+// returns at once if the claim has already used up that grace period.
 func awaitWithdrawal(withdrawn <-chan struct{}, err error) {
 	if err == errLockUnanswered {
 		return
@@ -127,7 +127,7 @@ func awaitWithdrawal(withdrawn <-chan struct{}, err error) {
 	}
 }
 
-// forCleanup returns ctx, or a short replacement if it has ended.
+// forCleanup returns ctx, or a new context with a short timeout if ctx has ended.
 func forCleanup(ctx context.Context) (context.Context, context.CancelFunc) {
 	if ctx.Err() == nil {
 		return ctx, func() {}
@@ -140,8 +140,8 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, dead
 	ctx, cancel := l.lease.Context(ctx)
 	defer cancel()
 	for first := true; ; first = false {
-		// A long poll is slow to leave a node that is silent, or cut off from the quorum.  So every
-		// claim begins with an ordinary write, and a limited wait goes on at the leader.
+		// A long poll is slow to fail over from a node that is silent, or cut off from the quorum.
+		// So every claim begins with an ordinary write, and a limited wait goes on at the leader.
 		nodes, poll := c.client.watches, protocol.WatchWait
 		if opts.Wait != 0 {
 			nodes, poll = c.client.leaderWatches, min(poll, time.Until(deadline))

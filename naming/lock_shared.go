@@ -12,11 +12,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// This file has the locks whose lease is the caller's, so that several Lock calls may share it.
+// This file implements locks on a lease that the caller supplies, which several Lock calls may share.
 //
 // A lease has one claim of a lock at most.  The calls of this program take turns at it, which works
-// with nodes of any release.  Each call also gives its claim an id, by which newer nodes tell it from
-// that of another program with the same lease.
+// with nodes of any release.  Each call also gives its claim an id, by which newer nodes distinguish
+// it from the claim of another program with the same lease.
 //
 // A call that gives up sends its release while its request for the lock may still be on its way.  If
 // that request were applied afterwards, nobody would ever release the lock.  So all requests of one
@@ -44,8 +44,8 @@ func (l *Lock) withClaim(args ...any) []any {
 	return append(args, l.claim)
 }
 
-// lacksClaims reports whether err comes from a cluster with a node that knows no ids of claims.  Such
-// a node rejects the further argument.
+// lacksClaims reports whether err comes from a cluster with a node that does not support claim ids.
+// Such a node rejects the extra argument.
 func lacksClaims(err error) bool {
 	return errors.Is(err, ErrOldNodes) || errors.Is(err, python.TypeError)
 }
@@ -62,7 +62,8 @@ func (l *Lock) takeTurn(ctx context.Context, isLimited bool, until time.Time) er
 		l.lease.turns.leave(turn)
 		return err
 	}
-	// Old nodes would let the previous call's release end this claim.
+	// Wait for the previous call's release.  On old nodes, which have no claim ids, it could
+	// otherwise end this call's claim.
 	if previous := turn.previous; previous != nil {
 		select {
 		case <-previous.done:
@@ -76,7 +77,7 @@ func (l *Lock) takeTurn(ctx context.Context, isLimited bool, until time.Time) er
 	return nil
 }
 
-// unlockShared is Unlock for such a lock.
+// unlockShared is Unlock for a lock with a shared lease.
 func (l *Lock) unlockShared(ctx context.Context) error {
 	release := l.releaseLater(ctx)
 	ctx, cancel := forCleanup(ctx)
@@ -111,7 +112,7 @@ func (r *lockRelease) hasFailed() bool {
 	}
 }
 
-// releaseLater begins to release the claim, unless it has done so before, and passes the turn on.
+// releaseLater starts releasing the claim in the background, at most once, and passes the turn on.
 func (l *Lock) releaseLater(ctx context.Context) *lockRelease {
 	l.release.Do(func() {
 		l.released = &lockRelease{done: make(chan struct{})}
@@ -162,7 +163,7 @@ type lockTurn struct {
 	name     string
 	users    int           // calls that wait, hold or release; guarded by lockTurns.mu
 	taken    chan struct{} // semaphore of size 1
-	previous *lockRelease  // of the call that had the turn last, or nil; belongs to the one that has it
+	previous *lockRelease  // the previous call's release, or nil; guarded by taken
 }
 
 // join returns the turn of a lock.  The caller must leave it.

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
-// keepListFor is how long a client at least remembers the members of a group that it no longer asks for.
+// keepListFor is the minimum time for which an unused member list stays cached.
 const keepListFor = 10 * time.Minute
 
 // groupReply is what the methods members and members_after return: a whole list, or a delta.
@@ -21,18 +21,18 @@ type groupReply struct {
 	Name    string         `pyro:"name"`
 	Version uint64         `pyro:"version"`
 	Members []MemberHealth `pyro:"members"`
-	// Replicated says that the members are the nodes.  Those of release 0.5 and earlier do not say it.
+	// Replicated says that the members are the nodes.  Nodes of release 0.5 and earlier never set it.
 	Replicated bool `pyro:"replicated"`
 
 	Token   string          `pyro:"token"` // empty if no delta can follow this reply
 	Changed []changedMember `pyro:"changed"`
-	Left    []string        `pyro:"left"`    // ids
+	Left    []string        `pyro:"left"`    // ids of the members that left
 	Primary *string         `pyro:"primary"` // id of the only member that is no standby
 }
 
 func (r *groupReply) isDelta() bool { return r.Token != "" && len(r.Members) == 0 }
 
-// changedMember is a [MemberHealth] from which the fields with their usual values are left out.
+// changedMember is a [MemberHealth] that omits fields with default values.
 type changedMember struct {
 	ID      *string `pyro:"id"`
 	URI     string  `pyro:"uri"`
@@ -71,7 +71,7 @@ type memberList struct {
 	version    uint64
 	replicated bool
 	token      string
-	members    []*listedMember // in the order of their ids, if there is a token
+	members    []*listedMember // sorted by id, if there is a token
 	received   time.Time
 }
 

@@ -15,14 +15,16 @@ import (
 // MemberStats are the statistics of one member of a group; docs/status.md lists the fields.
 type MemberStats = memberstats.Member
 
-// MemberStats returns what the members of a group have reported, or with an empty name those of all
-// groups that the caller may look up.  Only servers of [Serve] and of the Python package report.
+// MemberStats returns the statistics that the members of a group have reported.  An empty name
+// selects all groups that the caller may look up.  Only servers of [Serve] and of the Python package
+// report.
 func (o *Operator) MemberStats(ctx context.Context, group string) (members []MemberStats, err error) {
 	err = o.client.call(ctx, o.client.admin, "member_stats", &members, group)
 	return members, oldNodesIfNoMethod(err)
 }
 
-// meters is the observer of a daemon whose objects are members.  It wraps the program's own, if any.
+// meters is the observer of a daemon whose objects are members.  It wraps the program's own observer,
+// if any.
 type meters struct {
 	next    core.Observer
 	objects map[string]*memberstats.Meter
@@ -55,7 +57,7 @@ type meteredMethod struct {
 	meter *memberstats.Meter
 }
 
-// Meter makes the daemon record the calls there.
+// Meter returns the meter in which the daemon records the method's calls.
 func (m *meteredMethod) Meter() *memberstats.Meter { return m.meter }
 
 func (m *meteredMethod) ObserveCall(o core.Observation) {
@@ -77,7 +79,7 @@ func (m *meters) start(ctx context.Context, ns *Client, uris map[string]python.U
 				// The next report makes up for a lost one.
 				err := ns.nodes.Tell(ctx, "report_stats", group, uri.String(), stats)
 				if errors.Is(err, python.AttributeError) {
-					pause = 15 * time.Second // nodes of an earlier release
+					pause = 15 * time.Second // nodes of an earlier release lack the method
 				}
 			}
 		}

@@ -150,7 +150,7 @@ func (c *Client) Remove(ctx context.Context, name string) (bool, error) {
 // RemoveAll removes the names that have q's prefix or match its regular expression, and returns
 // their number.  Exactly one of the two must be set; removal by tags is not supported.
 func (c *Client) RemoveAll(ctx context.Context, q Query) (int, error) {
-	if protocol.CountFilters(q) != 1 || q.Prefix == "" && q.Regex == "" {
+	if protocol.CountFilters(q) != 1 || (q.Prefix == "" && q.Regex == "") {
 		return 0, python.ValueError.New("remove needs either a prefix or a regular expression")
 	}
 	var n int

@@ -23,7 +23,7 @@ const (
 type readiness struct {
 	health func(context.Context) error
 	ns     *Client
-	uris   map[string]python.URI // the members, by group
+	uris   map[string]python.URI // member URIs, keyed by group
 	logger *slog.Logger
 
 	running    chan string // gets the problem of the check in progress; nil if there is none
@@ -85,7 +85,7 @@ func (r *readiness) run(ctx context.Context, result chan<- string) {
 		if p := recover(); p != nil {
 			problem = fmt.Sprint("panic: ", p)
 		}
-		text := []rune(problem) // which also replaces invalid UTF-8
+		text := []rune(problem) // the conversion also replaces invalid UTF-8
 		result <- string(text[:min(len(text), maxProblem)])
 	}()
 	err := r.health(ctx)

@@ -27,9 +27,9 @@ type membership struct {
 	join  func(context.Context) error // restores the membership
 }
 
-// memberships are those of one client.  The zero value is ready.
+// memberships holds the memberships that one client restores.  The zero value is ready.
 type memberships struct {
-	mu  sync.Mutex // guards all
+	mu  sync.Mutex // guards the map
 	all map[memberKey]membership
 }
 
@@ -74,8 +74,8 @@ func (m *memberships) addRegistered(c *Client, name string, uri python.URI, opts
 	}
 }
 
-// rejoin restores the vanished memberships of a lease.  It keeps those that it could not restore in
-// failing, so that its next calls do not log them again.
+// rejoin restores the vanished memberships of a lease.  It records failures in the map failing, so
+// that later calls do not log them again.
 func (c *Client) rejoin(ctx context.Context, l *Lease, failing map[memberKey]bool) {
 	kept := c.memberships.of(l)
 	if len(kept) == 0 {

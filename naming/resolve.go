@@ -72,7 +72,7 @@ func (c *Client) GroupAfter(ctx context.Context, name string, version uint64) (f
 	return c.groupOf(ctx, name, list), nil
 }
 
-// withReport adds the failures of the proxy that asks for its members, for the cluster's status.
+// withReport attaches the calling proxy's report of failed calls to ctx, for the cluster's status.
 func withReport(ctx context.Context) context.Context {
 	if report := outcomes.TakeReport(ctx); report != nil {
 		return core.WithAnnotation(ctx, outcomes.Annotation, report)
@@ -82,8 +82,8 @@ func withReport(ctx context.Context) context.Context {
 
 // groupOf returns the group that the nodes have described.
 //
-// Any node takes the calls of a replicated object.  So unless all addresses that the nodes advertise are
-// known to work, the client falls back on those at which it finds nodes, as it must behind NAT.
+// Any node takes the calls of a replicated object.  So unless all addresses that the nodes advertise
+// are known to work, the client falls back on its own addresses for the nodes, as it must behind NAT.
 func (c *Client) groupOf(ctx context.Context, name string, list memberList) failover.Group {
 	g := callable(ctx, c.opts.Logger, name, list)
 	if !list.replicated {
@@ -147,7 +147,7 @@ func (c *Client) Resolve(ctx context.Context, uri python.URI) (python.URI, error
 	return python.URI{}, python.PyroError.New("invalid uri protocol")
 }
 
-// resolveName looks a name up, and waits for one that may return if ctx has a deadline.
+// resolveName looks a name up.  If ctx has a deadline, it waits for a name that was just lost.
 func (c *Client) resolveName(ctx context.Context, name string) (python.URI, error) {
 	var e Entry
 	lookUp := func() (err error) {

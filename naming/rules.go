@@ -11,7 +11,7 @@ import (
 type Rules struct {
 	Text     string    // empty if none was set, so that the default applies
 	Revision uint64    // revision of the last change; 0 if Text is empty
-	Changed  time.Time // by the leader's clock
+	Changed  time.Time // time of the last change, by the leader's clock
 	Actor    string    // who made the last change
 }
 

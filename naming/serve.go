@@ -23,16 +23,16 @@ type ServeOptions struct {
 	Address string // address to listen on; empty means localhost:0
 	Daemon  core.DaemonOptions
 	// Object has the options of all objects.  Its Params, Oneway, Contracts and Docs apply to the
-	// objects that have the method.  An ACL guard in Intercept judges each of several objects under its
-	// own name.
+	// objects that have the method.  An ACL guard in Intercept checks each of several objects under
+	// its own name.
 	Object expose.Options
 	// Group, if not nil, makes each object a member of the group with its name until Serve returns.
 	// Its contract must match the group's ([ErrDisagreement]), unless NewContract or the environment
 	// variable PCLUSTER_NEW_CONTRACT is true.  Nil registers each object under its name.
 	Group *JoinOptions
-	// TTL is that of the members' lease, see [Coordinator.Keep]: they leave this long after the
-	// program dies.  Zero means [DefaultTTL].  Negative means no lease, so that they stay until the
-	// name server removes them as dead.  It is ignored if Group has a lease.
+	// TTL is the lifetime of the members' lease, see [Coordinator.Keep]: they leave this long after
+	// the program dies.  Zero means [DefaultTTL].  Negative means no lease, so that they stay until
+	// the name server removes them as dead.  It is ignored if Group has a lease.
 	TTL time.Duration
 	// Health, if not nil, is a readiness check, which runs once a second and requires Group.  While it
 	// returns an error, panics or takes more than 5 s, the objects get no new calls, unless no member of
@@ -46,8 +46,9 @@ type ServeOptions struct {
 	// Ready is called with the URIs of the objects, by name, once they are registered.
 	Ready func(uris map[string]python.URI)
 	// ShutdownTimeout bounds the graceful shutdown after ctx has ended.  Zero means 10 s.  Then the
-	// remaining calls are cut off and their contexts end, but Serve returns only when their methods have.
-	// With Group.Primary, it is also how long the standby waits for this member's calls.
+	// remaining calls are cut off and their contexts end, but Serve returns only when their methods
+	// have returned.  With Group.Primary, it is also how long the standby waits for this member's
+	// calls.
 	ShutdownTimeout time.Duration
 }
 
@@ -76,7 +77,7 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 		return fmt.Errorf("naming: serve: %w", err)
 	}
 	if newContract && opts.Group != nil {
-		opts.Group = new(*opts.Group) // the caller's stays as it is
+		opts.Group = new(*opts.Group) // do not modify the caller's options
 		opts.Group.NewContract = true
 	}
 	options, err := optionsByObject(objects, opts.Object)
@@ -146,7 +147,7 @@ func Serve(ctx context.Context, objects map[string]any, opts ServeOptions) (err 
 	return errors.Join(err, left)
 }
 
-// leaveTimeout is how long a server that stops waits for the nodes before it drains.
+// leaveTimeout is how long a stopping server waits to leave its groups before it drains its calls.
 const leaveTimeout = 3 * time.Second
 
 func listen(ctx context.Context, address string, opts core.DaemonOptions) (*core.Daemon, error) {
@@ -199,12 +200,13 @@ func publish(ctx context.Context, objects map[string]any, options map[string]exp
 	var checks *readiness
 	if opts.Health != nil {
 		checks = &readiness{health: opts.Health, ns: ns, uris: uris, logger: opts.logger()}
-		checks.check(ctx) // first, since a new member counts as ready until it reports
+		checks.check(ctx) // check before joining, since a new member counts as ready until it reports
 	}
 	if opts.Group.Lease == nil && opts.TTL >= 0 {
 		leave, err = joinWithLease(ctx, ns, members, opts.TTL, time.Minute)
 	} else {
-		leave = func(ctx context.Context) error { return leaveAll(ctx, ns, members) } // also if an answer is lost
+		// Leave even after an error: a join may have succeeded although its reply was lost.
+		leave = func(ctx context.Context) error { return leaveAll(ctx, ns, members) }
 		err = joinAll(ctx, ns, members, opts.Group.Lease)
 	}
 	if err == nil {
@@ -237,7 +239,8 @@ func joinWithLease(ctx context.Context, ns *Client, members map[string]newMember
 	if err == nil {
 		return end, nil
 	}
-	leave := func(ctx context.Context) error { return leaveAll(ctx, ns, members) } // also if an answer is lost
+	// Leave even after an error: a join may have succeeded although its reply was lost.
+	leave := func(ctx context.Context) error { return leaveAll(ctx, ns, members) }
 	if !errors.Is(err, ErrOldNodes) {
 		return leave, err
 	}

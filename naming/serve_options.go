@@ -10,8 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/servedname"
 )
 
-// optionsByObject returns the options of each object.  What they say about a method applies to the
-// objects that have it, and one must.
+// optionsByObject returns the options of each object.  An option for a method applies to the objects
+// that have the method.  It is an error if none has.
 func optionsByObject(objects map[string]any, opts expose.Options) (map[string]expose.Options, error) {
 	all := make(map[string]expose.Options, len(objects))
 	bare := opts
@@ -34,7 +34,8 @@ func optionsByObject(objects map[string]any, opts expose.Options) (map[string]ex
 		own := opts
 		own.Params, own.Contracts, own.Docs = only(opts.Params, has), only(opts.Contracts, has), only(opts.Docs, has)
 		own.Oneway = slices.DeleteFunc(slices.Clone(opts.Oneway), func(method string) bool { return !has(method) })
-		all[name], named = own, slices.DeleteFunc(named, has)
+		all[name] = own
+		named = slices.DeleteFunc(named, has)
 	}
 	if len(named) > 0 {
 		return nil, fmt.Errorf("naming: serve: the options name the method %q, which none of the objects has", named[0])
@@ -42,8 +43,8 @@ func optionsByObject(objects map[string]any, opts expose.Options) (map[string]ex
 	return all, nil
 }
 
-// nameCalledObjects makes the interceptor that several objects share learn which of them is called.
-// An ACL guard would otherwise judge all of them by the rules of one.
+// nameCalledObjects passes the name of the called object to an interceptor that several objects
+// share.  An ACL guard would otherwise apply one object's rules to all of them.
 func nameCalledObjects(options map[string]expose.Options) {
 	if len(options) < 2 {
 		return

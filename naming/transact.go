@@ -44,8 +44,8 @@ func (t *Transaction) SetTags(name string, tags ...string) {
 	t.steps = append(t.steps, []any{"set_metadata", name, protocol.Texts(tags)})
 }
 
-// Transact commits a transaction and returns its revision, which is then that of every name it has
-// set.  The error is [ErrConflict] if a condition does not hold.  After a python.NamingError
+// Transact commits a transaction and returns its revision, which becomes the revision of every name
+// that it sets.  The error is [ErrConflict] if a condition does not hold.  After a python.NamingError
 // nothing has changed.
 func (c *Coordinator) Transact(ctx context.Context, t *Transaction) (revision uint64, err error) {
 	args := []any{append([]any{}, t.conditions...), append([]any{}, t.steps...)}

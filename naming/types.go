@@ -27,9 +27,9 @@ const ReplicatedTag = protocol.ReplicatedTag
 //
 //	struct {
 //		Name     string
-//		URI      python.URI // for a group, one live member
+//		URI      python.URI // a group yields the URI of one live member
 //		Tags     []string   // Pyro's metadata, sorted
-//		Revision uint64     // of the last change; Lookup sets it, lists do not
+//		Revision uint64     // revision of the last change; Lookup sets it, lists do not
 //	}
 //
 // Pass the revision to [Transaction.If] for a compare-and-set.
@@ -75,7 +75,7 @@ const RoleLeader = protocol.RoleLeader
 //	struct {
 //		NodeInfo
 //		Alive    bool   // the node answered
-//		Ready    bool   // as its /readyz reports
+//		Ready    bool   // the result of the node's /readyz
 //		Reason   string // why it is not alive, or not ready
 //		Leader   string // id of the node that it considers the leader; empty if none
 //		Applied  uint64 // index of the last log entry that it has applied
@@ -89,7 +89,7 @@ type NodeHealth = protocol.NodeHealth
 //		Name        string // from its handshake or certificate; may be empty
 //		Host        string // set if Name is empty, except on a Unix socket
 //		Connections int
-//		Calls       uint64 // since it last had no connection
+//		Calls       uint64 // calls since the client last had no connection
 //	}
 //
 // Its String method returns the name, or else the host.

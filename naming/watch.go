@@ -25,7 +25,7 @@ const (
 // Change is a change of a name or an object group.
 type Change struct {
 	Revision uint64    // revision of its command; one command can make several changes
-	Time     time.Time // by the leader's clock
+	Time     time.Time // the leader's timestamp
 	// Action is registered, tagged or removed for a name, and joined, left, suspected or alive for
 	// a member of a group.
 	Action string
@@ -55,7 +55,7 @@ type WatchOptions struct {
 }
 
 func (o *WatchOptions) check() error {
-	if o.Name != "" && o.Prefix+o.Tag != "" || o.Prefix != "" && o.Tag != "" {
+	if (o.Name != "" && o.Prefix+o.Tag != "") || (o.Prefix != "" && o.Tag != "") {
 		return protocol.TooManyFilters()
 	}
 	return nil
