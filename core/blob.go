@@ -72,7 +72,8 @@ var (
 	errBlobInside   = errors.New("a Blob is no part of values: it is the only argument of Call, which generated proxies do not use")
 )
 
-// blob returns the blob that a call consists of; nil if there is none.
+// blob returns the call's Blob argument, or nil if it has none.  It fails if there are other
+// arguments beside the Blob.
 func (v *Invocation) blob() (*Blob, error) {
 	for _, a := range v.args {
 		b, ok := a.(*Blob)

@@ -34,9 +34,9 @@ func (id CallID) token() replycache.Token {
 
 type callIDKey struct{}
 
-// CallIDFrom returns the id of the call that ctx belongs to, by which [expose.Options].Outcome
-// knows it. It is empty if the method is not [expose.Once], or the client does not number the call.
-// For an id that every call has, see [StableCallID].
+// CallIDFrom returns the id of the call that ctx belongs to, which is also the id passed to
+// [expose.Options].Outcome.  It is empty if the method is not [expose.Once], or if the client sent
+// no id.  For an id that every call has, see [StableCallID].
 func CallIDFrom(ctx context.Context) CallID {
 	id, _ := ctx.Value(callIDKey{}).(string)
 	return CallID(id)

@@ -26,7 +26,7 @@ type callMetaKey struct{}
 // noCallMeta is the metadata of a context that has none.  Compare pointers to detect it.
 var noCallMeta callMeta
 
-// callMetaFrom returns what calls with ctx carry.
+// callMetaFrom returns the metadata that ctx attaches to calls, or &noCallMeta if there is none.
 func callMetaFrom(ctx context.Context) *callMeta {
 	if v, ok := ctx.Value(callMetaKey{}).(*callMeta); ok {
 		return v
@@ -81,7 +81,7 @@ func (v *callMeta) remove(id string) {
 // around returns the annotations with smaller ids than id, and those with larger ones.
 func (v *callMeta) around(id string) (before, after []byte) {
 	for after = v.annotations; len(after) > 0; {
-		other, _, rest, _ := wire.NextAnnotation(after) // annotate wrote them
+		other, _, rest, _ := wire.NextAnnotation(after) // cannot fail: annotate encoded them
 		if string(other) > id {
 			break
 		}
@@ -124,7 +124,7 @@ func (v callMeta) with(id string, data []byte) *callMeta {
 
 // fitsPacked reports whether a call with this metadata can be part of a packed message.
 func (v *callMeta) fitsPacked() bool {
-	return v == &noCallMeta || !v.hasID && v.err == nil && len(v.annotations) <= wire.MaxPackedPart
+	return v == &noCallMeta || (!v.hasID && v.err == nil && len(v.annotations) <= wire.MaxPackedPart)
 }
 
 // annotationForwarded marks the CONNECT of a daemon that forwards calls.  Its data is the client's

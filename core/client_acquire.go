@@ -12,9 +12,10 @@ import (
 // conn is a connection that is ready for calls: a multiplexed [muxConn], or a [clientConn] with one
 // call at a time, as in plain Pyro.
 type conn interface {
-	// roundTrip makes a call, whose result is in v.Result then.
+	// roundTrip makes a call, and leaves its result in v.Result.
 	roundTrip(ctx context.Context, v *Invocation) error
 	ping(ctx context.Context) error
+	// offers returns the object's metadata, as the server declared it on this connection.
 	offers() *members
 
 	// release returns the connection after a call that ended with err.  It reports whether to retry
@@ -23,9 +24,9 @@ type conn interface {
 
 	// successor returns the connection on which a stream continues, usually this one.
 	successor(ctx context.Context) conn
-	// breaks reports whether the error of a call for an item ends its stream.
+	// breaks reports whether err, from a request for a stream's next item, ends the stream.
 	breaks(err error) bool
-	// endStream gives back a connection that a stream had.
+	// endStream releases the connection when a stream no longer needs it.
 	endStream()
 }
 
@@ -37,7 +38,9 @@ func (p *Proxy) with(ctx context.Context, alone bool, f func(c conn) error) erro
 		if err != nil {
 			return err
 		}
-		if err = f(c); !c.release(ctx, err) {
+		err = f(c)
+		retry := c.release(ctx, err)
+		if !retry {
 			return err
 		}
 		alone = alone || err == errFull
@@ -137,14 +140,17 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 		return nil, err
 	}
 	defer p.unlockConnect()
-	alike := ctx.Value(connectTimeoutKey{}) == nil // same timeout as the other callers
+	// If another caller's connect timed out while this caller waited for the lock, and both use the
+	// proxy's default timeout, they share the error.  Otherwise each caller in the queue would wait
+	// through the timeouts of all callers before it.
+	alike := ctx.Value(connectTimeoutKey{}) == nil
 	unheard := p.lastTimeout.Load()
 	isUnconnected := p.mux.Load() == nil && !p.plain.Load()
 	if unheard != before && alike && isUnconnected {
-		return nil, *unheard // or else each caller would wait for all before it to fail
+		return nil, *unheard
 	}
 	m, err := p.connectMuxLocked(ctx)
-	if alike && errors.Is(err, errConnectTimeout) || errors.Is(err, ErrSilent) {
+	if (alike && errors.Is(err, errConnectTimeout)) || errors.Is(err, ErrSilent) {
 		p.lastTimeout.Store(new(err))
 	}
 	return m, err
@@ -180,7 +186,7 @@ func (p *Proxy) connectMuxLocked(ctx context.Context) (*muxConn, error) {
 		p.release(c)
 		return nil, nil
 	}
-	p.releasePermit() // MaxConns does not count it
+	p.releasePermit() // MaxConns does not count the multiplexed connection
 	if err := c.bound(context.Background()); err != nil {
 		c.Close()
 		return nil, err
@@ -192,7 +198,7 @@ func (p *Proxy) connectMuxLocked(ctx context.Context) (*muxConn, error) {
 	}
 	p.untrack(c)
 	if old := p.mux.Swap(m); old != nil {
-		old.retire() // it recovered meanwhile
+		old.retire() // an unresponsive connection recovered during the connect
 	}
 	if err := m.stillOpen(); err != nil {
 		p.leave(m)

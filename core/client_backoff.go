@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// The pause grows slowly and stays short, so that it adds little to an outage, and a lease of a
-	// second is renewed in time after one.
+	// The pause grows slowly and stays short.  It thus adds little to an outage, and a one-second
+	// lease can still be renewed in time afterwards.
 	firstConnectPause  = 5 * time.Millisecond
 	connectPauseGrowth = 1.25
 	maxConnectPause    = 500 * time.Millisecond
@@ -30,14 +30,14 @@ const (
 // multiplex.  Its caller waits no longer than usual, and the connection then serves later calls.
 type ConnectBackoff struct {
 	mu      sync.Mutex
-	failing map[string]*connectFailure // by address
+	failing map[string]*connectFailure // keyed by address
 }
 
 type connectFailure struct {
 	err       TransportError
 	pause     time.Duration
 	notBefore time.Time     // the earliest time of the next attempt
-	patience  time.Duration // the time for the next handshake, or 0 if the last did not time out
+	patience  time.Duration // timeout of the next handshake; 0 if the last did not time out
 }
 
 func (f *connectFailure) beginPause() {
@@ -99,8 +99,8 @@ func (b *ConnectBackoff) failureLocked(address string) *connectFailure {
 	return b.failing[address]
 }
 
-// handshakePatience returns the time for the proxy's next handshake, or 0 unless the last one with
-// its server has timed out.
+// handshakePatience returns the extended timeout for the next handshake.  It is 0 unless the last
+// handshake with the proxy's server timed out.
 func (p *Proxy) handshakePatience() time.Duration {
 	b := p.opts.Backoff
 	if b == nil {
@@ -118,8 +118,9 @@ func (p *Proxy) handshakePatience() time.Duration {
 // dialTimeoutKey is the context key of a timeout for the TCP connection alone.
 type dialTimeoutKey struct{}
 
-// muxedPatiently is muxed with a handshake that may outlast its caller.  Giving it up would waste the
-// work of an overloaded server, and waiting for it would keep the caller from other servers.
+// muxedPatiently is like muxed, but the handshake continues in the background after the caller's
+// timeout.  Aborting it would waste the work of an overloaded server, and waiting for it would keep
+// the caller from trying other servers.
 func (p *Proxy) muxedPatiently(ctx context.Context, timeout, patience time.Duration) (*muxConn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errConnectTimeout)
 	defer cancel()
@@ -128,11 +129,12 @@ func (p *Proxy) muxedPatiently(ctx context.Context, timeout, patience time.Durat
 	}
 
 	detached := WithConnectTimeout(context.WithoutCancel(ctx), max(timeout, patience))
-	// TCP repeats a lost SYN ever more rarely, so a longer dial would notice the server's return late.
+	// The dial keeps the short timeout.  TCP retransmits a lost SYN with exponential backoff, so a
+	// longer dial would be slow to notice that the server is back.
 	detached = context.WithValue(detached, dialTimeoutKey{}, timeout)
 	var m *muxConn
 	result := make(chan error, 1)
-	go func() { // Close ends it.
+	go func() { // Proxy.Close ends this goroutine.
 		defer p.unlockConnect()
 		var err error
 		m, err = p.connectMuxLocked(detached)

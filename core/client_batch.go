@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// batchMethod is what a batch is called on the wire.
+// batchMethod is the method name of a batch on the wire.
 const batchMethod = "<batch>"
 
 // Batch is a list of calls of one object that travel in one message (Pyro5 docs, "Batched calls"):
@@ -21,8 +21,8 @@ const batchMethod = "<batch>"
 //	b.Call("balance", "irmen")
 //	for result, err := range b.Do(ctx) {
 //
-// The server runs the calls one after the other; the first one that raises an exception is the last
-// one.  It belongs to one goroutine at a time.
+// The server runs the calls in order, and stops at the first exception.  A Batch is not safe for
+// concurrent use.
 type Batch struct {
 	sender BatchSender
 	calls  BatchCalls
@@ -94,7 +94,7 @@ func (b *Batch) DoOneway(ctx context.Context) error {
 	return err
 }
 
-// send sends the calls and forgets them; it returns how many they were.
+// send sends the calls, empties the batch, and returns the number of calls.
 func (b *Batch) send(ctx context.Context, out *any) (n int, err error) {
 	calls := b.calls
 	b.calls = BatchCalls{}

@@ -45,18 +45,18 @@ type clientConn struct {
 	seq        uint16
 	quiet      func() bool // see wire.QuietCheck; nil if unsupported
 	asker      *wire.Asker // checks for staleness as it sends; nil if unsupported
-	reused     bool        // it has been in the idle pool
+	reused     bool        // the connection has been in the idle pool
 	exact      bool        // a failed write tells exactly what was written
 	bounded    bool        // a deadline is set
 	broken     bool        // not to be used again
-	generation int64       // Proxy.generation when it was made
+	generation int64       // Proxy.generation at the time of the connect
 	singleUse  bool        // not to be used after a call, see ProxyOptions.IsolateCalls
 	called     bool        // a call has been sent
-	acquired   time.Time   // when the current call took it; zero without MaxConns, and for a stream
-	streaming  atomic.Bool // a Stream owns it
+	acquired   time.Time   // when the current call got the connection; zero without MaxConns or in a stream
+	streaming  atomic.Bool // a Stream owns the connection
 	idle       idleState
 	needsPing  bool // see idleCheck
-	counted    bool // it counts in spares
+	counted    bool // the connection counts against the quota of spares
 	sweeps     int  // sweeps of the pool since it became idle
 	cut        func()
 
@@ -126,7 +126,8 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	if e, ok := errors.AsType[*TransportError](err); ok {
 		err = e.Err
 		if size > maxConnectBytes && ctx.Err() == nil && err != context.DeadlineExceeded {
-			// A server that hangs up while the rest is on the way loses its refusal.
+			// If the server closes while the request is still being sent, its refusal is lost.  So
+			// the error names the likely reason.
 			err = fmt.Errorf("the handshake has %d bytes with its credentials, and a server in Go takes %d: %w", size, maxConnectBytes, err)
 		}
 	}
@@ -256,9 +257,11 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 	return c.invoke(ctx, v, flags)
 }
 
-// wouldPassKeyOn reports whether the server is a Python one that has no use for an idempotency key.
+// wouldPassKeyOn reports whether the server is a Python one whose method takes no idempotency key.
+// Such a server would only forward the key to its nested calls.
 func (c *clientConn) wouldPassKeyOn(method string) bool {
-	// A name server makes no nested calls, and that of e8fa523 looks like a Python server.
+	// The name server is exempt: it makes no nested calls, and at commit e8fa523 its handshake
+	// looked like that of a Python server.
 	return !c.goServer && c.object != "Pyro.NameServer" && c.members.Contracts[method].Repeat() != expose.Numbered
 }
 
@@ -353,7 +356,8 @@ func (c *clientConn) encode(h wire.Header, o *callMeta, deadline time.Time, payl
 	out := append(append(c.Out[:0], emptyHeader[:]...), o.annotations...)
 	out = c.appendStableID(out, o.stableID)
 	if !deadline.IsZero() {
-		out = wire.AppendDeadline(out, time.Until(deadline).Milliseconds()+1) // rounded up, so that the caller's expires first
+		// The time is rounded up, so that the caller's deadline expires before the server's.
+		out = wire.AppendDeadline(out, time.Until(deadline).Milliseconds()+1)
 	}
 	h.AnnotationsLen = uint32(len(out) - wire.HeaderBytes)
 	out, err := payload(out)
@@ -395,7 +399,7 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 		stop := context.AfterFunc(ctx, c.cut)
 		defer func() {
 			if !stop() {
-				c.broken = true // its deadline has passed, or is about to
+				c.broken = true // c.cut has expired the socket's deadline, or is about to
 			}
 		}()
 	}
@@ -475,7 +479,7 @@ func (c *clientConn) fault(op string, written bool, err error) error {
 	return c.faultOf(c.cacheSlot.Call, op, written, err)
 }
 
-// faultOf is fault with the call's id in the reply cache, or 0.
+// faultOf is like fault, but takes the call's id in the reply cache, or 0 if it has none.
 func (c *clientConn) faultOf(call uint64, op string, written bool, err error) error {
 	e := &TransportError{Endpoint: c.endpoint, Op: op, Written: written, Err: err}
 	if written {
@@ -517,7 +521,7 @@ func contextError(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", err, cause)
 }
 
-// result makes what is in a reply the result of v, or returns the exception in it.
+// result stores the reply m as the result of v, or returns the exception in it.
 func (c *clientConn) result(m wire.Message, s python.Serializer, v *Invocation) error {
 	switch {
 	case m.Flags&wire.FlagItemStream != 0: // flagged as an exception, too, for clients without streams
@@ -529,9 +533,9 @@ func (c *clientConn) result(m wire.Message, s python.Serializer, v *Invocation) 
 	}
 	payload := m.Payload
 	switch {
-	case s.ID() != msgpackID: // is decoded at once
+	case s.ID() != msgpackID: // setResult decodes other formats at once, so no copy is needed
 	case c.Holds(payload):
-		c.Body, v.reply = nil, c.Body // a large reply goes with the invocation
+		c.Body, v.reply = nil, c.Body // v takes over the buffer of a large reply
 	default:
 		v.reply = append(v.reply[:0], payload...)
 		payload = v.reply
@@ -549,7 +553,7 @@ func (c *clientConn) exception(m wire.Message, s python.Serializer) error {
 		return unreadable(err)
 	}
 	if e.Is(python.CommunicationError) || e.Is(python.SecurityError) {
-		c.broken = true // the server is about to close it
+		c.broken = true // the server is about to close the connection
 	}
 	return markHandedBack(e, m)
 }
@@ -565,7 +569,7 @@ func (c *clientConn) exceptionIn(m wire.Message, s python.Serializer) (*python.E
 		return nil, wire.Errorf("exception is %s", python.TypeName(v))
 	}
 	_, declared := m.Annotation(wire.AnnotationNotExecuted)
-	e.NotExecuted = declared || !c.native && (traceback.IsUnknownObject(e) || traceback.IsUnreadRequest(e))
+	e.NotExecuted = declared || (!c.native && (traceback.IsUnknownObject(e) || traceback.IsUnreadRequest(e)))
 	return e, nil
 }
 
@@ -594,7 +598,7 @@ func (c *clientConn) offers() *members { return c.members }
 
 func (c *clientConn) release(ctx context.Context, err error) (again bool) {
 	again = c.reused && c.broken && isUnwritten(err) && ctx.Err() == nil
-	c.proxy.release(c) // from here on it may be another caller's
+	c.proxy.release(c) // must come last: another caller may take c at once
 	return again
 }
 
@@ -607,8 +611,8 @@ func (c *clientConn) endStream() {
 	c.proxy.release(c)
 }
 
-// checkSize refuses a message, compressed or not, that the server would not take: n bytes with its
-// header.
+// checkSize returns an error if a message of n bytes, header included, exceeds the server's limit.
+// The limit applies whether or not the message is compressed.
 func (c *clientConn) checkSize(n int) error {
 	if body := n - wire.HeaderBytes; body > c.peerLimit {
 		return wire.TooLarge(int64(body), c.peerLimit)
@@ -641,7 +645,7 @@ func (c *clientConn) confirmReplies() {
 	empty := func(dst []byte) ([]byte, error) { return dst, nil }
 	if c.cache.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, time.Time{}, empty) == nil {
 		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
-		c.Write(c.Out) // without it the server only keeps them longer
+		c.Write(c.Out) // if this fails, the server only retains the replies for longer
 	}
 }
 

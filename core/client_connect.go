@@ -185,7 +185,7 @@ func (d *connector) dialAndHandshake(ctx context.Context, uri python.URI, serial
 	return c, nil
 }
 
-// handshakeData is what goes into CONNECT.
+// handshakeData returns the handshake value for CONNECT.
 func (d *connector) handshakeData(ctx context.Context) (any, error) {
 	if d.proxy.opts.Credentials == nil {
 		return d.proxy.opts.Handshake, nil

@@ -15,9 +15,9 @@ const (
 	maxUncheckedOneway = time.Second
 )
 
-// idleState is what [idleCheck] knows of one connection.
+// idleState is the per-connection state of [idleCheck].
 type idleState struct {
-	taken    wire.Instant // when it was made, or last left the idle pool
+	taken    wire.Instant // when the connection was made, or last left the idle pool
 	answered bool         // a reply has arrived since then
 	posted   wire.Instant // when the last oneway call was sent; zero if a reply has confirmed it
 }
@@ -31,8 +31,9 @@ func (c *idleState) sawReply() { c.answered, c.posted = true, 0 }
 // sentOneway records that a oneway call was sent.
 func (c *idleState) sentOneway() { c.posted = wire.Now() }
 
-// pingTimeout returns how long the answer to a PING may take.  It may be behind a backlog of oneway
-// calls.  Giving up the connection could lose those, and a server that drains accepts no other.
+// pingTimeout returns how long to wait for the answer to a PING.  The wait is longer after oneway
+// calls, because the PING may be queued behind them.  Closing the connection could lose those calls,
+// and a draining server accepts no new connection.
 func (c *idleState) pingTimeout() time.Duration {
 	if c.posted != 0 && wire.Now()-c.posted < wire.Instant(maxLinger) {
 		return maxLinger
@@ -64,7 +65,9 @@ func (t *idleCheck) needsPing(c *idleState) bool {
 		t.watched, t.since = c, now
 	}
 	idle := now - c.taken
-	doubted := idle > wire.Instant(maxUncheckedIdle) || !c.answered && idle > wire.Instant(maxUncheckedOneway) || t.overdue != 0 && c.taken < t.overdue
+	onlyOneway := !c.answered && idle > wire.Instant(maxUncheckedOneway)
+	unusedSinceOverdue := t.overdue != 0 && c.taken < t.overdue
+	doubted := idle > wire.Instant(maxUncheckedIdle) || onlyOneway || unusedSinceOverdue
 	if c.answered || doubted {
 		c.taken, c.answered = now, false
 	}

@@ -57,7 +57,7 @@ func (r *readInterrupter) begin(ctx context.Context) {
 	r.cutLocked() // the context may have ended between two calls
 }
 
-// end makes reads wait again.
+// end undoes begin: it clears the read deadline, so that reads block again.
 func (r *readInterrupter) end() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -116,6 +116,8 @@ func writeContext(ctx context.Context, conn net.Conn, parts *net.Buffers) (int64
 		})
 		defer func() {
 			if !stop() {
+				// The callback has started.  Wait for it, or it could expire the deadline again
+				// after the reset, and the next write would fail.
 				<-cut
 				conn.SetWriteDeadline(time.Time{})
 			}

@@ -55,7 +55,7 @@ type invoked struct {
 	sent, received int // bytes, over all attempts
 }
 
-// memberKind says what a call is about, and so what is checked before it is sent.
+// memberKind is the kind of a call's target.  It selects the check before the call is sent.
 type memberKind uint8
 
 const (
@@ -124,7 +124,7 @@ func (v *Invocation) Free() {
 		s.drop()
 	}
 	if v.large && v.Result.Memory == nil {
-		v.reply = nil // it was given away
+		v.reply = nil // the decoded result has taken over the buffer
 	}
 	args, reply := bufpool.KeepLarge(v.Args.B), bufpool.KeepLarge(v.reply)
 	v.Result = expose.Decoder{}
@@ -163,8 +163,8 @@ func (v *Invocation) unsent(err error) error {
 	return &LocalError{Err: fmt.Errorf("core: %s: %w", v.method, err)}
 }
 
-// appendArguments appends the rest of a request in msgpack: arguments and keyword arguments. It
-// leaves out the large bytes of an argument, which belong at cut.
+// appendArguments appends the arguments and keyword arguments of a msgpack request.  It omits
+// v.Args.Large, and returns the offset at which those bytes belong as cut.
 func (v *Invocation) appendArguments(dst []byte) (_ []byte, cut int, err error) {
 	dst = msgpack.AppendArrayHeader(dst, v.Args.N)
 	cut = len(dst) + v.Args.Cut
@@ -224,7 +224,7 @@ func (v *Invocation) request(object string) (python.Request, error) {
 	return r, nil
 }
 
-// noKwargs is the empty dict. None would say that an attribute is meant, or a batch.
+// noKwargs is the empty dict.  None in its place would mark an attribute access or a batch.
 var noKwargs = map[string]any{}
 
 // setResult makes the payload of a reply the result. Msgpack stays encoded: the payload is not
@@ -236,7 +236,7 @@ func (v *Invocation) setResult(s python.Serializer, payload []byte) error {
 		v.out = nil
 		return nil
 	case s.ID() == msgpackID:
-	case !v.named: // it is not known yet who reads the result
+	case !v.named: // the result's Go type is not known yet, so preserve the order of dicts
 		value, err := python.InOrder(s).ParseValue(payload)
 		v.Result.Decoded, v.Result.IsDecoded, v.Result.Ordered = value, true, true
 		return err
@@ -268,7 +268,7 @@ func (v *Invocation) setValue(value any) {
 	v.Result.Decoded, v.Result.IsDecoded = value, true
 }
 
-// store stores the result of a call by name in the variable for it.
+// store decodes the result of a call by name into v.out.
 func (v *Invocation) store(ctx context.Context) error {
 	if s, ok := v.Result.Decoded.(*Stream); ok {
 		v.Result = expose.Decoder{}

@@ -68,7 +68,8 @@ func (p *Proxy) Reconnect(ctx context.Context) error {
 	retry := backoff.New(reconnectFirst, reconnectMax)
 	for {
 		_, err := p.Metadata(ctx)
-		if _, ok := errors.AsType[*TransportError](err); !ok || ctx.Err() != nil || errors.Is(err, ErrClosed) || errors.Is(err, errUsedUp) {
+		_, isTransport := errors.AsType[*TransportError](err)
+		if !isTransport || ctx.Err() != nil || errors.Is(err, ErrClosed) || errors.Is(err, errUsedUp) {
 			return err
 		}
 		if !retry.Wait(ctx) {

@@ -17,7 +17,7 @@ type members struct {
 	Metadata
 	methods     methodTable
 	hasTimeouts bool // some method's contract has a deadline
-	handsBack   bool // the server hands calls back on request
+	handsBack   bool // the server supports pushback
 
 	agrees atomic.Pointer[members] // metadata that is known to have the same contracts, see Pinned.check
 }
@@ -96,7 +96,7 @@ func (m *members) checkMethod(name string, uri *python.URI) error {
 
 // isStale reports whether the server has closed a pooled connection, and then marks it as broken.
 func (c *clientConn) isStale() bool {
-	c.broken = c.broken || c.reused && !c.isQuiet()
+	c.broken = c.broken || (c.reused && !c.isQuiet())
 	return c.broken && c.reused
 }
 

@@ -15,7 +15,7 @@ import (
 // maxSlots limits the calls in flight on one connection.  Further calls use other connections.
 const maxSlots = 4096
 
-// pingSlots are further slots, so that the keepalive also works on a connection that is full.
+// pingSlots is the number of extra slots for PING, so that keepalive works on a full connection.
 const pingSlots = 8
 
 // muxConn is the client's end of a multiplexed connection.
@@ -33,21 +33,21 @@ type muxConn struct {
 	pack    wire.Packer // packed message at the end of out
 	free    []*slot
 	queued  uint64 // total bytes ever appended to out
-	handed  uint64 // of those, bytes passed to a write, which may have sent them
-	written uint64 // of those, bytes known to be written
+	handed  uint64 // queued bytes that were passed to a write, and so may have been sent
+	written uint64 // queued bytes that are known to be written
 	retired bool   // accepts no more calls
 	err     error  // why the connection failed
 	reading bool   // the reader goroutine was started
 	room    sync.Cond
 
 	carriesOneway bool          // a oneway call was queued
-	lingered      chan struct{} // see lingerLocked; nil before
+	lingered      chan struct{} // nil until lingerLocked starts to wait
 	unconfirmed   atomic.Uint64 // end of the last oneway call in queued; 0 once the server has read it
 
 	flushing  atomic.Bool             // write token: a goroutine is writing; changes under mu
-	slots     atomic.Pointer[[]*slot] // by sequence number; copy-on-write
+	slots     atomic.Pointer[[]*slot] // indexed by sequence number; copy-on-write
 	inflight  atomic.Int32            // calls without a reply
-	abandoned atomic.Int32            // of those, calls whose callers gave up
+	abandoned atomic.Int32            // calls in flight whose callers gave up
 	streams   atomic.Int32            // open item streams, which go on when the connection is retired
 	crowded   atomic.Bool             // the last replies came together, so their callers may call again together
 	leading   atomic.Bool             // read token: a goroutine is the leader
@@ -71,13 +71,13 @@ type slot struct {
 	seq       uint16
 	state     atomic.Int32
 	done      chan struct{}   // capacity 1; signals that the call has ended
-	isCall    bool            // the request is no PING; guarded by muxConn.mu
+	isCall    bool            // the request is a call, not a PING; guarded by muxConn.mu
 	own       bool            // the caller read the reply itself, so done is not signaled
 	start     uint64          // offset of the request in muxConn.queued
 	cacheSlot replycache.Slot // place in the server's reply cache
 	wave      *sync.WaitGroup // wave that wakes the caller, or nil
 	err       error           // set instead of a reply
-	timer     *time.Timer     // for the deadline in follow; nil until needed
+	timer     *time.Timer     // deadline timer that follow reuses; nil until needed
 	wire.Reply
 }
 
@@ -231,7 +231,7 @@ func (m *muxConn) freeSlot(s *slot) {
 	m.mu.Unlock()
 }
 
-// endIfRetired is endIfIdle for a connection that is retired and has not ended.
+// endIfRetired calls endIfIdle if the connection is retired and still open.
 func (m *muxConn) endIfRetired() {
 	m.mu.Lock()
 	retired := m.retired && m.err == nil

@@ -22,7 +22,7 @@ func (m *muxConn) await(ctx context.Context, s *slot) error {
 	return s.follow(ctx, m)
 }
 
-// tryLead takes the right to read, if it is free.
+// tryLead takes the read token if it is free, and reports whether it did.
 func (m *muxConn) tryLead() bool { return !m.leading.Load() && m.leading.CompareAndSwap(false, true) }
 
 // follow waits until a leader has read the reply of s.
@@ -47,7 +47,7 @@ func (s *slot) follow(ctx context.Context, m *muxConn) error {
 	case <-expired:
 	}
 	if expired != nil {
-		s.timer.Stop() // before abandon, which may give the slot away
+		s.timer.Stop() // must precede abandon, after which another call may own the slot
 	}
 	if answered {
 		return s.woken()
@@ -68,7 +68,8 @@ func (s *slot) startTimer(at time.Time) <-chan time.Time {
 	return s.timer.C
 }
 
-// woken returns the error of a call whose caller has taken the signal from s.done.
+// woken returns the call's error, and tells a waiting wave that this caller runs.  The caller has
+// just received from s.done.
 func (s *slot) woken() error {
 	if wave := s.wave; wave != nil {
 		s.wave = nil
@@ -89,7 +90,7 @@ func (m *muxConn) abandon(ctx context.Context, s *slot) error {
 	if !s.state.CompareAndSwap(slotWaiting, slotAbandoned) {
 		s.cacheSlot.Abandoned = false
 		m.abandoned.Add(-1)
-		<-s.done // it came at the last moment
+		<-s.done // the call ended just before it could be abandoned
 		return s.woken()
 	}
 	m.endIfRetired()
@@ -141,7 +142,8 @@ func (m *muxConn) isQuiet() bool {
 // network.
 const justAnswered = 50 * time.Microsecond
 
-// mayUse reports whether the connection is still open, as far as that is worth checking for r.
+// mayUse reports whether r may be sent on the connection.  It skips the check for a closed socket if
+// r is oneway and a write is in progress, or if r is repeatable and a reply has just arrived.
 func (m *muxConn) mayUse(r *request) bool {
 	return r.isOneway() && m.flushing.Load() ||
 		r.repeatable && time.Duration(wire.Now()-wire.Instant(m.answered.Load())) < justAnswered ||
@@ -246,7 +248,7 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 	var r request
 	if err := r.prepare(ctx, m.c, v); err != nil {
 		if errors.Is(err, python.AttributeError) && (!m.isQuiet() || m.c.proxy.mux.Load() != m) {
-			return errRetired // the server's successor may have the method
+			return errRetired // a restarted server may have the method
 		}
 		return err
 	}

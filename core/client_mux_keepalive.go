@@ -44,7 +44,7 @@ const (
 // neither calls nor PING for [ProxyOptions].SilenceTimeout.
 var ErrSilent = errors.New("the server answers neither calls nor PING")
 
-// keepalive is the state of those checks for one connection.
+// keepalive is the state of the keepalive checks of one connection.
 type keepalive struct {
 	m          *muxConn
 	every      time.Duration // normal interval between checks
@@ -168,10 +168,12 @@ func (k *keepalive) check() {
 	case recovered:
 		k.recover()
 	case asked && m.leading.CompareAndSwap(false, true):
-		m.in.handOver() // somebody has to read the answer
+		m.in.handOver() // the reader goroutine must read the answer to the PING
 	}
 }
 
+// checkLocked does one keepalive check, and schedules the next if one is needed.  It reports whether
+// the connection has timed out, and whether a silent connection has answered again.
 func (k *keepalive) checkLocked() (ended, recovered bool) {
 	m := k.m
 	if m.err != nil {
@@ -199,7 +201,7 @@ func (k *keepalive) checkLocked() (ended, recovered bool) {
 		}
 		k.acked = taken
 	case !waits:
-		k.awake = false // until the next request
+		k.awake = false // the next request restarts the checks
 		return false, false
 	case k.pingedAt != m.queued || !k.awake || limit < (minChecks+1)*k.every:
 		k.unanswered, k.awake = m.pingLocked(slotAbandoned) != nil, true
@@ -237,7 +239,9 @@ func (k *keepalive) recover() {
 	p := m.c.proxy
 	p.silent.Add(-1)
 	m.lost.Store(false)
-	m.mu.Lock() // whoever retires it later also takes it out of p.mux
+	// The lock keeps retireLocked from running between the test and the swap, which would leave a
+	// retired connection in p.mux.
+	m.mu.Lock()
 	reused := !m.retired && m.c.generation == p.generation.Load() && p.mux.CompareAndSwap(nil, m)
 	m.mu.Unlock()
 	if !reused {
@@ -257,8 +261,8 @@ func (k *keepalive) endLocked() {
 	}
 }
 
-// successor returns another connection if this one does not answer. Servers find a stream by its
-// id.
+// successor returns the connection on which a stream continues: another one if m is unresponsive.  A
+// stream can move because the server finds it by its id.
 func (m *muxConn) successor(ctx context.Context) conn {
 	if !m.lost.Load() {
 		return m

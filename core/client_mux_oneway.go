@@ -13,17 +13,18 @@ import (
 
 // Oneway calls on a multiplexed connection.
 //
-// Seconds of them may wait in the sockets' buffers.  Closing the socket would lose those: the
-// server's next keepalive makes the kernel reset the connection.  So a connection lingers until the
-// server has answered a later request, which confirms that it has read all earlier ones.
+// The sockets' buffers may hold several seconds' worth of oneway calls.  Closing the socket would
+// lose them, because the server's next keepalive makes the kernel reset the connection.  So a
+// connection lingers until the server has answered a later request, which confirms that it has read
+// all earlier ones.
 const (
 	// onewayFlushBytes is the buffer size from which the caller of a oneway call writes it itself.
 	onewayFlushBytes = 192 << 10
 	// maxOnewayBytes is the buffer size at which oneway calls block while another goroutine writes.
 	// More would not fit into a processor's caches.
 	maxOnewayBytes = 256 << 10
-	// maxLinger limits how long Close waits for the server, and how long a connection lingers
-	// for a silent one.
+	// maxLinger limits how long Close waits for the server, and how long a connection stays open
+	// while the server is unresponsive.
 	maxLinger = 30 * time.Second
 	// maxZeroWindow replaces the kernel's timeout under back-pressure.  A busy server may keep its
 	// receive window closed for minutes, and the keepalive detects a dead one.

@@ -16,11 +16,11 @@ type replyReader struct {
 	m        *muxConn
 	answered []*slot // calls that have their replies, and whose callers are still to be woken
 
-	interrupt readInterrupter // for callers that lead
+	interrupt readInterrupter // cancels the read of a caller that is the leader
 	send      func()          // r.push; nil with TLS or polling
 
 	waking sync.WaitGroup // the callers of a wave that have not run yet
-	rest   int            // steps to go without waves
+	rest   int            // number of steps for which waves stay disabled
 }
 
 // Expected implements [wire.Calls], as the next two methods do.
@@ -36,13 +36,15 @@ func (r *replyReader) Expected(seq uint16) *wire.Reply {
 func (r *replyReader) Answered(seq uint16) {
 	s := (*r.m.slots.Load())[seq]
 	r.m.confirm(s)
-	if s.Head.Flags&wire.FlagItemStream != 0 { // before the connection looks idle
+	// The stream is counted before inflight drops.  Otherwise a retired connection would look idle
+	// in between, and could be closed.
+	if s.Head.Flags&wire.FlagItemStream != 0 {
 		r.m.streams.Add(1)
 	}
 	left := r.m.inflight.Add(-1)
 	if s.state.CompareAndSwap(slotWaiting, slotEnded) {
 		r.answered = append(r.answered, s)
-	} else if s.state.Load() == slotAbandoned { // or else the connection has failed meanwhile
+	} else if s.state.Load() == slotAbandoned { // any other state means that the connection has failed
 		r.dropStream(s)
 		r.m.abandoned.Add(-1)
 		r.m.freeSlot(s)
@@ -69,9 +71,9 @@ func (r *replyReader) dropStream(s *slot) {
 	}
 }
 
-// tryLeadAndWriteLocked gives a lone caller both halves of the connection, if they are free.  That
-// caller writes its request from inside its read, which saves the system call with which a read
-// would find no reply yet.
+// tryLeadAndWriteLocked gives a lone caller both the read and the write token, if they are free.
+// The caller then writes its request from inside its read.  That saves one system call: the first
+// read, which would find no reply yet.
 func (r *replyReader) tryLeadAndWriteLocked() bool {
 	m := r.m
 	if r.send == nil || len(m.out) > maxInlineWrite || m.flushing.Load() || !m.leading.CompareAndSwap(false, true) {
@@ -98,10 +100,12 @@ func (r *replyReader) push() {
 		}
 		m.wroteLocked(out, nil)
 	}
-	if len(m.out) > 0 || m.retired { // writeLocked closes a retired connection, and Close would wait for the read that has called push
+	// A retired connection needs the goroutine too: writeLocked may close the socket, and Close
+	// would deadlock waiting for the read that called push.
+	if len(m.out) > 0 || m.retired {
 		go m.writeRest()
 	} else {
-		m.writeLocked() // only gives up the right to write
+		m.writeLocked() // the buffer is empty, so this only releases the write token
 	}
 }
 
@@ -131,6 +135,8 @@ func (r *replyReader) handOver() {
 	m := r.m
 	if m.inflight.Load() == 0 {
 		m.leading.Store(false)
+		// Check again: a call that began just before the release could not take the token, so nobody
+		// would read its reply.
 		if m.inflight.Load() == 0 || !m.leading.CompareAndSwap(false, true) {
 			return
 		}
@@ -171,6 +177,7 @@ func (r *replyReader) read() {
 				continue
 			}
 			m.leading.Store(false)
+			// As in handOver, a call that began just before the release still needs a reader.
 			if m.inflight.Load() == 0 || !m.leading.CompareAndSwap(false, true) {
 				break
 			}
@@ -191,9 +198,9 @@ func (r *replyReader) isQuiet() bool {
 	if m.c.isQuiet() {
 		return true
 	}
-	m.c.Socket.SetReadDeadline(time.Now().Add(pingTimeout)) // for the rest of a notice
+	m.c.Socket.SetReadDeadline(time.Now().Add(pingTimeout)) // limits the wait for the rest of a notice
 	defer m.c.Socket.SetReadDeadline(time.Time{})
-	for m.inflight.Load() == 0 && !m.c.isQuiet() { // or else a call was made meanwhile, and its leader reads
+	for m.inflight.Load() == 0 && !m.c.isQuiet() { // if a call starts meanwhile, its leader reads
 		if _, err := r.step(nil); err != nil {
 			return wire.IsTimeout(err) && m.inflight.Load() != 0
 		}
@@ -201,8 +208,8 @@ func (r *replyReader) isQuiet() bool {
 	return true
 }
 
-// step reads once, wakes the callers whose replies are complete then, and returns how many replies
-// those were.  me is the leader's own call, or nil if the connection's goroutine leads.
+// step reads once, wakes the callers whose replies are complete, and returns the number of those
+// replies.  me is the leader's own call, or nil if the reader goroutine leads.
 func (r *replyReader) step(me *slot) (n int, err error) {
 	n, err = r.Step(me != nil && r.m.inflight.Load() == 1)
 	if crowded := n > 1; n > 0 && crowded != r.m.crowded.Load() {
@@ -225,7 +232,7 @@ func (r *replyReader) step(me *slot) (n int, err error) {
 
 const (
 	minWave  = 16               // smaller groups are not split: a write costs as much as their calls
-	maxWave  = 128              // callers
+	maxWave  = 128              // largest target size of a wave, in callers
 	slowWave = time.Millisecond // a wave that takes longer has kept requests waiting for too long
 	waveRest = 16               // steps without waves after a slow one
 )

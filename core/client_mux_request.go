@@ -52,7 +52,7 @@ func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (er
 		r.repeatable = !r.isOneway() && (r.method.readOnly || r.meta.has(once.Annotation))
 		r.packed = c.packs && r.method.number < wire.PackedOneway && v.fitsPacked() && r.meta.fitsPacked()
 	}
-	if r.packed { // it is small, and both ends pack only without compression
+	if r.packed { // a packed call is small and never compressed
 		return nil
 	}
 	if err := r.checkSize(); err != nil || !c.proxy.opts.Compress {
@@ -71,7 +71,8 @@ func (r *request) large() []byte {
 	return r.v.Args.Large
 }
 
-// append appends the request without its large bytes, which belong at cut.
+// append appends the encoded request to b.  It omits r.large(), and returns the offset at which
+// those bytes belong as cut.
 func (r *request) append(b []byte, pack *wire.Packer, seq uint16) (_ []byte, cut int, err error) {
 	if !r.packed {
 		return r.appendMessage(b, seq)
@@ -88,7 +89,7 @@ func (r *request) append(b []byte, pack *wire.Packer, seq uint16) (_ []byte, cut
 	return b, 0, nil
 }
 
-// appendMessage is append for a request that is a message of its own.
+// appendMessage is like append, for a request that is not packed.
 func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err error) {
 	start := len(b)
 	if r.ready != nil {

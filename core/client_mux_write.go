@@ -61,7 +61,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	m.out = out
 	others := s != nil && s.begin(m)
 	m.queued += uint64(len(out) - before + len(large))
-	if closesStream { // that needs no confirmation
+	if closesStream { // closing a stream needs no confirmation
 		m.keepalive.sentOneway = true
 	} else if s == nil {
 		m.queuedOnewayLocked()
@@ -81,7 +81,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	return s, false, nil
 }
 
-// postLocked queues a message of the connection's own, and leaves the write to another goroutine.
+// postLocked queues a control message, such as PING, and leaves the write to another goroutine.
 func (m *muxConn) postLocked(message []byte) {
 	m.out = append(m.out, message...)
 	m.queued += uint64(len(message))
@@ -152,7 +152,8 @@ func (m *muxConn) flush() {
 // the peer.
 const maxInlineWrite = 16 << 10
 
-// flushLocked writes the buffer, or has it written, unless another goroutine does.
+// flushLocked starts to write the buffer, unless a write is in progress.  If ctx is cancelable, a
+// large write goes to another goroutine.  others says that more calls are likely to follow.
 func (m *muxConn) flushLocked(ctx context.Context, others bool) {
 	if m.flushing.Load() || m.err != nil {
 		return
@@ -199,7 +200,7 @@ func (m *muxConn) takeLocked() []byte {
 	return out
 }
 
-// putBackLocked puts a copy of what a write has left before the requests in the buffer.
+// putBackLocked copies the unwritten rest of a partial write to the front of the buffer.
 func (m *muxConn) putBackLocked(left ...[]byte) {
 	m.out, m.pack, m.handed = append(slices.Concat(left...), m.out...), wire.Packer{}, m.written
 }
@@ -219,7 +220,7 @@ func (m *muxConn) wroteLocked(out []byte, err error) {
 	m.room.Broadcast()
 }
 
-// writeError is why a connection ended whose requests could not be written.
+// writeError marks the error of a connection that failed during a write.
 type writeError struct{ error }
 
 func (e writeError) Unwrap() error { return e.error }

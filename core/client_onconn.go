@@ -36,7 +36,7 @@ type givenConn struct {
 	used bool
 }
 
-// errUsedUp is why a proxy on a connection cannot connect again.
+// errUsedUp means that a proxy from NewProxyOnConn has lost its connection, and cannot reconnect.
 var errUsedUp = errors.New("the connection that the proxy was made with has ended")
 
 // connect makes the connection ready for calls.

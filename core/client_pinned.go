@@ -43,7 +43,7 @@ func (p Pinned) check(m *members) error {
 		return nil
 	}
 	if maps.Equal(m.Contracts, p.members.Contracts) && slices.Equal(m.Oneway, p.members.Oneway) {
-		p.members.agrees.Store(nil) // or else the metadata of past connections would form a chain
+		p.members.agrees.Store(nil) // otherwise the metadata of past connections would form a chain, and leak
 		m.agrees.Store(p.members)
 		return nil
 	}

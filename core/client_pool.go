@@ -14,7 +14,7 @@ import (
 type pool struct {
 	uri        *python.URI   // the proxy's URI, for errors
 	maxIdle    int           // see ProxyOptions
-	minIdle    int           // idle connections that are no spares
+	minIdle    int           // number of idle connections that do not count as spares
 	usesQuota  bool          // maxSpares applies
 	only       bool          // the proxy has one connection, and cannot make another one
 	permits    chan struct{} // semaphore for MaxConns; nil without a limit
@@ -31,9 +31,9 @@ type pool struct {
 	sweeper   *time.Timer // runs sweep; nil while there are no spares
 }
 
-// acquirePermit waits until a connection may be used.  Waiters are served in order, but one that has
-// too little time left goes to the back of the queue.  Under overload, all calls would otherwise
-// start just before their deadlines, and none would finish.
+// acquirePermit waits until MaxConns allows another connection.  Waiters are served in order, but a
+// waiter whose deadline is too near goes to the back of the queue.  Under overload, all calls would
+// otherwise start just before their deadlines, and none would finish.
 func (p *pool) acquirePermit(ctx context.Context) error {
 	if p.permits == nil {
 		return nil
@@ -44,7 +44,9 @@ func (p *pool) acquirePermit(ctx context.Context) error {
 	default:
 	}
 	err := p.awaitPermit(ctx)
-	if deadline, ok := ctx.Deadline(); err == nil && ok && time.Until(deadline) < time.Duration(p.holdTime.Load())*3/2 {
+	deadline, ok := ctx.Deadline()
+	tooLate := err == nil && ok && time.Until(deadline) < time.Duration(p.holdTime.Load())*3/2
+	if tooLate {
 		p.releasePermit()
 		return p.awaitPermit(ctx)
 	}
@@ -78,7 +80,7 @@ func (p *pool) recordHoldLocked(c *clientConn) {
 	}
 }
 
-// idleConn takes the connection used last that is still good; nil if there is none.
+// idleConn takes the most recently used idle connection that is still usable, or returns nil.
 func (p *pool) idleConn(ctx context.Context) (*clientConn, error) {
 	for {
 		c, err := p.popIdle()
@@ -116,7 +118,7 @@ func (p *pool) popIdle() (*clientConn, error) {
 	return c, nil
 }
 
-// release gives a connection back after a call; a stream keeps its own.
+// release pools or closes a connection after a call.  It does nothing while a stream owns c.
 func (p *pool) release(c *clientConn) {
 	if c.streaming.Load() {
 		return

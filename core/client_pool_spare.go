@@ -53,8 +53,9 @@ func (q *spareQuota) give(c *clientConn) {
 	}
 }
 
-// pushIdleLocked pools c.  It returns a connection to close if that makes one spare too many,
-// or a spare of one that expired while c was in use.
+// pushIdleLocked pools c, which may turn the previous idle connection into a spare.  If the new
+// spare has already expired or exceeds the quota, it is removed and returned for the caller to
+// close.
 func (p *pool) pushIdleLocked(c *clientConn) (surplus *clientConn) {
 	c.sweeps = 0
 	p.idle = append(p.idle, c)
@@ -62,7 +63,9 @@ func (p *pool) pushIdleLocked(c *clientConn) (surplus *clientConn) {
 	if newest < 0 {
 		return nil
 	}
-	if spare := p.idle[newest]; spare.sweeps >= spareSweeps || p.usesQuota && !spare.goServer && !spares.take(spare) {
+	spare := p.idle[newest]
+	needsQuota := p.usesQuota && !spare.goServer
+	if spare.sweeps >= spareSweeps || (needsQuota && !spares.take(spare)) {
 		p.idle = slices.Delete(p.idle, newest, newest+1)
 		return spare
 	}
@@ -75,7 +78,7 @@ func (p *pool) pushIdleLocked(c *clientConn) (surplus *clientConn) {
 // sweep closes the spares that have expired.  Its timer runs only while there are spares.
 func (p *pool) sweep() {
 	p.mu.Lock()
-	n := 0 // the oldest come first
+	n := 0 // number of expired connections, which are at the front of p.idle
 	for i, c := range p.idle {
 		c.sweeps++
 		if i >= len(p.idle)-p.minIdle {

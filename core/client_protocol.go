@@ -5,7 +5,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// version is the protocol to begin with.
+// version returns the protocol version to try first.
 func (o *ProxyOptions) version() int {
 	switch {
 	case o.Protocol != 0:
@@ -16,7 +16,7 @@ func (o *ProxyOptions) version() int {
 	return wire.ProtocolVersion
 }
 
-// serializerFor returns a serializer as a protocol has it.
+// serializerFor returns the named serializer, in its variant for the protocol version.
 func (o *ProxyOptions) serializerFor(version int, name string) (python.Serializer, error) {
 	s, err := formatByName(version, name, o.Formats)
 	if err == nil {
@@ -28,7 +28,7 @@ func (o *ProxyOptions) serializerFor(version int, name string) (python.Serialize
 	return s, nil
 }
 
-// setVersion makes a new connection speak a protocol.
+// setVersion sets the protocol version of a new connection.
 func (c *clientConn) setVersion(version int) {
 	if version == wire.Version48 {
 		c.Pyro4 = &wire.Pyro4{Key: c.proxy.opts.HMACKey, Meta: true}

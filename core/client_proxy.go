@@ -59,12 +59,12 @@ type Proxy struct {
 	lostOneway  atomic.Bool                             // a connection has failed with unconfirmed oneway calls
 	plain       atomic.Bool                             // calls are not multiplexed
 	connectLock chan struct{}                           // lets one caller connect and negotiate while the others wait
-	lastTimeout atomic.Pointer[error]                   // error of the latest such connect that timed out
+	lastTimeout atomic.Pointer[error]                   // error of the latest connect under connectLock that timed out
 	known       atomic.Pointer[members]                 // metadata from the latest connection
 	bound       atomic.Pointer[python.URI]              // overrides uri after Bind
-	visitor     *Visitor                                // the client whose calls it forwards; usually nil
+	visitor     *Visitor                                // the client whose calls the proxy forwards; usually nil
 	given       *givenConn                              // the only connection; nil if the proxy makes its own
-	observers   atomic.Pointer[map[string]CallObserver] // by method; copy-on-write
+	observers   atomic.Pointer[map[string]CallObserver] // keyed by method; copy-on-write
 
 	pool
 	connector
@@ -99,7 +99,7 @@ func (p *Proxy) init(uri python.URI, opts ProxyOptions) {
 	if !opts.IsolateCalls {
 		p.minIdle = 1
 	}
-	p.plain.Store(opts.Plain || opts.Serializer != "" && opts.Serializer != "msgpack" || opts.version() == wire.Version48)
+	p.plain.Store(opts.Plain || (opts.Serializer != "" && opts.Serializer != "msgpack") || opts.version() == wire.Version48)
 	if opts.MaxConns > 0 {
 		p.permits, p.done = make(chan struct{}, opts.MaxConns), make(chan struct{})
 	}
@@ -114,8 +114,8 @@ func (p *Proxy) URI() python.URI {
 	return p.uri
 }
 
-// MarshalPython implements [python.Marshaler]: a proxy is sent with what it knows, but without a
-// connection.
+// MarshalPython implements [python.Marshaler].  A proxy is sent as its URI, handshake, serializer
+// and known metadata, without a connection.
 func (p *Proxy) MarshalPython() (any, error) { return p.state(), nil }
 
 func (p *Proxy) state() python.ProxyState {
@@ -163,7 +163,7 @@ func (p *Proxy) SetAttr(ctx context.Context, name string, value any) error {
 // Metadata returns what the object offers, connecting if need be.
 func (p *Proxy) Metadata(ctx context.Context) (meta Metadata, err error) {
 	if m := p.mux.Load(); m != nil {
-		m.isQuiet() // takes it out of use if its server has gone
+		m.isQuiet() // discards the connection if the server has closed it
 	}
 	err = p.with(ctx, false, func(c conn) error {
 		if c, ok := c.(*clientConn); ok && c.isStale() {
@@ -224,7 +224,7 @@ func (p *Proxy) Invoke(ctx context.Context, v *Invocation) error {
 	return p.send(ctx, v)
 }
 
-// observed is send that reports the call to the observer, if there is one.
+// observed calls send, and reports the call to the observer if there is one.
 func (p *Proxy) observed(ctx context.Context, v *Invocation) error {
 	if p.opts.Observer == nil {
 		return p.send(ctx, v)
@@ -232,7 +232,7 @@ func (p *Proxy) observed(ctx context.Context, v *Invocation) error {
 	start := time.Now()
 	v.sent, v.received = 0, 0
 	err := p.send(ctx, v)
-	if isHandedBack(err) { // the call goes on at another server
+	if isHandedBack(err) { // pushback: the call is retried at another server
 		return err
 	}
 	p.observer(v.method).ObserveCall(Observation{Took: time.Since(start), Outcome: OutcomeOf(err), Sent: v.sent, Received: v.received})
@@ -263,7 +263,8 @@ func (p *Proxy) send(ctx context.Context, v *Invocation) error {
 		} else {
 			err = c.roundTrip(ctx, v)
 		}
-		again, alone = c.release(ctx, err), alone || err == errFull
+		again = c.release(ctx, err)
+		alone = alone || err == errFull
 	}
 	if err != nil || !v.named {
 		return err
@@ -311,7 +312,7 @@ func (p *Proxy) observer(method string) CallObserver {
 		}
 		maps.Copy(next, *known)
 	}
-	p.observers.CompareAndSwap(known, &next) // whoever loses asks again at the next call
+	p.observers.CompareAndSwap(known, &next) // after a lost race, the next call looks it up again
 	return o
 }
 

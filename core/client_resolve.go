@@ -55,10 +55,10 @@ func (p *Proxy) Resolve(ctx context.Context, id CallID, out any) error {
 	return v.store(ctx)
 }
 
-// What [errors.Is] finds in a [ResolveError] whose outcome is unknown.
+// These errors are the causes that [errors.Is] finds in a [ResolveError] with an unknown outcome.
 var (
-	// ErrUnknownCall says that the server knows nothing of the call.  Another one may know it,
-	// unless this is the one that was called.
+	// ErrUnknownCall says that the server has no record of the call.  If the call went to a
+	// different server, another server may have one.
 	ErrUnknownCall = errors.New(string(replycache.Elsewhere))
 	// ErrInterrupted says that the server died while the method ran.  Its effect is unknown.
 	ErrInterrupted = errors.New(string(replycache.Interrupted))
@@ -66,7 +66,7 @@ var (
 	ErrStillRuns = errors.New("the method still runs")
 )
 
-// ResolveInvocation is Resolve for a call that was made by Invoke: v has the result then.
+// ResolveInvocation is like Resolve, for a call made by Invoke.  It leaves the result in v.
 func (p *Proxy) ResolveInvocation(ctx context.Context, id CallID, v *Invocation) error {
 	poll := backoff.New(time.Millisecond, 50*time.Millisecond)
 	for {

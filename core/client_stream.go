@@ -42,7 +42,7 @@ func (p *pool) hasStreams() bool {
 	return false
 }
 
-// storeIn stores s in the variable for a call's result, or ends it if there is none for it.
+// storeIn stores s in out.  It closes the stream if out is nil or cannot hold a stream.
 func (s *Stream) storeIn(ctx context.Context, method string, out any) error {
 	switch out := out.(type) {
 	case **Stream:
@@ -56,7 +56,7 @@ func (s *Stream) storeIn(ctx context.Context, method string, out any) error {
 	default:
 		err := s.Close(ctx)
 		if out == nil {
-			return nil // the call was answered, whatever became of its result
+			return nil // the call succeeded, and the caller does not want its result
 		}
 		err = errors.Join(fmt.Errorf("core: result of %s is a stream: got %T to store it, want **core.Stream", method, out), err)
 		return &LocalError{Executed: true, Err: err}
@@ -94,7 +94,8 @@ func (s *Stream) All(ctx context.Context) iter.Seq2[any, error] {
 	return func(yield func(any, error) bool) { yieldItems(ctx, s, yield) }
 }
 
-// yieldItems passes the items of a stream on until its end, or until yield or an item fails.
+// yieldItems yields the items of s until the stream ends, an item fails or yield returns false.  It
+// then closes s.
 func yieldItems[T any](ctx context.Context, s *Stream, yield func(T, error) bool) {
 	defer func() { // ctx may have ended already
 		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
@@ -110,9 +111,9 @@ func yieldItems[T any](ctx context.Context, s *Stream, yield func(T, error) bool
 	}
 }
 
-// InvokeStream returns an iterator over the item stream, or the list, that is the result of a call,
-// which is made each time that the iterator is used.  An error is the last thing it yields.
-// Generated proxies use it.
+// InvokeStream returns an iterator over a call's result, which is an item stream or a list.  Each
+// use of the iterator makes the call again.  An error is the last value yielded.  Generated proxies
+// use InvokeStream.
 func InvokeStream[T any](ctx context.Context, to Invoker, call func() *Invocation) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		v := call()
@@ -162,8 +163,8 @@ func (s *Stream) finish(err error) {
 	c.endStream()
 }
 
-// sendClose ignores the end of ctx on a multiplexed connection, where it does not wait for the
-// server.
+// sendClose tells the server to close the stream.  On a multiplexed connection that does not wait
+// for the server, so it is sent even if ctx has ended.
 func (s *Stream) sendClose(ctx context.Context) error {
 	if _, shared := s.c.(*muxConn); shared {
 		ctx = context.WithoutCancel(ctx)
@@ -179,7 +180,7 @@ func (s *Stream) callDaemon(ctx context.Context, method string, flags uint16, ou
 	v.Args.String(s.id)
 	s.c = s.c.successor(ctx)
 	err := s.c.roundTrip(ctx, v)
-	if err == errRetired { // perhaps it failed its idle check just now
+	if err == errRetired { // the connection may just have failed its idle check
 		if next := s.c.successor(ctx); next != s.c {
 			s.c = next
 			err = next.roundTrip(ctx, v)

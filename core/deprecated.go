@@ -1,6 +1,6 @@
 package core
 
-// Names that a release had in this package and that now live in others.
+// This file keeps the released names that have moved to other packages.
 
 import (
 	"context"
@@ -189,9 +189,9 @@ func SerializerByName(name string) (python.Serializer, bool) {
 	return python.SerializerByName(name)
 }
 
-// ProxyState is a proxy that came as a value.  It is a type of its own and no alias, because package
-// python cannot have a method that returns a [Proxy].  Parameters, results and fields of this type
-// take proxies, but a proxy that is stored in an interface is a [python.ProxyState].
+// ProxyState is a proxy that was received as a value.  It is a distinct type, not an alias, because
+// package python cannot have a method that returns a [Proxy].  Parameters, results and fields of
+// this type accept proxies, but a proxy that is stored in an interface is a [python.ProxyState].
 //
 // Deprecated: Use [python.ProxyState].
 type ProxyState python.ProxyState

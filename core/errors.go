@@ -31,7 +31,8 @@ type TransportError struct {
 	// Written is set when any byte of the request may have reached the server: if not, the method
 	// surely did not run.
 	Written bool
-	// CallID is set if Written is and the server caches the reply.  [Proxy.Resolve] takes it.
+	// CallID is the id to pass to [Proxy.Resolve].  It is set only if Written is true and the server
+	// caches the reply.
 	CallID CallID
 	Err    error
 }
@@ -52,7 +53,7 @@ func (e *TransportError) Is(target error) bool {
 	case target == ErrNotAdmitted:
 		return (e.Op == opConnect || e.Op == opHandshake) && dial.IsFinal(e.Err)
 	case e.Op == opResolve:
-		return false // the cause says it
+		return false // errors.Is goes on to match the cause
 	case errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, errConnectTimeout):
 		class = python.TimeoutError
 	case e.Op != opConnect && e.Op != opHandshake && !errors.Is(e.Err, python.ProtocolError) && !errors.Is(e.Err, context.Canceled):
@@ -87,9 +88,10 @@ func unreadable(err error) error {
 // ErrClosed is returned by a Proxy or Daemon that was closed.
 var ErrClosed = errors.New("core: closed")
 
-// ErrNotAdmitted is what [errors.Is] finds in a [TransportError] if a connect failed permanently,
-// until credentials, certificates or settings change: a validator of package core/auth denies
-// access, the server requires TLS or has none, or one side does not trust the other's certificate.
+// ErrNotAdmitted matches, with [errors.Is], the [TransportError] of a connect that will keep failing
+// until credentials, certificates or settings change.  Either a validator of package core/auth
+// denies access, the server requires TLS or has none, or one side does not trust the other's
+// certificate.
 var ErrNotAdmitted = errors.New("core: not admitted")
 
 // Two causes of [ErrNotAdmitted], which [errors.Is] finds in the same errors.

@@ -11,8 +11,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
 )
 
-// serverFormats returns the serializers that a server takes, by their ids: those for Pyro5, and
-// those for Pyro4.
+// serverFormats returns the serializers that a server accepts from Pyro5 and from Pyro4 clients,
+// keyed by id.
 func serverFormats(r python.Replacer, xml, pickle bool, more []python.Serializer) (formats, formats4 map[uint8]python.Serializer) {
 	all, all4 := append(python.Serializers(), more...), python.Pyro4Serializers()
 	if xml {
@@ -71,7 +71,8 @@ func formatByName(version int, name string, more []python.Serializer) (python.Se
 	return s, nil
 }
 
-// bytesReprVariable is Pyro5's own, so that one setting serves all programs of a site.
+// bytesReprVariable is the environment variable that Pyro5 reads too, so that one setting covers
+// both Go and Python programs.
 const bytesReprVariable = "PYRO_SERPENT_BYTES_REPR"
 
 // withBytesRepr makes serpent write bytes as literals if the program (wanted) or the environment

@@ -13,24 +13,25 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
-// This file has both ends of annotation PCHB.  A client that could call another server asks a busy
-// one to hand the call back, instead of queueing it.  Package failover decides when to ask.
+// This file implements both ends of pushback (annotation PCHB).  A client that could call another
+// server asks a busy server to reject the call ("hand it back") instead of queueing it.  Package
+// failover decides when to ask.
 
-// withHandBack returns a context whose call asks to be handed back, if its server offers that.
+// withHandBack returns a context whose call asks for pushback, if the server supports that.
 func withHandBack(ctx context.Context) context.Context {
 	ctx, out := extendCallMeta(ctx)
 	out.mayHandBack = true
 	return ctx
 }
 
-// offersHandBack reports whether the server offered to hand calls back when the proxy last
-// connected.
+// offersHandBack reports whether the server offered pushback when the proxy last connected.
 func (p *Proxy) offersHandBack() bool {
 	known := p.known.Load()
 	return known != nil && known.handsBack
 }
 
-// askForHandBack returns the metadata to send with a call that may be handed back.
+// askForHandBack returns meta with the pushback annotation added, unless the server lacks support or
+// the call is oneway or a batch.
 func (c *clientConn) askForHandBack(meta *callMeta, flags uint16) *callMeta {
 	if !c.members.handsBack || flags&(wire.FlagOneway|wire.FlagBatch) != 0 {
 		return meta
@@ -38,7 +39,7 @@ func (c *clientConn) askForHandBack(meta *callMeta, flags uint16) *callMeta {
 	return meta.with(wire.AnnotationHandBack, nil)
 }
 
-// markHandedBack returns the exception of a reply, as a [corehook.HandedBack] if the reply says so.
+// markHandedBack returns e, wrapped in a [corehook.HandedBack] if the reply is a pushback.
 func markHandedBack(e *python.Exception, reply wire.Message) error {
 	data, _ := reply.Annotation(wire.AnnotationHandBack)
 	if !e.NotExecuted || len(data) < 8 {
@@ -52,12 +53,12 @@ func isHandedBack(err error) bool {
 	return ok
 }
 
-// handsBack reports whether the object hands calls back.  One with sessions does not, because no
-// other server has the caller's instance.
+// handsBack reports whether the object supports pushback.  An object with session instances does
+// not, because no other server has the caller's instance.
 func (o *object) handsBack() bool { return o.serial != nil && !o.hasSessions() }
 
-// takeHandBack notes whether the client asks for the call to be handed back.  It removes the
-// annotation, so that a method which passes its annotations on does not ask for the same.
+// takeHandBack records whether the client asks for pushback.  It removes the annotation, or else a
+// method that forwards its annotations would ask for pushback on its nested calls.
 func (c *servedCall) takeHandBack(flags uint16) {
 	if _, asked := c.info.Annotations[wire.AnnotationHandBack]; asked {
 		delete(c.info.Annotations, wire.AnnotationHandBack)
@@ -65,10 +66,11 @@ func (c *servedCall) takeHandBack(flags uint16) {
 	}
 }
 
-// errBusy is the exception of a call that is handed back.
+// errBusy is the exception in a pushback reply.
 var errBusy = errcode.Overloaded.New("no worker is free, and the call was handed back")
 
-// replyHandedBack hands a call back.  That is no refusal, so the call is left out of the statistics.
+// replyHandedBack answers a call with pushback.  Pushback is not a failure, so the call is left out
+// of the statistics.
 func (dp *dispatcher) replyHandedBack(call *servedCall, m wire.Message, s python.Serializer, busy *corehook.HandedBack) bool {
 	call.observation.discard()
 	return dp.replyError(call, m, s, errBusy, Annotations{
@@ -77,7 +79,7 @@ func (dp *dispatcher) replyHandedBack(call *servedCall, m wire.Message, s python
 	})
 }
 
-// appendMillis rounds up, since zero means that there is no estimate.
+// appendMillis appends d in milliseconds.  It rounds up, because zero means "no estimate".
 func appendMillis(data []byte, d time.Duration) []byte {
 	millis := (d + time.Millisecond - 1).Milliseconds()
 	return binary.BigEndian.AppendUint32(data, uint32(min(millis, math.MaxUint32)))

@@ -7,19 +7,19 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// healthCheckRoom is how many further connections a daemon must have room for, to let a health check
-// keep one.  A limit that just fits the daemon's clients thus stays theirs.
+// healthCheckRoom is the number of free connection slots that a daemon needs before it lets a health
+// check keep its connection.  Health checks thus take no slots from clients when the limit is tight.
 const healthCheckRoom = 16
 
-// objectSeparator is between the ids in a health check.  No id of a URI has white space.
+// objectSeparator separates the object ids in a health check.  An id cannot contain white space.
 const objectSeparator = "\n"
 
 // CheckHealth is Ping for a monitor that keeps its connection.  It reports whether the server
 // confirms that it accepts new connections, has room for them, and has all these objects.
 //
-// False is no verdict, since stock servers and releases before 0.7 confirm nothing.  The monitor
-// should then close the proxy, and check with a new connection.  It should make no calls with the
-// proxy, because a server that shuts down does not wait for them.
+// False does not mean unhealthy, since stock servers and releases before 0.7 never confirm.  The
+// monitor should then close the proxy, and check with a new connection.  It should make no calls
+// with the proxy, because a server that shuts down does not wait for them.
 func (p *Proxy) CheckHealth(ctx context.Context, objects ...string) (confirmed bool, err error) {
 	question := noCallMeta.with(wire.AnnotationHealthCheck, []byte(strings.Join(objects, objectSeparator)))
 	err = p.with(ctx, true, func(taken conn) error {

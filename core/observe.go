@@ -40,8 +40,8 @@ type Observation struct {
 	// stored; in a daemon, from reading the request until the reply is ready to be sent.
 	Took    time.Duration
 	Outcome CallOutcome
-	// Sent and Received are the bytes of the call's messages as far as they were transferred, or
-	// made ready to be sent. The header of a message that several calls share belongs to none.
+	// Sent and Received are the bytes of the call's messages that were transferred, or prepared for
+	// sending.  The header of a message that several calls share is not counted.
 	Sent, Received int
 }
 
@@ -51,7 +51,7 @@ type CallOutcome uint8
 // The outcomes of calls.
 const (
 	CallOK          CallOutcome = iota // answered with a result, or oneway and sent
-	CallException                      // answered with an exception, or with a result that was not taken
+	CallException                      // answered with an exception, or with a result that could not be read
 	CallNotExecuted                    // the method surely did not run: nothing was sent, or the server says so
 	CallUnknown                        // sent, and no answer came: the method may have run
 )
@@ -79,12 +79,12 @@ type ConnEvent uint8
 // addition to ConnOpened and ConnClosed.
 const (
 	ConnOpened      ConnEvent = iota // the handshake is done
-	ConnClosed                       // it has ended
-	ConnFailed                       // it could not be made, or the handshake failed
+	ConnClosed                       // the connection has ended
+	ConnFailed                       // the connect or the handshake failed
 	ConnRefused                      // the daemon has its MaxConnections already
 	ConnPlainOpened                  // the client does not use TLS
-	ConnPlainClosed                  // one of those has ended
-	ConnSlowed                       // it is throttled, because its client has reached a limit of [DaemonOptions]
+	ConnPlainClosed                  // a connection without TLS has ended
+	ConnSlowed                       // the client is throttled at a limit of [DaemonOptions]
 )
 
 // OutcomeOf classifies the error of a call that was made through a [Proxy], the proxy of an object
@@ -141,7 +141,7 @@ type observation struct {
 	received  int
 	outcome   CallOutcome
 	metered   memberstats.Call
-	err       error // of the call
+	err       error // the call's exception, or nil
 	discarded bool  // the call is not reported
 }
 
@@ -204,8 +204,8 @@ func (o *observation) meter(call context.Context) {
 	}
 }
 
-// fails records the exception of a call of an object.  The ACL's denial of that call says nothing
-// about the member, and counts only for its service.
+// fails records the exception of a call to object.  An ACL denial of that call says nothing about
+// the member's health, so it is counted only for the service.
 func (o *observation) fails(object string, e *python.Exception) {
 	if o == nil {
 		return

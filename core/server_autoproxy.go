@@ -18,8 +18,8 @@ func (d *Daemon) replacer() python.Replacer {
 // autoproxy replaces the objects of a daemon by proxies of them (Pyro5 docs, "Autoproxying").
 type autoproxy struct{ d *Daemon }
 
-// Replace returns a proxy of a value that is an object of the daemon, or points to one, and other
-// values as they are.
+// Replace returns a proxy if v is a registered object of the daemon, or points to one.  It returns
+// other values unchanged.
 func (a autoproxy) Replace(v any) any {
 	rv := reflect.ValueOf(v)
 	for range limits.Depth {

@@ -9,11 +9,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// This file lets a daemon notice that nobody waits for a call any more.  The client of a plain
-// connection hangs up.  That of a multiplexed one may also send a cancellation for one call.
+// This file detects calls whose callers have given up.  On a plain connection, the client
+// disconnects.  On a multiplexed connection, it may also send a cancellation for a single call.
 
-// mayBeCanceled reports whether [DaemonOptions].CancelAbandoned applies to the method.  It does not
-// if the outcome is kept for a caller that comes back, as for the writes of replicated objects.
+// mayBeCanceled reports whether [DaemonOptions].CancelAbandoned applies to the method.  Oneway
+// methods are exempt, and so are methods whose results are cached for a retry, such as the writes of
+// replicated objects.
 func (m *method) mayBeCanceled() bool {
 	repeat := m.Contract.Repeat()
 	return !m.Oneway && repeat != expose.Once && repeat != expose.Numbered
@@ -50,7 +51,7 @@ func (c *servedCall) watchCaller() (stop func()) {
 		unwatch = c.conn.watchDisconnect(abandon)
 	} else {
 		if c.waiting.Err() != nil {
-			abandon() // at once, so that the method does not start
+			abandon() // AfterFunc is asynchronous, and would let the method start
 		}
 		stopWaiting := context.AfterFunc(c.waiting, abandon)
 		unwatch = func() { stopWaiting() }
@@ -69,7 +70,7 @@ func (c *servedCall) watchCaller() (stop func()) {
 type muxCallers struct {
 	connected context.Context
 	hangUp    context.CancelFunc
-	latest    map[uint16]context.CancelFunc // for the latest call with each sequence number
+	latest    map[uint16]context.CancelFunc // cancels the latest call; keyed by sequence number
 }
 
 func newMuxCallers() *muxCallers {
@@ -78,7 +79,8 @@ func newMuxCallers() *muxCallers {
 	return callers
 }
 
-// add returns a context that ends when the caller of r gives up, or nil if r has none that waits.
+// add returns a context that ends when the caller of r gives up.  It returns nil unless r is a call
+// that expects a reply.
 func (m *muxCallers) add(r *incoming) context.Context {
 	if r.Type != wire.MsgInvoke || r.Flags&wire.FlagOneway != 0 {
 		return nil
@@ -89,14 +91,14 @@ func (m *muxCallers) add(r *incoming) context.Context {
 	return waiting
 }
 
-// giveUp has no effect on a call that has ended.
+// giveUp cancels the call with that sequence number.  It has no effect if the call has ended.
 func (m *muxCallers) giveUp(seq uint16) {
 	if giveUp := m.latest[seq]; giveUp != nil {
 		giveUp()
 	}
 }
 
-// isCancellation reports whether m says that the caller of the call with its number has given up.
+// isCancellation reports whether m cancels the call that has the same sequence number.
 func isCancellation(m *wire.Message) bool {
 	return m.Type == wire.MsgPing && m.Flags&wire.FlagOneway != 0 && m.HasAnnotation(wire.AnnotationCancel)
 }
@@ -122,6 +124,8 @@ func (c *serverConn) watchDisconnect(ended func()) (stop func()) {
 		if timer.Stop() {
 			return
 		}
+		// Interrupt the watcher's read, and wait for it to return: the read buffer allows only one
+		// reader at a time.
 		stopped.Store(true)
 		c.Socket.SetReadDeadline(wire.LongAgo)
 		<-looked

@@ -34,7 +34,7 @@ type serverConn struct {
 	quota          *quota.Conn                               // the client's limits; nil if the connection was not admitted
 	accepted       bool                                      // the handshake is done
 	native         bool                                      // the client claims to be a program of this project
-	handsBack      bool                                      // the client was offered to have calls handed back
+	handsBack      bool                                      // the handshake offered pushback to the client
 	backlog        *onewayBacklog                            // nil before the first oneway call; unused if multiplexed
 	forwardsOneway atomic.Bool                               // a oneway call has gone to forwarder
 	called         bool                                      // the client has made a call; unused if multiplexed
@@ -44,14 +44,14 @@ type serverConn struct {
 	wantsKeepalive bool                                      // the client accepts keepalive PINGs
 	packs          bool                                      // both ends have agreed on packed messages
 	offeredBy      string                                    // object named in CONNECT
-	offered        []string                                  // its methods, by their numbers in packed messages
+	offered        []string                                  // methods of offeredBy, indexed by their numbers in packed messages
 	cache          *replycache.Session                       // session in the reply cache, or nil
 	outcome        replycache.Outcome                        // Outcome hook of the object named in CONNECT
 	forwarder      Forwarder                                 // nil if the object is local
 	forwards       *Visitor                                  // the client, as forwarder sees it
 	undecided      *Visitor                                  // set while openForwarderLate may still open a forwarder
 	namedObject    atomic.Pointer[string]                    // the object named in CONNECT, for other goroutines; nil before that
-	dismissed      atomic.Bool                               // it drains although the daemon does not, see Daemon.dismissClients
+	dismissed      atomic.Bool                               // set by Daemon.dismissClients to drain this connection alone
 	checksHealth   atomic.Bool                               // the client is a monitor, see Proxy.CheckHealth
 	sendNotice     atomic.Pointer[func(notice []byte) error] // nil before the handshake, and unless multiplexed
 }
@@ -82,7 +82,8 @@ func (c *serverConn) serve(ctx context.Context) {
 		c.daemon.observeConn(ConnFailed)
 		return
 	}
-	c.accepted, c.In.Turn, c.Memory = true, c.quota.Turn, c
+	c.accepted = true
+	c.In.Turn, c.Memory = c.quota.Turn, c
 	c.daemon.observeConn(ConnOpened)
 	defer c.daemon.observeConn(ConnClosed)
 	if c.tls == nil {
@@ -122,7 +123,7 @@ func (c *serverConn) logBad(err error) {
 	}
 }
 
-// recoverBug keeps a panic outside of methods, which is a bug here, from ending the process.
+// recoverBug, when deferred, logs a panic of the daemon's own code, so that the process survives.
 func (c *serverConn) recoverBug(ctx context.Context) {
 	if r := recover(); r != nil {
 		c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelError, "panic while serving a connection",
@@ -190,7 +191,7 @@ func (d *Daemon) ServeConn(ctx context.Context, nc net.Conn) error {
 	go func() {
 		defer close(watched)
 		select {
-		case <-d.stopped: // which closes nc
+		case <-d.stopped: // Daemon.Close closes nc itself
 			cancel()
 		case <-c.ctx.Done():
 			nc.SetDeadline(wire.LongAgo)

@@ -38,9 +38,9 @@ type servedCall struct {
 	handshake   bool               // the context is that of ValidateHandshake
 	async       bool               // the call runs while the connection reads on
 	oneway      bool               // the call has no reply, so it runs even while the daemon drains
-	mayHandBack bool               // the client would rather have the call back than have it wait
+	mayHandBack bool               // the client prefers pushback to queueing
 	abandoned   atomic.Bool        // watchCaller has seen the caller give up
-	cancel      context.CancelFunc // cancels Context if that is the call's own, or an item stream's
+	cancel      context.CancelFunc // cancels Context; set by watchCaller or beginStream, otherwise nil
 	deadline    time.Time          // the caller's deadline, or zero
 	waiting     context.Context    // see [muxCallers.add]; usually nil
 
@@ -61,7 +61,8 @@ func (c *servedCall) Deadline() (time.Time, bool) {
 	return d, ok
 }
 
-// Done ends with the connection's context or the caller's deadline.
+// Done returns a channel that is closed when the connection's context ends or the caller's deadline
+// passes.
 func (c *servedCall) Done() <-chan struct{} {
 	if c.deadline.IsZero() {
 		return c.Context.Done()
@@ -113,8 +114,8 @@ func (c *servedCall) beginStream() {
 	c.deadline = time.Time{}
 }
 
-// takeCancel hands over the function that cancels a stream's context.  It must be called even if
-// the method returns no stream.
+// takeCancel removes and returns the call's cancel function, or a no-op if there is none.  The
+// result must be called even if the method returns no stream.
 func (c *servedCall) takeCancel() context.CancelFunc {
 	cancel := c.cancel
 	c.cancel = nil

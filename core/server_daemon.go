@@ -39,8 +39,8 @@ type Daemon struct {
 	objects    sync.Map                    // id to *object
 	version    atomic.Uint64               // incremented when objects changes
 	pointers   sync.Map                    // registered pointer to its id
-	formats    map[uint8]python.Serializer // by id, with autoproxying
-	formats4   map[uint8]python.Serializer // the same for Pyro4
+	formats    map[uint8]python.Serializer // serializers for Pyro5, keyed by id, with autoproxying
+	formats4   map[uint8]python.Serializer // serializers for Pyro4, keyed by id, with autoproxying
 	stopped    chan struct{}               // closed by Close
 	served     chan struct{}               // closed when Serve has returned
 	draining   atomic.Bool
@@ -51,7 +51,7 @@ type Daemon struct {
 	replyCache *replycache.Store
 	losses     forwardedLosses
 
-	handshakes  *handshake.Queue // gives turns to TLS handshakes
+	handshakes  *handshake.Queue // limits concurrent TLS handshakes
 	acceptFails atomic.Bool      // the latest Accept has failed
 
 	panics     paniclog.Log
@@ -60,7 +60,7 @@ type Daemon struct {
 	mu          sync.Mutex // protects what follows
 	serving     bool
 	closed      bool
-	ending      bool          // Serve waits for running
+	ending      bool          // Serve is in running.Wait, so no connection may be added
 	streamGrace *time.Timer   // see drainStreamsLocked
 	cutOff      *time.Timer   // deadline of a Shutdown that did not wait, or nil
 	evictions   []*time.Timer // see evictQueuesBefore
@@ -83,10 +83,11 @@ func Listen(address string, opts DaemonOptions) (*Daemon, error) {
 // it returns an error.
 func NewDaemon(ln net.Listener, opts DaemonOptions) (*Daemon, error) {
 	base, err := dial.Advertised(ln.Addr(), opts.Advertise)
-	if err = errors.Join(err, checkFormats(opts.Formats)); err != nil {
+	err = errors.Join(err, checkFormats(opts.Formats))
+	if err != nil {
 		return nil, errors.Join(err, ln.Close())
 	}
-	logger := opts.Logger // without the default, which discards
+	logger := opts.Logger // read before withDefaults, whose logger would discard panics
 	opts = opts.withDefaults()
 	if opts.TLS, err = dial.CheckServerTLS(opts.TLS, opts.TLSOptional); err != nil {
 		return nil, errors.Join(err, ln.Close())
@@ -242,7 +243,7 @@ func (d *Daemon) start(ctx context.Context, nc net.Conn) {
 	c := newServerConn(d, nc)
 	full := c.quota == nil
 	d.mu.Lock()
-	drop := d.closed || full && d.refusing >= maxRefusing
+	drop := d.closed || (full && d.refusing >= maxRefusing)
 	if !drop {
 		d.conns[c] = struct{}{}
 		d.running.Add(1)
@@ -297,7 +298,7 @@ func (d *Daemon) ended(c *serverConn, refused bool) {
 	}
 	last := d.draining.Load() && !d.serving && len(d.conns) == 0
 	d.mu.Unlock()
-	if last { // or else Serve sees to it
+	if last { // without Serve, the last connection finishes the shutdown
 		d.Close()
 	}
 }
@@ -388,7 +389,7 @@ func (d *Daemon) Close() error {
 	for _, c := range conns {
 		c.cut()
 	}
-	if !serving { // else Serve does when it returns
+	if !serving { // otherwise Serve cleans up when it returns
 		d.streams.close()
 		d.retireAll()
 		d.replyCache.Close()

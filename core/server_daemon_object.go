@@ -42,7 +42,7 @@ func (d *Daemon) servant() *expose.Servant {
 			name, _ := args[0].(string)
 			var noted replycache.Outcome
 			if call, ok := ctx.Value(servedCallKey{}).(*servedCall); ok {
-				noted = call.conn.outcome // of the object named in CONNECT
+				noted = call.conn.outcome // the Outcome hook of the object named in CONNECT
 			}
 			a, err := d.replyCache.Resolve(ctx, name, noted)
 			return a.Result(), err

@@ -45,16 +45,17 @@ func (dp *dispatcher) find(r *incoming) {
 	dp.accept(r, &dp.known, r.Payload[len(dp.known.target):])
 }
 
-// accept makes known the method of r, and decides whether the call is direct. args are the encoded
-// arguments.
+// accept sets r.method from the lookup result known, and decides whether the call is direct (the
+// fast path).  args are the encoded arguments.
 func (dp *dispatcher) accept(r *incoming, known *target, args []byte) {
 	method := known.method
 	r.method = method
 	r.direct = known.direct && r.Flags&^(wire.FlagCorrelationID|wire.FlagOneway) == 0 && !dp.conn.isDraining() &&
 		(method.numbered == nil || !r.HasAnnotation(once.Annotation)) &&
 		r.args.Scan(args) && method.takes(r.args.N) &&
-		// A Go value keeps the general path for arguments that may fail to decode, which are rejected as
-		// not executed, and for oneway calls that need a goroutine of their own.
+		// A method without generated code takes the slow path in two cases: its arguments may fail
+		// to decode, which must be reported as not executed, or it is a oneway call that needs its
+		// own goroutine.
 		(method.Direct != nil || r.args.IsPlain() && (r.Flags&wire.FlagOneway == 0 || dp.detachable && method.speed.isShort()))
 }
 
@@ -65,12 +66,12 @@ func (m *method) takes(n int) bool { return n == len(m.Params) || m.Variadic && 
 // has the same method number.
 type target struct {
 	method  *method
-	direct  bool   // it supports direct calls
-	target  []byte // prefix of its requests' payloads
+	direct  bool   // the method supports direct calls
+	target  []byte // payload prefix that names the object and the method
 	version uint64 // Daemon.version at the lookup
 }
 
-// lookup makes t the method that a payload begins with; false if there is none.
+// lookup fills t with the method that payload names, and reports whether that method exists.
 func (t *target) lookup(d *Daemon, payload []byte) bool {
 	t.method, t.direct = nil, false
 	object, name, n := msgpack.ScanTarget(payload)
@@ -134,7 +135,7 @@ func (dp *dispatcher) callDirect(r *incoming) (goesOn bool) {
 		goesOn = dp.failDirect(call, r, err, nil)
 	}
 	if observed != nil {
-		if dp.pack.End == len(dp.out) && len(dp.out) > value { // a shared header counts for no call
+		if dp.pack.End == len(dp.out) && len(dp.out) > value { // a shared header is not counted in any call's bytes
 			start = value - wire.PackedValueBytes
 		}
 		observed.report(len(dp.out) - start + len(dp.large))
@@ -158,7 +159,7 @@ func (dp *dispatcher) load(m *method, args *msgpack.Arguments) {
 
 // callOneway is callDirect for a call whose caller does not wait.
 func (dp *dispatcher) callOneway(call *directCall, args *msgpack.Arguments) error {
-	if call.method.Direct == nil { // generated code is bounded by the calls of a connection instead
+	if call.method.Direct == nil { // calls of generated code count against the connection's limit instead
 		place, ok := dp.conn.quota.Begin(dp.conn.ctx.Done())
 		if !ok {
 			return ErrClosed
@@ -173,7 +174,7 @@ func (dp *dispatcher) callOneway(call *directCall, args *msgpack.Arguments) erro
 		dp.conn.daemon.logUnseen(call.served(), err)
 	}
 	if call.bounded() || call.full.Load() != nil {
-		call.end() // otherwise nobody could observe the end
+		call.end() // needed only if there is a deadline or a servedCall
 	}
 	return err
 }
@@ -202,9 +203,11 @@ func (dp *dispatcher) runDirect(call *directCall, method *method) (err error) {
 	return method.RunEncoded(call, &dp.args, &dp.result)
 }
 
-// finishDirect completes the reply in dp.result.  The encoded value begins at value, and the room
-// for its header at start.  The reply becomes part of the packed message that begins at message if
-// it can, and otherwise a message of its own.
+// finishDirect completes the reply in dp.result.  It adds the reply to the current packed message if
+// it can, and otherwise makes it a separate message.
+//
+// The ints are offsets in the buffer: start is where the room for the reply's header begins, message
+// is where the packed message begins, and value is where the encoded result begins.
 func (dp *dispatcher) finishDirect(call *directCall, r *incoming, start, message, value int) bool {
 	e := &dp.result
 	switch {

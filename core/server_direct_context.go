@@ -16,7 +16,7 @@ type directCall struct {
 	conn          *serverConn
 	method        *method
 	full          atomic.Pointer[servedCall]
-	annotations   string   // the request's, in wire format; empty if it had only a deadline
+	annotations   string   // the request's annotations in wire format; empty if it had only a deadline
 	number        uint64   // id in the reply cache, or 0
 	correlationID [16]byte // unset with lazyCorrelationID
 	timing        uint64   // bits 0-15: sequence number; 16: lazyCorrelationID; 17: onewayCall; 18-63: deadline in ms since program start, or 0
@@ -36,7 +36,8 @@ func (c *directCall) deadline() time.Time {
 	return wire.ProgramStart.Add(time.Duration(ms) * time.Millisecond)
 }
 
-// setDeadline keeps the sign, because the clock of testing/synctest is before the program's start.
+// setDeadline sets the deadline to wait from now.  The stored offset is signed, because the clock of
+// testing/synctest lies before the program's start.
 func (c *directCall) setDeadline(wait time.Duration) {
 	ms := (time.Duration(wire.Now()) + wait).Milliseconds() + 1
 	if ms == 0 {
@@ -45,8 +46,8 @@ func (c *directCall) setDeadline(wait time.Duration) {
 	c.timing = uint64(ms)<<callDeadline | c.timing&(1<<callDeadline-1)
 }
 
-// endedCall is a sentinel in directCall.full: a call with a deadline has returned before its
-// servedCall was made, so that one must start out canceled.
+// endedCall is a sentinel in directCall.full.  It marks a call with a deadline that returned before
+// its servedCall was made.  A servedCall that is made later must start out canceled.
 var endedCall servedCall
 
 // served returns the call's servedCall, which it makes on first use.
@@ -141,7 +142,7 @@ func (c *directCall) late() error {
 // maxSlab is how many directCalls of a busy connection share one allocation.
 const maxSlab = 16
 
-// nextCall is newCall for a direct call.
+// nextCall returns the context for a direct call, allocated from the dispatcher's slab.
 func (dp *dispatcher) nextCall(m *wire.Message, method *method) *directCall {
 	if len(dp.calls) == 0 {
 		dp.slab = min(max(2*dp.slab, 1), maxSlab)
@@ -158,7 +159,7 @@ func (dp *dispatcher) nextCall(m *wire.Message, method *method) *directCall {
 		call.correlationID = m.CorrelationID
 	case m.Flags&wire.FlagOneway != 0:
 		call.timing |= lazyCorrelationID
-	default: // the reply carries it
+	default: // the reply needs a correlation id
 		if dp.ids == nil {
 			dp.ids = rand.NewPCG(rand.Uint64(), rand.Uint64())
 		}

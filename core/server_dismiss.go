@@ -28,14 +28,14 @@ func (d *Daemon) dismissClients(object string) (areGone func() bool) {
 	}
 }
 
-// isDraining reports whether the connection ends once its calls have.
+// isDraining reports whether the daemon is shutting down, or has dismissed this connection.
 func (c *serverConn) isDraining() bool { return c.daemon.draining.Load() || c.dismissed.Load() }
 
-// beginDrainLocked tells a connection that it drains.  An idle one sees the deadline, and a busy one
-// checks isDraining before it waits.
+// beginDrainLocked starts to drain the connection.  An idle connection is woken by the read
+// deadline, and a busy one checks isDraining before it next waits.
 func (c *serverConn) beginDrainLocked() {
 	c.raw.SetReadDeadline(c.drainDeadline())
 	if c.sendNotice.Load() != nil {
-		c.daemon.running.Go(c.announceDrain) // safe: c still holds the WaitGroup
+		c.daemon.running.Go(c.announceDrain) // cannot race with Wait: c is still counted in running
 	}
 }

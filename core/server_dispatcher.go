@@ -16,18 +16,18 @@ type dispatcher struct {
 	conn        *serverConn
 	out         []byte      // replies to be written
 	pack        wire.Packer // packed message at the end of out
-	observation observation // for the current call
-	detachable  bool        // its goroutine may outlive the connection, as a oneway call of a Go value does
+	observation observation // measurements of the current call
+	detachable  bool        // the goroutine may outlive the connection, to finish a oneway call
 
 	memory []byte // the request's buffer, if the method may keep it
 	taken  int    // bytes of the client's memory quota that the request holds
-	large  []byte // uncopied result that belongs into out at cut
+	large  []byte // uncopied result bytes, to be written at offset cut of out
 	cut    int
 
 	known   target       // the method that was called last
 	request []byte       // scratch space for unpacking a packed call
 	calls   []directCall // unused rest of the current slab
-	slab    int          // size of that slab
+	slab    int          // size of the current slab
 	ids     *rand.PCG
 	args    expose.Decoder // arguments of the current direct call
 	result  expose.Encoder
@@ -60,12 +60,12 @@ const aloneCalls = 256
 // answerAll serves a plain connection until it ends.
 func (dp *dispatcher) answerAll() {
 	defer dp.conn.In.EndPolling() // the caller of ServeConn may go on reading
-	alone := false                // no other connection has made aloneCalls meanwhile
+	alone := false                // no other connection was busy at the last check
 	for calls := 1; ; calls++ {
 		if alone && !dp.conn.isDraining() {
 			dp.conn.In.Poll() // the next call may come soon, and nobody else waits
 		}
-		if dp.conn.In.Buffered() == 0 && dp.conn.awaitPlain() != nil || !dp.answerNext() {
+		if (dp.conn.In.Buffered() == 0 && dp.conn.awaitPlain() != nil) || !dp.answerNext() {
 			return
 		}
 		dp.conn.In.Calls++
@@ -98,7 +98,7 @@ func (dp *dispatcher) answerNext() (goesOn bool) {
 		r := incoming{Message: m}
 		dp.find(&r)
 		if r.Flags&wire.FlagOneway != 0 {
-			r.direct = false // it runs on a worker
+			r.direct = false // a oneway call runs on a worker
 		}
 		dp.lendMemory(dp.conn.MemoryOf(m.Payload))
 		dp.holdQuota()

@@ -57,14 +57,16 @@ type Visitor struct {
 
 	answersPing bool
 	described   bool
-	observers   map[string]CallObserver // by method, if described
+	observers   map[string]CallObserver // keyed by method; used only after Describe
 }
 
 // Connect returns a proxy that is connected to the server at uri with the client's serializer,
 // protocol and handshake.  The other fields of opts apply as usual.  A refusal is an
 // [ErrNotAdmitted], unless it is temporary.
 func (v *Visitor) Connect(ctx context.Context, uri python.URI, opts ProxyOptions) (*Proxy, error) {
-	opts.Plain, opts.Protocol, opts.Handshake, opts.Credentials = !v.shares || opts.Compress, wire.ProtocolVersion, v.handshake, nil
+	opts.Plain = !v.shares || opts.Compress
+	opts.Protocol = wire.ProtocolVersion
+	opts.Handshake, opts.Credentials = v.handshake, nil
 	opts.ServerToken = v.ServerToken
 	if v.conn.Pyro4 != nil {
 		opts.Protocol = wire.Version48
@@ -88,7 +90,7 @@ func (v *Visitor) Connect(ctx context.Context, uri python.URI, opts ProxyOptions
 	v.meta, v.response, v.shared = meta, response, nil
 	if m := p.mux.Load(); m != nil {
 		v.shared = m.c
-		if !m.c.packs { // the client would send packed messages
+		if !m.c.packs { // a pipe would pass on packed messages, which this server rejects
 			p.Close()
 			v.shares = false
 			return v.Connect(ctx, uri, opts)
@@ -171,9 +173,9 @@ func (c *serverConn) openForwarder(call *servedCall, v *Visitor) (*object, any, 
 	return &object{meta: v.meta, contracts: expose.AppendContracts(nil, v.meta.Contracts)}, v.response, nil
 }
 
-// openForwarderLate is openForwarder for a client whose CONNECT named no object, as Pyro4's with
-// METADATA = False.  The request m names it.  If the client is refused, the reason becomes the
-// reply to m.
+// openForwarderLate opens the Forwarder for the object that the request m names.  It serves clients
+// whose CONNECT named no object, such as Pyro4 with METADATA = False.  If the client is refused, the
+// reason becomes the reply to m, and answered is true.
 func (dp *dispatcher) openForwarderLate(m wire.Message) (answered bool) {
 	s, ok := dp.conn.serializer(m.Serializer)
 	if !ok || m.Type != wire.MsgInvoke || dp.conn.refuses() {
@@ -196,20 +198,20 @@ func (dp *dispatcher) openForwarderLate(m wire.Message) (answered bool) {
 type Forwarded struct {
 	visitor *Visitor
 	request *relay.Request
-	id      callid.ID // the client's, or one of this daemon; request does not have it
-	reply   []byte    // a message for the client
-	raised  bool      // it is an exception
+	id      callid.ID // stable id, from the client or this daemon; not included in request
+	reply   []byte    // encoded reply for the client
+	raised  bool      // the reply is an exception
 }
 
 // Object returns the id of the object that is called.  That is [Visitor].Object, unless the request
 // [Forwarded.IsBound].
 func (r *Forwarded) Object() string { return r.request.Object() }
 
-// Method returns the name of the method; that of a batch is "<batch>".
+// Method returns the name of the method, or "<batch>" for a batch.
 func (r *Forwarded) Method() string { return r.request.Method() }
 
-// Methods returns the names of the methods that the request calls: those of a batch, none if it
-// reads an attribute.
+// Methods returns the names of all methods that the request calls.  A batch may have several, and an
+// attribute read has none.
 func (r *Forwarded) Methods() []string { return r.request.Methods() }
 
 // Rewrite normalizes the request, so that the server calls exactly what Methods and Object return,
@@ -386,6 +388,7 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 	ctx := context.Context(call)
 	mayNeverEnd := r.IsBound() || (r.visitor.described && call.deadline.IsZero())
 	if (mayNeverEnd || r.visitor.cancels.Load()) && !r.IsOneway() { // the server must learn of a hang-up
+		// Copy the request, because watchDisconnect reads ahead and may overwrite the read buffer.
 		request.Annotations, request.Payload = bytes.Clone(m.Annotations), bytes.Clone(m.Payload)
 		waiting, cancel := context.WithCancel(call)
 		defer cancel()

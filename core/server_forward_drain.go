@@ -13,12 +13,12 @@ import (
 // forwardedLosses counts the forwarded calls that a shutdown has cut off.
 type forwardedLosses struct {
 	isCutOff atomic.Bool
-	calls    atomic.Int64 // that expect a reply
+	calls    atomic.Int64 // calls that expect a reply
 	oneways  atomic.Int64
 }
 
-// cutOffForwarded ends the calls of a daemon whose shutdown has timed out.  ended is closed when its
-// connections have ended.  The error tells the number of forwarded calls among them, if there are any.
+// cutOffForwarded cancels all calls after a shutdown has timed out.  ended is closed when the
+// daemon's connections have ended.  If forwarded calls were lost, the error says how many.
 func (d *Daemon) cutOffForwarded(ended <-chan struct{}) error {
 	d.losses.isCutOff.Store(true)
 	d.mu.Lock()
@@ -56,8 +56,8 @@ func (c *serverConn) loseForwarded(call *servedCall) (goesOn bool) {
 	return true
 }
 
-// turnSenderAway makes a client of this project send its next oneway calls elsewhere, while those that
-// it has sent can still be read.
+// turnSenderAway half-closes the connection.  A client of this project then sends its next oneway
+// calls elsewhere, while the calls in transit can still be read.
 func (c *serverConn) turnSenderAway() {
 	if !c.backlog.isHalfClosed {
 		c.closeWrite()

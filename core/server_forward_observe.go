@@ -2,8 +2,9 @@ package core
 
 import "slices"
 
-// observer returns the observer of a method of a described object.  All methods that the object
-// lacks share one, so that a client cannot create series.  The requests of a visitor are sequential.
+// observer returns the observer of a method of a described object.  Unknown methods share one
+// observer, so that a client cannot create unlimited metric series.  No lock is needed, because a
+// visitor's requests are served one at a time.
 func (v *Visitor) observer(method string) CallObserver {
 	if o := v.observers[method]; o != nil {
 		return o

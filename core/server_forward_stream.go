@@ -37,5 +37,6 @@ func (p *pool) ownsStream(r *Forwarded) bool {
 	return slices.ContainsFunc(p.relayed, r.namesStream)
 }
 
-// namesStream needs no decoding: an id is random ASCII text, which every serializer writes as it is.
+// namesStream reports whether the request mentions the stream id.  A byte search is enough: an id is
+// random ASCII text, which every serializer writes verbatim.
 func (r *Forwarded) namesStream(id []byte) bool { return bytes.Contains(r.request.Payload, id) }

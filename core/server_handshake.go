@@ -44,7 +44,7 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 		case m.Serializer == (python.XML{}).ID():
 			c.refuseMessage(m.Seq, dial.MarshalID, errNoXML)
 		}
-		return false // as Pyro5: there is no way to say why
+		return false // like Pyro5, give no reason for other unknown serializers
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.daemon.opts.HandshakeTimeout)
 	defer cancel()
@@ -52,7 +52,8 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 	call := t.newCall(ctx, m, s)
 	call.handshake = true
 	reply, annotations, err := c.connectReply(call, m, s)
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) && c.Socket.SetDeadline(time.Now().Add(time.Second)) == nil { // the client learns why
+	// After a timeout, extend the socket's deadline, so that the refusal can still be written.
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) && c.Socket.SetDeadline(time.Now().Add(time.Second)) == nil {
 		err = errors.New("not accepted within " + c.daemon.opts.HandshakeTimeout.String())
 	}
 	if err != nil {
@@ -72,7 +73,8 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 	return c.endHandshake()
 }
 
-// logRefused tells the log and the observer why a client was refused, since the client may never tell anybody.
+// logRefused reports a refused client to the log and the observer, because the client may never show
+// the reason to anybody.
 func (c *serverConn) logRefused(ctx context.Context, object string, err error) {
 	if errors.Is(err, handshake.ErrClientLeft) {
 		return
@@ -112,7 +114,8 @@ func (c *serverConn) readConnect() (wire.Message, error) {
 	return m, err
 }
 
-// endHandshake lifts the deadline, unless Shutdown has set one of its own.
+// endHandshake clears the handshake's deadline.  If that also clears the deadline of a concurrent
+// Shutdown, wait sets it again.
 func (c *serverConn) endHandshake() bool {
 	c.StepTimeout = messageTimeout
 	if c.Socket.SetDeadline(time.Time{}) != nil {
@@ -187,10 +190,12 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	if m.HasAnnotation(wire.AnnotationNoSession) && c.forwarder == nil && !o.hasSessions() {
 		a[wire.AnnotationNoSession] = []byte{}
 	}
-	if c.forwarder == nil || c.forwards.shared == nil || c.forwards.shared.stableIDs { // a pipe removes nothing
+	// A pipe cannot strip call ids, so it offers them only if the server behind it accepts them.
+	if c.forwarder == nil || c.forwards.shared == nil || c.forwards.shared.stableIDs {
 		a[callid.Annotation] = []byte{}
 	}
-	// A router copies multiplexed calls as they are, so the request of its client must be ignored here.
+	// A router gets no pushback.  It copies multiplexed calls unchanged, so they may carry its
+	// client's request for pushback, which must be ignored here.
 	c.handsBack = o.handsBack() && !m.HasAnnotation(annotationForwarded)
 	if c.handsBack {
 		a[wire.AnnotationHandBack] = []byte{}
@@ -248,9 +253,9 @@ func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
 	if wire.IsConnError(err) {
 		return
 	}
-	text := python.ExceptionOf(err).Text() // as Pyro5: without the class
+	text := python.ExceptionOf(err).Text() // like Pyro5, send the text without the class
 	payload, err := dial.AppendRefusal(nil, serializerID, text)
-	if s, ok := c.serializer(serializerID); ok && (c.Pyro4 != nil || err != nil) { // or a custom format
+	if s, ok := c.serializer(serializerID); ok && (c.Pyro4 != nil || err != nil) { // AppendRefusal fails for a custom format
 		payload, err = s.AppendValue(nil, text)
 	}
 	if err != nil {
@@ -271,7 +276,7 @@ func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
 // handshakeTLS does the handshake of TLS, if there is one, under the deadline that is set.
 func (c *serverConn) handshakeTLS(ctx context.Context) (err error) {
 	opts := &c.daemon.opts
-	// The socket's deadline does not end the wait for a turn.
+	// The socket's deadline does not cover the wait in the handshake queue, so ctx needs one too.
 	ctx, cancel := context.WithTimeout(ctx, opts.HandshakeTimeout)
 	defer cancel()
 	c.tls, err = dial.AcceptTLS(ctx, c.Conn, c.raw, opts.TLS, opts.TLSOptional, c.daemon.handshakes)
@@ -290,7 +295,7 @@ func (c *serverConn) observePlain(ctx context.Context) {
 	}
 }
 
-// maxPlainHosts bounds what is remembered for the log.
+// maxPlainHosts limits the size of a hostSet, and so the number of hosts that are logged.
 const maxPlainHosts = 1000
 
 // hostSet has the hosts of clients without TLS.
@@ -303,7 +308,7 @@ type hostSet struct {
 func (p *hostSet) add(peer net.Addr) (host string, fresh bool) {
 	host, _, err := net.SplitHostPort(peer.String())
 	if err != nil {
-		host = peer.String() // of a Unix socket
+		host = peer.String() // the address of a Unix socket has no port
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

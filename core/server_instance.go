@@ -51,7 +51,7 @@ func (o *object) make(call *servedCall) (i *instance, err error) {
 		return nil, errors.Join(python.TypeError.New("%v", err), closeInstance(value))
 	}
 	made := newServant(servant, o.instances.opts)
-	made.observed, made.idle = o.observed, nil // the factory has one
+	made.observed, made.idle = o.observed, nil // the idle timer belongs to the factory's object
 	for name, m := range made.methods {
 		if known := o.methods[name]; known != nil {
 			m.observer = known.observer
@@ -83,7 +83,7 @@ func (c *serverConn) instance(call *servedCall, o *object) (_ *object, done func
 		case err != errCacheClosed:
 		case i == nil:
 			err = errUnknownObject()
-		default: // unregistered meanwhile: it serves this call alone
+		default: // the object was unregistered meanwhile, so the instance serves only this call
 			err = nil
 		}
 	default:
@@ -141,7 +141,7 @@ func Untrack(ctx context.Context, c io.Closer) {
 	}
 }
 
-// serving is instance that also keeps o's idle timer from expiring.
+// serving is like instance, but also keeps o's idle timer from expiring until the call is done.
 func (c *serverConn) serving(call *servedCall, o *object) (*object, func(), error) {
 	idle := o.idle
 	if idle == nil {

@@ -38,7 +38,9 @@ var errCacheClosed = errors.New("ended")
 type instanceCache struct {
 	making sync.Mutex // held while an instance is made
 
-	mu        sync.Mutex // guards what follows; a factory may close the cache
+	// mu guards what follows.  It is not held while a factory runs, because a factory may close the
+	// cache.
+	mu        sync.Mutex
 	ended     bool
 	instances map[*object]*instance
 }

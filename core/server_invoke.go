@@ -110,7 +110,9 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 		}
 		return dp.replyError(call, m, s, err, notExecuted)
 	}
-	defer o.leave(attribute) // after encoding the result, which may be part of the object
+	// The lock is held until the result is encoded, because the result may share memory with the
+	// object.
+	defer o.leave(attribute)
 	result, err := o.run(call, r, m.Flags)
 	if err != nil {
 		if r.Object != daemonID { // not user code; streams report their own errors
@@ -134,8 +136,8 @@ func (dp *dispatcher) parseRequest(m wire.Message, s python.Serializer) (python.
 	return s.ParseRequest(m.Payload)
 }
 
-// requestError is what the client of an unreadable request gets: a ValueError, unless the
-// serializer chose a class.
+// requestError returns the exception for an unreadable request: a ValueError, unless the serializer
+// chose a class.
 func requestError(err error) error {
 	if _, ok := errors.AsType[*python.Exception](err); ok {
 		return err

@@ -24,7 +24,7 @@ type muxServer struct {
 	sample uint64 // random state for choosing calls to time, so that no call pattern evades it; belongs to the leader
 
 	packed  []byte      // the rest of the packed message that is being served; belongs to the leader
-	methods []target    // by their numbers in packed messages; belongs to the leader
+	methods []target    // indexed by method number in packed messages; belongs to the leader
 	oneways onewayRun   // belongs to the leader
 	callers *muxCallers // nil without CancelAbandoned
 
@@ -52,7 +52,9 @@ func newMuxServer(c *serverConn) *muxServer {
 func (s *muxServer) serve() {
 	s.newLeader(1).run()
 	<-s.ended
-	s.conn.daemon.watchdog.remove(&s.leaderStatus) // no new leader from here on, so calls only shrinks
+	// Leave the watchdog first.  Otherwise it could start a new leader, and add to s.calls during
+	// the Wait.
+	s.conn.daemon.watchdog.remove(&s.leaderStatus)
 	s.calls.Wait()
 }
 
@@ -87,8 +89,8 @@ func (s *muxServer) crowd() {
 	}
 }
 
-// outlasts reports whether the leader reads on after err: a timeout of a client that is only waiting
-// for its calls, whose PINGs need answers.
+// outlasts reports whether the leader keeps reading after err.  It ignores a read timeout while
+// calls are running, because their client is still waiting and its PINGs need answers.
 func (s *muxServer) outlasts(err error) bool {
 	return wire.IsTimeout(err) && s.async.Load() > 0 && s.conn.In.Buffered() == 0
 }
@@ -104,7 +106,7 @@ func (s *muxServer) takeOver(number uint64) {
 	// The slow call may still read its request, so it keeps the old buffers.
 	s.conn.In, s.conn.Body = s.conn.In.Split(), nil
 	if !s.detaches { // otherwise the new leader takes the place of the old one in s.calls
-		s.async.Add(1) // the slow call
+		s.async.Add(1) // the slow call now counts as asynchronous
 		s.calls.Add(1)
 	}
 	s.startLeader(number+1, s.done)

@@ -21,7 +21,7 @@ type asyncCall struct {
 
 var asyncCalls sync.Pool
 
-// startAsync runs a call of a known method on a worker, within the share that it was admitted with.
+// startAsync runs a call of a known method on a worker.  share is released when the call ends.
 func (s *muxServer) startAsync(r *incoming, share callShare) {
 	s.async.Add(1)
 	a, ok := asyncCalls.Get().(*asyncCall)

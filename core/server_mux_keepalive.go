@@ -24,11 +24,11 @@ func (s *muxServer) sendKeepalives() (stop func()) {
 // onewayRun is a run of oneway calls during which the leader has written nothing.
 type onewayRun struct {
 	work  int          // bytes since the clock was read, with onewayCallWork for each call
-	since wire.Instant // first reading of the clock, or the latest keepalive; 0 before
+	since wire.Instant // time of the first clock read, or of the latest keepalive; 0 at first
 }
 
-// Reading the clock costs as much as a short call, so the leader does it after 16 such calls, or
-// after 64 KiB.
+// Reading the clock costs as much as a short call, so the leader reads it only every 16 oneway
+// calls, or every 64 KiB.
 const (
 	onewayCallWork  = 4 << 10
 	onewayClockWork = 64 << 10

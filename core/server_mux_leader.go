@@ -16,11 +16,11 @@ const (
 type muxLeader struct {
 	s      *muxServer
 	dp     *dispatcher
-	next   uint64 // number of the next call that it runs; never 0
+	next   uint64 // number of the leader's next call; never 0
 	served int    // requests since the last flush
 
-	// detaches is set during a oneway call of a Go value.  If the leader is replaced then, the
-	// connection does not wait for it.
+	// detaches is set during a oneway call of a method without generated code.  If the leader is
+	// replaced during that call, the connection may end without waiting for it.
 	detaches bool
 }
 
@@ -53,7 +53,8 @@ func (l *muxLeader) run() {
 			s.end()
 		}
 	}()
-	// A goroutine that takes over inherits replies, and no further request need come.
+	// Flush first: a new leader inherits unwritten replies, which would never be sent if no further
+	// request came.
 	for state = l.flush(); state == stillLeading; {
 		if c.In.Buffered() == 0 && len(s.packed) == 0 {
 			c.Trim()
@@ -119,7 +120,8 @@ func (l *muxLeader) read(r *incoming) (isRequest bool, err error) {
 	return true, nil
 }
 
-// reject answers a request that could not be read, if the connection can go on behind it.
+// reject answers an unreadable request with an exception, or ends the connection if it cannot skip
+// the request.
 func (l *muxLeader) reject(err error) leadState {
 	l.s.conn.logBad(err)
 	if !l.dp.answerUnread(err) {
@@ -154,7 +156,9 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 	l.detaches, s.detaches = detaches, detaches
 	number := l.beginCall(r.method)
 	goesOn := dp.answer(c.ctx, r)
-	fatal := !goesOn && len(dp.out) == start // no exception ends a multiplexed connection
+	fatal := !goesOn && len(dp.out) == start // an exception reply never ends a multiplexed connection
+	// The swap fails if the watchdog has started a new leader during the call.  This goroutine must
+	// then stop reading.
 	if !s.running.CompareAndSwap(number, 0) {
 		// The new leader has the earlier replies, so only this one is left to send.
 		dp.cut -= start
@@ -179,7 +183,9 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		s.out.Send(dp.out, nil, 0)
 		return connEnded
 	}
-	if outlives && !dp.detachable { // the connection's own goroutine makes way for one that can run such calls
+	// Such oneway calls can run inline only on a goroutine that may outlive the connection.  The
+	// connection's own goroutine may not, so it hands over to a new leader.
+	if outlives && !dp.detachable {
 		s.calls.Add(1)
 		s.startLeader(l.next, dp.out)
 		return replaced
@@ -274,7 +280,7 @@ func (s *muxServer) nextPacked(dp *dispatcher, r *incoming) error {
 		known.lookup(s.conn.daemon, known.target)
 	}
 	dp.accept(r, known, r.Payload)
-	if !r.direct { // the general path needs an unpacked request
+	if !r.direct { // the slow path needs an unpacked request
 		dp.request = append(append(dp.request[:0], known.target...), r.Payload...)
 		r.Payload = dp.request
 	}

@@ -14,8 +14,8 @@ import (
 const (
 	// maxOnewayConn limits the asynchronous oneway calls of one connection.
 	maxOnewayConn = 1024
-	// smallRequestBytes is the size up to which a request does not count against the memory of its
-	// connection.  Large calls then cannot crowd out the requests for items.
+	// smallRequestBytes is the size up to which a request is exempt from the connection's memory
+	// limit.  Large calls then cannot crowd out requests for stream items.
 	smallRequestBytes = 1 << 10
 )
 
@@ -24,21 +24,22 @@ var (
 	errTooManyBytes = errcode.Overloaded.New("the requests in flight on this connection have too many bytes (MaxMessageBytes), and the call was not run")
 )
 
-// muxLimits is what the asynchronous calls of a connection have in use.
+// muxLimits tracks the resources that a connection's asynchronous calls are using.
 type muxLimits struct {
 	bytes        wire.Budget   // memory of the requests that get a reply
-	onewayBytes  wire.Budget   // memory of the others
+	onewayBytes  wire.Budget   // memory of oneway requests
 	onewayPlaces chan struct{} // semaphore for maxOnewayConn
 }
 
-// callShare is what one asynchronous call holds of the limits.
+// callShare records the resources that one asynchronous call has reserved.
 type callShare struct {
 	oneway  bool
-	permits int // of the client's quota of oneway calls
+	permits int // permits taken from the client's quota of oneway calls
 	bytes   int
 }
 
-// admit takes the share of a call that gets a reply, or returns the exception that refuses it.
+// admit reserves the resources of a call that expects a reply.  At a limit, it returns the exception
+// with which to refuse the call.
 func (s *muxServer) admit(r *incoming) (callShare, error) {
 	c := s.conn
 	if !c.quota.TryBeginAsync() {
@@ -51,7 +52,9 @@ func (s *muxServer) admit(r *incoming) (callShare, error) {
 	if s.limits.bytes.TryTake(size, c.daemon.opts.MaxMessageBytes) {
 		return callShare{bytes: size}, nil
 	}
-	// A few large requests reach this limit.  They may wait if the client has nothing to cancel.
+	// A few large requests are enough to reach this limit, so waiting is better than refusing.  But
+	// the leader reads nothing while it waits, which could deadlock if running calls depend on a
+	// cancellation or a stream request.
 	if c.daemon.opts.CancelAbandoned || c.hasStreams() {
 		c.quota.EndAsync()
 		return callShare{}, errTooManyBytes
@@ -60,7 +63,8 @@ func (s *muxServer) admit(r *incoming) (callShare, error) {
 	return callShare{bytes: size}, nil
 }
 
-// admitOneway waits for the share of a oneway call.  It returns false if the daemon was closed.
+// admitOneway waits until it can reserve the resources of a oneway call.  It returns false if the
+// daemon was closed.
 func (s *muxServer) admitOneway(r *incoming) (callShare, bool) {
 	if !s.awaitOnewayPlace() {
 		return callShare{}, false
@@ -94,7 +98,7 @@ func (s *muxServer) awaitBytes(budget *wire.Budget, n int) {
 	budget.Take(n, s.conn.daemon.opts.MaxMessageBytes)
 }
 
-// giveBack returns the share of a call that has ended.
+// giveBack releases the resources of a call that has ended.
 func (s *muxServer) giveBack(share callShare) {
 	if share.oneway {
 		s.limits.onewayBytes.Give(share.bytes)

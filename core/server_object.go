@@ -15,9 +15,9 @@ import (
 // Metadata says what an object offers, as in the reply to Pyro's CONNECT.  Lists are sorted.
 type Metadata struct {
 	Methods   []string
-	Oneway    []string // those of Methods that send no reply
+	Oneway    []string // the methods that send no reply
 	Attrs     []string
-	Contracts map[string]expose.Contract // for methods that have one; usually empty from Python servers
+	Contracts map[string]expose.Contract // keyed by method, if it has a contract; usually empty from Python servers
 }
 
 // object is what a daemon has registered under an id.
@@ -31,8 +31,8 @@ type object struct {
 	outcome       replycache.Outcome // see [expose.Options].Outcome; may be nil
 	serial        *serialLock        // nil if calls may run at the same time
 	reading       sync.Locker        // held while an attribute is read; may be nil
-	writing       sync.Locker        // the same while one is set
-	observed      callKinds          // observers of all that is not a method
+	writing       sync.Locker        // held while an attribute is set; may be nil
+	observed      callKinds          // observers of attributes, batches and unknown methods
 	instances     *instances         // nil unless a factory is registered
 	idle          *idleTimer         // nil without IdleTimeout
 	onIdle        func(id string)    // called when idle expires; may be nil
@@ -47,10 +47,10 @@ type method struct {
 	speed    *methodSpeed
 	numbered *once.Memory // results by idempotency key; nil unless the contract is [expose.Once]
 
-	closesStream bool // it is close_stream of the daemon's own object, to which no limit applies
+	closesStream bool // the method is Pyro.Daemon's close_stream, which is exempt from limits
 }
 
-// newObject returns what is to be registered for obj, which may be a Factory.
+// newObject returns the registry entry for obj, which may be a Factory.
 func newObject(obj any, opts expose.Options) (*object, error) {
 	servant, err := expose.Describe(obj, opts)
 	if err != nil {
@@ -63,7 +63,7 @@ func newObject(obj any, opts expose.Options) (*object, error) {
 	return o, nil
 }
 
-// newServant returns what is to be registered for a servant that describes an object.
+// newServant returns the registry entry for a servant.
 func newServant(servant *expose.Servant, opts expose.Options) *object {
 	o := &object{
 		Servant:    servant,
@@ -114,7 +114,7 @@ func (o *object) named(id string) {
 	}
 }
 
-// method finds what a call names; the errors are those of Pyro5's _get_attribute.
+// method looks up a method by name.  Its errors match Pyro5's _get_attribute.
 func (o *object) method(name string) (*method, error) {
 	if m := o.methods[name]; m != nil {
 		return m, nil
@@ -144,7 +144,7 @@ func errUnexposed(name string) error {
 }
 
 // identity returns the key by which autoproxying recognizes obj, or nil if there is none.  Only
-// pointers have one, except those to zero-size values, which Go may make equal.
+// pointers have an identity.  Pointers to zero-size values do not, because Go may make them equal.
 func identity(obj any) any {
 	t := reflect.TypeOf(obj)
 	if t.Kind() != reflect.Pointer || t.Elem().Size() == 0 {

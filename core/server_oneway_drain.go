@@ -6,22 +6,22 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
-// A client on a plain connection hears no notice of a shutdown, and would not learn that its oneway
-// calls were lost.  So a draining daemon reads on while they come.  Then it closes only its own
-// direction, which clients of this project notice before their next call, and reads what is still on
-// its way.
+// A client on a plain connection gets no notice of a shutdown, and would not learn that its oneway
+// calls were lost.  So a draining daemon keeps reading while such calls arrive.  Then it half-closes
+// the connection, which clients of this project notice before their next call, and reads the calls
+// that are still in transit.
 
-// backlogPatience is how long a draining daemon waits for the oneway calls of a plain connection in
-// all, as a multiple of DrainTimeout.  A backlog takes none of that time, since it is there to be read.
+// backlogPatience limits the total time that a draining daemon waits for oneway calls on a plain
+// connection, as a multiple of DrainTimeout.  Calls that have already arrived use none of that time.
 const backlogPatience = 4
 
 // onewayBacklog is the state of a plain connection that has carried oneway calls.
 type onewayBacklog struct {
-	waited       time.Duration // for requests, since the daemon drains
+	waited       time.Duration // time spent waiting for requests during the drain; closeWrite resets it
 	isHalfClosed bool
 }
 
-// awaitPlain is wait for a plain connection.
+// awaitPlain waits for the next request of a plain connection, and drains it as described above.
 func (c *serverConn) awaitPlain() error {
 	if c.backlog == nil {
 		return c.wait()
@@ -58,10 +58,11 @@ func (c *serverConn) awaitBacklog(limit time.Duration) error {
 	return err
 }
 
-// closeWrite sends no close_notify, since unread data makes the client's Close reset the connection.
+// closeWrite half-closes the socket.  It sends no TLS close_notify, because unread data would make
+// the client's Close reset the connection.
 func (c *serverConn) closeWrite() {
 	*c.backlog = onewayBacklog{isHalfClosed: true}
 	if socket, ok := c.raw.(interface{ CloseWrite() error }); ok {
-		_ = socket.CloseWrite() // the next read fails too
+		_ = socket.CloseWrite() // if this fails, so does the next read
 	}
 }

@@ -72,13 +72,13 @@ func (d *Daemon) retireAll() {
 	}
 }
 
-// retire releases what an object held under an id that it no longer has.
+// retire releases the resources of an object that is no longer registered under id.
 func (d *Daemon) retire(id string, o *object) {
 	if o.idle != nil {
 		o.idle.stop()
 	}
 	if o.pointer != nil && d.pointers.CompareAndDelete(o.pointer, id) {
-		for other, v := range d.objects.Range { // it may have another id, too
+		for other, v := range d.objects.Range { // the same value may be registered under another id
 			if v.(*object).pointer == o.pointer {
 				d.pointers.LoadOrStore(o.pointer, other)
 			}

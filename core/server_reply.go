@@ -118,12 +118,13 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 	if m.Flags&wire.FlagOneway == 0 {
 		dp.conn.daemon.logPanic(call, err)
 	}
-	goesOn := e.Is(python.SerializeError) || !e.Is(python.CommunicationError) && !e.Is(python.SecurityError)
+	goesOn := e.Is(python.SerializeError) || (!e.Is(python.CommunicationError) && !e.Is(python.SecurityError))
 	if m.Flags&wire.FlagOneway != 0 {
 		dp.conn.daemon.logUnseen(call, err)
 		return goesOn
 	}
-	if own := call.takeReply(); a == nil {
+	own := call.takeReply()
+	if a == nil {
 		a = own
 	}
 	if call.timedOut(err) {
@@ -148,7 +149,7 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 func (dp *dispatcher) prepare(h wire.Header, a Annotations, s python.Serializer, value any) (err error) {
 	start := len(dp.out)
 	defer func() {
-		if p := recover(); p != nil { // from a method of the value, such as MarshalPython
+		if p := recover(); p != nil { // a method of the value, such as MarshalPython, has panicked
 			err = traceback.OfPanic(p)
 		}
 		if err != nil {

@@ -43,7 +43,7 @@ func (c *serverConn) openReplyCache(m wire.Message, o *object) []byte {
 	return append(s.Append(nil), c.daemon.opts.Answers.Keeper...)
 }
 
-// answerCached is answer that also stores the reply in the reply cache.
+// answerCached is like answer, but also stores the reply in the reply cache.
 func (dp *dispatcher) answerCached(ctx context.Context, r *incoming) (goesOn bool) {
 	r.cached = true
 	defer func() { r.cached, r.call = false, 0 }()

@@ -25,7 +25,7 @@ func (o *object) attributeLock(method string, flags uint16) sync.Locker {
 	return nil
 }
 
-// enter waits for the call's turn, if the object is serial, and then takes attribute, unless that is
+// enter waits for the call's turn if the object is serial, and then locks attribute unless it is
 // nil.  It refuses a call that cannot finish in time.  After success the caller must call leave.
 func (o *object) enter(call *servedCall, attribute sync.Locker) error {
 	if o.serial == nil && attribute == nil {
@@ -60,15 +60,15 @@ func (o *object) leave(attribute sync.Locker) {
 
 // How long before the end of a shutdown a Serial object refuses its waiting calls.
 const (
-	evictionCalls    = 2                      // time for so many of its longest calls
-	evictionMinShare = 5                      // but at least a fifth of the shutdown, since it may know no durations
-	evictionMaxShare = 2                      // and at most half of it
-	evictionMargin   = 500 * time.Millisecond // added for the refusals to reach their clients
+	evictionCalls    = 2                      // leave time for this many of the object's longest calls
+	evictionMinShare = 5                      // leave at least 1/5 of the shutdown's time, in case no durations are known
+	evictionMaxShare = 2                      // leave at most 1/2 of the shutdown's time
+	evictionMargin   = 500 * time.Millisecond // extra time for the refusals to reach their clients
 )
 
-// evictQueuesBefore has Serial objects refuse their waiting calls shortly before a shutdown cuts the
-// connections, so that the clients know that those did not run.  It leaves time for the call that
-// has started last.
+// evictQueuesBefore makes Serial objects refuse their queued calls shortly before a shutdown's
+// deadline.  The clients then learn that those calls did not run, which a cut connection would not
+// tell them.  It leaves time for the running call to finish.
 func (d *Daemon) evictQueuesBefore(deadline time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -114,7 +114,7 @@ func (s *serialLock) enter(call *servedCall) error {
 	return nil
 }
 
-// admit gives the call a place in the queue, sheds it, or hands it back.
+// admit queues the call.  Its error means that the call is shed, or answered with pushback.
 func (s *serialLock) admit(call *servedCall) (*admission.Ticket, error) {
 	if call.mayHandBack {
 		ticket, wait := s.turns.AdmitIfIdle(call.info.Method, call.deadline)

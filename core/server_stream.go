@@ -22,8 +22,8 @@ func makeStreams(d *Daemon) {
 	}
 }
 
-// nextItem returns the next item of a stream, which call asks for.  The errors, StopIteration after
-// the last item among them, end the stream.
+// nextItem returns the next item of the stream id, or StopIteration after the last.  Any error ends
+// the stream.
 func (d *Daemon) nextItem(call *servedCall, id string) (any, error) {
 	stream := d.streams.claim(&call.conn.streams, id)
 	if stream == nil {
@@ -50,8 +50,9 @@ const (
 	closeStreamMethod = "close_stream"
 )
 
-// closeStreamOneway runs close_stream outside the limit for oneway calls, since the calls that fill
-// it may be waiting for this one.  Each stream needs at most one worker for it.
+// closeStreamOneway runs close_stream, bypassing the limit on oneway calls: the calls that exhaust
+// the limit may be waiting for this stream to close.  The work is still bounded, at one worker per
+// stream.
 func (dp *dispatcher) closeStreamOneway(call *servedCall, o *object, r python.Request) bool {
 	d, m := dp.conn.daemon, o.methods[closeStreamMethod]
 	call.observation.of(m.observer)

@@ -37,7 +37,7 @@ func (d *Daemon) drainStreamsLocked(ctx context.Context) {
 // drainDeadline returns when a draining daemon closes the connection, if it stays idle.
 func (c *serverConn) drainDeadline() time.Time {
 	if c.checksHealth.Load() {
-		return time.Now() // No call is on its way.
+		return time.Now() // a health check has no calls in transit
 	}
 	timeout := c.daemon.opts.DrainTimeout
 	if c.hasStreams() {

@@ -22,7 +22,7 @@ import (
 type streamTable struct {
 	limit    int
 	lifetime time.Duration // zero means no limit
-	linger   time.Duration // negative: not at all
+	linger   time.Duration // negative means that streams do not linger
 
 	runMarked func(f func())                        // runs an iterator
 	onPanic   func(call context.Context, err error) // called if an iterator panics while it is being stopped
@@ -70,7 +70,7 @@ func (s *streamTable) open(c *streamOwner, source streamSource) (id string, err 
 	if err := s.add(stream); err != nil {
 		stream.closed.Store(true)
 		source.onEnd()
-		stop() // it has not begun to run
+		stop() // cannot block: the iterator has not started
 		return "", err
 	}
 	return stream.id, nil
@@ -105,8 +105,9 @@ func newStreamID() string {
 // errStreamEnded is the answer to a client that asks for an item of a stream that is not there.
 func errStreamEnded() error { return python.PyroError.New("item stream terminated") }
 
-// claim returns the stream with that id, for which c waits until unclaim.  If the stream lingers, c
-// becomes its owner.  The result is nil if there is no such stream, or if c is gone.
+// claim returns the stream with that id, and marks c as waiting for an item until unclaim.  If the
+// stream lingers, c becomes its owner.  The result is nil if there is no such stream, or if c is
+// gone.
 func (s *streamTable) claim(c *streamOwner, id string) *servedStream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +150,7 @@ func (stream *servedStream) nextItem() (item any, err error) {
 		return nil, errStreamEnded()
 	}
 	item, err, ok := stream.next()
-	if !ok && stream.closed.Load() { // it was cut short
+	if !ok && stream.closed.Load() { // the iterator was canceled, not exhausted
 		return nil, errStreamEnded()
 	}
 	if !ok {
@@ -158,7 +159,9 @@ func (stream *servedStream) nextItem() (item any, err error) {
 	return item, err
 }
 
-// release lets others run the iterator, or stops it if it was closed meanwhile.
+// release unlocks the iterator, and stops it if the stream was closed meanwhile.  It must unlock
+// before it checks closed.  Otherwise a concurrent end could find the lock held after the check, and
+// nobody would stop the iterator.
 func (stream *servedStream) release() {
 	stream.running.Unlock()
 	if stream.closed.Load() {
@@ -166,7 +169,7 @@ func (stream *servedStream) release() {
 	}
 }
 
-// stopIfFree stops the iterator, unless it is running: then release does.
+// stopIfFree stops the iterator unless it is running, in which case release stops it later.
 func (stream *servedStream) stopIfFree() {
 	if !stream.running.TryLock() {
 		return
@@ -227,7 +230,8 @@ func (s *streamTable) endByID(id string) {
 }
 
 // leave is called when a connection has ended, even if its calls still run.  Its streams end after
-// linger, unless another connection claims them.  Those for whose items it waits end at once.
+// linger, unless another connection claims them.  A stream ends at once if c was waiting for its
+// next item.
 func (s *streamTable) leave(c *streamOwner) {
 	c.gone.Store(true)
 	var ended []*servedStream

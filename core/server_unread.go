@@ -14,7 +14,7 @@ import (
 // was answered and the connection must end.
 func (dp *dispatcher) answerUnread(err error) bool {
 	e, ok := errors.AsType[*wire.UnreadError](err)
-	if !ok || e.Type != wire.MsgInvoke || e.Left > wire.MaxSendBytes || !wire.IsTooLarge(err) && dp.conn.sendNotice.Load() == nil {
+	if !ok || e.Type != wire.MsgInvoke || e.Left > wire.MaxSendBytes || (!wire.IsTooLarge(err) && dp.conn.sendNotice.Load() == nil) {
 		return false
 	}
 	s, ok := dp.conn.serializer(e.Serializer)

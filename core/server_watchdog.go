@@ -56,7 +56,7 @@ type leaderStatus struct {
 	// onStall is called if a call spans two checks.
 	onStall func(number uint64)
 
-	seen    uint64      // running at the last check
+	seen    uint64      // value of running at the last check
 	watched atomic.Bool // changes under the lock of the watchdog
 }
 
@@ -74,7 +74,9 @@ type watchdog struct {
 
 const (
 	watchInterval = time.Millisecond
-	calmInterval  = 10 * time.Millisecond // for clients that make one call at a time: an imminent timer costs each call a few µs
+	// calmInterval applies while clients make one call at a time.  It is longer, because a timer
+	// that is about to fire costs each call a few µs.
+	calmInterval = 10 * time.Millisecond
 )
 
 // isWatched reports whether the watchdog checks l.
@@ -91,7 +93,7 @@ func (w *watchdog) add(l *leaderStatus) {
 	w.conns = append(w.conns, l)
 	if !w.active {
 		w.active = true
-		w.group.Go(w.watch) // safe: the connection holds the WaitGroup
+		w.group.Go(w.watch) // cannot race with Wait: the connection is still counted in group
 	}
 }
 
@@ -99,7 +101,7 @@ func (w *watchdog) add(l *leaderStatus) {
 func (w *watchdog) remove(l *leaderStatus) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	l.watched.Store(true) // it is not added again
+	l.watched.Store(true) // keeps add from adding l again
 	w.conns = slices.DeleteFunc(w.conns, func(other *leaderStatus) bool { return other == l })
 }
 
@@ -111,7 +113,8 @@ func (w *watchdog) watch() {
 		if w.stop() {
 			return
 		}
-		if calls, crowded := w.check(); calls || crowded {
+		calls, crowded := w.check()
+		if calls || crowded {
 			timer.Reset(watchInterval)
 		} else {
 			timer.Reset(calmInterval)
@@ -131,8 +134,9 @@ func (w *watchdog) check() (calls, crowded bool) {
 		}
 		number := l.running.Load()
 		if number == 0 {
-			// A leader that sets running from now on either sees that it is not watched, or is seen
-			// here.
+			// Clear watched, and then read running again.  A leader that starts a call concurrently
+			// either sees the cleared flag and calls add, or is seen by the second read.  Otherwise
+			// its call could stall unwatched.
 			l.watched.Store(false)
 			number = l.running.Load()
 			if number == 0 {
@@ -150,8 +154,8 @@ func (w *watchdog) check() (calls, crowded bool) {
 	return calls, crowded
 }
 
-// stop reports whether the goroutine should end, because no connection is watched.  A lone call
-// thus wakes the process twice.
+// stop reports whether the goroutine should end, because no connection is watched.  An isolated call
+// thus costs two timer wake-ups: one to drop its connection, and one to stop.
 func (w *watchdog) stop() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 // workerPool runs functions on reused goroutines.  A new goroutine's stack is small, and growing it
 // costs as much as a short method.  It is safe for concurrent use.
 type workerPool struct {
-	mark stackMark // the functions run below it
+	mark stackMark // mark under which all workers run
 
 	mu     sync.Mutex    // guards what follows
 	idle   []chan func() // a stack with one channel for each idle worker
@@ -33,7 +33,7 @@ func (w *workerPool) start(f func()) {
 	next <- f
 }
 
-// work runs f, and those that it gets afterwards.
+// work is the loop of a worker.  It runs f, and then each function that start sends it.
 func (w *workerPool) work(f func()) {
 	next := make(chan func(), 1)
 	for ; f != nil; f = <-next {
@@ -71,8 +71,8 @@ func (w *workerPool) stopIdle() {
 	w.idle, w.timer = nil, nil
 }
 
-// close ends the idle workers, and the others when their functions return.  It does not wait, so
-// such a function may call it. start still works afterwards.
+// close ends idle workers at once, and busy ones when their functions return.  It does not wait, so
+// a worker may call it.  start still works afterwards.
 func (w *workerPool) close() {
 	w.mu.Lock()
 	w.closed = true

@@ -42,8 +42,8 @@ func (c *batchedCall) Value(key any) any {
 	return c.servedCall.Value(key)
 }
 
-// setAnnotations takes the annotations of the request.  It keeps the id apart, so that a method which
-// passes its annotations on does not pass on its id.
+// setAnnotations stores the request's annotations, and moves the stable id out of them.  Otherwise a
+// method that forwards its annotations would give its nested calls the same id.
 func (c *servedCall) setAnnotations(a Annotations) {
 	if id, ok := a[callid.Annotation]; ok {
 		delete(a, callid.Annotation)
@@ -54,8 +54,8 @@ func (c *servedCall) setAnnotations(a Annotations) {
 	c.info.Annotations = a
 }
 
-// stableID returns the id that the client has supplied, or else makes one.  A stock client supplies
-// none: what it sends was inherited from the call that it serves.
+// stableID returns the id that the client has supplied, or else makes one.  An id from a stock
+// client is ignored, because that client has only inherited it from a call that it is serving.
 func (c *servedCall) stableID() callid.ID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,8 +68,8 @@ func (c *servedCall) stableID() callid.ID {
 	return c.id
 }
 
-// withStableID returns a context whose call has that id, unless it has an idempotency key, from which
-// the server derives one.
+// withStableID returns a context whose call carries id.  A call with an idempotency key is left
+// unchanged, because the server derives the id from the key.
 func withStableID(ctx context.Context, id callid.ID) context.Context {
 	if callMetaFrom(ctx).has(once.Annotation) {
 		return ctx

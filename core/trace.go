@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	traceParentLen = 55  // of version 00
-	maxTraceParent = 256 // later versions may append to it
+	traceParentLen = 55  // length of a traceparent of version 00
+	maxTraceParent = 256 // later versions may be longer
 	maxTraceState  = 4 << 10
 )
 
@@ -58,8 +58,8 @@ func (t TraceContext) Valid() bool {
 	return true
 }
 
-// Sendable returns what may be propagated of t: the zero value if t is not valid, and no State if
-// that is too long or not ASCII.
+// Sendable returns the part of t that may be propagated.  It returns the zero value if t is invalid,
+// and drops a State that is too long or not ASCII.
 func (t TraceContext) Sendable() TraceContext {
 	if !t.Valid() {
 		return TraceContext{}
