@@ -5,10 +5,10 @@
 //	...
 //	opts := core.DaemonOptions{ValidateHandshake: auth.Require(users.Check)}
 //
-// A client sends what it is asked for as the handshake of its connections:
-// [core.ProxyOptions.Handshake] and [core.ProxyOptions.Credentials] in Go, proxy._pyroHandshake in
-// Python.  It is a dict with what the checks look for ("secret", "user" and "password", "token"),
-// or the secret or token alone.
+// A client sends its credentials in the handshake of each connection: [core.ProxyOptions.Handshake]
+// and [core.ProxyOptions.Credentials] in Go, proxy._pyroHandshake in Python.  The handshake is a
+// dict with the keys that the checks need ("secret", "user" and "password", "token"), or just the
+// secret or token.
 //
 // Secrets and passwords cross the network as they are: use TLS wherever that is not a loopback
 // interface.  See docs/security.md.
@@ -40,7 +40,7 @@ type Check func(ctx context.Context, handshake any) error
 // Denied is a refusal that hides its reason from the client, which sees only "access denied".  A Go
 // client's error matches [core.ErrAccessDenied] and [core.ErrNotAdmitted].
 type Denied struct {
-	Reason string // for the log
+	Reason string // logged, but not sent to the client
 }
 
 // Error returns the text for the client.

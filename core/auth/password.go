@@ -52,7 +52,7 @@ type PasswordOptions struct {
 // cannot occupy the whole server.
 type Passwords struct {
 	opts    PasswordOptions
-	hashing *handshake.Queue // gives a turn for each hash
+	hashing *handshake.Queue // limits concurrent hashing to maxHashing
 	memory  [32]byte         // key for the cache of correct passwords
 
 	mu     sync.Mutex // protects what follows
@@ -61,10 +61,10 @@ type Passwords struct {
 	failed string // text of the last failure, which is logged once
 }
 
-// users are those of one version of the file.
+// users holds the users of one version of the file.
 type users struct {
 	hashes map[string]hash
-	slow   hash // takes as long as any
+	slow   hash // the costliest hash, used for unknown users
 
 	mu    sync.Mutex // protects right
 	right map[string][]byte
@@ -136,14 +136,16 @@ func (p *Passwords) verify(ctx context.Context, name, password string) error {
 	if u.remembers(name, mac) {
 		return nil
 	}
-	switch err := p.hashing.Enter(ctx); {
+	err := p.hashing.Enter(ctx)
+	switch {
 	case errors.Is(err, handshake.ErrClientLeft):
 		return err
 	case err != nil:
 		return errors.New("too many logins at a time")
 	}
 	defer p.hashing.Leave()
-	// After a restart all clients of a user come at once, and the hash of the first serves the others.
+	// Check the cache again.  After a restart all clients of a user arrive at once, and only the
+	// first needs to compute the hash.
 	if u.remembers(name, mac) {
 		return nil
 	}
@@ -184,7 +186,8 @@ func (p *Passwords) current() *users {
 	if unchanged && p.failed == "" {
 		return p.users
 	}
-	switch err := p.readLocked(); {
+	err = p.readLocked()
+	switch {
 	case err == nil:
 		p.failed = ""
 		p.opts.Logger.Info("users reloaded", "file", p.opts.File)

@@ -17,17 +17,17 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 )
 
-// SecretFile is Secret for the lines of a file; blank lines and lines that begin with # are skipped.
-// A client may also sign a token with what its line has behind the name, if that has 16 bytes or
-// more ([Signer]), and so need not send the secret.
+// SecretFile is like [Secret], with one secret per line of a file.  Blank lines and lines that begin
+// with # are skipped.  Instead of sending its secret, a client may sign a token with it ([Signer]).
+// The signing key is the part of the line after the name, and must have at least 16 bytes.
 //
 // It reads the file again for each client, so that a change takes effect at once.  While the file
 // is unreadable, invalid or blank, as it is for a moment when it is rewritten, the previous secrets
 // stay valid.  Once it has only comments, nobody is admitted.
 func SecretFile(file string) (Check, error) { return SecretFileWithLogger(file, nil) }
 
-// SecretFileWithLogger is [SecretFile] that logs what is wrong with the file after a change, once
-// for each fault.  A nil logger discards it.
+// SecretFileWithLogger is like [SecretFile], but logs errors in a changed file, once per error.  A
+// nil logger discards them.
 func SecretFileWithLogger(file string, log *slog.Logger) (Check, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -103,10 +103,11 @@ func (f *secretFile) readLocked() error {
 type secrets struct {
 	content []byte
 	check   Check
-	keys    map[string][][]byte // by name, which has several while a secret is rotated
+	keys    map[string][][]byte // signing keys by name; a name has several during a rotation
 }
 
-// keyFor returns the key that signed a token, by its name; nil if there is none.
+// keyFor finds the key that signed a token.  It returns a map from the token's name to that key, or
+// nil if no key matches.
 func (s *secrets) keyFor(token, audience string) map[string][]byte {
 	name := SecretName(token)
 	signed, signature := cutLast(token)

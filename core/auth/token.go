@@ -32,7 +32,7 @@ const tokenVersion = "p1"
 
 // Signer makes tokens for a client whose key the server knows, too; the key itself is never sent.
 type Signer struct {
-	Name string // as the server knows it; without a colon
+	Name string // the name that the server knows; must not contain a colon
 	Key  []byte // 16 bytes at least, random
 }
 
@@ -73,7 +73,7 @@ func sign(key []byte, text string) []byte {
 
 // TokenOptions set up [Tokens].
 type TokenOptions struct {
-	// Keys are those of the clients by name, 16 random bytes each at least.
+	// Keys maps client names to their keys, each of at least 16 random bytes.
 	Keys map[string][]byte
 	// Skew is how far the client's clock may be off, to either side.  Zero means 30 s.
 	Skew time.Duration
@@ -88,10 +88,10 @@ type Tokens struct {
 
 	mu        sync.Mutex // protects what follows
 	used, old map[string]struct{}
-	since     time.Time // used is from then on, old from the time before
+	since     time.Time // when used was started; old holds the previous period's tokens
 }
 
-// NewTokens checks the keys.
+// NewTokens returns a token checker, or an error if the keys are invalid.
 func NewTokens(opts TokenOptions) (*Tokens, error) {
 	if len(opts.Keys) == 0 {
 		return nil, errors.New("auth: tokens without keys")
@@ -131,7 +131,7 @@ func (t *Tokens) check(ctx context.Context, handshake any, keys map[string][]byt
 	if scope.recheck {
 		return nil
 	}
-	// From here on it is a client with a key, who may be told what is wrong.
+	// The client has proved that it holds a key, so the errors below may reveal their reasons.
 	seconds, err := strconv.ParseInt(at, 10, 64)
 	if err != nil {
 		return errors.New("the token's time is no number")
@@ -147,8 +147,8 @@ func (t *Tokens) check(ctx context.Context, handshake any, keys map[string][]byt
 	return nil
 }
 
-// use remembers a token for as long as its time would let it pass: twice the skew, if it was made
-// by a clock that is ahead.
+// use records a token in the replay cache, and fails if it was used before.  Tokens are kept for at
+// least twice the skew, because a token from a fast clock stays valid that long.
 func (t *Tokens) use(signed string, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

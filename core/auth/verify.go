@@ -19,8 +19,8 @@ func tokenScopeOf(ctx context.Context) tokenScope {
 	return scope
 }
 
-// ForAudience returns check for the tokens of [Signer.TokenFor] this audience.  It refuses all other
-// tokens.  Secrets and passwords are checked as before.
+// ForAudience wraps check so that it accepts only tokens that [Signer.TokenFor] made for audience.
+// Secrets and passwords are checked as before.
 func ForAudience(audience string, check Check) Check {
 	return func(ctx context.Context, handshake any) error {
 		return check(context.WithValue(ctx, tokenScopeKey{}, tokenScope{audience: audience}), handshake)
