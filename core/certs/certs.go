@@ -52,7 +52,7 @@ type Files struct {
 	current *tls.Config
 	failed  string // text of the last failure, which is logged once
 
-	authorities []*x509.Certificate // those of current
+	authorities []*x509.Certificate // the CA certificates of current
 }
 
 // Open reads the files.
@@ -130,8 +130,8 @@ func (f *Files) changedLocked() bool {
 	})
 }
 
-// stat looks at the files; symbolic links are followed, as mounted secrets are replaced by changing
-// one.
+// stat returns the FileInfo of each file.  It follows symbolic links, because mounted secrets are
+// rotated by changing a link.
 func (f *Files) stat() ([]fs.FileInfo, error) {
 	files := make([]string, 0, 3)
 	if f.opts.Cert != "" {
@@ -214,8 +214,8 @@ func authorityFiles(path string) ([]string, error) {
 	return files, nil
 }
 
-// readAuthorities reads the certificates in a file or directory, of which there must be one.  As
-// with [x509.CertPool], what is no certificate is passed over; damaged certificates are logged.
+// readAuthorities reads the CA certificates in a file or directory, and fails if there are none.
+// Like [x509.CertPool], it skips other content.  Damaged certificates are logged.
 func readAuthorities(path string, log *slog.Logger) ([]*x509.Certificate, error) {
 	files, err := authorityFiles(path)
 	if err != nil {
