@@ -36,17 +36,17 @@ func DeleteItem(ctx context.Context, o core.Caller, key any) error {
 	return o.Call(ctx, "__delitem__", nil, key)
 }
 
-// Contains reports whether a container has a value, Python's value in o, of an object with the
-// method __contains__.
+// Contains reports whether a container has a value, like Python's "value in o".  The object must
+// have the method __contains__.
 func Contains(ctx context.Context, o core.Caller, value any) (bool, error) {
 	var has bool
 	err := o.Call(ctx, "__contains__", &has, value)
 	return has, err
 }
 
-// Items returns what Python's for loop gets of o: the items of the iterator that its method
-// __iter__ returns, or without such a method o[0], o[1] and so on up to an IndexError.  An error is
-// the last thing it yields.
+// Items iterates over o like Python's for loop.  It yields the items from o's method __iter__.
+// Without that method, it yields o[0], o[1] and so on until an IndexError.  An error is the last
+// value yielded.
 func Items(ctx context.Context, o core.Caller) iter.Seq2[any, error] {
 	return iterator.Items(ctx, o, func(err error) error { return &core.LocalError{Executed: true, Err: err} })
 }
