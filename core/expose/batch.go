@@ -8,9 +8,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// RunBatched runs calls[0], which is a call of m in a batch, and with Together also the calls of m
-// that directly follow it.  It returns the results of the successful calls, and the error of the
-// first failed one.  A call is a sequence of name, arguments and keyword arguments.
+// RunBatched runs calls[0], which is a call of m in a batch.  If m.Together is set, it also runs the
+// calls of m that directly follow.  It returns the results of the successful calls, and the error of
+// the first failed one.  A call is a sequence of name, arguments and keyword arguments.
 func (m *Method) RunBatched(ctx context.Context, calls []any) ([]any, error) {
 	if together := m.sameAgain(calls); len(together) > 1 {
 		return m.runTogether(ctx, together)
@@ -42,7 +42,7 @@ func (m *Method) sameAgain(calls []any) (together [][]any) {
 	return together
 }
 
-// runTogether is run for several calls.
+// runTogether runs several calls with m.Together, and turns a panic into an exception.
 func (m *Method) runTogether(ctx context.Context, calls [][]any) (results []any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -56,7 +56,7 @@ func (m *Method) runTogether(ctx context.Context, calls [][]any) (results []any,
 	return results, err
 }
 
-// runUnpacked is run with the arguments of a call in a batch.
+// runUnpacked runs one call of a batch, and turns a panic into an exception.
 func (m *Method) runUnpacked(ctx context.Context, args, kwargs any) (result any, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -70,7 +70,7 @@ func (m *Method) runUnpacked(ctx context.Context, args, kwargs any) (result any,
 	return m.Run(ctx, values)
 }
 
-// unpack returns what Func gets for the arguments of a call in a batch.
+// unpack binds the arguments of a call in a batch to m's parameters.
 func (m *Method) unpack(args, kwargs any) ([]any, error) {
 	positional, ok := python.Sequence(args)
 	if !ok {

@@ -14,7 +14,7 @@ import (
 // of CPython (ceval.c, initialize_locals; self is not counted).  It returns args itself if they
 // already match.
 func (m *Method) Bind(args []any, kwargs map[string]any) ([]any, error) {
-	if len(kwargs) == 0 && (len(args) == len(m.Params) || len(args) > len(m.Params) && m.Variadic) {
+	if len(kwargs) == 0 && (len(args) == len(m.Params) || (len(args) > len(m.Params) && m.Variadic)) {
 		if m.Kwargs {
 			args = append(args[:len(args):len(args)], python.Kwargs{})
 		}

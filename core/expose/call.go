@@ -19,7 +19,7 @@ type boundMethod struct {
 	receiver    reflect.Value
 	fn          reflect.Value  // takes the receiver first; reflect calls that faster than a method value
 	types       []reflect.Type // parameters after the context; for a variadic one, the element type
-	scalars     []scalarField  // by parameter; nil unless its type is in scalarFields
+	scalars     []scalarField  // indexed by parameter; nil unless its type is in scalarFields
 	takesCtx    bool
 	variadic    bool
 	returnsErr  bool
@@ -101,15 +101,17 @@ func (b *boundMethod) call(ctx context.Context, args []any) (any, error) {
 	return b.results(b.fn.Call(f.in))
 }
 
-// callEncoded is call for arguments that are still in MessagePack.  A scalar that has exactly the
-// type of its parameter is not boxed; every other argument is decoded and converted as call does.
+// callEncoded is like call, for arguments that are still in MessagePack.  A scalar that has exactly
+// its parameter's type is not boxed.  Other arguments are decoded and converted as in call.
 func (b *boundMethod) callEncoded(ctx context.Context, args *Decoder, result *Encoder) error {
 	f := b.newFrame(ctx)
 	defer f.free()
 	f.scalars = slices.Grow(f.scalars, len(b.scalars))[:len(b.scalars)]
 	for i, field := range b.scalars {
 		if field != nil {
-			if to := field(&f.scalars[i]); args.scalar(to) {
+			to := field(&f.scalars[i])
+			decoded := args.scalar(to)
+			if decoded {
 				f.in = append(f.in, reflect.ValueOf(to).Elem())
 				continue
 			}

@@ -55,9 +55,8 @@ func (c Contract) Deadline() time.Duration {
 	return time.Duration(c>>deadlineShift) * time.Millisecond
 }
 
-// Hedged returns c with early hedged requests: a slow call is sent to a second replica as soon as a
-// ReadOnly one would be, while the first still runs it.  It affects only Idempotent, whose calls
-// otherwise wait longer for that.
+// Hedged returns c with early hedging: a slow call is also sent to a second replica, after the same
+// delay as a ReadOnly call.  It affects only Idempotent, whose calls are otherwise hedged later.
 func (c Contract) Hedged() Contract {
 	if c.Repeat() == Idempotent {
 		c |= hedgeBit

@@ -19,8 +19,8 @@ type Decoder struct {
 
 	Method *Method // the method whose arguments these are; nil for a result
 
-	values []any   // in place of Unread's values, if boxed
-	outer  [][]any // what follows values: the rest of the containers around them, innermost last
+	values []any   // decoded values, which replace Unread's if boxed
+	outer  [][]any // unread rests of the enclosing containers, innermost last
 	boxed  bool
 	kwargs python.Kwargs // keyword arguments
 
@@ -110,8 +110,7 @@ func (d *Decoder) IsList() bool {
 // applies only to results, since the decoder for arguments is reused between calls.
 func (d *Decoder) ShareTexts() { d.shares = d.Method == nil }
 
-// text returns a copy of the text of size bytes that ends n bytes after the start of what is
-// unread.
+// text returns d.B[n-size:n] as a string.  After ShareTexts, that is a substring of d.block.
 func (d *Decoder) text(n, size int) string {
 	if !d.shares {
 		return string(d.B[n-size : n])
@@ -144,7 +143,7 @@ func (d *Decoder) own(part []byte) []byte {
 		d.Memory = nil
 		return part[:len(part):len(part)]
 	}
-	return append([]byte{}, part...) // without clearing it first
+	return append([]byte{}, part...) // unlike make, append does not zero the memory first
 }
 
 // Value reads any value into the variable that out points to, as [python.Convert] does.
@@ -217,8 +216,8 @@ func (d *Decoder) scalar(out any) bool {
 	return false
 }
 
-// Kwargs returns the keyword arguments that no parameter is named after, of a method that takes
-// them ([Method].Kwargs).  It is never nil.
+// Kwargs returns the keyword arguments that match no parameter, for a method with [Method].Kwargs.
+// The result is never nil.
 func (d *Decoder) Kwargs() python.Kwargs {
 	if d.kwargs == nil {
 		return python.Kwargs{}
@@ -229,7 +228,8 @@ func (d *Decoder) Kwargs() python.Kwargs {
 // More reports whether there is another value, of a variadic method for instance.
 func (d *Decoder) More() bool { return d.Failed == nil && d.Left > 0 }
 
-// Err returns the first error: a TypeError for a caller if the values are arguments.
+// Err returns the first error.  If the values are arguments, it is a TypeError for the remote
+// caller.
 func (d *Decoder) Err() error { return d.Failed }
 
 // next decodes the next value.  The type of out decides whether dicts keep their order.

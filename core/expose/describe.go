@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Describe returns how callers see an object, which is a *Servant or any Go value, or what a
-// *Factory makes.  The error says what cannot be exposed.
+// Describe returns the remote interface of obj, which is a *Servant, a *Factory or any Go value.
+// For a Factory, it describes the objects that are made.  The error says what cannot be exposed.
 func Describe(obj any, opts Options) (*Servant, error) {
 	if f, ok := obj.(*Factory); ok {
 		like, err := f.like(opts)
@@ -82,7 +82,7 @@ func (s *Servant) check() error {
 	return nil
 }
 
-// checkName adds the name of a member to those that there are.
+// checkName adds a member's name to names.  It fails if the name is private, invalid or a duplicate.
 func checkName(names map[string]bool, name string) error {
 	switch {
 	case IsPrivate(name):
@@ -96,7 +96,7 @@ func checkName(names map[string]bool, name string) error {
 	return nil
 }
 
-// apply adds what the options say about methods.
+// apply applies the options Oneway, Contracts and Docs to the methods.
 func (s *Servant) apply(opts Options) error {
 	change := func(option string, names []string, change func(m *Method)) error {
 		for _, name := range names {

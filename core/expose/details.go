@@ -41,8 +41,8 @@ func (m *Method) signature() string {
 	return m.signatureWith(nil) + resultHint("")
 }
 
-// signatureWith returns the parameters in parentheses, with the hints of their types.  Those that
-// have no name can be given by position alone, which Python writes as a slash behind them.
+// signatureWith returns the parameter list in parentheses, with type hints.  Unnamed parameters are
+// positional-only, which Python marks with a slash after them.
 func (m *Method) signatureWith(hints []string) string {
 	hint := func(i int) string {
 		if i < len(hints) && hints[i] != "" {
@@ -94,7 +94,7 @@ func pythonText(v any) string {
 	return fmt.Sprint(v)
 }
 
-// signature returns that of a Go method.
+// signature returns the signature of a Go method in Python's syntax, with type hints.
 func (b *boundMethod) signature(m *Method) string {
 	hints := make([]string, len(b.types))
 	for i, t := range b.types {
@@ -114,7 +114,7 @@ func (b *boundMethod) signature(m *Method) string {
 	return m.signatureWith(hints) + resultHint("tuple["+strings.Join(results, ", ")+"]")
 }
 
-// knownHints are those of types that do not travel as what they are made of (docs/values.md).
+// knownHints holds the type hints of types that have a special encoding (docs/values.md).
 var knownHints = map[reflect.Type]string{
 	reflect.TypeFor[time.Time]():         "datetime",
 	reflect.TypeFor[time.Duration]():     "float",

@@ -13,9 +13,9 @@ type InstanceMode uint8
 
 // The modes of instances.
 const (
-	// InstanceSession is an object for each connection, made for its first call.  A Python proxy
-	// has one connection, and so has one of this project that shares it among its calls; with
-	// core.ProxyOptions.Plain a proxy has several.
+	// InstanceSession is one object per connection, made at its first call.  A Python proxy has one
+	// connection, and so does a multiplexing proxy of this project.  With core.ProxyOptions.Plain, a
+	// proxy may have several.
 	InstanceSession InstanceMode = iota
 	// InstanceSingle is one object, made for the first call.
 	InstanceSingle
@@ -33,8 +33,8 @@ type Factory struct {
 	// implementation may be nil.
 	Like any
 	Mode InstanceMode
-	// New makes an object.  Its error is that of the call; the next call tries again.  ctx is that
-	// of the call.
+	// New makes an object.  It gets the context of the call that needs the object.  An error fails
+	// that call, and the next call tries again.
 	New func(ctx context.Context) (any, error)
 }
 

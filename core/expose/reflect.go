@@ -27,7 +27,7 @@ var (
 // says that a Factory has made the value.
 func reflectServant(obj any, opts Options, made bool) (*Servant, error) {
 	v := reflect.ValueOf(obj)
-	if !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil() {
+	if !v.IsValid() || (v.Kind() == reflect.Pointer && v.IsNil()) {
 		return nil, fmt.Errorf("core: register: nil object")
 	}
 	s := &Servant{Class: className(v.Type())}
@@ -138,7 +138,7 @@ func reflectMethod(receiver, fn reflect.Value, name string, params []string) (Me
 	}
 	m.Signature = b.signature(&m)
 	// A result of an interface type may turn out to be an iterator, which an Encoder cannot stream.
-	mayStream := b.streams || b.returnCount == 1 && t.Out(0).Kind() == reflect.Interface
+	mayStream := b.streams || (b.returnCount == 1 && t.Out(0).Kind() == reflect.Interface)
 	if !mayStream && !m.Ordered && !m.Variadic && !m.Kwargs {
 		m.bound = b
 	}
@@ -216,7 +216,7 @@ func addFields(s *Servant, v reflect.Value, opts Options) error {
 	return nil
 }
 
-// suggestField helps those who gave a field's Go name.
+// suggestField returns a hint with the exposed name if name is a field's Go name, and otherwise "".
 func suggestField(fields []python.Field, name string) string {
 	if exposed := python.FieldName(name); slices.ContainsFunc(fields, func(f python.Field) bool { return f.Name == exposed }) {
 		return fmt.Sprintf(", but %q", exposed)
@@ -231,7 +231,8 @@ type objectField struct {
 	index []int
 }
 
-// value finds the field anew each time, as an embedded pointer on the way to it may change.
+// value returns the field.  It is looked up each time, because an embedded pointer on its path may
+// change.
 func (f *objectField) value() (reflect.Value, error) {
 	v, err := f.owner.FieldByIndexErr(f.index)
 	if err != nil {
@@ -280,7 +281,7 @@ var plumbing = []reflect.Type{
 // those of a plumbing interface, those promoted from an embedded type of another package, such as
 // Lock of a sync.Mutex, and Close of a factory's object, which the daemon calls.
 //
-// Reflection cannot tell a promoted method from one of t that shadows it, so that is hidden too.
+// Reflection cannot tell a promoted method from a method of t that shadows it, so both are hidden.
 func notForCallers(t reflect.Type, fromFactory bool) map[string]bool {
 	unasked := make(map[string]bool)
 	add := func(t reflect.Type) {

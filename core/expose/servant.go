@@ -20,7 +20,7 @@ type Servant struct {
 
 // Param is a parameter of a [Method].
 type Param struct {
-	Name     string // empty: it cannot be given as a keyword
+	Name     string // empty for a positional-only parameter
 	Optional bool
 	Default  any // the value when Optional and not given
 }
@@ -44,9 +44,9 @@ type Method struct {
 	// Func.  It gets the arguments of each call as Func would.  It returns the results of the calls
 	// before the first failure, and the error of that failure; the calls after it must not run.
 	Together func(ctx context.Context, calls [][]any) (results []any, err error)
-	// Streams says that the result is an iterator (iter.Seq, iter.Seq2): the context then lasts
-	// until the item stream has ended, and the caller's deadline is that of the call alone, not of
-	// the stream.
+	// Streams says that the result is an iterator (iter.Seq, iter.Seq2).  The context then lasts
+	// until the item stream has ended.  The caller's deadline applies only to the call, not to the
+	// stream.
 	Streams bool
 	// Direct, in place of Func, reads its arguments and writes its one result without boxing them.
 	// It is for generated skeletons.

@@ -7,7 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Tuple begins a tuple of n values, which are those written next.  It is how a method has several
+// Tuple begins a tuple made of the next n values written.  A method uses it to return several
 // results.
 func (e *Encoder) Tuple(n int) {
 	e.N += 1 - n
@@ -18,8 +18,8 @@ func (e *Encoder) Tuple(n int) {
 	e.B = msgpack.AppendArrayHeader(e.B, n)
 }
 
-// Tuple begins to read a tuple or list of n values, which are those read next.  Another number of
-// them is an error.
+// Tuple begins to read a tuple or list, whose items the next n reads return.  It is an error if the
+// length is not n.
 func (d *Decoder) Tuple(n int) {
 	count := d.begin(1, func() string { return fmt.Sprintf("a tuple of %d values", n) })
 	if d.Failed == nil && count != n {
@@ -27,8 +27,8 @@ func (d *Decoder) Tuple(n int) {
 	}
 }
 
-// List begins to read a list, tuple or set, and returns how many values it has.  They are those
-// read next.
+// List begins to read a list, tuple or set, and returns its length.  The next reads return its
+// items.
 func (d *Decoder) List() int { return d.begin(1, func() string { return "a list" }) }
 
 // Dict begins to read a dict, and returns how many items it has.  The key and the value of each are
@@ -50,7 +50,7 @@ func (d *Decoder) begin(width int, wanted func() string) int {
 		d.Left += width*count - 1
 		return count
 	}
-	v, err := d.next((*python.Ordered)(nil)) // what the values are for is known later
+	v, err := d.next((*python.Ordered)(nil)) // the target types are not known yet, so keep the order of dicts
 	if err != nil {
 		d.fail(err)
 		return 0
@@ -73,7 +73,7 @@ func (d *Decoder) begin(width int, wanted func() string) int {
 
 // flatItems returns the keys and values of a dict that was read in order.
 func flatItems(v any) (list []any, ok bool) {
-	if m, ok := v.(map[string]any); ok && len(m) == 0 { // as serpent reads an empty dict
+	if m, ok := v.(map[string]any); ok && len(m) == 0 { // serpent reads an empty dict as a map
 		return nil, true
 	}
 	d, ok := v.(python.Dict)
