@@ -25,8 +25,8 @@ func GetLarge(n int) []byte {
 // keepBufferBytes is the size past which a buffer is not kept by its connection.
 const keepBufferBytes = 64 << 10
 
-// KeepLarge takes a buffer whose content is no longer needed, and returns what its owner keeps: the
-// emptied buffer if it is small, and nil if it went to the pool.
+// KeepLarge recycles a buffer whose content is no longer needed.  It returns a small buffer emptied,
+// for the caller to keep.  It moves a large buffer to the pool, and returns nil.
 func KeepLarge(b []byte) []byte {
 	if cap(b) <= keepBufferBytes {
 		return b[:0]
@@ -35,8 +35,8 @@ func KeepLarge(b []byte) []byte {
 	return nil
 }
 
-// keepSmallBytes is the size past which KeepSmall keeps nothing: a little more than most messages
-// have.
+// keepSmallBytes is the largest capacity that KeepSmall retains.  Most messages are a little
+// smaller.
 const keepSmallBytes = 2 << 10
 
 // KeepSmall is KeepLarge for owners that exist by the thousand, such as calls that wait for an
