@@ -35,7 +35,7 @@ func AcceptTLS(ctx context.Context, c *wire.Conn, raw net.Conn, config *tls.Conf
 	}
 	mayHaveSentAlert := !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, handshake.ErrClientLeft)
 	if mayHaveSentAlert {
-		wire.HangUp(raw) // so that the alert is not lost
+		wire.HangUp(raw) // a plain Close could reset the connection and lose the alert
 	}
 	return nil, fmt.Errorf("TLS: %w", err)
 }
@@ -57,7 +57,7 @@ func chooseTLS(c *wire.Conn, raw net.Conn, config *tls.Config) error {
 	return nil
 }
 
-// refusePlain answers CONNECT without TLS.
+// refusePlain tells a client that connected without TLS that TLS is required.
 func refusePlain(nc net.Conn) {
 	payload, err := AppendRefusal(nil, MarshalID, errcode.ReasonNoTLS)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Advertised returns the location that URIs give for a listener at addr, by which clients dial it.
+// Advertised returns the URI, without an object id, at which clients reach a listener on addr.
 // advertise is DaemonOptions.Advertise.
 func Advertised(addr net.Addr, advertise string) (python.URI, error) {
 	u := python.URI{Protocol: python.ProtocolObject}
@@ -37,7 +37,7 @@ func Advertised(addr net.Addr, advertise string) (python.URI, error) {
 			port = p
 		}
 	}
-	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
+	if ip, err := netip.ParseAddr(host); host == "" || (err == nil && ip.IsUnspecified()) {
 		return python.URI{}, fmt.Errorf("core: others cannot reach %q: set DaemonOptions.Advertise", net.JoinHostPort(host, port))
 	}
 	n, err := strconv.ParseUint(port, 10, 16)

@@ -20,8 +20,8 @@ const stagger = 100 * time.Millisecond
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Rotation makes consecutive connections begin with consecutive addresses of a name.  So the retry
-// after an address that accepts connections but hangs goes to another one.  The zero value is ready.
+// Rotation rotates the addresses of a host name, so that each connect starts with the next one.  If
+// an address accepts connections but hangs, the retry goes to another.  The zero value is ready.
 type Rotation struct{ turn atomic.Uint32 }
 
 // order sorts addresses, and moves the one whose turn it is to the front.
@@ -62,10 +62,10 @@ func first(ctx context.Context, dial dialFunc, addresses []string) (net.Conn, er
 		conn net.Conn
 		err  error
 	}
-	outcomes := make(chan outcome) // each attempt is waited for, below
+	outcomes := make(chan outcome) // every attempt's outcome is received, so no sender leaks
 	underWay := 0
 	defer func() {
-		cancel() // the other attempts; those that succeed all the same are closed
+		cancel() // stops the other attempts; any that still succeed are closed below
 		go func() {
 			for range underWay {
 				if o := <-outcomes; o.conn != nil {
@@ -95,8 +95,8 @@ func first(ctx context.Context, dial dialFunc, addresses []string) (net.Conn, er
 			if o.err == nil {
 				return o.conn, nil
 			}
-			if failed == nil || sockerr.IsRefused(failed) &&
-				(!sockerr.IsRefused(o.err) || o.err.Error() < failed.Error()) {
+			if failed == nil || (sockerr.IsRefused(failed) &&
+				(!sockerr.IsRefused(o.err) || o.err.Error() < failed.Error())) {
 				failed = o.err
 			}
 			if len(addresses) > 0 {

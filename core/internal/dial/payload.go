@@ -61,7 +61,7 @@ func Metadata(methods, oneway, attrs []string) python.Dict {
 	return d
 }
 
-// ParseMetadata returns the sorted lists in what Metadata returns.
+// ParseMetadata decodes a value from [Metadata] into sorted lists.
 func ParseMetadata(v any) (methods, oneway, attrs []string, err error) {
 	meta, ok := v.(map[string]any)
 	if !ok {
@@ -82,7 +82,8 @@ func ParseMetadata(v any) (methods, oneway, attrs []string, err error) {
 	return methods, oneway, attrs, nil
 }
 
-// Metadata4 is Metadata for Pyro4, whose first version that had it could not send sets.
+// Metadata4 is like Metadata, for Pyro4.  It uses lists, because the first Pyro4 version with
+// metadata could not send sets.
 func Metadata4(methods, oneway, attrs []string) python.Dict {
 	return python.Dict{{Key: "methods", Value: methods}, {Key: "oneway", Value: oneway}, {Key: "attrs", Value: attrs}}
 }

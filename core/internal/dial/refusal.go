@@ -36,7 +36,7 @@ func IsFinal(err error) bool {
 type RefusedError struct {
 	Endpoint string
 	Reason   string
-	Code     errcode.Code // as the server has sent it; see RefusalCode
+	Code     errcode.Code // the code that the server sent, if any; see RefusalCode
 	Final    bool         // the reason is known to be permanent
 }
 
@@ -44,7 +44,7 @@ func (e *RefusedError) Error() string {
 	return "connection to " + e.Endpoint + " rejected: " + e.Reason
 }
 
-// RefusalCode returns the code that the server has sent, or else that of its reason.
+// RefusalCode returns the code that the server sent, or else derives one from Reason.
 func (e *RefusedError) RefusalCode() errcode.Code { return cmp.Or(e.Code, errcode.OfReason(e.Reason)) }
 
 // Is classifies the refusal by its code.
@@ -66,7 +66,7 @@ func RefusalAnnotations(reason string) map[string][]byte {
 	return nil
 }
 
-// ErrSerializer48 is why a client of protocol 48 is refused.
+// ErrSerializer48 returns the refusal for a Pyro4 client whose serializer is not accepted.
 func ErrSerializer48(id uint8) error {
 	id &^= python.Pyro4Only
 	name, ok := map[uint8]string{4: "pickle", 5: "dill", 7: "cloudpickle"}[id]

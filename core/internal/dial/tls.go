@@ -36,7 +36,7 @@ func TLS(ctx context.Context, nc net.Conn, address string, config *tls.Config, c
 // an address.
 func acceptCommonName(config *tls.Config) *tls.Config {
 	c := config.Clone()
-	c.InsecureSkipVerify = true // what follows verifies
+	c.InsecureSkipVerify = true // VerifyConnection does the verification instead
 	c.VerifyConnection = func(state tls.ConnectionState) error {
 		options := x509.VerifyOptions{Roots: config.RootCAs, Intermediates: x509.NewCertPool()}
 		if config.Time != nil {
@@ -67,13 +67,13 @@ func verifyName(leaf *x509.Certificate, host string) error {
 		return err
 	}
 	named := &x509.Certificate{DNSNames: []string{leaf.Subject.CommonName}}
-	if named.VerifyHostname(host) == nil { // never, if it is an address
+	if named.VerifyHostname(host) == nil { // an IP address never matches a DNS name
 		return nil
 	}
 	return err
 }
 
-// explainTLS says what to do about the failures that the texts of crypto/tls leave open.
+// explainTLS adds advice to those errors of crypto/tls whose text does not say how to fix them.
 func explainTLS(err error, host string) error {
 	if e, ok := errors.AsType[x509.HostnameError](err); ok {
 		leaf := e.Certificate
@@ -92,8 +92,8 @@ func explainTLS(err error, host string) error {
 	return err
 }
 
-// CheckServerTLS refuses a configuration that no client could connect to, and versions that
-// Python's default refuses, too.
+// CheckServerTLS rejects a configuration that no client could connect to.  The configuration that it
+// returns requires TLS 1.2 or later, as Python's default does.
 func CheckServerTLS(c *tls.Config, optional bool) (*tls.Config, error) {
 	if c == nil {
 		if optional {
