@@ -1,10 +1,10 @@
 // Package handshake lets a daemon recover when all its clients connect at once.
 //
-// Clients give a slow handshake up and begin another.  A server that shares its CPU among all
+// Clients abandon a slow handshake and start another.  A server that shares its CPU among all
 // handshakes, or takes the oldest first, then finishes each one too late, and the storm never ends.
-// So the costly steps take turns.  A handshake that has begun goes first.  Of the others the newest
-// goes first, since its client will wait the longest (LIFO; B. Maurer, Fail at Scale).  A client that
-// has hung up gets no turn.
+// So the CPU-heavy steps wait in a queue for a turn.  Handshakes in progress go first.  Among new
+// handshakes the newest goes first, since its client is furthest from its timeout (LIFO; B.  Maurer,
+// Fail at Scale).  A client that has disconnected gets no turn.
 package handshake
 
 import (
@@ -19,11 +19,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/socket"
 )
 
-// hangUpCheck is how often a waiting handshake looks for its client.  Without that, abandoned ones
-// would stay at the end of the queue, and use up the daemon's connections.
+// hangUpCheck is how often a queued handshake checks whether its client has disconnected.  Without
+// the check, abandoned handshakes would stay at the end of the queue, and use up the daemon's
+// connections.
 const hangUpCheck = 500 * time.Millisecond
 
-// ErrClientLeft says that a handshake was skipped.
+// ErrClientLeft means that a handshake was skipped because its client had disconnected.
 var ErrClientLeft = errors.New("the client has hung up before its turn")
 
 type clientKey struct{}
@@ -56,8 +57,9 @@ func NewQueue(limit int) *Queue { return &Queue{limit: limit} }
 // [WithClient] has put there hangs up.  After success the caller must call Leave.
 func (q *Queue) Enter(ctx context.Context) error { return q.enter(ctx, false) }
 
-// enter does not skip a handshake that has begun.  Its client may have hung up after an alert that
-// belongs in the log, for example about the server's certificate.
+// enter waits for a turn.  A handshake in progress (hasBegun) gets one even if its client has
+// disconnected, because the client may have sent an alert that belongs in the log, for example about
+// the server's certificate.
 func (q *Queue) enter(ctx context.Context, hasBegun bool) error {
 	turn, giveUp := q.join(hasBegun)
 	for {

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// maxTurn ends the turn of a step that takes far longer than cryptography does.  It probably waits
-// in a callback of the tls.Config, and must not keep the others out.
+// maxTurn is the time after which a step loses its turn.  Cryptography takes far less, so such a
+// step is probably blocked in a callback of the tls.Config, and must not hold up other handshakes.
 const maxTurn = 20 * time.Millisecond
 
 // Server is tls.Server for a connection whose handshake [Queue.TLS] will run.
@@ -38,7 +38,7 @@ func (q *Queue) TLS(ctx context.Context, tc *tls.Conn) error {
 // client holds no turn while the server waits for it.
 type pacedConn struct {
 	net.Conn
-	steps *steps // is nil outside the handshake
+	steps *steps // nil outside the handshake
 }
 
 func (c *pacedConn) Read(b []byte) (int, error) {
