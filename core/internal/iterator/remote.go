@@ -19,8 +19,8 @@ type stream interface {
 	All(ctx context.Context) iter.Seq2[any, error]
 }
 
-// Items yields the items of the iterator that o's method __iter__ returns, or without such a method
-// o[0], o[1] and so on.  local wraps the error for a result that cannot be iterated.
+// Items iterates over the result of o's method __iter__.  If o has no such method, it yields o[0],
+// o[1] and so on.  local wraps the error for a result that cannot be iterated.
 func Items(ctx context.Context, o Caller, local func(error) error) iter.Seq2[any, error] {
 	return func(yield func(any, error) bool) {
 		var items any
