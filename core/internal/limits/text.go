@@ -2,7 +2,7 @@ package limits
 
 import "unicode/utf8"
 
-// shortText is the length below which [utf8.Valid] looks at most bytes one by one.
+// shortText is the length below which [utf8.Valid] checks most of its input byte by byte.
 const shortText = 256
 
 // IsUTF8 is [utf8.Valid], and more than twice as fast for a URI in ASCII (BenchmarkIsUTF8).
@@ -11,7 +11,8 @@ func IsUTF8(b []byte) bool { return isShortASCII(b) || utf8.Valid(b) }
 // IsUTF8String is IsUTF8 for a string.
 func IsUTF8String(s string) bool { return isShortASCII(s) || utf8.ValidString(s) }
 
-// isShortASCII looks at eight bytes at a time.  It returns false for fewer.
+// isShortASCII reports whether s is ASCII, checking eight bytes at a time.  It returns false if s
+// has fewer than 8 bytes, or shortText and more.
 func isShortASCII[T string | []byte](s T) bool {
 	if len(s) < 8 || len(s) >= shortText {
 		return false
@@ -29,8 +30,9 @@ func IsGraphicASCII(s string) bool {
 	if len(s) < 8 {
 		return false
 	}
-	// A byte below '!' gets its highest bit by the subtraction, and one above '~' has it before or
-	// after the addition.  A carry into the next byte comes only from a byte that is found itself.
+	// found sets the high bit of each invalid byte: the subtraction sets it for a byte below '!',
+	// and a byte above '~' has it before or after the addition.  Only an invalid byte can carry into
+	// its neighbor, so there are no false positives.
 	const ones = 0x0101010101010101
 	found := func(w uint64) uint64 { return w | (w - '!'*ones) | (w + ones) }
 	all := found(word(s[len(s)-8:]))
