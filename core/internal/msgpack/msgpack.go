@@ -51,9 +51,9 @@ var widths = [32]struct {
 	{IsNil, 0}, {IsUnknown, 0}, {IsBool, 0}, {IsBool, 0},
 	{IsBin, 1}, {IsBin, 2}, {IsBin, 4}, {IsExt, 1}, {IsExt, 2}, {IsExt, 4},
 	{IsFloat, 4}, {IsFloat, 8},
-	{IsInt, 1}, {IsInt, 2}, {IsInt, 4}, {IsInt, 8}, // without a sign
+	{IsInt, 1}, {IsInt, 2}, {IsInt, 4}, {IsInt, 8}, // unsigned integers
 	{IsInt, 1}, {IsInt, 2}, {IsInt, 4}, {IsInt, 8},
-	{IsExt, 0}, {IsExt, 0}, {IsExt, 0}, {IsExt, 0}, {IsExt, 0}, // of 1, 2, 4, 8 and 16 bytes
+	{IsExt, 0}, {IsExt, 0}, {IsExt, 0}, {IsExt, 0}, {IsExt, 0}, // extensions of 1, 2, 4, 8 and 16 bytes
 	{IsText, 1}, {IsText, 2}, {IsText, 4},
 	{IsArray, 2}, {IsArray, 4}, {IsMap, 2}, {IsMap, 4},
 }
@@ -115,7 +115,7 @@ func ReadHead(b []byte) (kind Kind, n uint64, size int) {
 		if width == 0 {
 			n = 1 << (c - 0xd4)
 		}
-		n++ // the type
+		n++ // the extension's type byte
 	}
 	return kind, n, 1 + width
 }
@@ -132,7 +132,7 @@ func ScanInt(b []byte) (v int64, size int) {
 
 // ScanBool returns the bool at the start of b and how many bytes it has; 0 if there is none.
 func ScanBool(b []byte) (v bool, size int) {
-	if len(b) == 0 || b[0] != False && b[0] != True {
+	if len(b) == 0 || (b[0] != False && b[0] != True) {
 		return false, 0
 	}
 	return b[0] == True, 1

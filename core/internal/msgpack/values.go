@@ -3,7 +3,7 @@ package msgpack
 // Written is the output of an expose.Encoder.
 type Written struct {
 	B      []byte // encoded values, possibly after a header
-	N      int    // how many there are
+	N      int    // number of encoded values
 	Large  []byte // one large value that is not copied; it belongs in B at offset Cut
 	Cut    int
 	Failed error // the first error
@@ -12,7 +12,7 @@ type Written struct {
 // Unread is the remaining input of an expose.Decoder.
 type Unread struct {
 	B         []byte // encoded values, whose structure was checked
-	Decoded   any    // in place of B, if IsDecoded
+	Decoded   any    // the decoded value, which replaces B if IsDecoded
 	IsDecoded bool
 	Ordered   bool // decoded values have their dicts in order
 	Left, Pos int  // how many values are left, and which one is next, from 0
