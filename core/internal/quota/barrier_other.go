@@ -4,7 +4,7 @@ package quota
 
 import "runtime"
 
-// barrier is for systems whose runtime waits for the network in other ways.
+// barrier only yields the processor on these systems, whose runtime polls the network differently.
 type barrier struct{}
 
 func newBarrier() *barrier { return new(barrier) }

@@ -25,7 +25,7 @@ func newBarrier() *barrier {
 	}
 	raw, err := r.SyscallConn()
 	if err != nil {
-		panic(err) // the file is open
+		panic(err) // cannot happen: the file is open
 	}
 	return &barrier{r: r, w: w, raw: raw}
 }
@@ -34,11 +34,12 @@ func newBarrier() *barrier {
 func (b *barrier) pass() {
 	if b.raw != nil {
 		b.sent = false
-		b.raw.Read(b.step) // without an error while the pipe is open
+		b.raw.Read(b.step) // cannot fail while the pipe is open
 	}
 }
 
-// step is called by the runtime, first to send the byte, and again when it has been found.
+// step is the callback of RawConn.Read.  Its first call sends the byte, and its second call, after
+// the poller has run, reads it.
 func (b *barrier) step(fd uintptr) (done bool) {
 	if !b.sent {
 		_, err := b.w.Write(b.b[:])

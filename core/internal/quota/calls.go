@@ -40,13 +40,14 @@ func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
 	if w.begun {
 		return Call{t, at}, true
 	}
-	w.begun = true // End skips it
+	w.begun = true // makes End drop this waiter
 	return Call{}, false
 }
 
-// mayBeginLocked is hasRoomLocked for calls.
+// mayBeginLocked reports whether a client may start another oneway call.  Beyond the limit, a
+// reserve is open to clients with fewer calls than the average.
 func (t *Table) mayBeginLocked(at *client) bool {
-	return t.calls < t.opts.Calls || t.calls < t.opts.Calls+t.opts.Calls/spare && at.oneway*len(t.clients) < t.calls
+	return t.calls < t.opts.Calls || (t.calls < t.opts.Calls+t.opts.Calls/spare && at.oneway*len(t.clients) < t.calls)
 }
 
 // End releases the call's share.  Of the waiting clients, the one with the fewest calls goes next.

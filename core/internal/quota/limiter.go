@@ -35,8 +35,8 @@ func (c *Conn) take(ctx context.Context, r *limiter, n int) int {
 	return n
 }
 
-// TakeMemory waits until the client may have n bytes more for its requests.  It returns how many
-// have to be given back.
+// TakeMemory waits until it can reserve n bytes of the client's memory quota.  It returns the amount
+// to pass to GiveMemory.
 func (c *Conn) TakeMemory(ctx context.Context, n int) int { return c.take(ctx, c.usage.memory, n) }
 
 // GiveMemory returns what TakeMemory took.  Like EndAsync, it may be called after Leave.
@@ -54,12 +54,13 @@ func (c *Conn) TryBeginAsync() bool {
 	return false
 }
 
-// EndAsync is called when such a call has ended.
+// EndAsync releases the permit that TryBeginAsync took.
 func (c *Conn) EndAsync() { c.usage.calls.give(1) }
 
-// BeginAsyncOneway is TryBeginAsync for a oneway call, which waits.  Such calls have a limit of their
-// own, so they never wait for calls that only the client can end.  Pass the result to EndAsyncOneway.
+// BeginAsyncOneway waits until the client may start another asynchronous oneway call.  Oneway calls
+// have a separate limit, so they never wait for calls that only the client can end.  Pass the result
+// to EndAsyncOneway.
 func (c *Conn) BeginAsyncOneway(ctx context.Context) int { return c.take(ctx, c.usage.oneways, 1) }
 
-// EndAsyncOneway is called when such a call has ended.
+// EndAsyncOneway releases the permits that BeginAsyncOneway took.
 func (c *Conn) EndAsyncOneway(n int) { c.usage.oneways.give(n) }

@@ -33,7 +33,7 @@ import (
 const (
 	quantum   = 16                    // turns of a client in a round
 	idle      = 64                    // rounds with a single active client after which it stops waiting
-	spare     = 8                     // 1/spare of the connections are kept for small clients
+	spare     = 8                     // small clients may exceed a daemon-wide limit by 1/spare
 	longWait  = 50 * time.Millisecond // shortest wait for which Conn.OnWait is called
 	maxCredit = time.Second           // burst of the rate limit
 )
@@ -41,9 +41,9 @@ const (
 // Options are the limits of a [Table].
 type Options struct {
 	Conns     int // connections of all clients
-	PerClient int // connections of one client; zero means as many as there are
+	PerClient int // connections of one client; zero means no limit
 	Calls     int // oneway calls of all clients
-	Rate      int // calls a second of one client; zero means any number
+	Rate      int // calls per second of one client; zero means no limit
 	Memory    int // bytes for large requests of one client
 	Async     int // asynchronous calls of one client on multiplexed connections, and as many oneway ones
 
@@ -61,23 +61,23 @@ type Table struct {
 	conns    int
 	large    int       // clients with more than quantum connections
 	calls    int       // running oneway calls
-	starting []*client // clients that wait to start one
+	starting []*client // clients that wait to start a oneway call
 	round    uint64
 	latest   *client   // the client that had the latest turn
-	since    uint64    // the round since which no other client has had one
+	since    uint64    // the round since which only latest has had turns
 	queue    []*client // clients that wait for the next round
 	leading  bool      // a waiting connection is about to end the round
 
-	barrier *barrier // used by that connection; made on demand
+	barrier *barrier // used by the connection that ends the round; made on demand
 }
 
-// client is what all connections of a client have in common.
+// client is the state that all connections of one client share.
 type client struct {
 	name    string
 	conns   int
 	oneway  int       // running oneway calls
-	round   uint64    // the latest round in which it had turns
-	turns   int       // its turns in that round
+	round   uint64    // the latest round in which the client had turns
+	turns   int       // turns taken in that round
 	waiting []*Conn   // FIFO of connections that wait for a turn
 	paid    time.Time // time up to which its rate limit is used up
 	usage   *usage
@@ -87,24 +87,26 @@ type client struct {
 
 // usage is the state of a client that its connections use without the table's lock.
 type usage struct {
-	memory  *limiter // for large requests
-	calls   *limiter // for asynchronous calls
-	oneways *limiter // for asynchronous oneway calls
+	memory  *limiter // bytes of large requests
+	calls   *limiter // asynchronous calls that expect a reply
+	oneways *limiter // asynchronous oneway calls
 	served  atomic.Uint64
 }
 
 // Conn is an admitted connection.  A nil Conn is a refused one: it has no limits, and starts no
 // calls.
 type Conn struct {
-	// OnWait, if not nil, is called when a limit blocks the connection, and its result when the
+	// OnWait, if not nil, is called when a limit blocks the connection, and stop is called when the
 	// wait is over.  Waits for a turn do not count.
 	OnWait func() (stop func())
 
 	usage *usage // set before the first call
 
 	t      *Table
-	client *client   // protected by t.mu; nil after Leave
-	turn   chan bool // gets true for a turn, false for the duty to end the round; nil until it is needed
+	client *client // protected by t.mu; nil after Leave
+	// turn receives true when the connection gets a turn, and false when it must end the round.  It
+	// is nil until needed.
+	turn chan bool
 }
 
 // New returns an empty table.
@@ -243,7 +245,7 @@ func (t *Table) removeLocked(c *Conn) {
 	t.crowded.Store(t.large > 0 && len(t.clients) > 1)
 }
 
-// forgetLocked drops a client that has nothing any more.
+// forgetLocked removes a client that has neither connections nor oneway calls left.
 func (t *Table) forgetLocked(at *client) {
 	if at.conns+at.oneway > 0 || t.clients[at.name] != at {
 		return
@@ -337,8 +339,9 @@ func (c *Conn) takeTurn() {
 	}
 }
 
-// endRound starts the next round and grants turns to waiting connections.  Its caller is one of
-// them.  If some must still wait, one of those is told to end that round.
+// endRound starts the next round and grants turns to waiting connections.  It is called by one of
+// the waiting connections.  If some must keep waiting, it tells one of them to end the new round, or
+// else they would never be woken.
 func (t *Table) endRound() {
 	if t.barrier == nil {
 		t.barrier = newBarrier()
@@ -369,10 +372,10 @@ func (t *Table) endRound() {
 
 // Client is one client's usage.  It has the fields of core.Client.
 type Client struct {
-	Name        string // from the handshake or certificate; may be empty
+	Name        string // name from the handshake or certificate; may be empty
 	Host        string // address of a client without a name; empty for a Unix socket
 	Connections int
-	Calls       uint64 // served since it last had no connection
+	Calls       uint64 // calls served since the client last had no connection
 }
 
 // Clients returns the connected clients, in no order.
