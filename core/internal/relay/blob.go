@@ -7,7 +7,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// BlobTarget reads whom a blob is for, and what it says about itself.
+// BlobTarget reads a blob's info, object id and method from its annotation.
 func BlobTarget(m wire.Message) (info any, object, method string, err error) {
 	data, ok := m.Annotation(wire.AnnotationBlob)
 	if !ok {

@@ -22,7 +22,7 @@ import (
 type Pipe struct {
 	Client, Server *wire.Conn
 	Object         string // the id by which the client knows the object
-	Known          string // the one by which the server does
+	Known          string // the id by which the server knows the object
 
 	pending atomic.Int64 // calls without an answer
 	writing sync.Mutex   // held while a message is written to the client
@@ -106,7 +106,8 @@ func (p *Pipe) Tell(messages []byte) error {
 	return err
 }
 
-// appendRequest appends a message of the client.  One that is packed names no object.
+// appendRequest appends a client's message, with the object id that the server knows.  A packed
+// message names no object, and is copied unchanged.
 func (p *Pipe) appendRequest(dst []byte, m wire.Message) ([]byte, error) {
 	if p.Object != p.Known && m.Type == wire.MsgInvoke && m.Flags&wire.FlagPacked == 0 {
 		if s, ok := python.SerializerByID(m.Serializer); ok {
@@ -126,7 +127,7 @@ func appendMessage(dst []byte, m wire.Message) ([]byte, error) {
 	return dst, wire.FinishMessage(dst[start:], &m.Header)
 }
 
-// requests returns how many answers a message of a client asks for.
+// requests returns the number of replies that a client's message expects.
 func requests(m *wire.Message) (n int64) {
 	if m.Type != wire.MsgInvoke || m.Flags&wire.FlagPacked == 0 {
 		return int64(1 - m.Flags&wire.FlagOneway/wire.FlagOneway)

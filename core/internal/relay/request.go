@@ -10,16 +10,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Request is an INVOKE as it came.
+// Request is a received INVOKE whose arguments are still encoded.
 type Request struct {
 	wire.Message
-	Format   python.Serializer // of the payload
-	Deadline time.Time         // of the client; zero if it has none
+	Format   python.Serializer // serializer of the payload
+	Deadline time.Time         // the client's deadline; zero if it has none
 	target   target
-	info     any // of a blob
+	info     any // the blob's info, if the request is a blob
 }
 
-// Read returns the request in a message, which the request refers to.
+// Read parses the target of the request in m.  The result shares memory with m.
 func Read(m wire.Message, s python.Serializer, deadline time.Time) (*Request, error) {
 	r := &Request{Message: m, Format: s, Deadline: deadline}
 	var err error
@@ -36,20 +36,20 @@ func (r *Request) isBlob() bool { return r.Flags&wire.FlagKeepSerialized != 0 }
 // Object returns the id of the object that is called.
 func (r *Request) Object() string { return r.target.object }
 
-// Method returns the name of the method; that of a batch is "<batch>".
+// Method returns the name of the method, or "<batch>" for a batch.
 func (r *Request) Method() string { return r.target.method }
 
-// Methods returns the names of the methods that the request calls: those of a batch, none if it
-// reads an attribute.
+// Methods returns the names of all methods that the request calls.  A batch may have several, and an
+// attribute read has none.
 func (r *Request) Methods() []string {
-	if r.Flags&wire.FlagBatch == 0 { // a batch may have any name
+	if r.Flags&wire.FlagBatch == 0 { // only the flag marks a batch, whatever its method name
 		if r.Method() == "__getattr__" {
 			return nil
 		}
 		return []string{r.Method()}
 	}
 	request, _ := r.Format.ParseRequest(r.Payload)
-	methods := make([]string, max(len(request.Args), 1)) // what cannot be read has one without a name
+	methods := make([]string, max(len(request.Args), 1)) // an unreadable batch yields one empty name
 	for i, call := range request.Args {
 		if parts, ok := python.Sequence(call); ok && len(parts) > 0 {
 			methods[i], _ = parts[0].(string)
@@ -62,7 +62,7 @@ func (r *Request) Methods() []string {
 // disagree about ambiguous requests, such as JSON that names two methods.  A request that looks as
 // Pyro writes it stays unchanged, unless it is a batch, whose method names can be anywhere.
 func (r *Request) Rewrite() error {
-	if r.isBlob() || !r.target.odd && r.Flags&wire.FlagBatch == 0 {
+	if r.isBlob() || (!r.target.odd && r.Flags&wire.FlagBatch == 0) {
 		return nil
 	}
 	request, err := python.InOrder(r.Format).ParseRequest(r.Payload)
@@ -83,7 +83,9 @@ func (r *Request) Append(dst []byte, object string) ([]byte, error) {
 	dst = append(append(dst, room[:]...), r.Annotations...)
 	r.renewDeadline(dst[start+wire.HeaderBytes:])
 	var err error
-	if r.isBlob() { // the last annotation with an id counts, and this one says whom a blob is for
+	// A blob's target is in an annotation.  Appending a new one overrides it, because the last
+	// annotation with an id wins.
+	if r.isBlob() {
 		dst, err = appendBlobTarget(dst, r.info, object, r.Method())
 	}
 	h := r.Header
@@ -101,7 +103,7 @@ func (r *Request) Append(dst []byte, object string) ([]byte, error) {
 	return dst, wire.FinishMessage(dst[start:], &h)
 }
 
-// renewDeadline writes into the annotations of a request how long the client still waits.
+// renewDeadline overwrites the deadline annotation with the client's remaining time.
 func (r *Request) renewDeadline(annotations []byte) {
 	if r.Deadline.IsZero() {
 		return

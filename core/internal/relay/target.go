@@ -11,11 +11,13 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// target says whom a request is for.
+// target is the object and the method that a request calls.
 type target struct {
 	object, method string
-	start, end     int  // of the object id in the payload, as the serializer writes it; 0 if only a whole request can be changed
-	odd            bool // the payload does not look as Pyro writes it
+	// start and end are the offsets of the encoded object id in the payload.  They are 0 if changing
+	// the id requires re-encoding the whole request.
+	start, end int
+	odd        bool // the payload is not laid out as Pyro writes it
 }
 
 // findTarget returns the target of a request.  It reads the arguments only if the payload does not
@@ -40,8 +42,8 @@ func findTarget(s python.Serializer, payload []byte) (target, error) {
 	return target{object: r.Object, method: r.Method, odd: true}, err
 }
 
-// appendFor appends the request in payload, whose target is t, as one for another object.  The
-// arguments stay the bytes that they are, unless only a whole request can be changed.
+// appendFor appends the request in payload, whose target is t, with its object id replaced.  It
+// copies the encoded arguments if it can, and otherwise re-encodes the request.
 func (t *target) appendFor(dst []byte, s python.Serializer, payload []byte, object string) ([]byte, error) {
 	if t.end > 0 {
 		if out, ok := appendID(append(dst, payload[:t.start]...), s.Name(), object); ok {
@@ -56,7 +58,8 @@ func (t *target) appendFor(dst []byte, s python.Serializer, payload []byte, obje
 	return s.AppendRequest(dst, r)
 }
 
-// appendID appends an object id as it stands in a request; false if that takes more than quotes.
+// appendID appends an object id in the serializer's encoding.  It returns false if it cannot, as for
+// a serpent id that needs escapes.
 func appendID(dst []byte, serializer, id string) ([]byte, bool) {
 	switch serializer {
 	case "serpent":
@@ -64,7 +67,7 @@ func appendID(dst []byte, serializer, id string) ([]byte, bool) {
 			return dst, false
 		}
 		return append(append(append(dst, '\''), id...), '\''), true
-	case "marshal": // the id keeps its place among the values that others may refer to
+	case "marshal": // the reference flag keeps later reference numbers valid
 		dst = binary.LittleEndian.AppendUint32(append(dst, 'u'|marshalFlagRef), uint32(len(id)))
 		return append(dst, id...), true
 	case "json":
@@ -82,7 +85,7 @@ func serpentTarget(b []byte) (t target, ok bool) {
 		return t, false
 	}
 	text := func(at int) (string, int) {
-		if at >= len(b) || b[at] != '\'' && b[at] != '"' {
+		if at >= len(b) || (b[at] != '\'' && b[at] != '"') {
 			return "", 0
 		}
 		n := bytes.IndexByte(b[at+1:], b[at])
@@ -98,19 +101,21 @@ func serpentTarget(b []byte) (t target, ok bool) {
 	}
 	var end int
 	t.method, end = text(t.end + 1)
-	return t, end > 0 && end < len(b) && b[end] == ',' // or else another text may follow, which is a part of it
+	// The comma is required, because Python would join an adjacent string literal to the name.
+	return t, end > 0 && end < len(b) && b[end] == ','
 }
 
 // marshalFlagRef marks a value to which later ones may refer by its number.
 const marshalFlagRef = 0x80
 
-// marshalTarget reads a tuple that begins with two strings.  Python writes equal strings once: an
-// argument that is the id, too, is a reference to it, and would become the new id.
+// marshalTarget reads a tuple that begins with two strings.  Python may write an argument that
+// equals the object id as a reference to the id.  Replacing the id in place would then change that
+// argument too, so start and end are 0 in that case.
 func marshalTarget(b []byte) (t target, ok bool) {
 	if len(b) < 6 {
 		return t, false
 	}
-	number := uint32(b[0] >> 7) // of the id: the tuple may have one, too
+	number := uint32(b[0] >> 7) // the id's reference number: 1 if the tuple took number 0
 	switch b[0] &^ marshalFlagRef {
 	case ')':
 		t.start = 2
@@ -191,7 +196,8 @@ func jsonTarget(b []byte) (t target, ok bool) {
 	if end == 0 {
 		return t, false
 	}
-	for _, again := range []string{`"object"`, `"method"`, `\u006`, `\u007`} { // of two equal keys the last one counts
+	// A later duplicate key, perhaps written with escapes, would override the one read here.
+	for _, again := range []string{`"object"`, `"method"`, `\u006`, `\u007`} {
 		if bytes.Contains(b[end:], []byte(again)) {
 			return t, false
 		}
