@@ -29,8 +29,8 @@ func NewCaller(data []byte) (c Caller) {
 type Slot struct {
 	// Call is the id of the latest call, or 0 if its reply is not cached.
 	Call uint64
-	// Abandoned is set when the caller gave up. The next call goes to another slot, as somebody may ask
-	// for the answer.
+	// Abandoned is set when the caller gave up.  The next call then uses another slot, because it
+	// would overwrite a reply that may still be queried.
 	Abandoned bool
 
 	index uint16
@@ -79,8 +79,8 @@ func (c *Caller) Routed() []byte {
 	return append(c.session.Append(nil), routed...)
 }
 
-// SplitName returns the parts of what Name has returned: the text of the [ID], the address of a
-// keeper or nothing, and whether the call went through a router.
+// SplitName splits a result of Name into the text of the [ID] and the keeper's address, which may be
+// empty.  It also reports whether the call went through a router.
 func SplitName(name string) (id, keeper string, isRouted bool) {
 	id, keeper, _ = strings.Cut(name, "@")
 	if keeper == routed {
@@ -89,7 +89,7 @@ func SplitName(name string) (id, keeper string, isRouted bool) {
 	return id, keeper, false
 }
 
-// WithoutNotes returns the name of the same call, as if its object noted nothing.
+// WithoutNotes returns the name of the same call with Token.Noted cleared.
 func WithoutNotes(name string) string {
 	text, _, _ := SplitName(name)
 	id, err := ParseID(text)

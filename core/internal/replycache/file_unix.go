@@ -25,9 +25,9 @@ type file struct {
 
 const (
 	suffix    = ".answers"
-	newSuffix = ".new" // until the header is written
+	newSuffix = ".new" // marks a file whose header is not written yet
 
-	pieceBytes = 1 << 20 // room on the disk is made in pieces of this size
+	pieceBytes = 1 << 20 // disk space is allocated in pieces of this size
 )
 
 func pathOf(dir string, id [16]byte) string {
@@ -69,7 +69,7 @@ func createFile(dir string, id [16]byte, size int) (_ *file, err error) {
 	return t, os.Rename(path+newSuffix, path)
 }
 
-// checkDir reports why tables cannot be in dir.
+// checkDir returns an error unless dir is a directory.
 func checkDir(dir string) error {
 	info, err := os.Stat(dir)
 	if err == nil && !info.IsDir() {
@@ -88,7 +88,7 @@ func mapFile(f *os.File, size int) (*memory, error) {
 
 var zeros [pieceBytes]byte
 
-// reserve makes room on the disk for a piece that was not used yet.
+// reserve allocates disk space for a piece by writing zeros, so the piece must not be in use yet.
 func (t *file) reserve(piece int) error {
 	info, err := t.f.Stat()
 	if err != nil {
@@ -99,7 +99,7 @@ func (t *file) reserve(piece int) error {
 	return err
 }
 
-// openFile maps the table of another process, or an earlier one.
+// openFile maps the table of another process, which may have exited.
 func openFile(dir string, id [16]byte) (*file, error) {
 	f, err := os.OpenFile(pathOf(dir, id), os.O_RDWR, 0)
 	if err != nil {
@@ -148,7 +148,8 @@ func (t *file) isDead() bool {
 // treated as hung: they evidently cannot reach it.
 const unreachableAfter = time.Second
 
-// answersFor reports whether this process has to answer for the owner.
+// answersFor reports whether this process must answer in the owner's place, because the owner is
+// fenced, dead, hung or unreachable.
 func (t *file) answersFor() bool {
 	if t.header().fence.Load() != 0 || t.isDead() {
 		return true
@@ -170,6 +171,8 @@ func (t *file) ask(id ID) Answer {
 		}
 		return Answer{State: Running}
 	}
+	// The fence must be set before the lookup.  Otherwise the owner could start the call just after
+	// it was reported as never running.
 	t.header().fence.Store(1)
 	a := t.look(id)
 	if a.State == Running {
@@ -190,13 +193,14 @@ func (t *file) look(id ID) Answer {
 	}
 	a := t.read(r, number)
 	if a.State == Running && t.isDead() {
+		// Read again, because the owner may have finished the call just before it died.
 		a = t.read(r, number)
-		if a.State == Running { // or else it has ended in between
+		if a.State == Running {
 			a.State = Interrupted
 		}
 	}
 	if e.session.Load() != id.session {
-		return Answer{State: Forgotten} // the owner has forgotten it in between
+		return Answer{State: Forgotten} // the owner evicted the session during the read
 	}
 	return a
 }

@@ -10,7 +10,7 @@ import (
 // newMemory returns zeroed memory of that size.  Only pages that are touched use physical memory.
 func newMemory(size int) *memory {
 	data, err := syscall.Mmap(-1, 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
-	if err != nil { // for example under a limit on the address space
+	if err != nil { // mmap can fail under a limit on the address space
 		return &memory{make([]byte, size)}
 	}
 	return mapped(data)

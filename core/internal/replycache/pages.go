@@ -2,10 +2,10 @@ package replycache
 
 import "math/bits"
 
-// pages gives out blocks of pages, whose number is a power of two, from a range that begins with
-// page 1 (Knuth, The Art of Computer Programming 1, 2.5: the buddy system).
+// pages is a buddy allocator (Knuth, The Art of Computer Programming 1, 2.5).  The size of each
+// block is a power of two, in pages.  Page numbers begin at 1.
 type pages struct {
-	free [32]map[uint32]struct{} // first pages, from 0, of free blocks by the logarithm of their size
+	free [32]map[uint32]struct{} // free[k] holds the first pages (0-based) of free blocks of 2^k pages
 }
 
 func newPages(n uint32) *pages {
@@ -40,7 +40,7 @@ func (p *pages) take(n uint32) (page uint32) {
 	return 0
 }
 
-// give gives back a block of n pages.
+// give frees a block of n pages, and merges it with its free buddies.
 func (p *pages) give(page, n uint32) {
 	first, order := page-1, orderOf(n)
 	for ; order < len(p.free)-1; order++ {

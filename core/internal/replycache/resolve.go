@@ -14,8 +14,8 @@ import (
 // that did not run never will.
 type Outcome func(ctx context.Context, call string) (result any, ran bool, err error)
 
-// Resolve is Ask for a call that a client names.  If the store does not know the outcome, it asks
-// noted, which is nil unless the object records its calls.
+// Resolve is like Ask, but takes the text of a call id.  If the store does not know the outcome,
+// Resolve asks noted, which is nil unless the object records its calls.
 func (s *Store) Resolve(ctx context.Context, name string, noted Outcome) (Answer, error) {
 	id, err := ParseID(name)
 	if err != nil {
@@ -109,7 +109,7 @@ func ParseResult(result any) (a Answer, err error) {
 // IsElsewhere reports whether the result of Method, in a serializer, says that the server knows
 // nothing of the call.
 func IsElsewhere(s python.Serializer, result []byte) bool {
-	v, _ := s.ParseValue(result) // what cannot be read says nothing
+	v, _ := s.ParseValue(result) // an unreadable result yields false
 	a, _ := ParseResult(v)
 	return a.State == Elsewhere
 }

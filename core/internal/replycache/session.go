@@ -8,12 +8,12 @@ import (
 	"unsafe"
 )
 
-// Why a call does not run.
+// These errors say why a call must not run.
 var (
 	// ErrFenced says that another process has answered for this one, which may have been stopped:
 	// the client needs a new session.
 	ErrFenced = errors.New("the server was taken for dead meanwhile")
-	// ErrGivenUp says that the client was told that the call never runs, or has made it before.
+	// ErrGivenUp says that the call is a duplicate, or was already reported as never running.
 	ErrGivenUp = errors.New("the client has given up the call, or has made it before")
 	// ErrFull says that there is no room for the answer.
 	ErrFull = errors.New("the server's reply cache is full")
@@ -28,7 +28,7 @@ type Session struct {
 	entry  *entry
 	keep   time.Duration
 	until  time.Time                         // end of the retention; zero while the connection is open
-	blocks [maxBlocks]atomic.Pointer[record] // the first record of each; nil if there is none yet
+	blocks [maxBlocks]atomic.Pointer[record] // first record of each block; nil until it is allocated
 }
 
 // Name returns the text of a call's [ID], or "" for 0.
@@ -58,6 +58,8 @@ func (s *Session) Begin(call uint64) (Call, error) {
 	if before>>stateBits >= number || before&(1<<stateBits-1) == stateRunning || !r.word.CompareAndSwap(before, word(number, stateRunning)) {
 		return Call{}, ErrGivenUp
 	}
+	// The call is marked as running before the fence is checked.  In the other order, another
+	// process could report the call as never running, and it would run all the same.
 	if s.table.header().fence.Load() != 0 {
 		r.word.Store(word(number, stateRefused))
 		runtime.KeepAlive(s)
@@ -87,8 +89,9 @@ func (c Call) Answer(a, b, d []byte) {
 		copy(to[copy(to, a):], b)
 		copy(to[len(a)+len(b):], d)
 	}
+	// The state is stored last, or a reader could copy a half-written reply.
 	c.r.word.Store(word(c.number, state))
-	runtime.KeepAlive(c.s) // which keeps the table mapped
+	runtime.KeepAlive(c.s) // the session keeps the table mapped
 }
 
 // grow makes a block of records; nil if there is no room.
@@ -114,7 +117,7 @@ func (s *Session) growLocked(block int) *record {
 	return first
 }
 
-// maxKept is the size of the largest block that a record keeps for its next large answer.
+// maxKept is the size, in pages, up to which a record reuses its block for a much smaller reply.
 const maxKept = 16
 
 // room returns memory for an answer of n bytes; nil if there is none.
@@ -134,7 +137,7 @@ func (s *Session) room(r *record, n int) []byte {
 	return b
 }
 
-// Confirm is called when the client has said that it will ask for no answer.
+// Confirm records that the client will query no more replies, so End can evict them at once.
 func (s *Session) Confirm() {
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
@@ -151,7 +154,8 @@ func (s *Session) End() {
 	}
 }
 
-// askLocked returns the state of a call, and ensures that one that has not begun never does.
+// askLocked returns the state of a call.  If the call has not begun, askLocked ensures that it never
+// will.
 func (s *Session) askLocked(call uint64) Answer {
 	slot, number := splitCall(call)
 	if slot >= MaxSlots || number == 0 {
@@ -175,7 +179,7 @@ func (s *Session) askLocked(call uint64) Answer {
 		case before>>stateBits >= number:
 			return s.table.read(r, number)
 		case before&(1<<stateBits-1) == stateRunning:
-			return Answer{State: Running} // the client has not waited for the call before this one
+			return Answer{State: Running} // an earlier call still runs in this slot
 		case r.word.CompareAndSwap(before, word(number, stateRefused)):
 			return Answer{State: NeverRuns}
 		}

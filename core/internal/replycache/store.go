@@ -33,7 +33,7 @@ type Store struct {
 
 	mu      sync.Mutex // guards what follows, and tables and sessions unless their comments say otherwise
 	tables  map[[16]byte]*table
-	current *table             // for new sessions; nil before the first
+	current *table             // the table for new sessions; nil before the first
 	others  map[[16]byte]*file // tables of other processes that were read
 	swept   time.Time
 	closed  bool
@@ -58,7 +58,7 @@ type table struct {
 	pages       *pages
 	ready       []bool // pieces of the file that have blocks on the disk
 	sessions    map[uint64]*Session
-	freeEntries []uint64 // ids of the last sessions of entries that are free
+	freeEntries []uint64 // the last session id of each free entry
 	fresh       uint64   // first entry that was never used
 }
 
@@ -176,7 +176,9 @@ func (s *Store) sweepLocked(now bool) {
 }
 
 func (t *table) forgetLocked(s *Session) {
-	s.entry.session.Store(0) // before its memory has other uses
+	// The entry is cleared before its blocks are freed.  Otherwise another process could read reused
+	// memory as this session's replies.
+	s.entry.session.Store(0)
 	for block := range s.blocks {
 		first := s.blocks[block].Load()
 		if first == nil {

@@ -25,11 +25,11 @@ const (
 	// MaxSlots limits the slots of a session.
 	MaxSlots = firstSlots << (maxBlocks - 1)
 
-	headBytes = pageBytes + maxSessions*entryBytes // before the blocks
+	headBytes = pageBytes + maxSessions*entryBytes // offset of the first block
 )
 
-// magic begins each table, and changes with its layout. A machine with another byte order would not
-// know it.
+// magic begins each table, and must change whenever the layout does.  It also rejects a table from a
+// machine with another byte order.
 const magic = 0x5043_414e_5357_0001
 
 type header struct {
@@ -37,8 +37,8 @@ type header struct {
 	id        [16]byte
 	size      uint64
 	keep      atomic.Int64  // the longest time, in seconds, for which a session is kept
-	died      atomic.Int64  // when somebody noticed that the owner is dead, in seconds since 1970; 0 if nobody has
-	heartbeat atomic.Int64  // when the owner was alive, in nanoseconds since 1970
+	died      atomic.Int64  // Unix time at which the owner was first found dead, or 0
+	heartbeat atomic.Int64  // Unix time of the owner's latest heartbeat, in nanoseconds
 	fence     atomic.Uint32 // not 0: no more calls run, see the package comment
 }
 
@@ -51,19 +51,19 @@ type entry struct {
 // record is a slot of a session.
 type record struct {
 	word  atomic.Uint64 // number of the call, then 8 bits of state
-	size  uint32        // of the answer
-	page  uint32        // of the block for large answers, from 1; 0: there is none
-	pages uint32        // of it
+	size  uint32        // length of the reply, in bytes
+	page  uint32        // first page (1-based) of the block for large replies; 0 if there is none
+	pages uint32        // size of that block, in pages
 	small [recordBytes - 20]byte
 }
 
 // The states of a call, in the low bits of record.word.
 const (
 	stateRunning = 1 + iota
-	stateRefused // it never runs
-	stateSmall   // answered, in record.small
-	stateLarge   // answered, in the block for large answers
-	stateLost    // it ran, and its answer was too large for the table
+	stateRefused // the call will never run
+	stateSmall   // the reply is in record.small
+	stateLarge   // the reply is in the block for large replies
+	stateLost    // the call ran, but its reply was too large for the table
 
 	stateBits = 8
 )
@@ -84,7 +84,7 @@ func (m *memory) entry(session uint64) *entry {
 	return (*entry)(unsafe.Pointer(&m.data[pageBytes+i*entryBytes]))
 }
 
-// block returns the memory of n pages; nil if the table is not so large.
+// block returns the memory of n pages, starting at page first, or nil if they are out of range.
 func (m *memory) block(first, n uint32) []byte {
 	start := headBytes + (int64(first)-1)*pageBytes
 	end := start + int64(n)*pageBytes
@@ -94,7 +94,7 @@ func (m *memory) block(first, n uint32) []byte {
 	return m.data[start:end:end]
 }
 
-// blockOf returns in which block of a session a slot is, and where in it.
+// blockOf returns the session's block that holds a slot, and the slot's index in that block.
 func blockOf(slot uint) (block int, i uint) {
 	block = bits.Len(slot / firstSlots)
 	if block > 0 {
@@ -106,7 +106,7 @@ func blockOf(slot uint) (block int, i uint) {
 // pagesOf is how many pages a block of records has.
 func pagesOf(block int) uint32 { return 1 << max(block-1, 0) }
 
-// recordAt returns a record of a block, whose first one is given.
+// recordAt returns record i of the block that begins at first.
 func recordAt(first *record, i uint) *record {
 	return (*record)(unsafe.Add(unsafe.Pointer(first), i*recordBytes))
 }
@@ -124,8 +124,8 @@ func (m *memory) record(e *entry, slot uint) *record {
 	return recordAt((*record)(unsafe.Pointer(&b[0])), i)
 }
 
-// read returns what is known of the call with that number. It may look at the record of a process
-// that goes on writing.
+// read returns the state and the reply of the call with that number.  The owner may be writing the
+// record concurrently, so read retries if r.word changes during the copy, like a seqlock.
 func (m *memory) read(r *record, number uint64) Answer {
 	for {
 		w := r.word.Load()
@@ -160,21 +160,21 @@ type State string
 
 // The states.
 const (
-	Running   State = "running"    // it may be answered yet
-	NeverRuns State = "never runs" // it was not executed, and never will be
-	Answered  State = "answered"   // it was executed
+	Running   State = "running"    // the call may still be answered
+	NeverRuns State = "never runs" // the call was not executed, and never will be
+	Answered  State = "answered"   // the call was executed
 	Lost      State = "the method ran, and its answer was too large to be kept"
 	// Interrupted is the state of a call whose process died while it ran.
 	Interrupted State = "the server died while the method ran"
 	// Suspended is the state of a call whose process hangs while it runs.
 	Suspended State = "the server hangs while the method runs"
-	// Forgotten is the state of a call whose client went on, or came too late.
+	// Forgotten is the state of a call whose slot was reused, or whose session has expired.
 	Forgotten State = "the answer is not kept any more"
 	// Elsewhere says that this store has nothing to do with the call.
 	Elsewhere State = "this server knows nothing of the call"
 )
 
-// Answer is what is known of a call, and the answer if it is Answered.
+// Answer is the state of a call.  Data holds the reply if the state is Answered.
 type Answer struct {
 	State State
 	Data  []byte
