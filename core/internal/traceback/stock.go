@@ -20,7 +20,7 @@ func IsUnknownObject(e *python.Exception) bool {
 // decoding, running the method, or encoding the result.  Servers of the Python package show the same
 // line, so their call of loadsCall in _server/_dispatch.py is a part of the protocol.
 func IsUnreadRequest(e *python.Exception) bool {
-	start := 0 // of the last traceback; earlier ones belong to chained exceptions
+	start := 0 // first line of the last traceback; earlier ones belong to chained exceptions
 	for i, line := range e.Traceback {
 		if strings.Contains(line, "(most recent call last)") {
 			start = i + 1

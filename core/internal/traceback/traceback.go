@@ -16,18 +16,18 @@ type Panic struct {
 	*python.Exception
 }
 
-// OfPanic returns the error for what a deferred function has recovered.
+// OfPanic returns the error for a recovered panic value.  Call it from the deferred function.
 func OfPanic(p any) error {
 	e := python.RuntimeError.New("panic: %v", p)
 	e.Traceback = lines(e, Stack(4))
 	return &Panic{e}
 }
 
-// Unwrap makes it the exception that is sent.
+// Unwrap returns the exception that is sent to the caller.
 func (p *Panic) Unwrap() error { return p.Exception }
 
-// Stack lists the callers, outermost first as in Python, without the innermost skip and
-// without Go's runtime.
+// Stack lists the callers, outermost first as in Python.  It omits the skip innermost frames, and
+// frames of Go's runtime.
 func Stack(skip int) []string {
 	var pcs [64]uintptr
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(skip, pcs[:])])
@@ -45,8 +45,8 @@ func Stack(skip int) []string {
 	return lines
 }
 
-// Exception is what is sent for the error of a method: it always has a traceback, which begins
-// where the method is defined.
+// Exception converts a method's error to the exception that is sent.  If that has no traceback, it
+// gets one from where, the location of the method's definition.
 func Exception(err error, where ...string) *python.Exception {
 	e := python.ExceptionOf(err)
 	if e.Traceback == nil {
@@ -55,8 +55,8 @@ func Exception(err error, where ...string) *python.Exception {
 	return e
 }
 
-// lines is what Python's printers show: a first line, where, and the exception itself.  Each
-// line ends in a newline.
+// lines formats a traceback as Python does: the heading, the frames in where, and the exception.
+// Each line ends in a newline.
 func lines(e *python.Exception, where []string) []string {
 	text := make([]string, 0, len(where)+2)
 	text = append(text, "Traceback (most recent call last):\n")
