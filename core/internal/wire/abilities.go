@@ -1,12 +1,12 @@
 package wire
 
-// A client of this project says so with annotation PCAB in CONNECT.  Others get no annotations of
-// ours: Java's Pyrolite reads the length of one as signed bytes, so that it fails at 128 bytes.
-// The first byte has the client's abilities; a server answers with PCAB in CONNECTOK if it shares
-// them.
+// A client of this project identifies itself with annotation PCAB in CONNECT.  Other clients get
+// none of our annotations, because Java's Pyrolite reads an annotation's length as signed bytes, and
+// fails at 128 bytes.  The first byte of PCAB holds the client's abilities.  A server that shares
+// them answers with PCAB in CONNECTOK.
 //
-// The first ability is to make many calls at once on one connection.  Without it everything is
-// plain Pyro.  With it
+// The first ability is multiplexing: many concurrent calls on one connection.  Without it,
+// everything is plain Pyro.  With it:
 //
 //   - requests need not wait for replies, which come in any order and are told apart by the
 //     sequence number;
@@ -27,8 +27,8 @@ const (
 	AbilityPacked = 1 << 2 // small calls, and their results, travel in packed messages
 )
 
-// The values of annotation PCAB that this program sends. The last one is that of a connection for
-// one call at a time.
+// The values of annotation PCAB that this program sends.  NoAbilities is for a connection that is
+// not multiplexed.
 var (
 	PackedAbilities = []byte{AbilityMux | AbilityKeepalive | AbilityPacked}
 	MuxAbilities    = []byte{AbilityMux | AbilityKeepalive}

@@ -15,7 +15,7 @@ type Budget struct {
 	waiting atomic.Bool
 }
 
-// Take waits until there is room for n bytes.  One goroutine at a time does.
+// Take waits until it can reserve n bytes.  Only one goroutine at a time may call it.
 func (b *Budget) Take(n, limit int) {
 	if b.TryTake(n, limit) {
 		return
@@ -23,6 +23,8 @@ func (b *Budget) Take(n, limit int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.gave.L = &b.mu
+	// waiting is set before the next try.  Otherwise a concurrent Give could skip its signal, and
+	// this goroutine would sleep although there is room.
 	b.waiting.Store(true)
 	for !b.TryTake(n, limit) {
 		b.gave.Wait()

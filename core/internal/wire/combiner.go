@@ -13,7 +13,7 @@ import (
 // core/DESIGN.md): a goroutine that finds another one writing leaves its bytes for that one to
 // write.
 type Combiner struct {
-	to messageWriter // one at a time
+	to messageWriter // used only by the goroutine that has set busy
 
 	mu      sync.Mutex
 	room    sync.Cond // signaled when waiting has been written
@@ -35,24 +35,25 @@ const LargeWaits = 2
 // would need more stack.
 type messageWriter interface {
 	Write(b []byte) (n int, err error)
-	WriteLarge(b, large []byte, cut int) error // with large in b at cut
+	WriteLarge(b, large []byte, cut int) error // writes b with large inserted at offset cut
 }
 
-// Init has to be called first.
+// Init sets the destination.  It must be called before any other method.
 func (c *Combiner) Init(to messageWriter) {
 	c.to = to
 	c.room.L = &c.mu
 }
 
-// Send writes b, or has it written, with large in it at cut unless that is nil.
+// Send writes b, or queues it for the goroutine that is writing.  If large is not nil, it is
+// inserted into b at offset cut.
 func (c *Combiner) Send(b, large []byte, cut int) error { return c.SendWith(b, large, cut, false) }
 
-// SendWith is Send.  With gather it first yields the processor, so that one write carries other
-// senders' bytes too.
+// SendWith is like Send.  If gather is set, it first yields the processor, so that one write carries
+// other senders' bytes too.
 func (c *Combiner) SendWith(b, large []byte, cut int, gather bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for waits := 0; c.busy && (len(c.waiting) >= maxCombined || large != nil && waits < LargeWaits) && c.err == nil; waits++ {
+	for waits := 0; c.busy && (len(c.waiting) >= maxCombined || (large != nil && waits < LargeWaits)) && c.err == nil; waits++ {
 		c.room.Wait()
 	}
 	if c.err != nil {
@@ -87,7 +88,8 @@ func (c *Combiner) SendWith(b, large []byte, cut int, gather bool) error {
 	return c.err
 }
 
-// copyLarge is a function of its own for the sake of small stacks.
+// copyLarge queues a copy of b with large inserted.  It is not inlined, to keep the caller's stack
+// frame small.
 //
 //go:noinline
 func (c *Combiner) copyLarge(b, large []byte, cut int) {

@@ -16,7 +16,7 @@ const (
 	compressLevel = 4
 )
 
-// compressor is a writer of zlib with a buffer that it writes to.
+// compressor is a zlib writer and its output buffer.
 type compressor struct {
 	out bytes.Buffer
 	z   *zlib.Writer
@@ -28,8 +28,8 @@ var compressors = sync.Pool{New: func() any {
 	return c
 }}
 
-// CompressMessage compresses the payload of the finished message in b from start on, where that
-// makes it shorter.
+// CompressMessage compresses the payload of the finished message in b[start:], if that makes it
+// shorter.
 func CompressMessage(b []byte, start int) []byte {
 	head := b[start:]
 	body := start + HeaderBytes + int(binary.BigEndian.Uint32(head[16:]))

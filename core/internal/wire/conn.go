@@ -13,10 +13,15 @@ import (
 )
 
 const (
-	firstStepBytes = 64 << 10 // of a long body: memory grows as bytes arrive, whatever the header claims
-	growthFactor   = 16       // of that memory
-	writeStepBytes = 1 << 20  // a write deadline holds for so many bytes
-	FlushBytes     = 48 << 10 // replies are written when there are so many, even if more requests wait; one more fits into a buffer that is kept
+	// The buffer for a long body starts at firstStepBytes, and grows by growthFactor as bytes
+	// arrive, whatever length the header claims.
+	firstStepBytes = 64 << 10
+	growthFactor   = 16
+	// writeStepBytes is the number of bytes that one deadline covers.
+	writeStepBytes = 1 << 20
+	// FlushBytes is the size at which buffered replies are written, even if more requests wait.  It
+	// leaves room for one more reply in a buffer that the connection retains.
+	FlushBytes = 48 << 10
 )
 
 // Conn reads and writes messages on a socket.  One goroutine at a time may read, and one may write.
@@ -26,7 +31,7 @@ type Conn struct {
 	Limit  int    // largest message body
 	Body   []byte // buffer for bodies that exceed the read buffer; reused
 	Out    []byte // buffer for the next message to write; reused
-	Pyro4  *Pyro4 // nil if it speaks protocol 502
+	Pyro4  *Pyro4 // nil for protocol 502
 
 	// Memory, if not nil, is the quota from which a large message is taken before it is read.  Trim
 	// gives it back.
@@ -40,7 +45,7 @@ type Conn struct {
 	writeBounded Instant // the write deadline; 0 if none was set
 
 	pusher *socket.Writer // nil before the first write
-	pushed net.Conn       // what pusher writes to; the connection may get another socket
+	pushed net.Conn       // the socket that pusher was made for; Socket may be replaced
 }
 
 // Memory is a quota of memory for messages.
@@ -132,10 +137,10 @@ func (w *Conn) readHeader() (Header, error) {
 	return h, err
 }
 
-// maxInflation is how many bytes zlib makes of one at most (zlib.net, "Technical Details").
+// maxInflation is zlib's maximum compression ratio (zlib.net, "Technical Details").
 const maxInflation = 1032
 
-// takeMemory takes what a message may need at most.
+// takeMemory reserves quota for the worst-case size of a large message, including decompression.
 func (w *Conn) takeMemory(h Header) {
 	if w.Memory == nil {
 		return
@@ -151,7 +156,7 @@ func (w *Conn) takeMemory(h Header) {
 	w.Taken = w.Memory.TakeMemory(int(n))
 }
 
-// keepMemory gives back what an inflated message did not need.
+// keepMemory releases the part of the reserved quota that the decompressed message did not need.
 func (w *Conn) keepMemory(body int, m *Message) {
 	if extra := w.Taken - body - len(m.Payload); extra > 0 {
 		w.Memory.GiveMemory(extra)
@@ -225,8 +230,8 @@ func (w *Conn) readLarge(n int) ([]byte, error) {
 	return w.Body, nil
 }
 
-// NextStep returns the capacity to allocate for a body of n bytes when the buffer has room for
-// have: memory follows what arrived, not what the header claims.
+// NextStep returns the next buffer capacity for a body of n bytes, given the current capacity have.
+// Growing in steps makes memory follow the bytes that arrive, not the length that the header claims.
 func NextStep(n, have int) int {
 	if step := max(growthFactor*have, firstStepBytes); n > 2*step {
 		return step
@@ -243,7 +248,7 @@ func (w *Conn) boundStep() error {
 	return w.Socket.SetReadDeadline(time.Now().Add(w.StepTimeout))
 }
 
-// endSteps removes the deadline that the steps of a message had.
+// endSteps clears the read deadline after a message has been read.
 func (w *Conn) endSteps() error {
 	if !w.ReadBounded {
 		return nil
@@ -301,7 +306,7 @@ func Scatters(nc net.Conn) bool {
 	return false
 }
 
-// WriteLarge sends b with large in it at cut, if that is not nil.
+// WriteLarge sends b.  If large is not nil, it is inserted into b at offset cut.
 func (w *Conn) WriteLarge(b, large []byte, cut int) error {
 	if large == nil || !Scatters(w.Socket) {
 		if large != nil {
@@ -353,7 +358,7 @@ func (w *Conn) HasRequest() bool {
 	return len(b) >= HeaderBytes && lengths(b) <= uint64(len(b)-HeaderBytes)
 }
 
-// lengths is how many bytes are behind a header.
+// lengths returns the body length in the header b: payload plus annotations.
 func lengths(b []byte) uint64 {
 	return uint64(binary.BigEndian.Uint32(b[12:])) + uint64(binary.BigEndian.Uint32(b[16:]))
 }
@@ -405,6 +410,6 @@ func IsDeadlineAlone(b []byte) bool {
 	return len(b) == 12 && string(b[:8]) == AnnotationDeadline+"\x00\x00\x00\x04"
 }
 
-// LargeBytes is the length from which bytes are sent from, or received into, the memory of their
-// owner, without a copy.
+// LargeBytes is the size from which data is sent and received without a copy, directly in its
+// owner's memory.
 const LargeBytes = 32 << 10

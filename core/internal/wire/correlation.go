@@ -12,8 +12,8 @@ func NewCorrelationID() (id [16]byte) {
 	return id
 }
 
-// PutCorrelationID makes a UUID of two random numbers. It sets the bits of a version 4 before it
-// writes, so that nothing has to be read again.
+// PutCorrelationID makes a version 4 UUID from two random numbers.  It sets the version bits before
+// it stores them, to avoid reading id back.
 func PutCorrelationID(id *[16]byte, random1, random2 uint64) {
 	binary.LittleEndian.PutUint64(id[:8], random1&^(0xf0<<48)|0x40<<48)
 	binary.LittleEndian.PutUint64(id[8:], random2&^0xc0|0x80)

@@ -28,7 +28,7 @@ func Errorf(format string, args ...any) error {
 	return &Error{python.ProtocolError, fmt.Sprintf(format, args...)}
 }
 
-// IsConnError reports whether the connection itself failed, so that nothing can be said on it.
+// IsConnError reports whether the connection itself failed, so that no reply can be sent on it.
 func IsConnError(err error) bool {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return true

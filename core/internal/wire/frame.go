@@ -32,7 +32,7 @@ import (
 // Then the payload, compressed by zlib with FlagCompressed; its length is that of the bytes sent.
 const (
 	HeaderBytes     = 40
-	PrefixBytes     = 6 // tag and version: what is judged before more is read
+	PrefixBytes     = 6 // tag and version, which are checked before more is read
 	ProtocolVersion = 502
 	headerMagic     = 0x4dc5
 	HeaderTag       = "PYRO"
@@ -53,7 +53,7 @@ const (
 	FlagException      = 0x01 // the payload of a result is an exception
 	FlagCompressed     = 0x02
 	FlagOneway         = 0x04 // no reply will follow
-	FlagBatch          = 0x08 // on the request and on its result
+	FlagBatch          = 0x08 // set on the request and on its result
 	FlagItemStream     = 0x10 // the result is a stream, its id in annotation "STRM"
 	FlagKeepSerialized = 0x20 // a blob
 	FlagCorrelationID  = 0x40
@@ -72,8 +72,9 @@ const (
 //   - PCID, in INVOKE: the call's number in the session that PCKA of the CONNECTOK names, 8 bytes.
 //   - PCMX, in CONNECTOK: how many bytes a message to the server may have behind its header,
 //     inflated, as a number of 4 bytes.
-//   - PCHB, in CONNECTOK: the server hands calls back on request.  In INVOKE: that request.  In a
-//     RESULT with PCNX: for how many milliseconds the call would have waited, as a number of 4 bytes.
+//   - PCHB, in CONNECTOK: the server supports pushback.  In INVOKE: the client asks for it.  In a
+//     RESULT with PCNX: how long the call would have waited, and how much each queued call adds to
+//     that, as two 4-byte numbers of milliseconds.
 //   - PCCN, in CONNECTOK: the server cancels calls that nobody waits for.  In a oneway PING: the
 //     caller of the call with that sequence number has given up.  No data.
 const (
@@ -89,7 +90,7 @@ const (
 	AnnotationNoSession   = "PCNS"
 	AnnotationCancel      = "PCCN"
 	AnnotationHealthCheck = "PCHC"
-	AnnotationHandBack    = "PCHB" // in a reply: the wait, and what each queued call adds to it, as uint32 of milliseconds
+	AnnotationHandBack    = "PCHB"
 )
 
 // MaxSendBytes bounds what is sent: Pyro5 refuses more than 1 GiB when nobody changed its
@@ -107,7 +108,7 @@ type Header struct {
 	CorrelationID  [16]byte
 }
 
-// Message is a complete message.  The slices of one that was read are valid until the next read.
+// Message is a complete message.  In a received message, the slices are valid until the next read.
 type Message struct {
 	Header
 	Annotations []byte // well-formed chunks
@@ -158,8 +159,8 @@ func ParseHeader(b []byte, limit int) (Header, error) {
 // BodyLen is the number of bytes behind the header.
 func (h Header) BodyLen() int64 { return int64(h.AnnotationsLen) + int64(h.payloadLen) }
 
-// ParseBody makes the message of a header and the bytes behind it, which it refers to.  An inflated
-// payload is newly allocated.
+// ParseBody makes a message from a header and its body.  The message shares memory with body, except
+// for a decompressed payload.
 func ParseBody(h Header, body []byte, limit int) (Message, error) {
 	if int64(len(body)) != h.BodyLen() {
 		return Message{}, Errorf("payload length doesn't match message header")
@@ -197,7 +198,7 @@ func ParseMessage(b []byte, limit int) (m Message, rest []byte, err error) {
 	return m, b[end:], err
 }
 
-// AnnotationHeaderBytes come before the data of an annotation: its id and its length.
+// AnnotationHeaderBytes is the size of an annotation's id and length, which precede its data.
 const AnnotationHeaderBytes = 8
 
 // NextAnnotation cuts the first chunk off b, which is not empty.
@@ -212,7 +213,7 @@ func NextAnnotation(b []byte) (id, data, rest []byte, err error) {
 	return b[:4], b[8 : 8+n], b[8+n:], nil
 }
 
-// CheckAnnotations reports whether b consists of well-formed chunks.
+// CheckAnnotations returns an error unless b consists of well-formed chunks.
 func CheckAnnotations(b []byte) error {
 	for len(b) > 0 {
 		id, _, rest, err := NextAnnotation(b)
@@ -227,7 +228,7 @@ func CheckAnnotations(b []byte) error {
 	return nil
 }
 
-// IsASCII reports whether s has no other characters.
+// IsASCII reports whether s has only ASCII characters.
 func IsASCII[T string | []byte](s T) bool {
 	for i := range len(s) {
 		if s[i] >= 0x80 {
@@ -237,7 +238,7 @@ func IsASCII[T string | []byte](s T) bool {
 	return true
 }
 
-// Annotation returns the data of a chunk of m, the last of those with that id.
+// Annotation returns the data of m's last annotation with that id.
 func (m Message) Annotation(id string) (data []byte, ok bool) {
 	return FindAnnotation(m.Annotations, id)
 }
@@ -309,7 +310,7 @@ func AppendAnnotations(dst []byte, a map[string][]byte) ([]byte, error) {
 	return dst, nil
 }
 
-// CheckAnnotation returns an error if no message can have that annotation.
+// CheckAnnotation returns an error if id is not four ASCII characters, or data is too large.
 func CheckAnnotation(id string, data []byte) error {
 	if len(id) != 4 || !IsASCII(id) {
 		return Errorf("annotation identifier must be 4 ascii characters, got %q", id)
@@ -320,12 +321,12 @@ func CheckAnnotation(id string, data []byte) error {
 	return nil
 }
 
-// AppendAnnotation appends an annotation that CheckAnnotation takes.
+// AppendAnnotation appends an annotation, which must be valid according to CheckAnnotation.
 func AppendAnnotation(dst []byte, id string, data []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(append(dst, id...), uint32(len(data))), data...)
 }
 
-// AnnotationsBytes is what the annotations take in a message.
+// AnnotationsBytes returns the encoded size of the annotations.
 func AnnotationsBytes(a map[string][]byte) (n int) {
 	for _, data := range a {
 		n += 8 + len(data)
@@ -337,7 +338,7 @@ func AnnotationsBytes(a map[string][]byte) (n int) {
 // bytes.
 func FinishMessage(b []byte, h *Header) error { return FinishMessageParts(b, 0, h) }
 
-// FinishMessageParts is FinishMessage for a message whose payload is only partly in b.
+// FinishMessageParts is like FinishMessage, for a payload with a further apart bytes outside b.
 func FinishMessageParts(b []byte, apart int, h *Header) error {
 	body := len(b) - HeaderBytes + apart
 	if body > MaxSendBytes {
@@ -356,7 +357,7 @@ func FinishMessageParts(b []byte, apart int, h *Header) error {
 	return nil
 }
 
-// AppendMessage appends a whole message whose payload is there already.
+// AppendMessage appends a whole message with an already encoded payload.
 func AppendMessage(dst []byte, h Header, a map[string][]byte, payload []byte) ([]byte, error) {
 	start := len(dst)
 	dst, err := BeginMessage(dst, a)
@@ -376,8 +377,7 @@ func TooLarge(n int64, limit int) error {
 	return &Error{python.MessageTooLargeError, fmt.Sprintf("message too large (%d, max=%d)", n, limit)}
 }
 
-// inflate decompresses a payload to at most limit bytes; memory grows with what comes out, not with
-// what is claimed.
+// inflate decompresses a payload to at most limit bytes.  Memory grows only with the actual output.
 func inflate(data []byte, limit int) ([]byte, error) {
 	z, err := zlib.NewReader(bytes.NewReader(data))
 	if err != nil {
@@ -400,11 +400,11 @@ func ErrMessageType(got uint8, want string) error {
 	return Errorf("invalid msg type %d received (expected: %s)", got, want)
 }
 
-// PingSerializer is what Pyro5 puts where PING has no use for a serializer.
+// PingSerializer is the dummy serializer id that Pyro5 puts into PING.
 const PingSerializer = 42
 
-// Timeout returns what annotation PCDL says: how long the caller waits.  A one-way call has no
-// timeout: nobody would learn that it was dropped.
+// Timeout returns the caller's timeout, from annotation PCDL.  A oneway call has no timeout, because
+// nobody would learn that it was dropped.
 func (m *Message) Timeout() (time.Duration, bool) {
 	if m.Flags&FlagOneway != 0 {
 		return 0, false
@@ -415,7 +415,7 @@ func (m *Message) Timeout() (time.Duration, bool) {
 	return 0, false
 }
 
-// MaxBytes returns what annotation PCMX says; if there is none, the most that is ever sent.
+// MaxBytes returns the peer's message limit from annotation PCMX, or MaxSendBytes without one.
 func (m Message) MaxBytes() int {
 	if data, ok := m.Annotation(AnnotationMaxBytes); ok && len(data) == 4 {
 		return int(min(binary.BigEndian.Uint32(data), MaxSendBytes))
@@ -427,7 +427,7 @@ func (m Message) MaxBytes() int {
 func NewPing(seq uint16, text string) []byte {
 	b := append(make([]byte, HeaderBytes), text...)
 	if err := FinishMessage(b, &Header{Type: MsgPing, Serializer: PingSerializer, Seq: seq}); err != nil {
-		panic(err) // these are always the same
+		panic(err) // cannot happen: callers pass short constants
 	}
 	return b
 }

@@ -9,7 +9,7 @@ import (
 // Resumed is a connection that first replays bytes that were already read from it.
 type Resumed struct {
 	net.Conn
-	Left []byte // what was read, and is read again
+	Left []byte // the bytes still to be replayed
 }
 
 func (c *Resumed) Read(b []byte) (int, error) {

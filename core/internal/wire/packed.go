@@ -6,12 +6,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
 )
 
-// Small calls of a multiplexed connection that are written together travel in one message, a packed
-// one, and so do their results: most of what a message of its own says is the same for all of them,
-// and making and reading it takes longer than the call. Both ends agree on it with flag 4 of
-// annotation PCAB.
+// On a multiplexed connection, small calls that are written together share one "packed" message, and
+// so do their results.  Separate messages would mostly repeat the same data, and encoding and
+// parsing them takes longer than the calls.  Both ends agree on packing with flag 4 of annotation
+// PCAB.
 //
-// A packed message is an INVOKE or a RESULT with FlagPacked. The payload of the former is a
+// A packed message is an INVOKE or a RESULT with FlagPacked.  The payload of a packed INVOKE is a
 // sequence of calls:
 //
 //	 0       2       4       6       8
@@ -19,31 +19,30 @@ import (
 //	|  seq  | method| annot.| args  | annotations | arguments |
 //	+-------+-------+-------+-------+-------------+-----------+
 //
-// The method is its place in the sorted list of the object's methods. The arguments are what
-// follows the names in the payload of an ordinary request: an array, and a dict of keyword
-// arguments. A call of number 65,535 is oneway. The payload of a packed RESULT is a sequence of
-// values:
+// "method" is an index into the sorted list of the object's methods.  The arguments are encoded as
+// in an ordinary request: an array, and a dict of keyword arguments.  Sequence number 65,535 marks a
+// oneway call.  The payload of a packed RESULT is a sequence of values:
 //
 //	 0       2       4
 //	+-------+-------+-------+
 //	|  seq  | length| value |
 //	+-------+-------+-------+
 //
-// All else goes in messages of its own, before and behind packed ones: calls with a correlation id,
+// Everything else travels in ordinary messages between the packed ones: calls with a correlation id,
 // large values, exceptions, and results with annotations.
 const (
-	FlagPacked = 0x80 // those of Pyro end at 0x40
+	FlagPacked = 0x80 // Pyro's own flags end at 0x40
 
-	PackedCallBytes  = 8 // before the annotations
-	PackedValueBytes = 4 // before the value
+	PackedCallBytes  = 8 // size of a call's header
+	PackedValueBytes = 4 // size of a result's header
 	PackedOneway     = 0xffff
 
-	MaxPackedPart = 8 << 10       // annotations, arguments or a value of more bytes go in a message of their own
-	fullPacked    = 16 << 10      // what comes behind so many bytes goes into the next packed message
-	MaxPacked     = MaxReadBuffer // an end that takes no messages of so many bytes takes no packed ones
+	MaxPackedPart = 8 << 10       // larger annotations, arguments or values are not packed
+	fullPacked    = 16 << 10      // a packed message of this size takes no further parts
+	MaxPacked     = MaxReadBuffer // largest packed message; a peer with a lower limit does not pack
 )
 
-// The headers of packed messages, but for the length of the payload.
+// The headers of packed messages, with the payload length left at zero.
 const (
 	PackedInvoke = HeaderTag + "\x01\xf6\x04\x04" + packedRest
 	PackedResult = HeaderTag + "\x01\xf6\x05\x04" + packedRest
@@ -76,15 +75,15 @@ func (p *Packer) Seal(b []byte) {
 	}
 }
 
-// SealPacked writes the length of the packed message that b is.
+// SealPacked writes the payload length into the header of the packed message b.
 func SealPacked(b []byte) { binary.BigEndian.PutUint32(b[12:], uint32(len(b)-HeaderBytes)) }
 
-// Call appends a call to b, in the packed message at its end or in a new one. It returns how many
-// bytes the call has, without what it shares with others.
+// Call appends a call to the packed message at the end of b, or starts a new message.  It returns
+// the size of the call, not counting the shared header.
 func (p *Packer) Call(b []byte, seq uint16, method, n int, args, annotations []byte, timeout int64, id uint64) (_ []byte, size int) {
 	head := len(b)
 	size = PackedCallBytes + len(args) + 2
-	if p.hasRoom(b) && id == 0 && timeout == 0 && len(annotations) == 0 && n < 16 && cap(b)-head >= size { // as most calls are
+	if p.hasRoom(b) && id == 0 && timeout == 0 && len(annotations) == 0 && n < 16 && cap(b)-head >= size { // fast path
 		b = b[:head+size]
 		call := b[head:]
 		binary.BigEndian.PutUint64(call, uint64(seq)<<48|uint64(method)<<32|uint64(len(args)+2))
@@ -109,7 +108,7 @@ func (p *Packer) Value(b []byte, seq uint16, start, value int) {
 	*p = Packer{start, len(b)}
 }
 
-// Alone returns the reply in b from start on as a message of its own.
+// Alone returns the reply in b[start:] as a standalone message.
 func (p *Packer) Alone(b []byte, start int) []byte {
 	reply := b[start:]
 	if len(reply) == 0 || p.End != len(b) {
@@ -150,7 +149,7 @@ func CheckPacked(payload []byte) error {
 	return nil
 }
 
-// CutCall makes m the first call of b, which is the payload of a packed message or the rest of it.
+// CutCall parses the first call of b into m.  b is the unread payload of a packed message.
 func CutCall(b []byte, m *Message) (method int, rest []byte, err error) {
 	if len(b) < PackedCallBytes {
 		return 0, nil, Errorf("packed message ends with %d bytes, want a call", len(b))
@@ -187,7 +186,7 @@ func CutValue(b []byte) (seq uint16, value, rest []byte, err error) {
 	return uint16(head >> 16), b[PackedValueBytes:size], b[size:], nil
 }
 
-// Last returns the value that was appended to b from start on, if it went into a packed message.
+// Last returns the encoded result in b[start:], if it is part of a packed message.
 func (p *Packer) Last(b []byte, start int) (value []byte, ok bool) {
 	if p.End != len(b) || len(b) == start {
 		return nil, false
@@ -217,8 +216,8 @@ func AppendCallID(b []byte, id uint64) []byte {
 	return binary.BigEndian.AppendUint64(b, id)
 }
 
-// CutCallID returns what annotation PCID says, and the annotations without it if it is the first; 0
-// if there is none.
+// CutCallID returns the call id from annotation PCID, or 0 if there is none.  If PCID is the first
+// annotation, it is removed from rest.
 func CutCallID(annotations []byte) (id uint64, rest []byte) {
 	if len(annotations) >= CallIDBytes && string(annotations[:8]) == AnnotationCallID+"\x00\x00\x00\x08" {
 		return binary.BigEndian.Uint64(annotations[8:]), annotations[CallIDBytes:]

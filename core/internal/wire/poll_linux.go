@@ -15,15 +15,17 @@ import (
 const (
 	timeout    = 4  // a poll lasts at most this multiple of PollTime
 	slowInRow  = 4  // consecutive waits longer than PollTime that suspend polling
-	maxPollGap = 10 // log2 of the most waits for which it is suspended
-	fewWaits   = 8  // most waits in the process between two of one connection
-	fewInRow   = 4  // how often in a row that must hold
+	maxPollGap = 10 // polling is suspended for at most 2^maxPollGap waits
+	// A connection stops polling if the process has waited more than fewWaits times since the
+	// previous wait of that connection.
+	fewWaits = 8
+	fewInRow = 4 // consecutive waits within fewWaits after which polling resumes
 
-	muteAfter  = 2       // waits in a row that ended without sleeping
-	mutedBytes = 1 << 20 // more than most messages have; the kernel lets the socket hold that much
+	muteAfter  = 2       // consecutive successful polls after which the socket is muted
+	mutedBytes = 1 << 20 // low-water mark while muted: above most messages, within the kernel's limit
 )
 
-// pollers is how many goroutines poll: not more than there are processors to spare.
+// pollers counts the goroutines that are polling.  At most half of the processors may poll.
 var pollers atomic.Int32
 
 // waits counts how often any connection of the process was about to wait.
@@ -46,18 +48,18 @@ type poller struct {
 	buf  []byte
 	n    int
 	time time.Duration         // PollTime
-	read func(fd uintptr) bool // kept, so that it is not allocated anew
+	read func(fd uintptr) bool // the method value poll, allocated once
 
-	slow int // waits in a row that took longer than time
-	gap  int // how often in a row polling was given up
-	skip int // waits that are not polled
+	slow int // consecutive waits that took longer than PollTime
+	gap  int // consecutive suspensions of polling; the exponent of the backoff
+	skip int // waits left in the current suspension
 
 	tcp   bool // the socket can be muted
 	muted bool
-	hits  int // polls that got something, since the last read that could wait
+	hits  int // polls since the last blocking read
 
-	last  uint32 // waits, as of this connection's last one
-	crowd int    // waits that are not polled, since many other connections have waited
+	last  uint32 // value of waits at this connection's previous wait
+	crowd int    // waits left without polling because other connections are busy
 }
 
 // newPoller returns a poller that does nothing if src cannot be polled: it has TLS, or no file
@@ -99,15 +101,16 @@ func (p *poller) wait(b []byte, d time.Duration) int {
 	p.hits++
 	if p.hits == muteAfter && p.tcp && p.n > 0 {
 		p.muted = p.setLowWater(mutedBytes) == nil
-		// This thread may be the one that has waited for the network, and it will not do so for a
-		// while.  Yielding makes the runtime wake another one, or else the other connections would
-		// be looked at only every 10 ms.
+		// This thread may have been the runtime's network poller, and will now be busy for a while.
+		// Yielding makes the runtime wake another thread.  Otherwise the other connections would be
+		// polled only every 10 ms.
 		runtime.Gosched()
 	}
 	return p.n
 }
 
-// unmute is called before a read that may wait.
+// unmute restores the low-water mark.  It must precede any blocking read, which a small message
+// would otherwise never wake.
 func (p *poller) unmute() {
 	p.hits = 0
 	if p.muted {
@@ -138,7 +141,8 @@ func (p *poller) isAmongFew() bool {
 	return p.crowd == 0
 }
 
-// poll always reports that it is done: the connection is not to be waited for here.
+// poll is the callback of RawConn.Read that busy-polls the socket.  It always returns true, so that
+// the runtime never blocks on the socket.
 func (p *poller) poll(fd uintptr) bool {
 	start := time.Now()
 	for i := 1; ; i++ {

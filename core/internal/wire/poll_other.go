@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// poller is for Linux alone.
+// poller does nothing, because polling is implemented only on Linux.
 type poller struct{}
 
 func newPoller(io.Reader) *poller { return &poller{} }

@@ -1,9 +1,9 @@
 package wire
 
-// PollNext decides whether the next request of a connection is polled for.
+// PollNext decides whether to busy-poll for a connection's next request.
 type PollNext struct {
 	Busy     bool // the connection has made many calls: idle ones, of which there may be thousands, are not polled
-	Requests int  // since Alone was found out
+	Requests int  // requests since Alone was last updated
 	Alone    bool // no other connection has made many calls meanwhile
 	InRow    int  // polls in a row after several replies
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// A message of protocol 48, that of Pyro4 (Pyro4 message.py), has the parts of one of protocol 502
-// in another form.  All integers are big-endian.
+// A message of protocol 48 (Pyro4 message.py) has the same parts as one of protocol 502, in a
+// different layout.  All integers are big-endian.
 //
 //	 0               4       6       8      10      12              16      18      20      22      24
 //	+---------------+-------+-------+-------+-------+---------------+-------+-------+-------+-------+
@@ -28,43 +28,42 @@ import (
 //	| id, 4 ASCII   | length| data             |
 //	+---------------+-------+------------------+
 //
-// The correlation id is annotation CORR.  Annotation HMAC, of programs that share a key, is the
-// HMAC-SHA1 of the payload as it is sent and of the data of the other annotations in the order of
-// their ids.
+// The correlation id is annotation CORR.  Programs that share a key add annotation HMAC.  It is the
+// HMAC-SHA1 of the payload as sent, followed by the data of the other annotations, sorted by id.
 //
-// Here all that is read and written is translated from and to protocol 502, so that the rest of the
-// package knows only that one.
+// This file translates all messages from and to protocol 502, so that the rest of the package deals
+// with only one protocol.
 const (
 	header48Bytes   = 24
 	Version48       = 48
 	checksum48      = 0x34e9
-	max48Annotation = 1<<16 - 1 // bytes of one, and of all
+	max48Annotation = 1<<16 - 1 // limit in bytes for one annotation, and for all together
 
 	annotationCorrelation = "CORR"
 	annotationHMAC        = "HMAC"
 )
 
-// The flags of protocol 48 that are other bits than those of 502.
+// The flags that protocol 48 assigns differently from protocol 502.
 const (
-	flag48Meta           = 0x10 // on CONNECT: the answer is to have metadata; on CONNECTOK: it has
+	flag48Meta           = 0x10 // CONNECT asks for metadata, or CONNECTOK contains it
 	flag48ItemStream     = 0x20
 	flag48KeepSerialized = 0x40
 
 	flags48Common = FlagException | FlagCompressed | FlagOneway | FlagBatch
 )
 
-// ErrVersion48 and ErrVersion502 are the errors of a message of the respective other protocol.
+// ErrVersion48 and ErrVersion502 report a message in that protocol when the other was expected.
 var (
 	ErrVersion48  = &Error{python.ProtocolError, "invalid protocol version: 48"}
 	ErrVersion502 = &Error{python.ProtocolError, "invalid protocol version: 502"}
 )
 
-// Pyro4 is what a connection that speaks protocol 48 has in addition.
+// Pyro4 is the extra state of a connection that speaks protocol 48.
 type Pyro4 struct {
-	Key         []byte // for HMAC; nil is none
+	Key         []byte // HMAC key; nil means no signatures
 	Meta        bool   // CONNECT asked for metadata
-	annotations []byte // of the message read last, as in protocol 502
-	head        []byte // of the message written last
+	annotations []byte // annotations of the last message read, in the format of protocol 502
+	head        []byte // reused buffer for the header and annotations of outgoing messages
 }
 
 // chunk48 is an annotation.
@@ -77,8 +76,8 @@ func IsVersion48(prefix []byte) bool {
 	return string(prefix[:4]) == HeaderTag && binary.BigEndian.Uint16(prefix[4:]) == Version48
 }
 
-// readHeader48 judges the first bytes alone: those of protocol 502 may come from a server that does
-// not know this one.
+// readHeader48 reads a header of protocol 48.  It checks the prefix first, because a server that
+// lacks this protocol may answer in protocol 502.
 func (w *Conn) readHeader48() (Header, error) {
 	if w.In.Buffered() < header48Bytes {
 		if err := w.boundStep(); err != nil {
@@ -128,8 +127,8 @@ func checkPrefix48(b []byte) error {
 	}
 }
 
-// parseHeader parses the first 24 bytes of a message and checks the sizes in it.  What it returns
-// has the flags and the serializer of protocol 502, but the length of annotations in this one.
+// parseHeader parses the first 24 bytes of a message and checks the sizes in it.  It translates the
+// flags and the serializer to protocol 502, but AnnotationsLen remains the length in protocol 48.
 func (p *Pyro4) parseHeader(b []byte, limit int) (Header, error) {
 	if err := checkPrefix48(b); err != nil {
 		return Header{}, err
@@ -236,8 +235,7 @@ func (p *Pyro4) parseBody(h Header, body []byte, limit int) (Message, error) {
 	return m, nil
 }
 
-// parseChunks48 returns the annotations in the order of their ids, of those with the same one the
-// last.
+// parseChunks48 returns the annotations sorted by id.  If an id repeats, the last one wins.
 func parseChunks48(b []byte) ([]chunk48, error) {
 	var chunks []chunk48
 	for len(b) > 0 {
@@ -263,8 +261,8 @@ func sortChunks48(chunks []chunk48) []chunk48 {
 	return slices.CompactFunc(chunks, func(a, b chunk48) bool { return bytes.Equal(a.id, b.id) })
 }
 
-// verify compares annotation HMAC with the key: both have to be there, or neither (Pyro4
-// message.py, Message.recv).
+// verify checks the message's HMAC.  It also fails if there is a key but no HMAC, or an HMAC but no
+// key (Pyro4 message.py, Message.recv).
 func (p *Pyro4) verify(chunks []chunk48, payload []byte) error {
 	i := slices.IndexFunc(chunks, func(c chunk48) bool { return string(c.id) == annotationHMAC })
 	switch {
@@ -290,8 +288,8 @@ func (p *Pyro4) sign(chunks []chunk48, payload []byte) []byte {
 	return mac.Sum(nil)
 }
 
-// Translate turns the finished message of protocol 502 in b from start on into one of protocol 48.
-// An error leaves b as it was.
+// Translate converts the finished message in b[start:] from protocol 502 to protocol 48.  After an
+// error, b is unchanged.
 func (p *Pyro4) Translate(b []byte, start int) ([]byte, error) {
 	m := b[start:]
 	typ, flags := m[6], binary.BigEndian.Uint16(m[8:])
@@ -329,7 +327,7 @@ func (p *Pyro4) Translate(b []byte, start int) ([]byte, error) {
 	return b, nil
 }
 
-// chunks returns the annotations that a message of protocol 502 is to have in this one.
+// chunks converts annotations from protocol 502 to protocol 48, and adds CORR and HMAC as needed.
 func (p *Pyro4) chunks(annotations, correlationID []byte, hasID bool, payload []byte) ([]chunk48, error) {
 	var chunks []chunk48
 	for b := annotations; len(b) > 0; {
@@ -340,7 +338,7 @@ func (p *Pyro4) chunks(annotations, correlationID []byte, hasID bool, payload []
 		b = rest
 		switch {
 		case string(id) == annotationCorrelation || string(id) == annotationHMAC:
-			continue // they are not the caller's to set
+			continue // these ids are reserved
 		case len(data) > max48Annotation:
 			return nil, Errorf("annotation %s of %d bytes, want at most %d with protocol 48", id, len(data), max48Annotation)
 		}
@@ -374,8 +372,8 @@ func (p *Pyro4) parse48(b []byte, limit int) (m Message, rest []byte, err error)
 	return m, b[end:], err
 }
 
-// serializerFrom48 returns the id that a serializer of protocol 48 has in protocol 502; false if
-// nothing can have that id.
+// serializerFrom48 converts a serializer id from protocol 48 to protocol 502.  It returns false if
+// the id is out of range.
 func serializerFrom48(id uint16) (uint8, bool) {
 	switch id {
 	case 1:
@@ -390,8 +388,7 @@ func serializerFrom48(id uint16) (uint8, bool) {
 	return uint8(id) | python.Pyro4Only, id < python.Pyro4Only
 }
 
-// serializerTo48 is the inverse of serializerFrom48; ids that are none of protocol 502's stay what
-// they are.
+// serializerTo48 is the inverse of serializerFrom48.  Ids that protocol 502 lacks keep their number.
 func serializerTo48(id uint8) uint16 {
 	switch id {
 	case (python.Serpent{}).ID():

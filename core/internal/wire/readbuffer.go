@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	MinReadBuffer = 512      // for a connection with little traffic
-	MaxReadBuffer = 64 << 10 // for a busy connection
+	MinReadBuffer = 512      // buffer size of a connection with little traffic
+	MaxReadBuffer = 64 << 10 // size from which a busy connection's buffer stops growing
 	calmReads     = 64       // consecutive small reads after which the buffer shrinks
 )
 
@@ -18,10 +18,10 @@ const (
 // not: a server has thousands of connections of which most are idle.
 type Buffer struct {
 	src  io.Reader
-	fast *socket.Reader // in place of src, after UseSocket
+	fast *socket.Reader // replaces src after UseSocket
 	b    []byte
 	r, w int // b[r:w] was read ahead
-	calm int // reads since one that needed a large buffer
+	calm int // consecutive reads that would fit into MinReadBuffer
 
 	PollTime time.Duration // see DaemonOptions.PollTime
 	poller   *poller       // nil before the first Poll
@@ -98,8 +98,8 @@ func (rb *Buffer) Poll() {
 	rb.Add(rb.poller.wait(rb.Room(), rb.PollTime))
 }
 
-// EndPolling makes the socket an ordinary one again.  The buffer does that before each read that
-// may wait; call it before somebody else reads from a socket that was polled.
+// EndPolling unmutes the socket (see poller).  The buffer does that itself before each blocking
+// read.  Call it before other code reads from a socket that was polled.
 func (rb *Buffer) EndPolling() {
 	if rb.poller != nil {
 		rb.poller.unmute()
@@ -177,7 +177,7 @@ func (rb *Buffer) resize(size int) {
 func (rb *Buffer) adapt() {
 	switch {
 	case rb.w == len(rb.b) && len(rb.b) < MaxReadBuffer:
-		rb.resize(4 * len(rb.b)) // there is more than fits
+		rb.resize(4 * len(rb.b)) // more data is probably waiting
 	case rb.Buffered() > MinReadBuffer:
 		rb.calm = 0
 	default:

@@ -37,8 +37,8 @@ type ReplyReader struct {
 	conn  *Conn
 	calls Calls
 	packs bool   // the server may send packed messages
-	large *Reply // is being read straight into its memory, or skipped
-	skip  int64  // bytes of large that are not wanted and still to come
+	large *Reply // the reply whose body is being read in place, or skipped
+	skip  int64  // bytes of that body that are still to be skipped
 }
 
 // NewReplyReader returns a reader of conn.  packs says that both ends have agreed on packed
@@ -52,8 +52,8 @@ func (r *ReplyReader) IsPacked(h *Header) bool {
 	return h.Flags&FlagPacked != 0 && h.Type == MsgResult && r.packs
 }
 
-// Step reads at most once, delivers the replies that are complete then, and returns how many they
-// were.  With poll it polls for a moment before it waits.  After a timeout it can be called again.
+// Step reads at most once, delivers the complete replies, and returns their number.  If poll is set,
+// it busy-polls briefly before it blocks.  After a timeout it can be called again.
 func (r *ReplyReader) Step(poll bool) (n int, err error) {
 	switch {
 	case r.skip > 0:
@@ -89,8 +89,8 @@ func (r *ReplyReader) stepSmall(poll bool) (int, error) {
 	return n, err
 }
 
-// deliverAll delivers the replies that were read ahead.  It returns how many they were, and the
-// size of the next message as far as that is known.
+// deliverAll delivers the buffered replies.  It returns their number, and the size of the next
+// message as far as that is known.
 func (r *ReplyReader) deliverAll() (n, next int, err error) {
 	in := r.conn.In
 	for in.Buffered() >= HeaderBytes {

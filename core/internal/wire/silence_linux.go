@@ -20,7 +20,7 @@ func BoundSilence(nc net.Conn, limit time.Duration) {
 		return
 	}
 	if raw, err := t.SyscallConn(); err == nil {
-		raw.Control(func(fd uintptr) { // without it calls only wait for longer
+		raw.Control(func(fd uintptr) { // if this fails, calls only wait longer
 			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(max(limit, minUserTimeout).Milliseconds()))
 		})
 	}
@@ -41,7 +41,7 @@ func Sending(nc net.Conn) (acknowledged uint64, left int) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
 			acknowledged = info.Bytes_acked
 		}
-		left, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) // TCP_INFO counts what is in flight in packets
+		left, _ = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) // TCP_INFO counts packets, not bytes
 	})
 	return acknowledged, left
 }

@@ -6,7 +6,7 @@ import "net"
 
 const MaxAsk = 0
 
-// Asker is for systems whose sockets can be peeked at.
+// Asker is a stub on systems that cannot peek at a socket.
 type Asker struct{}
 
 func NewAsker(net.Conn) *Asker { return nil }

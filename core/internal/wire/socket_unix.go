@@ -20,7 +20,7 @@ const MaxAsk = 32 << 10
 // state, and the peek shows that nothing has arrived since, so the wait cannot miss a wake-up.
 type Asker struct {
 	conn syscall.RawConn
-	step func(fd uintptr) bool // kept, so that it is not allocated anew
+	step func(fd uintptr) bool // the method value next, allocated once
 
 	out, in []byte
 	looked  bool
@@ -40,8 +40,8 @@ func NewAsker(nc net.Conn) *Asker {
 	return a
 }
 
-// Ask sends out and reads into in.  It may do less than that, or nothing: the rest is for ordinary
-// writes and reads, which also find out about errors.
+// Ask writes out, and reads the start of the reply into in.  It may stop at any point.  The caller
+// finishes with ordinary writes and reads, which also report any error.
 func (a *Asker) Ask(out, in []byte) (sent, got int, stale bool) {
 	a.out, a.in = out, in
 	a.looked, a.stale, a.sent, a.got = false, false, 0, 0
@@ -50,12 +50,13 @@ func (a *Asker) Ask(out, in []byte) (sent, got int, stale bool) {
 	return a.sent, a.got, a.stale
 }
 
-// next reports whether there is nothing to wait for.
+// next is the callback of RawConn.Read.  Its first call peeks and writes, and later calls read.  It
+// returns false to wait until the socket is readable.
 func (a *Asker) next(fd uintptr) bool {
 	if a.looked {
 		n, err := syscall.Read(int(fd), a.in) // an ordinary system call, see package socket
 		a.got = max(n, 0)
-		return err != syscall.EAGAIN // other errors are found again by who reads on
+		return err != syscall.EAGAIN // the next ordinary read reports other errors
 	}
 	a.looked = true
 	a.stale = !isQuiet(fd)

@@ -18,9 +18,9 @@ func (e *UnreadError) Error() string { return e.Err.Error() }
 
 func (e *UnreadError) Unwrap() error { return e.Err }
 
-// unread adds to an error of parsing what is needed to go on behind the message, of which left
-// bytes are still to be read. It returns err as it is if that is nil, if the end of the message is
-// not known, or if the signature was wrong.
+// unread wraps a parse error in an [UnreadError], so that the connection can skip the left bytes
+// that remain of the message.  It returns err unchanged if err is nil, if the message's length is
+// unknown, or if the signature was wrong.
 func unread(h Header, left int64, err error) error {
 	if err == nil || h.Type == 0 || errors.Is(err, python.SecurityError) {
 		return err
@@ -31,8 +31,7 @@ func unread(h Header, left int64, err error) error {
 // IsTooLarge reports whether a message was refused for its size.
 func IsTooLarge(err error) bool { return errors.Is(err, python.MessageTooLargeError) }
 
-// Discard reads n bytes that nobody wants.  The peer gets the time for them that it gets for a
-// message.
+// Discard reads and drops n bytes, under the same timeouts as a message.
 func (w *Conn) Discard(n int64) error {
 	for step := int64(0); n > 0; {
 		if step <= 0 {
