@@ -16,11 +16,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// Bounds of what is remembered.
+// The limits of a [Memory].
 const (
-	idle        = time.Hour // after the last call of a session
-	maxSessions = 100_000   // an agent has one for each method that it calls
-	maxBytes    = 64 << 20  // of results
+	idle        = time.Hour // retention of a session after its last call
+	maxSessions = 100_000   // an agent has one session for each method that it calls
+	maxBytes    = 64 << 20  // total size of the stored results
 )
 
 // Annotation is the id of the annotation with a call's idempotency key: session, sequence number
@@ -30,7 +30,7 @@ const Annotation = "PCSQ"
 // Number is an idempotency key.  It is unique to a call, and the same in each attempt.
 type Number struct {
 	Session  [16]byte // random
-	Sequence uint64   // in the session, from 1
+	Sequence uint64   // position of the call in its session, from 1
 	Floor    uint64   // calls of the session with lower numbers are never sent again
 }
 
@@ -51,8 +51,8 @@ func Parse(data []byte) (n Number, err error) {
 type Memory struct {
 	mu       sync.Mutex // guards what follows
 	sessions map[[16]byte]*list.Element
-	order    list.List // of *session, the least recently used one first
-	bytes    int       // of the results of all sessions
+	order    list.List // *session values, the least recently used first
+	bytes    int       // total size of the results of all sessions
 }
 
 type session struct {
@@ -60,7 +60,7 @@ type session struct {
 	used  time.Time
 	floor uint64 // calls with lower numbers are refused
 	calls map[uint64]*result
-	bytes int // of their results
+	bytes int // total size of the results in calls
 }
 
 // result is the outcome of a call. done is closed once value and err are set.
@@ -68,7 +68,7 @@ type result struct {
 	done  chan struct{}
 	value []byte // encoded, since the object may change what it has returned
 	err   error
-	bytes int // of value, as far as they are counted; guarded by Memory.mu
+	bytes int // size of value, or 0 until count has run; guarded by Memory.mu
 }
 
 // Run returns the result of the call whose idempotency key is in number, the data of [Annotation].
@@ -102,14 +102,16 @@ func (m *Memory) Run(ctx context.Context, number []byte, method func(context.Con
 func (r *result) finish(ctx context.Context, method func(context.Context) (any, error)) {
 	r.err = python.RuntimeError.New("the method has panicked")
 	defer close(r.done)
-	value, err := method(context.WithoutCancel(ctx)) // its caller may die, and ask again from elsewhere
+	// The method is not canceled with its caller, which may die and repeat the call from another
+	// host.
+	value, err := method(context.WithoutCancel(ctx))
 	if err == nil {
 		r.value, err = python.Msgpack{}.AppendValue(nil, value)
 	}
 	r.err = err
 }
 
-// begin returns the result of a call, which is still to come if the call is new.
+// begin returns the entry for a call's result.  If isNew, the caller must fill it in with finish.
 func (m *Memory) begin(n Number, now time.Time) (r *result, isNew bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -137,7 +139,7 @@ func (m *Memory) begin(n Number, now time.Time) (r *result, isNew bool, err erro
 	return r, true, nil
 }
 
-// sessionLocked returns a session, which is the latest one then.
+// sessionLocked finds or creates a session, and marks it as the most recently used.
 func (m *Memory) sessionLocked(id [16]byte, now time.Time) *session {
 	e := m.sessions[id]
 	if e == nil {
@@ -168,7 +170,7 @@ func (m *Memory) forgetLocked(now time.Time) {
 	}
 }
 
-// count counts the bytes of a result, unless it is forgotten already.
+// count adds the size of a result to the totals, unless the result has already been evicted.
 func (m *Memory) count(n Number, r *result) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
