@@ -10,8 +10,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
-// NewBatch returns a request that makes several calls of one instance, of which it uses Method and
-// Args.  Its result is the list of their results.
+// NewBatch returns a request that makes several calls of one instance.  Only the Method and Args of
+// each call are used.  The result is the list of the calls' results.
 func NewBatch(calls ...python.Request) (*Request, error) {
 	args := make([]any, len(calls))
 	for i, c := range calls {

@@ -31,7 +31,7 @@ import (
 // forward again, which prevents loops.
 const annotationForwarded = "PCFW"
 
-// defaultSilence is how long a server may take nothing of what is sent to it.
+// defaultSilence is the default timeout for a server that accepts none of the data sent to it.
 const defaultSilence = time.Minute
 
 // Conn is a connection to an object.  One goroutine may send while another one receives.
@@ -39,7 +39,7 @@ type Conn struct {
 	wire   *wire.Conn
 	object string
 	meta   core.Metadata
-	secure bool // by TLS
+	secure bool // the connection uses TLS
 
 	stableIDs bool // the server takes call ids
 
@@ -50,8 +50,7 @@ type Conn struct {
 // Dial connects to an object that speaks the protocol of Pyro5.  Of opts it uses Dial, TLS,
 // TLSSource, TLSCommonName, Handshake, MaxMessageBytes and SilenceTimeout.
 //
-// When the connection ends, also by the death of this process, the system drops what the server has
-// not been sent yet.
+// When the connection ends, even because this process dies, the kernel discards any unsent data.
 func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, error) {
 	network, address := uri.Address()
 	dialer := opts.Dial
@@ -64,7 +63,7 @@ func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, e
 	}
 	var socket syscall.RawConn
 	if tcp, ok := nc.(*net.TCPConn); ok {
-		socket, _ = tcp.SyscallConn() // without it pipelined replies are only late
+		socket, _ = tcp.SyscallConn() // if this fails, pipelined replies are only slower
 		if err := tcp.SetLinger(0); err != nil {
 			nc.Close()
 			return nil, fmt.Errorf("pipeline: connect to %s: %w", address, err)
@@ -168,7 +167,8 @@ func (c *Conn) Send(requests ...*Request) error {
 			return fmt.Errorf("pipeline: send: %w", err)
 		}
 	}
-	// A large buffer goes to a pool, where another connection overwrites it.  So this comes last.
+	// This must follow the writes: a large buffer goes to a pool, where another connection may
+	// overwrite it.
 	c.wire.Out = bufpool.KeepLarge(out)
 	return nil
 }
@@ -210,7 +210,7 @@ func (c *Conn) Wait() error {
 	return nil
 }
 
-// Receive waits for the answer to the oldest request without one.
+// Receive waits for the reply to the oldest unanswered request.
 func (c *Conn) Receive() (*Reply, error) {
 	message, err := c.readReply()
 	if err != nil {
@@ -266,7 +266,7 @@ func (c *Conn) readReply() ([]byte, error) {
 		return nil, wire.ErrMessageType(m.Type, "5")
 	}
 	message, err := new(relay.Request).AppendReply(nil, m, true)
-	c.wire.Body = bufpool.KeepLarge(c.wire.Body) // each connection would keep its largest reply
+	c.wire.Body = bufpool.KeepLarge(c.wire.Body) // otherwise each connection would retain its largest reply
 	return message, err
 }
 

@@ -15,9 +15,9 @@ import (
 // several servers at once.
 type Request struct {
 	relay  *relay.Request
-	object string // that is called in place of the connection's; mostly empty
-	// argument is the reply whose value is the only argument, for a request of [Reply.PassTo]; else
-	// nil.  The payload of relay then has None in its place.
+	object string // overrides the connection's object id; usually empty
+	// argument is set only by [Reply.PassTo].  It is the reply whose result is the call's only
+	// argument.  The payload of relay then has None as a placeholder.
 	argument *Reply
 }
 
@@ -75,11 +75,11 @@ func ParseRequest(message []byte) (*Request, error) {
 	return &Request{relay: r}, nil
 }
 
-// Method returns the name of the method; that of a batch is "<batch>".
+// Method returns the name of the method, or "<batch>" for a batch.
 func (r *Request) Method() string { return r.relay.Method() }
 
-// Methods returns the names of the methods that the request calls: those of a batch, and none if it
-// reads an attribute.
+// Methods returns the names of all methods that the request calls.  A batch may have several, and an
+// attribute read has none.
 func (r *Request) Methods() []string { return r.relay.Methods() }
 
 // Bytes returns the approximate size of the request.
@@ -110,9 +110,8 @@ func Annotate(message []byte, id string, data []byte) ([]byte, error) {
 // afterArgument ends a request in marshal: it is the empty dict of keyword arguments.
 const afterArgument = "{0"
 
-// appendHead appends all that comes before r.argumentBytes() in the message for an object.  Nothing
-// in it can be the target of a marshal reference, so those inside of the argument keep their
-// numbers.
+// appendHead appends the part of the message that precedes r.argumentBytes().  That part defines no
+// marshal references, so the reference numbers inside the argument stay valid.
 func (r *Request) appendHead(dst []byte, object string) ([]byte, error) {
 	start := len(dst)
 	dst, _ = wire.BeginMessage(dst, nil) // it fails only for annotations
@@ -127,14 +126,14 @@ func (r *Request) appendHead(dst []byte, object string) ([]byte, error) {
 
 // Reply is the answer of a server.
 type Reply struct {
-	Message []byte // as [core.Forwarded.Answer] takes it
+	Message []byte // the encoded message, for [core.Forwarded.Answer]
 
 	flags      uint16
 	serializer uint8
 	payload    []byte // a part of Message
 }
 
-// ParseReply returns the reply in a message, which belongs to it from then on.
+// ParseReply returns the reply in a message, and takes ownership of the message.
 func ParseReply(message []byte) (*Reply, error) {
 	m, _, err := wire.ParseMessage(message, len(message))
 	if err != nil {
@@ -155,8 +154,7 @@ func NewReply(value []byte) (*Reply, error) {
 // Serializer returns the serializer in which the client has encoded the request.
 func (r *Request) Serializer() python.Serializer { return r.relay.Format }
 
-// RaisedReply returns the answer of a server whose method raises err, for the client who made the
-// request.
+// RaisedReply returns a reply to r that raises err, encoded in the request's format.
 func (r *Request) RaisedReply(err error) (*Reply, error) {
 	payload, failed := r.relay.Format.AppendValue(nil, python.ExceptionOf(err))
 	if failed != nil {
@@ -224,9 +222,9 @@ func (r *Reply) Err() error {
 // serializer.
 func (r *Reply) Payload() (data []byte, serializer uint8) { return r.payload, r.serializer }
 
-// PassTo returns a call of a method whose only argument is the result in r, the answer to a request
-// of [NewRequest].  The result is neither decoded nor copied, so the server reads exactly what a
-// server has written, and a large result takes no more memory.
+// PassTo returns a call of method with r's result as its only argument.  r must be the reply to a
+// request from [NewRequest].  The result is neither decoded nor copied, so the receiver reads
+// exactly what the sender wrote, and a large result takes no extra memory.
 func (r *Reply) PassTo(method string) (*Request, error) {
 	if err := r.Err(); err != nil {
 		return nil, err
