@@ -13,14 +13,14 @@ import (
 const (
 	classKey     = "__class__"
 	exceptionKey = "__exception__"
-	TracebackKey = "_pyroTraceback" // of the traceback among an exception's attributes
+	TracebackKey = "_pyroTraceback" // name of the exception attribute that holds the traceback
 
 	uriClass   = "Pyro5.core.URI"
 	proxyClass = "Pyro5.client.Proxy"
 )
 
-// classDict returns the dict that stands for v, its keys in the order in which Pyro writes them;
-// false if v is of no such class.
+// classDict returns the dict that represents v, with its keys in Pyro's order.  It returns false
+// unless v is a ClassDict, a URI, a proxy or an error.
 func classDict(v any) (Dict, bool) {
 	switch v := v.(type) {
 	case ClassDict:
@@ -53,8 +53,8 @@ func exceptionDict(e *Exception) Dict {
 	return Dict{{classKey, string(e.Class)}, {exceptionKey, true}, {"args", Tuple(withValidText(e.Args))}, {"attributes", attrs}}
 }
 
-// withValidText returns items, or a copy in which U+FFFD replaces the bytes of strings that no
-// serializer accepts.  An error may quote any input, and must arrive all the same.
+// withValidText returns items, or a copy in which U+FFFD replaces invalid UTF-8.  An error text may
+// quote any input, and must still be serializable.
 func withValidText[T any](items []T) []T {
 	for i, item := range items {
 		if s, ok := any(item).(string); ok && !validText(s) {
@@ -141,7 +141,7 @@ func classOf(m map[string]any) (string, bool) {
 	switch class := m[classKey].(type) {
 	case string:
 		return class, true
-	case []byte: // from a writer that has no text type
+	case []byte: // the sender has no text type
 		return string(class), true
 	}
 	return "", false

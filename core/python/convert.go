@@ -25,8 +25,8 @@ import (
 //     kinds
 //   - lists, tuples and sets to slices, and to arrays of the same length
 //   - dicts to maps, and to structs by the names of their fields on the wire; items without a field
-//     are ignored, and so are the class of a [ClassDict] and the order of a [Dict]; but if items
-//     there are, one at least has to have a field
+//     are ignored, and so are the class of a [ClassDict] and the order of a [Dict]; but a non-empty
+//     dict must match at least one field
 //   - dicts to [Dict] and [Ordered], in their order if they were read for such a type
 //   - bytes, and serpent's base64 dict, to slices and arrays of bytes
 //   - ISO text, dates and epoch seconds to time.Time, which is in the local zone if nothing else is
@@ -38,7 +38,7 @@ import (
 //     converted to
 //   - a [ProxyState] and text to [URI], and all three to *core.Proxy, a new one without options
 //     that the caller closes
-//   - what an [Unmarshaler] takes to that
+//   - any value to an [Unmarshaler] that accepts it
 //   - an exception to the type of errors that is registered for its class
 //   - Python's OrderedDict to what a dict becomes
 //   - None to the zero value, pointers to new values, interfaces to what has their methods
@@ -64,7 +64,8 @@ func ConvertInto(out, value any) error {
 	return ConvertValue(rv.Elem(), value, 0)
 }
 
-// ConvertResult is Convert for the result of a method, which begins the path in errors.
+// ConvertResult is like Convert, for the result of a method.  Its errors begin with the method's
+// name.
 func ConvertResult(out any, method string, value any) error {
 	if convertBasic(out, value) {
 		return nil
@@ -84,7 +85,8 @@ func convertBasic(out, value any) bool {
 	var ok bool
 	switch out := out.(type) {
 	case *any:
-		if ok = out != nil; ok {
+		ok = out != nil
+		if ok {
 			*out = value
 		}
 	case *string:
@@ -269,7 +271,7 @@ func convertValue(dst reflect.Value, value any, depth int) error {
 			return nil
 		}
 	case ClassDict:
-		if dst.Type() == classDictType { // of a value of a registered type
+		if dst.Type() == classDictType { // convertible made v from a value of a registered type
 			dst.Set(reflect.ValueOf(v))
 			return nil
 		}
@@ -307,8 +309,8 @@ func convertible(value any) (any, error) {
 	return reduce(value)
 }
 
-// orderedDict returns the dict that an OrderedDict has become in Pyro5's serpent; any other object
-// as it is.
+// orderedDict converts serpent's representation of an OrderedDict to a Dict.  It returns other
+// objects unchanged.
 func orderedDict(c ClassDict) any {
 	items, ok := Sequence(c.Attrs["items"])
 	if !ok || c.Class != "collections.OrderedDict" || len(c.Attrs) != 1 {
@@ -336,7 +338,8 @@ func Mismatch(dst reflect.Value, value any) error {
 	return fmt.Errorf("got %s, want %s", Describe(value), dst.Type())
 }
 
-// Describe names the type of a value and shows a short one.
+// Describe returns a value's Python type for error texts, followed by its abbreviated value or its
+// length where that is useful.
 func Describe(value any) string {
 	switch v := value.(type) {
 	case string:
@@ -419,7 +422,7 @@ func shortInt(n *big.Int) string {
 	return n.String()
 }
 
-// integerOf returns an int, or a float without a fraction.
+// integerOf converts an int, or a float without a fraction, to a big.Int.
 func integerOf(value any) (*big.Int, bool) {
 	switch v := value.(type) {
 	case int64:
@@ -436,7 +439,7 @@ func integerOf(value any) (*big.Int, bool) {
 	return nil, false
 }
 
-// floatOf returns an int or a float as a float; one that is too large is an infinity.
+// floatOf converts an int or a float to a float64.  An int that is too large becomes an infinity.
 func floatOf(value any) (float64, bool) {
 	switch v := value.(type) {
 	case float64:
@@ -456,7 +459,7 @@ func convertFloat(dst reflect.Value, value any) error {
 		return Mismatch(dst, value)
 	}
 	_, exact := value.(float64)
-	if dst.OverflowFloat(f) && !math.IsInf(f, 0) || math.IsInf(f, 0) && !exact {
+	if (dst.OverflowFloat(f) && !math.IsInf(f, 0)) || (math.IsInf(f, 0) && !exact) {
 		return fmt.Errorf("got %s, which is too large for %s", Describe(value), dst.Type())
 	}
 	dst.SetFloat(f)
@@ -514,7 +517,7 @@ func convertBigNumber(dst reflect.Value, value any) error {
 	return Mismatch(dst, value)
 }
 
-// convertText gives text to the method of dst's type that reads it.
+// convertText decodes text into dst with UnmarshalText.
 func convertText(dst reflect.Value, text string) error {
 	u, ok := dst.Addr().Interface().(encoding.TextUnmarshaler)
 	if !ok {
@@ -526,7 +529,7 @@ func convertText(dst reflect.Value, text string) error {
 	return nil
 }
 
-// convertDuration reads seconds, as Python's timedelta travels.
+// convertDuration converts a number of seconds, which is how Python sends a timedelta.
 func convertDuration(dst reflect.Value, value any) error {
 	f, ok := floatOf(value)
 	if !ok {
@@ -621,7 +624,7 @@ func convertMap(dst reflect.Value, value any, depth int) error {
 	return err
 }
 
-// convertDict stores the items of a dict; those of a map are in the order of their keys.
+// convertDict stores a map, or an object's attributes, as a Dict sorted by key.
 func convertDict(dst reflect.Value, value any) error {
 	var d Dict
 	switch v := value.(type) {
@@ -636,7 +639,7 @@ func convertDict(dst reflect.Value, value any) error {
 	return nil
 }
 
-// convertStruct stores the items of a dict in the fields of their names.
+// convertStruct stores each item of a dict in the struct field with the same name.
 func convertStruct(dst reflect.Value, value any, depth int) error {
 	var items map[string]any
 	switch v := value.(type) {
@@ -685,10 +688,10 @@ func errNoField(t reflect.Type, value any, keys []string) error {
 	return fmt.Errorf("got %s with %s, want %s, whose fields are %s", TypeName(value), list(keys), t, list(fields))
 }
 
-// convertItems stores those items that have a field in it.
+// convertItems stores items in the matching fields of the struct dst, and ignores the rest.
 func convertItems(dst reflect.Value, items map[string]any, depth int) error {
 	dst.SetZero()
-	for _, f := range checkedFields(dst.Type()) { // in their order, so that the error is always the same
+	for _, f := range checkedFields(dst.Type()) { // field order makes the first error deterministic
 		v, ok := items[f.Name]
 		if !ok {
 			continue
@@ -704,7 +707,7 @@ func convertItems(dst reflect.Value, items map[string]any, depth int) error {
 	return nil
 }
 
-// fieldForWriting returns a field, making the embedded structs on the way to it.
+// fieldForWriting returns a nested field, and allocates any nil embedded pointers on its path.
 func fieldForWriting(v reflect.Value, index []int) (reflect.Value, error) {
 	for i, n := range index {
 		if i > 0 && v.Kind() == reflect.Pointer {
@@ -723,7 +726,7 @@ func fieldForWriting(v reflect.Value, index []int) (reflect.Value, error) {
 
 var errNoDict = errors.New("no dict")
 
-// eachItem calls f with the items of a dict, until one is an error.
+// eachItem calls f for each item of a dict, and stops at the first error.
 func eachItem(value any, f func(key, v any) error) error {
 	var m map[string]any
 	switch v := value.(type) {
@@ -749,7 +752,7 @@ func eachItem(value any, f func(key, v any) error) error {
 	return nil
 }
 
-// keyPath is the step of a path that a key makes: .name, or [key] if it is no name.
+// keyPath formats a key for the path in an error: .name, or [key] if it is not a plain name.
 func keyPath(key any) string {
 	if s, ok := key.(string); ok && s != "" && !strings.ContainsAny(s, " .[]:") {
 		return "." + s

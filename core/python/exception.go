@@ -38,7 +38,7 @@ const (
 // Error makes the class usable as a target of errors.Is.
 func (c ExceptionClass) Error() string { return string(c) }
 
-// Is reports whether target is c or a class above it.
+// Is reports whether target is c or one of its base classes.
 func (c ExceptionClass) Is(target error) bool {
 	want, ok := target.(ExceptionClass)
 	if !ok {
@@ -128,7 +128,7 @@ func (e *Exception) Text() string {
 	return "(" + strings.Join(args, ", ") + ")"
 }
 
-// Is reports whether target is e's class or a class above it.
+// Is reports whether target is e's class or one of its base classes.
 func (e *Exception) Is(target error) bool { return e.Class.Is(target) }
 
 // ExceptionOf returns the exception that is sent for a method's error: the one that err wraps,
@@ -136,7 +136,7 @@ func (e *Exception) Is(target error) bool { return e.Class.Is(target) }
 // (Pyro's own TimeoutError would tell the client that the connection has failed.)
 func ExceptionOf(err error) (e *Exception) {
 	defer func() {
-		if recover() != nil { // a nil pointer became an error
+		if recover() != nil { // err may be a typed nil pointer
 			e = RuntimeError.New("%T without text", err)
 		}
 	}()

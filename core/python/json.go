@@ -110,7 +110,7 @@ func (jsonParts) text(w *writer, s string) {
 }
 
 func appendJSONEscape(dst []byte, c byte) []byte {
-	const letters = "btnvfr" // of 8 to 13; there is none for 11
+	const letters = "btnvfr" // escapes for bytes 8 to 13; JSON has none for 11
 	switch {
 	case c == '"', c == '\\':
 		return append(dst, '\\', c)

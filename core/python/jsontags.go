@@ -12,7 +12,7 @@ import (
 // Many structs have json tags already, and their authors expect those to name and hide fields on the
 // wire too.  Heeding them would break running programs and stored events, so they only cause a warning.
 
-var checkedFieldCache sync.Map // of reflect.Type to []Field
+var checkedFieldCache sync.Map // maps reflect.Type to []Field
 
 // checkedFields is [Fields] for a struct that is being written or read as a dict.  The first call for a
 // type warns of its json tags.  Fields cannot do that, because it also sees types that never travel by
@@ -47,8 +47,8 @@ func warnOfJSONTags(t reflect.Type, fields []Field) {
 	slog.Warn("Pyro ignores json tags: "+strings.Join(advice, "; "), slog.String("type", t.String()))
 }
 
-// tagAdvice names the pyro tag that does what the field's json tag does, and the one that changes
-// nothing.  It returns "" if the field needs no tag.
+// tagAdvice suggests two pyro tags for a field: one with the effect of its json tag, and one that
+// keeps the current behavior.  It returns "" if the field needs no tag.
 func tagAdvice(f reflect.StructField) string {
 	wireName := FieldName(f.Name)
 	if f.Anonymous && isStruct(f.Type) {

@@ -41,8 +41,7 @@ func validText(s string) bool {
 	return true
 }
 
-// surrogateIndex returns where the first surrogate is that is encoded as if it were a character; -1
-// if there is none.
+// surrogateIndex returns the offset of the first UTF-8-encoded surrogate in s, or -1.
 func surrogateIndex(s string) int {
 	for i := 0; i+2 < len(s); i++ {
 		if s[i] == 0xed && s[i+1] >= 0xa0 && s[i+1] <= 0xbf && s[i+2] >= 0x80 && s[i+2] <= 0xbf {
@@ -59,20 +58,20 @@ func appendSurrogate(dst []byte, r rune) []byte {
 
 // appendBigInt appends v in decimal.
 func appendBigInt(dst []byte, v *big.Int) ([]byte, error) {
-	// 2^14286 has 4301 digits: what has more bits is not even converted.
+	// 2^14286 has 4301 digits, so a longer number is rejected before the costly conversion.
 	if v.BitLen() > maxIntBits+2 {
 		return dst, errIntTooLong
 	}
 	start := len(dst)
 	dst = v.Append(dst, 10)
-	if digits := len(dst) - start; digits > maxIntDigits+1 || digits > maxIntDigits && v.Sign() > 0 {
+	if digits := len(dst) - start; digits > maxIntDigits+1 || (digits > maxIntDigits && v.Sign() > 0) {
 		return dst[:start], errIntTooLong
 	}
 	return dst, nil
 }
 
-// parseInt returns the integer of an optional sign and decimal digits: an int64 or, beyond it, a
-// *big.Int.
+// parseInt parses an optional sign and decimal digits.  It returns an int64, or a *big.Int if the
+// number does not fit.
 func parseInt(text []byte) (any, error) {
 	digits := text
 	if len(text) > 0 && (text[0] == '-' || text[0] == '+') {
@@ -91,7 +90,7 @@ func parseInt(text []byte) (any, error) {
 	return intValue(n), nil
 }
 
-// intValue returns n as the type in which integers are read.
+// intValue returns n as an int64 if it fits, and otherwise unchanged.
 func intValue(n *big.Int) any {
 	if n.IsInt64() {
 		return n.Int64()

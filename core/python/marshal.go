@@ -18,8 +18,8 @@ import (
 // Marshal is Python's marshal (Python/marshal.c) without code objects.  It writes version 2 of the
 // format, which has no references and which every Python reads.
 //
-// Pyro5 itself writes objects of classes only as a whole value or argument; those inside of lists
-// and dicts are written here as well, because Pyro5 reads them.
+// Pyro5 writes a class instance only as a whole value or argument.  Marshal also writes instances
+// inside lists and dicts, because Pyro5 can read them.
 type Marshal struct{ Options }
 
 // Types of values.  All lengths and numbers are little-endian.
@@ -31,7 +31,7 @@ const (
 	marshalEllipsis      = '.'
 	marshalInt           = 'i' // 32 bits
 	marshalInt64         = 'I'
-	marshalLong          = 'l' // int32 number of digits in base 1<<15, negative as the number is
+	marshalLong          = 'l' // int32 count of digits in base 1<<15, with the number's sign
 	marshalFloatText     = 'f' // uint8 length, decimal text
 	marshalFloat         = 'g'
 	marshalComplexText   = 'x'
@@ -106,8 +106,8 @@ func (marshalParts) int(w *writer, n int64) {
 }
 
 func (marshalParts) bigInt(w *writer, n *big.Int) {
-	// Bit counts the bits of negative numbers in two's complement, digits are those of the absolute
-	// value.
+	// marshal stores the digits of the absolute value, whereas big.Int.Bit would give the two's
+	// complement of a negative number.
 	abs := new(big.Int).Abs(n)
 	count := (abs.BitLen() + marshalShift - 1) / marshalShift
 	if count > math.MaxInt32 {
@@ -178,23 +178,23 @@ func appendMarshalHead(dst []byte, code byte, n int) []byte {
 type marshalReader struct {
 	data  []byte
 	pos   int
-	room  int // members that containers can still have
+	room  int // remaining budget of container members
 	refs  []marshalObject
 	items dictStack
-	// ordered is that of Options.
+	// ordered is Options.Ordered.
 	ordered bool
 	// size is the size of the value so far, with references expanded.  sizeLimit bounds it, because
 	// nested references expand exponentially (a billion laughs attack).
 	size, sizeLimit int
-	deepest         int // containers around the innermost value so far
+	deepest         int // greatest nesting depth so far
 }
 
-// marshalObject is what a reference can refer to.
+// marshalObject is the target of a reference.
 type marshalObject struct {
 	value  any
-	done   bool // it is complete
+	done   bool // the value has been read completely
 	size   int
-	height int // how deep it nests
+	height int // nesting depth of the value
 }
 
 // marshalSizeLimit bounds the expanded size of a message.  A value counts as one unit, and so does
@@ -262,7 +262,7 @@ func (r *marshalReader) long() (uint32, error) {
 	return binary.LittleEndian.Uint32(b), nil
 }
 
-// sized returns as many bytes as a uint32 says.
+// sized reads a uint32 length, and then that many bytes.
 func (r *marshalReader) sized() ([]byte, error) {
 	n, err := r.long()
 	if err != nil {
@@ -274,7 +274,7 @@ func (r *marshalReader) sized() ([]byte, error) {
 	return r.next(int(n))
 }
 
-// short returns as many bytes as a uint8 says.
+// short reads a uint8 length, and then that many bytes.
 func (r *marshalReader) short() ([]byte, error) {
 	n, err := r.byte()
 	if err != nil {
@@ -297,7 +297,7 @@ func (r *marshalReader) coded(code byte, depth int) (any, error) {
 	if err := r.grow(1); err != nil {
 		return nil, err
 	}
-	switch code &^ marshalFlagRef { // these are never remembered
+	switch code &^ marshalFlagRef { // these types are never the target of a reference
 	case marshalNone:
 		return nil, nil
 	case marshalTrue:
@@ -397,7 +397,7 @@ func (r *marshalReader) text(b []byte, err error, code byte) (any, error) {
 	}
 	s := string(b)
 	unicode := code == marshalInterned || code == marshalUnicode
-	if unicode && !validText(s) || !unicode && !onlyASCII(s) {
+	if (unicode && !validText(s)) || (!unicode && !onlyASCII(s)) {
 		return nil, limits.ErrNotUTF8
 	}
 	return s, r.grow(len(s))

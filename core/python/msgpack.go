@@ -18,7 +18,7 @@ import (
 // Extension types of Pyro5's MsgpackSerializer.
 const (
 	msgpackComplex = 0x30 // two doubles, little-endian
-	msgpackLong    = 0x31 // an integer beyond 64 bits in decimal, or what else is a numbers.Number: the text of it
+	msgpackLong    = 0x31 // text of an integer beyond 64 bits, or of another numbers.Number
 	msgpackTime    = 0x32 // seconds since 1970 as a double, little-endian
 	msgpackDate    = 0x33 // date.toordinal as a C long, little-endian: 8 bytes, or 4 from Windows
 )
@@ -118,7 +118,7 @@ func (msgpackParts) bytes(w *writer, b []byte) {
 func msgpackOwn(w *writer, v any) bool {
 	switch v := v.(type) {
 	case BytesAppender:
-		w.buf = msgpack.AppendBinHeader(w.buf, math.MaxUint32) // with 4 bytes for the length
+		w.buf = msgpack.AppendBinHeader(w.buf, math.MaxUint32) // reserves 4 bytes for the length
 		start := len(w.buf)
 		w.buf = v.AppendBytes(w.buf)
 		n := len(w.buf) - start
@@ -192,7 +192,7 @@ func (msgpackParts) end(*writer, container, int, int) {}
 
 // msgpackReader decodes a message that msgpack.Check has validated, so it can trust all lengths.
 type msgpackReader struct {
-	data    []byte // what is not read yet
+	data    []byte // the unread input
 	items   dictStack
 	ordered bool // see Options
 
@@ -262,7 +262,7 @@ func (r *msgpackReader) request() (req Request, err error) {
 	return req, err
 }
 
-// text reads a str, which costs no memory if it is the same as the last one.
+// text reads a str.  If it equals *last, that string is reused to avoid an allocation.
 func (r *msgpackReader) text(last *string, what string) (string, error) {
 	kind, n := r.head()
 	if kind != msgpack.IsText {

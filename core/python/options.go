@@ -18,7 +18,7 @@ type Replacer interface {
 	Replace(v any) any
 }
 
-// reduce is reduce with the options applied.
+// reduce calls the function reduce, and applies the options Replacer and Pyro4.
 func (o Options) reduce(v any) (any, error) {
 	if o.Replacer != nil {
 		v = o.Replacer.Replace(v)

@@ -54,7 +54,7 @@ var (
 	dictType    = reflect.TypeFor[Dict]()
 	orderedType = reflect.TypeFor[Ordered]()
 
-	orderCache sync.Map // of reflect.Type to bool
+	orderCache sync.Map // maps reflect.Type to bool
 )
 
 // KeepsOrder reports whether values of type t have a Dict or an Ordered in them.

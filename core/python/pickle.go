@@ -28,12 +28,12 @@ import (
 // Dill and cloudpickle write plain data in the same way.
 type Pickle struct {
 	Options
-	id   uint8 // in protocol 48
+	id   uint8 // serializer id in protocol 48
 	name string
 }
 
-// PickleSerializers returns "pickle", "dill" and "cloudpickle", which Pyro4 alone has.  They take
-// plain data, URIs and proxies: nothing of a message is run.
+// PickleSerializers returns "pickle", "dill" and "cloudpickle", which only Pyro4 has.  They accept
+// plain data, URIs and proxies, and never execute anything in a message.
 func PickleSerializers() []Serializer {
 	return []Serializer{
 		Pickle{Options{Pyro4: true}, 4, "pickle"},
@@ -46,7 +46,7 @@ func PickleSerializers() []Serializer {
 // little-endian.
 const (
 	pickleProto         = 0x80 // uint8 version
-	pickleFrame         = 0x95 // uint64 length of what follows, which means nothing here
+	pickleFrame         = 0x95 // uint64 frame length, which is ignored
 	pickleStop          = '.'
 	pickleMark          = '('
 	pickleNone          = 'N'
@@ -68,7 +68,7 @@ const (
 	pickleString        = 'T'  // int32 length: a str of Python 2
 	pickleString1       = 'U'  // uint8 length
 	pickleEmptyTuple    = ')'
-	pickleTuple         = 't' // of what is above the mark
+	pickleTuple         = 't' // makes a tuple of the values above the mark
 	pickleTuple1        = 0x85
 	pickleTuple2        = 0x86
 	pickleTuple3        = 0x87
@@ -88,27 +88,27 @@ const (
 	pickleGet4          = 'j'
 	pickleGlobal        = 'c' // two lines: module and name
 	pickleStackGlobal   = 0x93
-	pickleNewObject     = 0x81 // of a class and a tuple
-	pickleReduce        = 'R'  // what a function makes of a tuple
+	pickleNewObject     = 0x81 // makes an object from a class and an argument tuple
+	pickleReduce        = 'R'  // applies a function to an argument tuple
 	pickleBuild         = 'b'  // gives an object its state
 	pickleMaxLongBytes  = maxIntBits/8 + 1
 	pickleNewestVersion = 5
 )
 
-// maxPickledValues is how many values a pickle may have.  It is less than limits.Values, since one
-// that is being built takes more memory.
+// maxPickledValues limits the values in a pickle.  It is less than limits.Values, because each value
+// takes more memory while the pickle is being read.
 const maxPickledValues = 1 << 20
 
 // The kinds of objects that a pickle builds, numbered after the containers.
 const (
-	pickledBytes   = aDict + 1 + iota // made of a list, of bytes, or of text in Latin-1
-	pickledComplex                    // of two floats
+	pickledBytes   = aDict + 1 + iota // made from bytes, or from text in Latin-1
+	pickledComplex                    // made from two floats
 	pickledURI                        // the only item is the state
 	pickledProxy
 )
 
-// pickleGlobals are the names that a pickle may refer to.  Those of Python 2 are in protocol 2
-// whatever Python writes it.
+// pickleGlobals is the allowlist of names that a pickle may refer to.  It includes Python 2's names,
+// because every Python uses them in protocol 2.
 var pickleGlobals = map[string]container{
 	"Pyro4.core.URI": pickledURI, "Pyro4.core.Proxy": pickledProxy,
 	"builtins.set": aSet, "__builtin__.set": aSet,
@@ -155,7 +155,7 @@ type pickleNode struct {
 	// Set once the value is built: its size with references expanded, and its nesting depth.
 	height uint8
 	size   int
-	items  []any // of a dict: keys and values by turns
+	items  []any // in a dict, keys and values alternate
 	value  any
 }
 
@@ -167,19 +167,19 @@ const (
 	pickleResolved
 )
 
-// pickleName is what a global name stands for.
+// pickleName represents an allowed global on the stack, by the kind of object that it makes.
 type pickleName container
 
-// pickleReader is the machine.
+// pickleReader is the stack machine that runs a pickle.
 type pickleReader struct {
 	data  []byte
 	pos   int
 	stack []any
-	marks []int // lengths of the stack
+	marks []int // stack length at each open mark
 	memo  []any
-	count int // of values so far
+	count int // values read so far
 
-	size, sizeLimit int // as those of marshalReader
+	size, sizeLimit int // size with references expanded, and its limit; see marshalReader
 	ordered         bool
 }
 
@@ -203,7 +203,7 @@ func (r *pickleReader) number(n uint64) (uint64, error) {
 	return binary.LittleEndian.Uint64(wide[:]), err
 }
 
-// sized returns as many bytes as an integer of that width says.
+// sized reads a length of width bytes, and then that many bytes.
 func (r *pickleReader) sized(width uint64) ([]byte, error) {
 	n, err := r.number(width)
 	if err != nil {
@@ -271,7 +271,7 @@ func (r *pickleReader) do(op byte) error {
 	return r.push(v)
 }
 
-// one counts a value.
+// one counts one more value, and fails beyond maxPickledValues.
 func (r *pickleReader) one() error {
 	r.count++
 	if r.count > maxPickledValues {
@@ -301,7 +301,7 @@ func (r *pickleReader) pop(n int) ([]any, error) {
 	return values, nil
 }
 
-// popMark takes all values above the last mark, and that.
+// popMark pops the last mark, and returns the values above it.
 func (r *pickleReader) popMark() ([]any, error) {
 	last := len(r.marks) - 1
 	if last < 0 {
@@ -489,7 +489,7 @@ func (r *pickleReader) add(op byte) error {
 	if err != nil {
 		return err
 	}
-	if len(r.stack) == 0 || kind == aDict && len(items)%2 != 0 {
+	if len(r.stack) == 0 || (kind == aDict && len(items)%2 != 0) {
 		return errPickleStack
 	}
 	n, ok := r.stack[len(r.stack)-1].(*pickleNode)
@@ -529,7 +529,7 @@ func (r *pickleReader) global(op byte) error {
 	return r.push(pickleName(kind))
 }
 
-// call makes the object of a name and its arguments.
+// call pops a global and its argument tuple, and pushes the object that calling it would make.
 func (r *pickleReader) call() error {
 	operands, err := r.pop(2)
 	if err != nil {
@@ -551,7 +551,7 @@ func (r *pickleReader) call() error {
 			if !ok || list.kind != aList {
 				return errPickleStack
 			}
-			n.items = slices.Clone(list.items) // which is complete, as it is an argument
+			n.items = slices.Clone(list.items) // a list that is used as an argument is already complete
 		}
 		r.count += len(n.items)
 		if r.count > maxPickledValues {
@@ -577,14 +577,14 @@ func (r *pickleReader) build() error {
 		return errPickleStack
 	}
 	n, ok := r.stack[len(r.stack)-1].(*pickleNode)
-	if !ok || n.kind != pickledURI && n.kind != pickledProxy || n.items != nil {
+	if !ok || (n.kind != pickledURI && n.kind != pickledProxy) || n.items != nil {
 		return errPickleStack
 	}
 	n.items = slices.Clone(state)
 	return nil
 }
 
-// grow counts values and bytes, references written out.
+// grow adds n to the size with references expanded, and fails beyond sizeLimit.
 func (r *pickleReader) grow(n int) error {
 	r.size += n
 	if r.size > r.sizeLimit {
@@ -593,7 +593,7 @@ func (r *pickleReader) grow(n int) error {
 	return nil
 }
 
-// resolve makes the value of what the machine has built, inside of depth containers.
+// resolve converts a stack entry to its final value.  depth is the number of enclosing containers.
 func (r *pickleReader) resolve(v any, depth int) (any, error) {
 	switch v := v.(type) {
 	case *pickleNode:
@@ -638,7 +638,7 @@ func (r *pickleReader) node(n *pickleNode, depth int) (any, error) {
 	return value, err
 }
 
-// value makes the value of a node whose items are made.
+// value builds a node's value from its resolved items.
 func (r *pickleReader) value(kind container, items []any) (any, error) {
 	switch kind {
 	case aList, aTuple, aSet, aFrozenSet:
@@ -658,7 +658,7 @@ func (r *pickleReader) value(kind container, items []any) (any, error) {
 		return nil, errPickleStack
 	}
 	if len(items) != 1 {
-		return nil, errPickleStack // without a state
+		return nil, errPickleStack // the object never got its state
 	}
 	if kind == pickledURI {
 		return uriFromState(items[0])
@@ -700,7 +700,7 @@ func bytesOfPickle(args []any) (any, error) {
 		return b, nil
 	}
 	text, ok := args[0].(string)
-	if !ok || len(args) != 2 || args[1] != "latin1" && args[1] != "latin-1" {
+	if !ok || len(args) != 2 || (args[1] != "latin1" && args[1] != "latin-1") {
 		return nil, errors.New("bytes that are made of something else than text in Latin-1")
 	}
 	b := make([]byte, 0, len(text))
@@ -713,7 +713,7 @@ func bytesOfPickle(args []any) (any, error) {
 	return b, nil
 }
 
-// pickleFormat has no references: what is there twice is written twice.
+// pickleFormat writes no references, so a value that occurs twice is written twice.
 var pickleFormat = format{
 	header: "\x80\x02", footer: ".",
 	none: "N", yes: "\x88", no: "\x89", lacks: "no type for", sets: true,
@@ -823,7 +823,7 @@ func pickleObject(w *writer, d Dict) {
 		}
 		state = slices.Clone(state)
 		state[0] = uri
-		for i := 1; i <= 3; i++ { // Pyro4 adds to them
+		for i := 1; i <= 3; i++ { // these must be sets, because Pyro4 adds to them
 			names, _ := Sequence(state[i])
 			state[i] = Set(names)
 		}
@@ -846,14 +846,14 @@ func writePickledState(w *writer, class string, state any) {
 
 func pickleGlobalName(w *writer, module, name string) { w.raw("c" + module + "\n" + name + "\n") }
 
-// pickleException writes an exception of Pyro or of Python. Others are a PyroError with their class
-// in the text.
+// pickleException writes one of Pyro's or Python's own exceptions.  Any other exception becomes a
+// PyroError with the original class in its text.
 func pickleException(w *writer, class string, fields map[string]any) {
 	args, _ := fields["args"].(Tuple)
 	name, isBuiltin := strings.CutPrefix(class, "builtins.")
 	switch pyro := ExceptionClass(pyro5Class(class)); {
 	case isBuiltin && slices.Contains(python2Exceptions, name):
-		pickleGlobalName(w, "exceptions", name) // which Python 3 knows to be its builtins
+		pickleGlobalName(w, "exceptions", name) // Python 3 maps this module to builtins
 	case isBuiltin && slices.Contains(python3Exceptions, name):
 		pickleGlobalName(w, "builtins", name)
 	case pyro == PyroError || parents[pyro] != "":
@@ -872,8 +872,8 @@ func pickleException(w *writer, class string, fields map[string]any) {
 	w.depth--
 }
 
-// Exceptions of Python whose constructors take any arguments.  Nothing else of its builtins may
-// stand in a pickle in place of an exception, whatever class a method raises.
+// These built-in exceptions have constructors that accept any arguments.  No other built-in may be
+// pickled as an exception, whatever class a method raises, because the reader would call it.
 var (
 	python2Exceptions = []string{"ArithmeticError", "AssertionError", "AttributeError", "BufferError", "EOFError", "Exception", "FloatingPointError", "IOError",
 		"ImportError", "IndexError", "KeyError", "LookupError", "MemoryError", "NameError", "NotImplementedError", "OSError", "OverflowError",

@@ -34,7 +34,7 @@ func Pyro4SerializerByName(name string) (Serializer, bool) {
 const (
 	errorsPrefix        = "Pyro5.errors."
 	errors4Prefix       = "Pyro4.errors."
-	BatchExceptionClass = "Pyro5.core._ExceptionWrapper" // of an exception among the results of a batch
+	BatchExceptionClass = "Pyro5.core._ExceptionWrapper" // wraps an exception among the results of a batch
 	daemonClass         = "Pyro5.server.Daemon"
 )
 
@@ -98,8 +98,8 @@ func pyro4Reduced(v any) any {
 	return changed
 }
 
-// proxyState4 is the state of Pyro4's proxies: they have a timeout, an HMAC key and a number of
-// retries before the serializer, and the handshake before the retries (Pyro4 core.py,
+// proxyState4 converts a proxy's state to Pyro4's form, which ends with the timeout, the HMAC key,
+// the handshake, the number of retries and the serializer (Pyro4 core.py,
 // Proxy.__getstate_for_dict__).
 func proxyState4(s Tuple) Tuple { return Tuple{s[0], s[1], s[2], s[3], 0.0, nil, s[4], 0, s[5]} }
 

@@ -57,7 +57,7 @@ func (s *dictStack) push(key, v any) {
 func (s *dictStack) take(start int, ordered bool) (any, error) {
 	items := (*s)[start:]
 	defer func() {
-		clear(items) // for the garbage collector
+		clear(items) // lets the garbage collector free the values
 		*s = (*s)[:start]
 	}()
 	for i := range items {
@@ -143,7 +143,7 @@ func requestKwargs(v any) (map[string]any, error) {
 		return nil, nil
 	case map[string]any:
 		return v, nil
-	case Dict: // read in order
+	case Dict: // the message was read with Options.Ordered
 		if m, ok := TextItems(v); ok {
 			return m, nil
 		}

@@ -22,7 +22,7 @@ import (
 // writer reaches them.
 func reduce(v any) (any, error) {
 	rv := reflect.ValueOf(v)
-	if !rv.IsValid() || rv.Kind() == reflect.Pointer && rv.IsNil() {
+	if !rv.IsValid() || (rv.Kind() == reflect.Pointer && rv.IsNil()) {
 		return nil, nil
 	}
 	if m, ok := v.(Marshaler); ok {
@@ -57,7 +57,8 @@ func reduce(v any) (any, error) {
 	return nil, limits.ErrTooDeep
 }
 
-// marshalled returns the value that m is sent as, which may be another Marshaler's.
+// marshalled returns the value that m is sent as.  It repeats while the result is itself a
+// Marshaler.
 func marshalled(m Marshaler) (any, error) {
 	for range limits.Depth {
 		v, err := m.MarshalPython()
@@ -73,8 +74,7 @@ func marshalled(m Marshaler) (any, error) {
 	return nil, limits.ErrTooDeep
 }
 
-// marshalText returns the text of a value that has one by encoding.TextMarshaler, itself or its
-// pointer.
+// marshalText returns a value's text if the value, or a pointer to it, is an encoding.TextMarshaler.
 func marshalText(rv reflect.Value) (text string, ok bool, err error) {
 	if base := baseType(rv.Type()); base.PkgPath() == "" || slices.Contains(ownTypes, base) || !rv.CanInterface() {
 		return "", false, nil
@@ -95,7 +95,8 @@ func marshalText(rv reflect.Value) (text string, ok bool, err error) {
 	return string(b), true, err
 }
 
-// reduceKnown is for the structs that stand for something else than a dict of their fields.
+// reduceKnown reduces values with a special encoding, such as time.Time, Marshalers and registered
+// classes.  It returns false for other values.
 func reduceKnown(rv reflect.Value) (any, bool, error) {
 	if !rv.CanInterface() {
 		return nil, false, nil
@@ -133,7 +134,7 @@ func reduceKind(rv reflect.Value) (any, error) {
 		return rv.Bool(), nil
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
 		if rv.Type() == durationType {
-			return time.Duration(rv.Int()).Seconds(), nil // as Python's timedelta
+			return time.Duration(rv.Int()).Seconds(), nil // Python sends a timedelta as seconds too
 		}
 		return rv.Int(), nil
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Uintptr:
@@ -154,7 +155,7 @@ func reduceKind(rv reflect.Value) (any, error) {
 	return nil, fmt.Errorf("%s has no counterpart in Python", rv.Type())
 }
 
-// uintValue returns n as the type in which it is read.
+// uintValue returns n as an int64 if it fits, and otherwise as a *big.Int.
 func uintValue(n uint64) any {
 	if int64(n) >= 0 {
 		return int64(n)
@@ -246,7 +247,7 @@ type Field struct {
 	Index []int
 }
 
-var structFieldCache sync.Map // of reflect.Type to []Field
+var structFieldCache sync.Map // maps reflect.Type to []Field
 
 // Fields returns the exported fields of struct type t, those of embedded structs included, under
 // the names they have on the wire.
@@ -255,7 +256,7 @@ func Fields(t reflect.Type) []Field {
 		return f.([]Field)
 	}
 	var fields []Field
-	var whole [][]int // embedded structs that are one item, or none
+	var whole [][]int // index paths of tagged embedded structs, whose fields are not promoted
 	for _, f := range reflect.VisibleFields(t) {
 		tag := f.Tag.Get("pyro")
 		if slices.ContainsFunc(whole, func(i []int) bool { return len(i) < len(f.Index) && slices.Equal(i, f.Index[:len(i)]) }) {
@@ -264,7 +265,7 @@ func Fields(t reflect.Type) []Field {
 		if f.Anonymous && tag != "" {
 			whole = append(whole, f.Index)
 		}
-		if !f.IsExported() || tag == "-" || f.Anonymous && tag == "" && isStruct(f.Type) {
+		if !f.IsExported() || tag == "-" || (f.Anonymous && tag == "" && isStruct(f.Type)) {
 			continue
 		}
 		if tag == "" {
@@ -289,7 +290,9 @@ func FieldName(s string) string {
 	var b strings.Builder
 	r := []rune(s)
 	for i, c := range r {
-		if i > 0 && unicode.IsUpper(c) && r[i-1] != '_' && (!unicode.IsUpper(r[i-1]) || i+1 < len(r) && unicode.IsLower(r[i+1])) {
+		startsWord := i > 0 && unicode.IsUpper(c) && r[i-1] != '_' &&
+			(!unicode.IsUpper(r[i-1]) || (i+1 < len(r) && unicode.IsLower(r[i+1])))
+		if startsWord {
 			b.WriteByte('_')
 		}
 		b.WriteRune(unicode.ToLower(c))
@@ -297,8 +300,7 @@ func FieldName(s string) string {
 	return b.String()
 }
 
-// reduceKey reduces the key of a dict or the member of a set, and checks that Python can have it
-// there.
+// reduceKey reduces a dict key or a set member, and checks that it is hashable in Python.
 func reduceKey(k any) (any, error) {
 	k, err := reduceScalar(k)
 	if err != nil {
@@ -316,8 +318,8 @@ func reduceScalar(v any) (any, error) {
 	return reduce(v)
 }
 
-// checkHashable says why v, which was reduced or read, cannot be the key of a dict or a member of a
-// set.
+// checkHashable returns an error if v, a reduced or decoded value, cannot be a dict key or a set
+// member.
 func checkHashable(v any) error { return checkHashableAt(v, 0) }
 
 func checkHashableAt(v any, depth int) error {
@@ -423,7 +425,7 @@ func dateOfOrdinal(n int64) (Date, error) {
 	return Date{t.Year(), t.Month(), t.Day()}, nil
 }
 
-// checkDate says why d is no day of Python's calendar.
+// checkDate returns an error unless d is a valid date in the years 1 to 9999.
 func checkDate(d Date) error {
 	t := time.Date(d.Year, d.Month, d.Day, 0, 0, 0, 0, time.UTC)
 	if d.Year < 1 || d.Year > 9999 || t.Year() != d.Year || t.Month() != d.Month || t.Day() != d.Day {

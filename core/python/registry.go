@@ -16,11 +16,11 @@ import (
 // typeRegistry maps registered types to Python classes.  It is immutable: a registration replaces
 // it by a copy.
 type typeRegistry struct {
-	classes    map[string]*classCodec       // by the class that is read
-	types      map[reflect.Type]*classCodec // by the type that is written, without pointers
+	classes    map[string]*classCodec       // keyed by class name, for decoding
+	types      map[reflect.Type]*classCodec // keyed by Go type without pointers, for encoding
 	exceptions map[ExceptionClass]*errorCodec
-	errors     map[reflect.Type]*errorCodec // without pointers
-	values     map[error]ExceptionClass     // errors that are one value, as io.EOF
+	errors     map[reflect.Type]*errorCodec // keyed by Go type without pointers
+	values     map[error]ExceptionClass     // sentinel errors, such as io.EOF
 }
 
 var (
@@ -28,19 +28,19 @@ var (
 	registry   atomic.Pointer[typeRegistry]
 )
 
-// classCodec is a type that travels as an instance of a class.
+// classCodec converts between a Go type and the instances of a Python class.
 type classCodec struct {
 	class  string
-	typ    reflect.Type // as it was registered, and is read
+	typ    reflect.Type // the registered type, which decoding produces
 	encode func(v reflect.Value) (map[string]any, error)
 	decode func(attrs map[string]any) (reflect.Value, error)
 }
 
-// errorCodec is a type of errors that travels as an exception.
+// errorCodec converts between a Go error and the exceptions of a Python class.
 type errorCodec struct {
 	class ExceptionClass
 	typ   reflect.Type
-	value error // instead of typ, if it is one value
+	value error // the sentinel error; set instead of typ
 }
 
 // RegisterClass makes values of T, a struct or a pointer to one, travel as instances of a Python
@@ -71,9 +71,9 @@ func RegisterClass[T any](class string) {
 	registerClass(&classCodec{class: class, typ: typ})
 }
 
-// RegisterClassFuncs is RegisterClass for a T of any kind whose attributes are other than its
-// fields.  encode returns the attributes of a value; decode makes a value of attributes that were
-// read, which it may keep.  Both have to be safe for concurrent use.
+// RegisterClassFuncs is like RegisterClass, for a T of any kind with a custom mapping to attributes.
+// encode returns the attributes of a value.  decode builds a value from attributes, and may retain
+// the map.  Both must be safe for concurrent use.
 func RegisterClassFuncs[T any](class string, encode func(T) (map[string]any, error), decode func(map[string]any) (T, error)) {
 	registerClass(&classCodec{
 		class: class,
@@ -138,7 +138,7 @@ func registerClass(c *classCodec) {
 	})
 }
 
-// isOwnClass reports whether objects of a class travel in a way of their own.
+// isOwnClass reports whether class is one of Pyro's own, which have a fixed encoding.
 func isOwnClass(class string) bool {
 	return class == uriClass || class == proxyClass || strings.HasPrefix(class, errorsPrefix)
 }
@@ -147,7 +147,7 @@ var ownTypes = []reflect.Type{timeType, dateType, durationType, bigIntType, uriT
 	reflect.TypeFor[Set](), reflect.TypeFor[FrozenSet](), reflect.TypeFor[Dict](), classDictType,
 	reflect.TypeFor[ProxyState](), reflect.TypeFor[Kwargs]()}
 
-// isOwnType reports whether values of t travel in a way of their own.
+// isOwnType reports whether t already has a special encoding, and so cannot be registered.
 func isOwnType(t reflect.Type) bool {
 	for _, p := range []reflect.Type{t, reflect.PointerTo(t)} {
 		if p.Implements(reflect.TypeFor[error]()) || p.Implements(reflect.TypeFor[Marshaler]()) || p.Implements(reflect.TypeFor[BytesAppender]()) {
@@ -182,7 +182,7 @@ func registerException(c *errorCodec) {
 	})
 }
 
-// changeRegistry replaces the registry by a copy that change was made to.
+// changeRegistry applies change to a copy of the registry, and then publishes the copy.
 func changeRegistry(change func(*typeRegistry)) {
 	registryMu.Lock()
 	defer registryMu.Unlock()
@@ -229,7 +229,8 @@ func registeredClass(v any) (d Dict, ok bool, err error) {
 	return d, true, err
 }
 
-// asType returns v as a value of type t, which is v's own, or with one pointer more or less.
+// asType converts v to type t by adding or removing at most one pointer.  It returns false if it
+// cannot.
 func asType(t reflect.Type, v reflect.Value) (reflect.Value, bool) {
 	switch {
 	case v.Type() == t:
@@ -300,8 +301,8 @@ func classRead(c ClassDict) any {
 	return v.Interface()
 }
 
-// convertClass stores an object in dst if its class is registered with a function that makes values
-// of dst's type.  done is false if that is not so.
+// convertClass decodes an object into dst, if RegisterClassFuncs has registered its class for dst's
+// type.  Otherwise done is false.
 func convertClass(dst reflect.Value, c ClassDict, depth int) (done bool, err error) {
 	r := registry.Load()
 	if r == nil {
@@ -349,8 +350,8 @@ func registeredError(err error) *Exception {
 	return e
 }
 
-// exception searches err, a part of the chain of whole, and what err wraps. done is true if the
-// search is over.
+// exception searches the chain of err for a registered error.  whole is the outermost error, which
+// supplies the text.  done is true if the search is over.
 func (r *typeRegistry) exception(err, whole error) (e *Exception, done bool) {
 	if _, ok := err.(*Exception); ok || err == nil {
 		return nil, ok

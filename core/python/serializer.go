@@ -32,7 +32,7 @@ type MsgpackMarshaler interface {
 // AppendRequest and AppendValue return dst as it was with an error if the format cannot express a
 // value.
 type Serializer interface {
-	ID() uint8    // on the wire
+	ID() uint8    // the serializer's id on the wire
 	Name() string // "serpent", "marshal", "json", "msgpack", "xml"
 	AppendRequest(dst []byte, r Request) ([]byte, error)
 	ParseRequest(data []byte) (Request, error)
@@ -40,8 +40,8 @@ type Serializer interface {
 	ParseValue(data []byte) (any, error)
 }
 
-// serializers has a row for each format that a name or an id on the wire stands for. Those of Pyro5
-// come first. [Pickle] is for protocol 48 alone.
+// serializers lists the formats that can be looked up by name or id, with Pyro5's four first.
+// [Pickle] is missing, because only protocol 48 has it.
 var serializers = [...]Serializer{
 	Serpent{},
 	Marshal{},
@@ -50,7 +50,7 @@ var serializers = [...]Serializer{
 	XML{},
 }
 
-// Serializers returns those of Pyro5.
+// Serializers returns Pyro5's four serializers.
 func Serializers() []Serializer { return slices.Clone(serializers[:4]) }
 
 // SerializerByName returns "serpent", "marshal", "json" or "msgpack", which Pyro5 has, or "xml",

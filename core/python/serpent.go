@@ -46,7 +46,7 @@ var serpentFormat = format{
 	header: serpentHeader,
 	none:   "None", yes: "True", no: "False", ellipsis: "...", sets: true,
 	comma: ",", colon: ":",
-	request: [5]string{"(", ",", ",", ",", ")"}, args: aTuple, batch: aList, // as Pyro5 does
+	request: [5]string{"(", ",", ",", ",", ")"}, args: aTuple, batch: aList, // matches Pyro5's output
 	parts: serpentParts{},
 }
 
@@ -59,7 +59,7 @@ func (serpentParts) date(w *writer, d Date)       { w.iso(isoDate(d)) }
 
 func (serpentParts) float(w *writer, f float64) {
 	switch {
-	case math.IsNaN(f): // there is no literal
+	case math.IsNaN(f): // Python has no literal for NaN
 		w.nest(2)
 		w.raw("{'__class__':'float','value':'nan'}")
 	case math.IsInf(f, 1):
@@ -86,8 +86,8 @@ func (p serpentParts) complex(w *writer, c complex128) {
 	w.raw("j)")
 }
 
-// bytes writes the dict that serpent makes of bytes; with BytesRepr, or where a dict cannot be, a
-// literal.
+// bytes writes b as serpent's base64 dict.  It writes a bytes literal instead if BytesRepr is set,
+// or inside a key or a set, where a dict is not allowed.
 func (serpentParts) bytes(w *writer, b []byte) {
 	if w.BytesRepr || w.hashed > 0 {
 		w.buf = appendByteLiteral(w.buf, b)
@@ -136,7 +136,7 @@ func (serpentParts) text(w *writer, s string) {
 	w.buf = append(w.buf, quote)
 	for len(s) > 0 {
 		r, n := utf8.DecodeRuneInString(s)
-		if r == utf8.RuneError && n == 1 { // validText left but one reason
+		if r == utf8.RuneError && n == 1 { // after validText, this can only be a lone surrogate
 			r, n = rune(s[1]&0x3f)<<6|rune(s[2]&0x3f)|0xd000, 3
 		}
 		w.buf = appendSerpentChar(w.buf, r, quote)
@@ -188,7 +188,7 @@ func (serpentParts) open(w *writer, c container, n int) {
 		w.fail(errors.New("serpent cannot express frozenset as the key of a dict or in a set"))
 	case c == aList:
 		w.raw("[")
-	case c == aTuple, isSet && n == 0: // there is no empty set
+	case c == aTuple, isSet && n == 0: // Python has no literal for an empty set
 		w.raw("(")
 	default:
 		w.raw("{")
@@ -211,9 +211,9 @@ func (serpentParts) end(w *writer, c container, n, start int) {
 	}
 }
 
-// looksComplex reports whether serpent for Java and .NET would take the rest of a tuple for that of
-// a complex number: it does if a j is in front of the first closing parenthesis, even in a text,
-// unless the line ends before that (Parser.java, parseCompound).
+// looksComplex reports whether serpent for Java and .NET would mistake a tuple for a complex number.
+// It does if a j precedes the first closing parenthesis on the same line, even inside a string
+// (Parser.java, parseCompound).  rest is the tuple without its opening parenthesis.
 func looksComplex(rest []byte) bool {
 	n := bytes.IndexByte(rest, ')')
 	for n > 0 && rest[n-1] == ' ' {

@@ -275,7 +275,8 @@ func (r serpentReader) set(v any, depth int) (any, error) {
 	}
 }
 
-// next reads what comes after an item: the end, perhaps after a comma, or a comma.
+// next consumes the comma after an item, the closing bracket end, or both.  done reports that it
+// reached end.
 func (r serpentReader) next(end byte) (done bool, err error) {
 	r.blanks()
 	if r.accept(end) {
@@ -288,7 +289,8 @@ func (r serpentReader) next(end byte) (done bool, err error) {
 	return r.accept(end), nil
 }
 
-// serpentClass turns the dicts that serpent writes for numbers without a literal into these.
+// serpentClass decodes the class dicts that serpent writes for NaN, and for complex numbers that
+// contain it.  It returns other values unchanged.
 func serpentClass(v any) any {
 	c, ok := v.(ClassDict)
 	if !ok {
@@ -317,7 +319,7 @@ func (r serpentReader) name() (any, error) {
 	if q := r.at(n); q == '\'' || q == '"' {
 		return r.strings()
 	}
-	switch string(name[:min(n, 8)]) { // all are shorter
+	switch string(name[:min(n, 8)]) { // every known name has fewer than 8 bytes
 	case "":
 		return nil, r.unexpected()
 	case "None":
@@ -346,7 +348,7 @@ func (r serpentReader) emptySet() (any, error) {
 }
 
 func isNameByte(c byte) bool {
-	return c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || isDigit(c) || c >= utf8.RuneSelf
+	return c == '_' || ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || isDigit(c) || c >= utf8.RuneSelf
 }
 
 func (r serpentReader) number() (any, error) {
@@ -384,7 +386,7 @@ func (r serpentReader) number() (any, error) {
 	return complex(0, f), nil
 }
 
-// serpentInt is an integer without a sign; zeros in front are only allowed for zero.
+// serpentInt parses an unsigned decimal integer.  As in Python, only zero may have leading zeros.
 func serpentInt(digits []byte) (any, error) {
 	if digits[0] == '0' && len(bytes.Trim(digits, "0")) > 0 {
 		return nil, fmt.Errorf("%s is no number: zeros in front", excerpt(digits))
@@ -416,7 +418,7 @@ func (r serpentReader) based() (any, error) {
 	if len(text) > 2*maxIntBits {
 		return nil, errIntTooLong
 	}
-	n, ok := new(big.Int).SetString(string(text), 0) // its syntax is Python's
+	n, ok := new(big.Int).SetString(string(text), 0) // with base 0, Go's syntax matches Python's
 	if !ok {
 		return nil, fmt.Errorf("%s is no number", excerpt(text))
 	}
@@ -426,7 +428,7 @@ func (r serpentReader) based() (any, error) {
 	return intValue(n), nil
 }
 
-// strings reads string literals, which are one if nothing is between them.
+// strings reads adjacent string literals, and concatenates them as Python does.
 func (r serpentReader) strings() (any, error) {
 	r.text = r.text[:0]
 	isBytes, err := r.literal()
@@ -468,7 +470,7 @@ func (r serpentReader) literal() (isBytes bool, err error) {
 	for r.at(0) != '\'' && r.at(0) != '"' {
 		r.pos++
 	}
-	switch strings.ToLower(string(r.data[start:min(r.pos, start+3)])) { // all are shorter
+	switch strings.ToLower(string(r.data[start:min(r.pos, start+3)])) { // a valid prefix has at most 2 bytes
 	case "", "u":
 	case "r":
 		raw = true

@@ -18,9 +18,9 @@ import (
 type textReader struct {
 	data  []byte
 	pos   int
-	count int       // of values so far
-	list  []any     // of the lists that are not complete; nested ones share it
-	items dictStack // of the dicts that are not complete
+	count int       // values read so far
+	list  []any     // stack of the items of all unfinished lists
+	items dictStack // stack of the items of all unfinished dicts
 	text  []byte    // the string that is being read, if it has escapes
 
 	ordered bool // see Options
@@ -44,7 +44,7 @@ func (r *textReader) free() {
 	textReaders.Put(r)
 }
 
-// at returns the byte at pos+i; 0, which no text contains, beyond the end.
+// at returns the byte at pos+i.  Beyond the end it returns 0, which no valid text contains.
 func (r *textReader) at(i int) byte {
 	if r.pos+i < len(r.data) {
 		return r.data[r.pos+i]
@@ -61,7 +61,7 @@ func (r *textReader) accept(c byte) bool {
 	return true
 }
 
-// one counts a value.
+// one counts one more value, and fails beyond limits.Values.
 func (r *textReader) one() error {
 	r.count++
 	if r.count > limits.Values {
@@ -70,7 +70,7 @@ func (r *textReader) one() error {
 	return nil
 }
 
-// takeList removes the items from start on and returns a slice of their own.
+// takeList pops r.list[start:], and returns a copy of it.
 func (r *textReader) takeList(start int) []any {
 	items := make([]any, len(r.list)-start)
 	copy(items, r.list[start:])
@@ -79,7 +79,7 @@ func (r *textReader) takeList(start int) []any {
 	return items
 }
 
-// checkText says why data cannot be read as text at all.
+// checkText returns an error unless data is valid UTF-8.
 func checkText(data []byte) error {
 	if !utf8.Valid(data) {
 		return limits.ErrNotUTF8
@@ -87,7 +87,7 @@ func checkText(data []byte) error {
 	return nil
 }
 
-// onlyASCII reports whether a text has no other characters.
+// onlyASCII reports whether s has only ASCII characters.
 func onlyASCII(s string) bool {
 	for i := range len(s) {
 		if s[i] >= utf8.RuneSelf {
@@ -100,7 +100,7 @@ func onlyASCII(s string) bool {
 // excerpt quotes the beginning of b for an error text.
 func excerpt(b []byte) string { return strconv.Quote(string(b[:min(len(b), 40)])) }
 
-// unexpected describes what is at the position of r.
+// unexpected returns the error for an unexpected character, or end of input, at r.pos.
 func (r *textReader) unexpected() error {
 	if r.pos >= len(r.data) {
 		return limits.ErrTruncated
@@ -114,10 +114,10 @@ func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 // atExponent reports whether the exponent of a number comes next.
 func (r *textReader) atExponent() bool {
 	sign := r.at(1)
-	return r.at(0)|0x20 == 'e' && (isDigit(sign) || (sign == '+' || sign == '-') && isDigit(r.at(2)))
+	return r.at(0)|0x20 == 'e' && (isDigit(sign) || ((sign == '+' || sign == '-') && isDigit(r.at(2))))
 }
 
-// hex returns the number of n hexadecimal digits, which it skips.
+// hex consumes n hexadecimal digits, and returns their value.
 func (r *textReader) hex(n int) (rune, error) {
 	if len(r.data)-r.pos < n {
 		return 0, limits.ErrTruncated
@@ -130,7 +130,7 @@ func (r *textReader) hex(n int) (rune, error) {
 	return rune(v), nil
 }
 
-// parseFloat is Python's float of a literal: what is too large is an infinity.
+// parseFloat parses a float literal.  As in Python, a value that is too large becomes an infinity.
 func parseFloat(text []byte) (float64, error) {
 	f, err := strconv.ParseFloat(string(text), 64)
 	if err != nil && !errors.Is(err, strconv.ErrRange) {
@@ -165,8 +165,8 @@ func isoTime(t time.Time) (string, error) {
 	return t.Format("2006-01-02T15:04:05.000000-07:00"), nil
 }
 
-// wholeMinutes returns t in a zone whose offset the text of a time can express: that of t, or else
-// UTC.
+// wholeMinutes returns t in UTC if its zone offset has seconds, which the text formats cannot
+// express.  Otherwise it returns t unchanged.
 func wholeMinutes(t time.Time) time.Time {
 	if _, offset := t.Zone(); offset%60 != 0 {
 		return t.UTC()

@@ -13,8 +13,8 @@ import (
 
 const fractionClass = "fractions.Fraction"
 
-// convertTextual stores the text of such an object in dst. done is false if the class is another
-// one, or dst cannot take a text.
+// convertTextual stores the text form of c in dst.  done is false if the class has no known text
+// form, or dst cannot take text.
 func convertTextual(dst reflect.Value, c ClassDict, depth int) (done bool, err error) {
 	if dst.Kind() != reflect.String && !(dst.CanAddr() && reflect.PointerTo(dst.Type()).Implements(textUnmarshalerType)) {
 		return false, nil
@@ -26,8 +26,8 @@ func convertTextual(dst reflect.Value, c ClassDict, depth int) (done bool, err e
 	return true, convertValue(dst, text, depth)
 }
 
-// textOfClass returns what Python's str makes of an object; false if its class is none of those
-// that are known here.
+// textOfClass returns Python's str() of a fraction, or of an IP address or network.  ok is false for
+// other classes.
 func textOfClass(c ClassDict) (text string, ok bool, err error) {
 	module, name, _ := strings.Cut(c.Class, ".")
 	switch {

@@ -34,15 +34,15 @@ const (
 	ProtocolObject = "PYRO"
 	protocolName   = "PYRONAME"
 	protocolMeta   = "PYROMETA"
-	protocolLocal  = "PYROLOC" // of references alone
+	protocolLocal  = "PYROLOC" // valid only in a Reference
 )
 
 // unixPrefix begins the location of a unix socket.
 const unixPrefix = "./u:"
 
-// ParseURI parses a URI as Pyro5 does, apart from what Pyro5 reads by accident: a port has to be a
-// number from 0 to 65535, a host must not be empty, and nothing may follow an IPv6 address but a
-// port.  The error is a PyroError with Pyro5's text.
+// ParseURI parses a URI as Pyro5 does, but rejects forms that Pyro5 accepts only by accident.  A
+// port must be a number from 0 to 65535, a host must not be empty, and only a port may follow an
+// IPv6 address.  The error is a PyroError with Pyro5's text.
 func ParseURI(s string) (URI, error) {
 	if object, host, port := splitUsual(s); port > 0 {
 		return URI{Protocol: ProtocolObject, Object: object, Host: host, Port: port}, nil
@@ -50,8 +50,8 @@ func ParseURI(s string) (URI, error) {
 	return parseAny(s)
 }
 
-// splitUsual splits PYRO:object@host:port in plain ASCII.  Nearly all URIs are of that form, and
-// lists have thousands.  The port is 0 for anything else.
+// splitUsual is the fast path of ParseURI, for PYRO:object@host:port in plain ASCII.  Nearly all
+// URIs have that form, and a list may hold thousands.  The port is 0 for any other form.
 func splitUsual(s string) (object, host string, port int) {
 	s, ok := strings.CutPrefix(s, ProtocolObject+":")
 	at, colon := strings.IndexByte(s, '@'), len(s)-1
@@ -103,8 +103,8 @@ func parseAny(s string) (URI, error) {
 //
 //	(?P<protocol>[Pp][Yy][Rr][Oo][a-zA-Z]*):(?P<object>\S+?)(@(?P<location>.+))?$
 //
-// The object is the shortest run without blanks that leaves a location, or nothing, behind it; so
-// it has at least one character.
+// The object is the shortest non-empty run without white space that is followed by "@" and a
+// location, or by the end of the text.
 func splitURI(s string) (protocol, object, location string, err error) {
 	protocol, rest, ok := strings.Cut(s, ":")
 	switch {
@@ -146,8 +146,7 @@ func sortTags(s string) string {
 	return strings.Join(slices.Compact(tags), ",")
 }
 
-// parseLocation sets Socket, or Host and Port; a negative default port means that one has to be
-// given.
+// parseLocation sets Socket, or Host and Port.  A negative defaultPort makes the port mandatory.
 func (u *URI) parseLocation(s string, defaultPort int) error {
 	if path, ok := strings.CutPrefix(s, unixPrefix); ok {
 		if path == "" || strings.ContainsRune(path, ':') {
@@ -190,7 +189,7 @@ func splitHost(s string) (host, port string, err error) {
 	host, rest, _ := strings.Cut(s[1:], "]")
 	port, hasPort := strings.CutPrefix(rest, ":")
 	addr, err := netip.ParseAddr(host)
-	if err != nil || !addr.Is6() || addr.Zone() != "" || rest != "" && !hasPort {
+	if err != nil || !addr.Is6() || addr.Zone() != "" || (rest != "" && !hasPort) {
 		return "", "", PyroError.New("invalid ipv6 address: the part between brackets must be a numeric ipv6 address")
 	}
 	return host, port, nil
@@ -201,7 +200,7 @@ func (u URI) String() string {
 	if u == (URI{}) {
 		return ""
 	}
-	if u.Socket == "" && u.Host != "" && strings.IndexByte(u.Host, ':') < 0 { // with one allocation
+	if u.Socket == "" && u.Host != "" && strings.IndexByte(u.Host, ':') < 0 { // fast path with one allocation
 		var digits [8]byte
 		return u.Protocol + ":" + u.Object + "@" + u.Host + ":" + string(strconv.AppendInt(digits[:0], int64(u.Port), 10))
 	}
@@ -247,18 +246,18 @@ type Reference struct {
 	Locations []string // host:port or ./u:path each; empty if none was given
 }
 
-// ParseReference parses every form of ParseURI and those above.  "//" after the protocol always
-// begins a form of the article, and PYROLOC, a name that the daemon itself knows, becomes PYRO with
-// the name as object id.  Blanks around the whole and around each location are dropped, and so is a
-// location that was already there.
+// ParseReference parses every form that ParseURI accepts, and the forms listed at [Reference]. "//"
+// after the protocol always selects the syntax of the Pyro article.  PYROLOC becomes PYRO, with the
+// name as the object id.  Duplicate locations are dropped, as is white space around the text and
+// around each location.
 func ParseReference(s string) (Reference, error) {
 	s = strings.TrimSpace(s)
 	r, err := parseReference(s)
 	if err != nil {
 		return Reference{}, err
 	}
-	// An article form can hold an object that the short form cannot ("PYRO://h:1/a b"): it could
-	// not be passed on.
+	// The article's syntax allows object ids that the short form cannot express ("PYRO://h:1/a b").
+	// They are rejected, because the reference would not survive a round trip through String.
 	if again, err := parseReference(r.String()); err != nil || !again.equal(r) {
 		return Reference{}, PyroError.New("invalid uri (object %q)", r.Object)
 	}
@@ -309,7 +308,7 @@ func newReference(protocol, object, locations string) (Reference, error) {
 	default:
 		return Reference{}, PyroError.New("invalid uri (protocol)")
 	}
-	if r.Object == "" || protocol == ProtocolObject && locations == "" {
+	if r.Object == "" || (protocol == ProtocolObject && locations == "") {
 		return Reference{}, PyroError.New("invalid uri")
 	}
 	if locations == "" {
@@ -328,8 +327,8 @@ func newReference(protocol, object, locations string) (Reference, error) {
 	return r, nil
 }
 
-// URIs returns one URI per location, or a single one without a location.  A location that is not
-// what [ParseReference] leaves there becomes the host of its URI, so that connecting reports it.
+// URIs returns one URI per location, or a single URI if there is no location.  An invalid location
+// becomes the host of its URI, so that the connect reports the error.
 func (r Reference) URIs() []URI {
 	if len(r.Locations) == 0 {
 		return []URI{{Protocol: r.Protocol, Object: r.Object}}

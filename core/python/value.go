@@ -32,12 +32,12 @@ import "time"
 // Sets and tuples become lists in json and msgpack; serpent turns bytes into a dict of base64 text,
 // which [Convert] undoes when a []byte is asked for.
 //
-// An error is written as the *[Exception] that it is or wraps, else with its text as the
-// [ExceptionClass] that it wraps, as a builtins.TimeoutError if it is context.DeadlineExceeded, and
-// as a builtins.RuntimeError otherwise: the same whether a method returns it as its error or as a
-// value.
+// An error is written the same way whether a method returns it as its error or as a value.  If it is
+// or wraps an *[Exception], that is sent.  Otherwise its text is sent as the [ExceptionClass] that
+// it wraps, as a builtins.TimeoutError for context.DeadlineExceeded, or else as a
+// builtins.RuntimeError.
 
-// Marshaler is a value that is sent as another one.
+// Marshaler is implemented by types that supply another value to be sent in their place.
 type Marshaler interface {
 	// MarshalPython returns the value to send: one that serializers take.
 	MarshalPython() (any, error)
@@ -57,7 +57,7 @@ type Tuple []any
 // Set is a Python set.  Its members are in the order of the message, duplicates included.
 type Set []any
 
-// FrozenSet is a Python frozenset, in the same way.
+// FrozenSet is a Python frozenset.  As in a [Set], its members are in the order of the message.
 type FrozenSet []any
 
 // Pair is one item of a [Dict].

@@ -15,31 +15,32 @@ import (
 
 // format describes a format to the writer.
 type format struct {
-	header, footer string // of a message
+	header, footer string // text before and after each message
 
 	none, yes, no string
-	ellipsis      string // empty if there is none
-	lacks         string // the error for a type that there is none for, up to its name
+	ellipsis      string // empty if the format has no Ellipsis
+	lacks         string // error text for an unsupported type; the type's name is appended
 
-	comma, colon string // between two items, and between the key and the value of a dict
-	sets         bool   // there are sets; otherwise they are lists
+	comma, colon string // separators between items, and between a key and its value
+	sets         bool   // the format has sets; otherwise they are written as lists
 
-	request     [5]string // what is before, between and after the four parts of a request
-	args, batch container // what the arguments of a request are in, and the calls of a batch
+	request     [5]string // text before, between and after the four parts of a request
+	args, batch container // container types for a request's arguments and a batch's calls
 
 	parts
 
-	// own writes a value that knows the format by itself; false if v is none. It may be nil.
+	// own, if not nil, writes a value that encodes itself in this format.  It returns false for
+	// other values.
 	own func(w *writer, v any) bool
-	// object writes the dict that stands for an object. If it is nil, that is written as any other.
+	// object writes the dict that represents an object.  If it is nil, that is written as an
+	// ordinary dict.
 	object func(*writer, Dict)
 }
 
-// parts write single values, and what is around the items of a container. Errors go to
-// [writer.fail].
+// parts encodes scalars and the delimiters of containers.  Errors go to [writer.fail].
 type parts interface {
 	int(w *writer, n int64)
-	bigInt(w *writer, n *big.Int) // beyond int64
+	bigInt(w *writer, n *big.Int) // n does not fit into an int64
 	float(w *writer, f float64)
 	complex(w *writer, c complex128)
 	text(w *writer, s string)
@@ -47,10 +48,10 @@ type parts interface {
 	time(w *writer, t time.Time)
 	date(w *writer, d Date)
 
-	// key writes the key of a dict or the member of a set, which Python can have there.
+	// key writes a dict key or a set member, which is known to be hashable.
 	key(w *writer, k any)
 
-	// open begins a container of n items. end ends it; it began at start in the buffer.
+	// open begins a container of n items, and end closes it.  start is its offset in the buffer.
 	open(w *writer, c container, n int)
 	end(w *writer, c container, n, start int)
 }
@@ -71,15 +72,16 @@ var containerNames = [...]string{"list", "tuple", "set", "frozenset", "dict"}
 // writer walks over a value and appends it to buf.
 type writer struct {
 	buf    []byte
-	err    error // the first one, which ends the walk
-	depth  int   // how many containers are around the value
-	hashed int   // how many keys and members of sets are around it, for formats that care
+	err    error // the first error, which ends the traversal
+	depth  int   // number of enclosing containers
+	hashed int   // number of enclosing dict keys and set members; only serpent counts them
 	format *format
 	parts  parts
 	Options
 }
 
-// Formats are called through an interface, so a writer cannot be on the stack.
+// writers pools the writers, which escape to the heap because formats are called through an
+// interface.
 var writers = sync.Pool{New: func() any { return new(writer) }}
 
 func newWriter(dst []byte, f *format, o Options) *writer {
@@ -97,19 +99,19 @@ func (w *writer) message(dst []byte, name string) ([]byte, error) {
 	} else {
 		err = fmt.Errorf("core: %s: %w", name, err)
 	}
-	*w = writer{} // which holds on to nothing
+	*w = writer{} // drops all references before w is pooled
 	writers.Put(w)
 	return dst, err
 }
 
-// appendValue is the method AppendValue of the serializer with that name.
+// appendValue implements Serializer.AppendValue.  name appears in errors.
 func (f *format) appendValue(dst []byte, v any, name string, o Options) ([]byte, error) {
 	w := newWriter(dst, f, o)
 	w.value(v)
 	return w.message(dst, name)
 }
 
-// appendRequest is the method AppendRequest of the serializer with that name.
+// appendRequest implements Serializer.AppendRequest.  name appears in errors.
 func (f *format) appendRequest(dst []byte, r Request, name string, o Options) ([]byte, error) {
 	w := newWriter(dst, f, o)
 	w.request(r)
@@ -117,7 +119,7 @@ func (f *format) appendRequest(dst []byte, r Request, name string, o Options) ([
 }
 
 func (w *writer) raw(s string) {
-	if len(s) == 1 { // as most marks, for which a copy is dear
+	if len(s) == 1 { // most delimiters are one byte, which is cheaper to append than a string
 		w.buf = append(w.buf, s[0])
 	} else if s != "" {
 		w.buf = append(w.buf, s...)
@@ -238,7 +240,7 @@ func (w *writer) other(v any) {
 	w.value(v)
 }
 
-// open begins a container of n items, which w.end ends. It returns where that begins.
+// open begins a container of n items, and returns its offset, which the caller passes to w.end.
 func (w *writer) open(c container, n int) (start int) {
 	start = len(w.buf)
 	w.parts.open(w, c, n)
@@ -263,7 +265,7 @@ func (w *writer) nest(n int) {
 	}
 }
 
-// comma writes what stands before item i.
+// comma writes the separator before item i, unless that is the first.
 func (w *writer) comma(i int) {
 	if i > 0 {
 		w.raw(w.format.comma)

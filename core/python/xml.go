@@ -22,13 +22,13 @@ import (
 //
 //	<tuple><str>text</str><int>5</int><dict><str>key</str><list><none/><true/></list></dict></tuple>
 //
-// No Python knows it: it is for Go programs whose messages people or other tools should read.
-// Every type of docs/values.md keeps its type, and times their zone and nanoseconds.  A reader
-// refuses all of XML but elements, text, comments and character references: in particular document
-// types, and with them entities.
+// Python does not support this format.  It is for Go programs whose messages people or other tools
+// should read.  Every type of docs/values.md keeps its type, and times keep their zone and
+// nanoseconds.  The parser accepts only elements, text, comments and character references.  In
+// particular it rejects document types, and so entities.
 type XML struct{ Options }
 
-// xmlID is the serializer's id on the wire, which Pyro has not given to another.
+// xmlID is the serializer's id on the wire.  No serializer of Pyro uses that number.
 const xmlID = 88
 
 const xmlBase64 = "base64" // the value of attribute xmlEncoding
@@ -144,7 +144,7 @@ func (xmlParts) end(w *writer, c container, _, _ int) { w.raw("</" + containerNa
 
 type xmlReader struct {
 	dec   *xml.Decoder
-	count int // of values so far
+	count int // values read so far
 	items dictStack
 
 	ordered bool // see Options
@@ -172,7 +172,8 @@ func (r *xmlReader) document() (any, error) {
 		return nil, err
 	}
 	for {
-		switch token, err := r.dec.Token(); {
+		token, err := r.dec.Token()
+		switch {
 		case errors.Is(err, io.EOF):
 			return v, nil
 		case err != nil:
@@ -202,7 +203,7 @@ func (r *xmlReader) next() (*xml.StartElement, error) {
 	}
 }
 
-// token returns a token of a kind that is allowed.
+// token returns the next token.  It rejects document types and processing instructions.
 func (r *xmlReader) token() (xml.Token, error) {
 	token, err := r.dec.Token()
 	if errors.Is(err, io.EOF) {
@@ -227,14 +228,14 @@ func isXMLBlank(token xml.Token) bool {
 	return false
 }
 
-// value reads an element that began, and is inside of depth containers.
+// value reads the element that start opens.  depth is the number of enclosing containers.
 func (r *xmlReader) value(start xml.StartElement, depth int) (any, error) {
 	r.count++
 	if r.count > limits.Values {
 		return nil, limits.ErrTooMany
 	}
 	encoded := len(start.Attr) == 1 && start.Name.Local == "str" && start.Attr[0] == xml.Attr{Name: xml.Name{Local: xmlEncoding}, Value: xmlBase64}
-	if start.Name.Space != "" || len(start.Attr) > 0 && !encoded {
+	if start.Name.Space != "" || (len(start.Attr) > 0 && !encoded) {
 		return nil, fmt.Errorf("element %.40q has attributes or a name space", start.Name.Local)
 	}
 	if i := slices.Index(containerNames[:], start.Name.Local); i >= 0 {
