@@ -1,9 +1,8 @@
-// Package re matches regular expressions as Python's module re writes them.
+// Package re matches regular expressions in the syntax of Python's module re.
 //
-// They are translated for Go's engine, whose time is linear in the text: no expression can stop a
-// server that takes it from strangers.  The price is the constructs that need more than that,
-// look-around and back-references above all, which are refused.  Of the rest only \b and \B differ,
-// which see letters of ASCII only.
+// Expressions are translated for Go's engine, which runs in linear time, so an untrusted expression
+// cannot hang a server.  Constructs that need backtracking are rejected, above all look-around and
+// back-references.  The only other difference is that \b and \B know only ASCII letters.
 package re
 
 import (
@@ -20,8 +19,8 @@ import (
 
 const (
 	maxPatternBytes = 4096
-	maxClassesBytes = 256 << 10 // of the translation: a complement is 11 KB
-	maxInstructions = 10_000    // of the compiled program
+	maxClassesBytes = 256 << 10 // limits the translated expression; a class like \W takes 11 KB
+	maxInstructions = 10_000    // limits the compiled program
 )
 
 // Pattern matches the beginning of a text, as Python's re.match.  It is safe for concurrent use.
@@ -34,13 +33,13 @@ func (p *Pattern) Match(text string) bool { return p.re.MatchString(text) }
 type Options struct {
 	// IgnoreCase is Python's re.IGNORECASE: letters match as strings.EqualFold compares them.
 	IgnoreCase bool
-	// MaxInstructions bounds the compiled program; a match takes time in proportion to that and to
-	// the text.  Zero means 10,000, which is the most.
+	// MaxInstructions limits the size of the compiled program.  A match takes time proportional to
+	// that size and to the length of the text.  Zero means 10,000, which is also the maximum.
 	MaxInstructions int
 }
 
-// Compile translates an expression.  The error is one line that says what is wrong with it, in
-// Python's words where Python has some, and does not repeat the whole of it.
+// Compile translates and compiles an expression.  An error is one line, uses Python's wording where
+// possible, and does not quote the whole expression.
 func Compile(expr string) (*Pattern, error) { return Options{}.Compile(expr) }
 
 // Compile is the function [Compile] with options.
@@ -107,21 +106,21 @@ func translate(expr string, global flags) (string, error) {
 	return t.out.String(), nil
 }
 
-// flags are those of Python's that change the translation; the others are handed on.
+// flags holds the Python flags that affect the translation.  Other flags are passed on to Go.
 type flags struct {
 	ascii, fold, multiline bool
-	start                  int // of the group that they hold in
+	start                  int // position of the group that the flags apply to
 }
 
 type translator struct {
 	in     []rune
 	pos    int
-	start  int // of the construct that is being read
+	start  int // position of the construct being read
 	out    strings.Builder
-	scopes []flags // of the groups that are open, the innermost last
-	begin  int     // where the flags for the whole expression end
-	atom   bool    // what was read last can be repeated
-	repeat bool    // what was read last was a repetition
+	scopes []flags // flags of each open group, the innermost last
+	begin  int     // position after the global flags
+	atom   bool    // the previous construct can be repeated
+	repeat bool    // the previous construct was a repetition
 }
 
 func (t *translator) end() bool     { return t.pos >= len(t.in) }
@@ -173,7 +172,7 @@ func (t *translator) next() error {
 	case '$':
 		t.dollar()
 	case '|':
-		t.assert("|") // that is not repeated either
+		t.assert("|") // like an assertion, | cannot be repeated
 	case '^':
 		t.assert("^")
 	case '.':
@@ -184,13 +183,13 @@ func (t *translator) next() error {
 	return nil
 }
 
-// write adds something that can be repeated.
+// write emits an atom, which a repetition may follow.
 func (t *translator) write(s string) {
 	t.out.WriteString(s)
 	t.atom, t.repeat = true, false
 }
 
-// assert adds something that matches a place, which Python does not repeat.
+// assert emits a zero-width assertion, which Python does not allow to be repeated.
 func (t *translator) assert(s string) {
 	t.out.WriteString(s)
 	t.atom, t.repeat = false, false
@@ -225,7 +224,7 @@ func (t *translator) repetition(op string) error {
 	return nil
 }
 
-// lazy is the ? after a repetition; nothing more can follow that.
+// lazy translates the ?  that makes a repetition lazy.  No further repetition may follow.
 func (t *translator) lazy() error {
 	t.out.WriteByte('?')
 	t.atom, t.repeat = false, false
@@ -235,7 +234,7 @@ func (t *translator) lazy() error {
 	return nil
 }
 
-// braces is {n}, {n,}, {n,m} or {,m}; anything else is itself.
+// braces translates {n}, {n,}, {n,m} or {,m}.  Any other brace is a literal.
 func (t *translator) braces() error {
 	from := t.pos
 	low := t.digits()
@@ -244,7 +243,7 @@ func (t *translator) braces() error {
 	if comma {
 		high = t.digits()
 	}
-	if low == "" && !comma || !t.accept("}") {
+	if (low == "" && !comma) || !t.accept("}") {
 		t.pos = from
 		t.literal('{')
 		return nil
@@ -267,7 +266,7 @@ func (t *translator) digits() string {
 	return string(t.in[from:t.pos])
 }
 
-// open is everything that begins with a parenthesis.
+// open translates a construct that begins with a parenthesis.
 func (t *translator) open() error {
 	if t.accept("?#") {
 		return t.comment()
@@ -309,7 +308,7 @@ func (t *translator) comment() error {
 	return errors.New("missing ), unterminated comment")
 }
 
-// named is (?P<name>…).  The name matters to nobody, so the group is an ordinary one, which allows
+// named translates (?P<name>…) to an unnamed group.  The name is never used, and dropping it allows
 // every name that Python does.
 func (t *translator) named() error {
 	from := t.pos
@@ -336,7 +335,7 @@ func isIdentifier(s string) bool {
 	return s != ""
 }
 
-// flags is (?aims), for the whole expression, or (?aims-ims:…), for a group.
+// flags translates (?aims), for the whole expression, or (?aims-ims:…), for a group.
 func (t *translator) flags() error {
 	f := *t.scope()
 	var on, off string
@@ -399,7 +398,7 @@ func (t *translator) globalFlags(f flags, on string, set bool) error {
 	return nil
 }
 
-// escape is a backslash outside of brackets.
+// escape translates an escape sequence outside of brackets.
 func (t *translator) escape() error {
 	switch r := t.take(); r {
 	case 'A':
@@ -431,7 +430,7 @@ func (t *translator) escape() error {
 	return nil
 }
 
-// character is what follows a backslash, if it stands for one character.
+// character reads an escape sequence that stands for one character, after its backslash.
 func (t *translator) character() (rune, error) {
 	if t.end() {
 		return 0, errors.New("bad escape (end of pattern)")
@@ -475,7 +474,8 @@ func (t *translator) hex(n int) (rune, error) {
 	return rune(c), nil
 }
 
-// octal reads up to three octal digits; false if there are fewer than least, and then takes none.
+// octal reads up to three octal digits.  If there are fewer than least, it consumes nothing and
+// returns false.
 func (t *translator) octal(least int) (rune, bool, error) {
 	n := 0
 	for n < 3 && t.pos+n < len(t.in) && t.in[t.pos+n] >= '0' && t.in[t.pos+n] <= '7' {
@@ -492,7 +492,7 @@ func (t *translator) octal(least int) (rune, bool, error) {
 	return rune(c), true, nil
 }
 
-// class is what is in brackets.
+// class translates a character class in brackets.
 func (t *translator) class() error {
 	t.out.WriteByte('[')
 	if t.accept("^") {
@@ -514,7 +514,7 @@ func (t *translator) class() error {
 	return nil
 }
 
-// classItem is a character, a range, or an escape for a class.
+// classItem translates one item of a class: a character, a range, or an escape such as \d.
 func (t *translator) classItem() error {
 	if t.out.Len() > maxClassesBytes {
 		return errors.New("too many characters in sets")
@@ -523,7 +523,7 @@ func (t *translator) classItem() error {
 	if err != nil {
 		return err
 	}
-	if t.peek() != '-' || t.pos+1 < len(t.in) && t.in[t.pos+1] == ']' {
+	if t.peek() != '-' || (t.pos+1 < len(t.in) && t.in[t.pos+1] == ']') {
 		if set != "" {
 			t.out.WriteString(set)
 		} else {
@@ -567,13 +567,13 @@ func (t *translator) classAtom() (rune, string, error) {
 	return c, "", err
 }
 
-// classRune writes a character so that it means nothing else inside of brackets.
+// classRune escapes a character for use inside brackets.
 func classRune(r rune) string { return fmt.Sprintf(`\x{%x}`, r) }
 
-// classEscape returns what a class like \w has, as Go writes it inside of brackets.
+// classEscape returns the members of a class like \w, in Go's syntax for use inside brackets.
 func (t *translator) classEscape(r rune) string {
 	if t.scope().ascii {
-		if r == 's' { // Go's lacks the vertical tab
+		if r == 's' { // Go's \s lacks the vertical tab
 			return `\t-\r `
 		}
 		if r == 'S' {
@@ -599,15 +599,15 @@ func (t *translator) classEscape(r rune) string {
 	return notSpace()
 }
 
-// What str.isalnum and str.isspace say, and "_".
+// Python's \w is str.isalnum plus "_", and its \s is str.isspace.
 const (
 	wordClass  = `_\p{L}\p{N}`
 	spaceClass = `\t-\r\x1c-\x1f\x85\p{Z}`
 )
 
-// A class cannot hold the complement of several others, so that is spelled out.  Where case is
-// ignored, Go adds to it what differs from a member by case only; so it must not have U+0345 there,
-// a combining iota, or the letter iota would be no word.
+// Go cannot nest the complement of a union inside a class, so these complements are spelled out as
+// ranges.  When case is ignored, Go adds the case variants of each member.  So notWordFold omits
+// U+0345, the combining iota, or \W would match the letter iota.
 var (
 	notWord     = sync.OnceValue(func() string { return complement(wordClass) })
 	notWordFold = sync.OnceValue(func() string { return complement(wordClass + `\x{345}`) })
@@ -617,7 +617,7 @@ var (
 func complement(class string) string {
 	parsed, err := syntax.Parse("[^"+class+"]", syntax.Perl)
 	if err != nil {
-		panic(err) // a constant of ours
+		panic(err) // cannot happen: class is a constant
 	}
 	var b strings.Builder
 	for i := 0; i+1 < len(parsed.Rune); i += 2 {
