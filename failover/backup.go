@@ -11,7 +11,7 @@ import (
 // backup is a further attempt of a [race].
 type backup struct {
 	by      *replica
-	isHedge bool // the members of the earlier attempts are not known to be silent
+	isHedge bool // the earlier attempts are merely slow; false if their members are unresponsive
 	start   int64
 	req     request          // the call's request, with a result of its own
 	reply   core.Annotations // annotations of the reply, if the caller wants them
@@ -26,7 +26,7 @@ func (h *race) mayOverlap() bool {
 		return false
 	}
 	out := reflect.ValueOf(h.req.out)
-	return h.req.out == nil || out.Kind() == reflect.Pointer && !out.IsNil()
+	return h.req.out == nil || (out.Kind() == reflect.Pointer && !out.IsNil())
 }
 
 // launch starts b, unless it is throttled or the retry budget has no token.
@@ -73,10 +73,12 @@ func (h *race) send(b *backup) (err error) {
 		}
 		b.start = h.p.now()
 	}
-	if c := h.p.contract(&b.req, pin); c.Repeat() != h.contract.Repeat() || h.contract.MayHedge() && !c.MayHedge() {
+	c := h.p.contract(&b.req, pin)
+	differs := c.Repeat() != h.contract.Repeat() || (h.contract.MayHedge() && !c.MayHedge())
+	if differs {
 		if m, err := b.by.endpoint.Metadata(h.ctx); err != nil {
 			return err
-		} else if b.req.isMissingFrom(m) { // no reason to give up the open attempts
+		} else if b.req.isMissingFrom(m) { // unlike a changed contract, this must not cancel the open attempts
 			return &core.LocalError{Err: python.AttributeError.New("%s lacks %s", b.by.uri, b.req.name)}
 		}
 		return &core.LocalError{Err: core.ErrContractChanged}

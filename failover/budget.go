@@ -20,7 +20,7 @@ const (
 	budgetMax     = 1000
 )
 
-// budget is the retry budget.  Its unit is a call, and a token is budgetShare of them.
+// budget is the retry budget.  It counts in calls: budgetShare calls make one token.
 type budget struct {
 	calls atomic.Int64
 

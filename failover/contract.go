@@ -17,7 +17,7 @@ func mergeContracts(caller, server expose.Contract) expose.Contract {
 		c = c.Hedged()
 	}
 	deadline, other := caller.Deadline(), server.Deadline()
-	if deadline == 0 || other > 0 && other < deadline {
+	if deadline == 0 || (other > 0 && other < deadline) {
 		deadline = other
 	}
 	return c.Within(deadline)

@@ -1,6 +1,6 @@
 package failover
 
-// Names that a release had in this package and that now live in package core.
+// This file keeps the released names that have moved to package core.
 
 import "github.com/pyro-cluster/pyro-cluster/core"
 

@@ -53,8 +53,8 @@ type Options struct {
 	// Refresh is the maximum age of the member list while calls are made; zero or less means 2 s.
 	// The list is also fetched again after a failure.  A [Follower] reports changes at once.
 	Refresh time.Duration
-	// Zone, if not empty, is preferred: members of other zones are called only when none of it
-	// answers.
+	// Zone, if not empty, is the preferred zone.  Members of other zones are called only when no
+	// member of this zone answers.
 	Zone string
 	// Pick is the load-balancing policy; nil means power of two choices, by weights, latencies and
 	// calls in flight, with outlier detection.
@@ -71,9 +71,9 @@ type Options struct {
 	// Zero means no bound.
 	KeyLoad float64
 	// NoHedging sends each call to one member at a time, for as long as that member answers pings.
-	// So do Pick and keys.  Otherwise a call that may be retried also goes to a second member once
-	// it exceeds the method's p95 latency, but not before 750 ms unless the method is read-only or
-	// its contract allows it ([expose.Contract.Hedged]).
+	// Pick and calls by key imply it.  Otherwise a call that may be retried also goes to a second
+	// member once it exceeds the method's p95 latency, but not before 750 ms unless the method is
+	// read-only or its contract allows it ([expose.Contract.Hedged]).
 	NoHedging bool
 	// Proxy are the options for the connection to each member.
 	Proxy core.ProxyOptions
@@ -126,7 +126,7 @@ type Proxy struct {
 	follower Follower // the resolver, if it is one
 	opts     Options
 	dial     func(python.URI) endpoint
-	epoch    time.Time // times of replicas are nanoseconds since then
+	epoch    time.Time // origin of the int64 timestamps, which are in nanoseconds
 	budget   *budget
 	numbers  Numbers       // idempotency keys for [expose.Numbered] methods
 	id       keyHash       // random identity of this client, see view.chooseSubset
@@ -135,7 +135,7 @@ type Proxy struct {
 	hedges, failovers throttle // limit the two kinds of backup attempts
 
 	routes    bool     // the proxy belongs to a Router
-	inherited *history // of the Router's previous proxy for the group, or nil
+	inherited *history // member statistics of the Router's previous proxy for the group, or nil
 
 	// life ends with Close.  It is stored because refreshing and probing serve all calls, and so
 	// belong to no call's context.
@@ -146,13 +146,13 @@ type Proxy struct {
 	view            atomic.Pointer[view]    // nil before the first fetch and after Close; replaced under mu
 	fetched         atomic.Int64            // when the last fetch began
 	due             atomic.Int64            // when a call should start the next fetch
-	freshBy         atomic.Int64            // until when calls wait for the fetch in progress, see awaitFresh
+	freshBy         atomic.Int64            // time until which calls wait for the current fetch, see awaitFresh
 	methodLatencies methodLatencies         // p95 of each repeatable method
-	races           sync.Pool               // of *race
+	races           sync.Pool               // holds *race values
 	last            atomic.Pointer[Receipt] // see LastCall
 	watched         atomic.Int64            // when watch last checked for silent members
 
-	failures    outcomes.Failures // that the resolver has yet to report
+	failures    outcomes.Failures // failed calls that the resolver has yet to report
 	isReporting atomic.Bool       // keepReporting runs
 
 	mu      sync.Mutex // guards what follows
@@ -205,7 +205,8 @@ func (p *Proxy) Call(ctx context.Context, method string, out any, args ...any) e
 	return p.do(ctx, request{kind: callMethod, name: method, out: out, args: args, contract: p.opts.Contracts[method]})
 }
 
-// CallOneway sends a call to one member and does not wait: nil says that it was written, no more.
+// CallOneway sends a call to one member without waiting for a reply.  A nil error means only that
+// the call was written.
 func (p *Proxy) CallOneway(ctx context.Context, method string, args ...any) error {
 	return Keyed{proxy: p}.CallOneway(ctx, method, args...)
 }

@@ -25,7 +25,8 @@ const (
 	// If the newer version does not reappear within this time, the registry was restored from a
 	// backup.
 	staleLimit = 30 * time.Second
-	// idleAfter is how long a fetch must be overdue, for lack of calls, for the list to be outdated.
+	// idleAfter is how long a fetch may be overdue before the member list counts as outdated.  Only
+	// calls start fetches, so this happens to an idle proxy.
 	idleAfter = time.Second
 	// freshWait is how long calls wait for an outdated list to be replaced.  Then they use it, since
 	// the resolver may be down.
@@ -95,14 +96,14 @@ type view struct {
 	listed     []Member // the resolver's list, from which the candidates were made
 	candidates []candidate
 	members    []Member // the candidates as a [Picker] sees them; nil without one
-	subset     int      // so many leading candidates get all calls while one of them is healthy
+	subset     int      // the first subset candidates get all calls while any of them is healthy
 }
 
 type candidate struct {
 	*replica
 	tier   int // 0 is called first, see pick
 	weight int
-	chance float64 // its probability of being in the subset; 1 if no lot has decided that
+	chance float64 // probability of being in the subset; 1 unless chosen at random
 	hash   uint64  // hash of the member's ID, for calls by key
 	member *Member
 }
@@ -122,7 +123,7 @@ func (p *Proxy) refresh(now int64) {
 }
 
 // awaitFresh waits for the fetch that replaces an outdated list, whose members may have left or
-// become standbys.  It leaves the call most of its time.
+// become standbys.  It uses at most a quarter of the call's remaining time.
 func (c *call) awaitFresh(ctx context.Context, now int64) {
 	p := c.p
 	p.mu.Lock()
@@ -145,7 +146,7 @@ func (p *Proxy) firstMembers(ctx context.Context) error {
 		return core.ErrClosed
 	}
 	if p.view.Load() != nil {
-		return nil // another caller got it meanwhile, and this fetch may wait for a change of it
+		return nil // another fetch got the list meanwhile, so f may be a long poll
 	}
 	select {
 	case <-f.done:
@@ -180,14 +181,16 @@ func (p *Proxy) startFetch() *fetch {
 	now := p.now()
 	outdated := p.view.Load() != nil && now-max(p.due.Load(), p.settled) > int64(idleAfter)
 	if outdated {
-		p.freshBy.Store(now + int64(freshWait)) // before due, so that no concurrent call misses both
+		// freshBy must be set before due.  Otherwise a concurrent call could see neither a due fetch
+		// nor a reason to wait, and would use the outdated list.
+		p.freshBy.Store(now + int64(freshWait))
 	}
 	p.fetched.Store(now)
 	p.due.Store(now + int64(p.opts.Refresh))
 	started := p.backgroundLocked(fetchTimeout, func(ctx context.Context) {
 		g, err := p.members(ctx, outdated)
 		f.err = err
-		isAwaited := p.view.Load() == nil && lostname.Is(err) // calls ask again and again, and report the error
+		isAwaited := p.view.Load() == nil && lostname.Is(err) // needs no log: calls retry the lookup, and return its error
 		if err != nil && !isAwaited && p.life.Err() == nil {
 			p.opts.Logger.LogAttrs(ctx, slog.LevelWarn, "members not renewed", slog.String("group", p.group), slog.Any("error", err))
 		}
@@ -288,6 +291,8 @@ func (p *Proxy) installLocked(g Group) {
 
 // retireLocked takes a replica out of service.  If it has calls in flight, the last one closes it.
 func (p *Proxy) retireLocked(r *replica) {
+	// The flag is set before inflight is read, and leave does the reverse.  So at least one of the
+	// two sees that r is both retired and idle.
 	r.retired.Store(true)
 	if r.inflight.Load() == 0 {
 		p.disconnectLocked(r)

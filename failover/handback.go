@@ -9,45 +9,47 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 )
 
-// A proxy knows only its own calls, so it may pick a member that is busy with those of other
-// clients while another is idle.  A member that limits its concurrent calls therefore offers to hand
-// a call back at once if it has no free worker.  The proxy asks each member at most once.  If all
-// are busy, the call queues at the one that has named the shortest wait.
+// A proxy knows only its own calls, so it may pick a member that is busy with other clients while
+// another member is idle.  A member that limits its concurrent calls therefore offers pushback: with
+// no free worker, it rejects the call at once ("hands it back") and estimates the wait.  The proxy
+// asks each member at most once.  If all are busy, the call queues at the member with the shortest
+// estimate.
 //
-// Handing back is no failure.  It counts neither against the member nor against the retry budget,
-// and asking the next member continues the same attempt.
+// Pushback is not a failure.  It counts neither against the member nor against the retry budget, and
+// asking the next member continues the same attempt.
 
-// waitFloor is the least that a queued call of an unknown method is taken to cost.  A member that has
-// just begun such a method names a few milliseconds, which say nothing.
+// waitFloor is the minimum duration assumed for a queued call of a method that has not been
+// measured.  A member that has just started such a method estimates only a few milliseconds, which
+// is meaningless.
 const waitFloor = 10 * time.Millisecond
 
 // search is the state of a call's search for an idle member.
 type search struct {
-	busy      []busyMember // the members that have handed the call back
-	continues bool         // the call was just handed back, so what follows is no retry
-	over      bool         // all were asked, and the call queues from now on
+	busy      []busyMember // the members that have answered with pushback
+	continues bool         // the last answer was pushback, so the next send is not a retry
+	over      bool         // all alternatives are busy, so the call queues from now on
 }
 
-// busyMember is a member that has handed a call back.
+// busyMember is a member that has answered a call with pushback.
 type busyMember struct {
 	*replica
-	told         *corehook.HandedBack // its forecast
-	queuedBefore int64                // replica.queued when it was asked
+	told         *corehook.HandedBack // the member's estimate of the wait
+	queuedBefore int64                // replica.queued when the call was sent
 }
 
-// handedBack returns the member's forecast, if err says that it handed the call back.
+// handedBack reports whether err is a pushback, and returns the member's estimate of the wait.
 func handedBack(err error) (*corehook.HandedBack, bool) {
 	return errors.AsType[*corehook.HandedBack](err)
 }
 
-// offersHandBack reports whether the member offered to hand calls back when it was last connected.
+// offersHandBack reports whether the member offered pushback when it was last connected.
 func (r *replica) offersHandBack() bool {
 	e, ok := r.endpoint.(coreEndpoint)
 	return ok && corehook.OffersHandBack(e.Proxy)
 }
 
-// isMovable reports whether the request may go to whichever member is idle.  A key or a Picker
-// chooses the member for reasons of its own, and the client of a router has a session.
+// isMovable reports whether the request may go to whichever member is idle.  It may not if a key or
+// a Picker chooses the member, or if it comes from a router's client, which has a session.
 func (p *Proxy) isMovable(req *request) bool {
 	switch req.kind {
 	case callMethod, invoke, readAttr, writeAttr:
@@ -56,7 +58,7 @@ func (p *Proxy) isMovable(req *request) bool {
 	return false
 }
 
-// asksForHandBack reports whether r should hand the call back if it is busy.
+// asksForHandBack reports whether the call should ask r for pushback instead of queueing there.
 func (c *call) asksForHandBack(r *replica) bool {
 	if !r.offersHandBack() || c.search.over || !c.p.isMovable(&c.req) {
 		return false
@@ -88,15 +90,15 @@ func (v *view) indexOf(r *replica) int {
 	return slices.IndexFunc(v.candidates, func(c candidate) bool { return c.replica == r })
 }
 
-// noteBusy records that a member has handed the call back.
+// noteBusy records a member's pushback.
 func (c *call) noteBusy(member busyMember) {
 	now := c.p.now()
-	member.readmit(now) // its answer is as good as that to a PING
+	member.readmit(now) // pushback proves that the member is alive, as a PING would
 	c.reached = now
 	c.search.busy = append(c.search.busy, member)
 }
 
-// asked returns the members that have failed the call in this round, or have handed it back.
+// asked returns the members that have failed the call in this round, or answered with pushback.
 func (c *call) asked() []*replica {
 	asked := slices.Clip(c.tried)
 	for _, member := range c.search.busy {
@@ -105,8 +107,8 @@ func (c *call) asked() []*replica {
 	return asked
 }
 
-// pickAfterHandBack chooses the next member to ask, or else the one at which the call queues.  It
-// returns nil if the call has failed at all members that handed it back.
+// pickAfterHandBack chooses the next member to try after pushback.  If all are busy, it chooses the
+// member at which to queue.  It returns nil if no busy member is usable any more.
 func (c *call) pickAfterHandBack(v *view, now int64) *replica {
 	if !c.search.over {
 		next := c.p.pick(v, c.asked(), now, anyMember)
@@ -126,9 +128,9 @@ func (c *call) pickAfterHandBack(v *view, now int64) *replica {
 	return best
 }
 
-// shortestQueue returns the member at which a call would probably start first.  The calls of a
-// burst all hear of the same waits, and would all queue at one member.  So each call that this
-// proxy has queued at a member since it asked adds a step to that member's wait.
+// shortestQueue returns the member at which a call would probably start first.  The calls of a burst
+// all get the same estimates, and would all queue at one member.  So a member's estimate is raised
+// by one Step for each call that this proxy has queued there since asking.
 func shortestQueue(members []busyMember, deadline time.Time) *replica {
 	isTooLate := func(m busyMember) bool { return !deadline.IsZero() && m.told.Wait >= time.Until(deadline) }
 	if inTime := slices.DeleteFunc(slices.Clone(members), isTooLate); len(inTime) > 0 {

@@ -23,7 +23,7 @@ const (
 	// suspect.  It limits the PINGs to ten a second when methods are slower than their callers'
 	// deadlines.
 	suspectAfter = 100 * time.Millisecond
-	// silentAtMost is the same threshold while calls are still in flight, and for oneway calls.
+	// silentAtMost replaces suspectAfter while calls are still in flight, and for oneway calls.
 	// Half of [Options].SilenceTimeout applies if that is less.
 	silentAtMost = 200 * time.Millisecond
 	// stuckAfter is how long calls may go unanswered before a member is ejected although it answers
@@ -39,7 +39,7 @@ const (
 type liveness struct {
 	answered   int64         // time of the last reply; the only field that a successful call updates
 	pinged     int64         // time of the last answered PING
-	watched    int64         // since when watch has seen calls in flight and no reply
+	watched    int64         // start of the period in which watch has seen calls in flight and no reply
 	unanswered time.Duration // time that calls have waited since the last reply
 	counted    int64         // end of the period that unanswered covers
 }
@@ -121,10 +121,11 @@ func (p *Proxy) guard(ctx context.Context, r *replica, oneway bool) (_ context.C
 	}
 }
 
-// passesHealthCheck reports whether a member whose PING ended with err can take calls.  Busy is not
-// dead, and a router's PING lacks the credentials that its clients have.
+// passesHealthCheck reports whether a member whose PING ended with err can take calls.  An
+// overloaded member passes.  So does a member that denies access to a router, because the router's
+// PING lacks its clients' credentials.
 func (p *Proxy) passesHealthCheck(err error) bool {
-	return err == nil || errors.Is(err, admission.ErrOverloaded) || p.routes && errors.Is(err, core.ErrNotAdmitted)
+	return err == nil || errors.Is(err, admission.ErrOverloaded) || (p.routes && errors.Is(err, core.ErrNotAdmitted))
 }
 
 // isSilence reports whether err means that nothing came back from the member.
@@ -207,7 +208,8 @@ func (p *Proxy) watch(now int64) {
 
 // overdue records a call that r did not answer in time, and probes or ejects r if necessary.
 func (p *Proxy) overdue(ctx context.Context, r *replica, start int64, err error) {
-	switch suspected, stuck := r.overdue(start, p.now()); {
+	suspected, stuck := r.overdue(start, p.now())
+	switch {
 	case stuck:
 		p.failed(ctx, r, err)
 	case suspected:
@@ -217,7 +219,8 @@ func (p *Proxy) overdue(ctx context.Context, r *replica, start int64, err error)
 
 // posted records a oneway call that was written to r.
 func (p *Proxy) posted(ctx context.Context, r *replica, start int64) {
-	switch suspected, back := r.post(start, p.now(), p.opts.silentAfter()); {
+	suspected, back := r.post(start, p.now(), p.opts.silentAfter())
+	switch {
 	case suspected:
 		p.probe(r)
 	case back:

@@ -38,7 +38,7 @@ func (c *latencyP95) observe(took int64) {
 	next := old
 	switch {
 	case old == 0:
-		next = 10 * took // one call says little about the others
+		next = 10 * took // start high, because a single sample is unreliable
 	case took > old:
 		next += old * (share - 1) / 100
 	default:
@@ -71,10 +71,10 @@ func (p *methodLatencies) of(method string) *latencyP95 {
 	return next[method]
 }
 
-// hedgePolicy says when a call goes to further members although those that have it are alive.
+// hedgePolicy says when a slow call is also sent to further members, although its members are alive.
 type hedgePolicy struct {
 	delay time.Duration
-	width int // most attempts that are open at live members
+	width int // maximum number of concurrent attempts at live members
 }
 
 // never is a delay that does not end.
@@ -86,7 +86,7 @@ func (c *call) hedgePolicy(contract expose.Contract, p95 *latencyP95) hedgePolic
 	if p95 != nil {
 		h.delay = time.Duration(p95.Load())
 	}
-	if c.isExclusive() || h.delay == 0 && c.p.opts.AttemptTimeout > 0 {
+	if c.isExclusive() || (h.delay == 0 && c.p.opts.AttemptTimeout > 0) {
 		return hedgePolicy{delay: never, width: 1}
 	}
 	if h.delay > backupAfter && !c.deadline.IsZero() { // leave the second member time to answer
@@ -96,12 +96,14 @@ func (c *call) hedgePolicy(contract expose.Contract, p95 *latencyP95) hedgePolic
 		h.delay = max(h.delay, backupAfter)
 	}
 	if contract.Repeat() == expose.Numbered {
-		h.width = 3 // it runs once anyway, and two nodes of five may be cut off from the quorum
+		// Two nodes of five may be cut off from the quorum, so it may take three attempts.  The
+		// idempotency key makes the call run only once.
+		h.width = 3
 	}
 	return h
 }
 
-// isExclusive reports whether the call stays with one member for as long as that is alive.
+// isExclusive reports whether hedging is off: the call stays with its member while that is alive.
 func (c *call) isExclusive() bool {
 	return c.req.key != anyMember || c.p.opts.Pick != nil || c.p.opts.NoHedging
 }

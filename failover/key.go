@@ -91,12 +91,12 @@ func (k Keyed) Close() error { return nil }
 // change.
 type keyHash uint64
 
-// anyMember is the hash of no key: the call may go to any member.
+// anyMember is the keyHash of a call without a key, which may go to any member.
 const anyMember keyHash = 0
 
 func keyOf(key string) keyHash { return keyHash(max(hashOf(key), 1)) }
 
-// hashOf is FNV-1a with 64 bits; hash/fnv allocates.
+// hashOf returns the 64-bit FNV-1a hash of s.  It avoids hash/fnv, which allocates.
 func hashOf(s string) uint64 {
 	h := uint64(14695981039346656037)
 	for i := range len(s) {
@@ -107,10 +107,10 @@ func hashOf(s string) uint64 {
 
 // draw returns the exponentially distributed number of the member for the key.
 func (k keyHash) draw(member uint64) float64 {
-	// The finalizer of MurmurHash3 makes each bit of the result depend on each bit of both.
+	// The finalizer of MurmurHash3 makes each bit of the result depend on all bits of both hashes.
 	h := uint64(k) ^ member
 	h = (h ^ h>>33) * 0xff51afd7ed558ccd
 	h = (h ^ h>>33) * 0xc4ceb9fe1a85ec53
 	h ^= h >> 33
-	return -math.Log((float64(h>>11) + 1) / (1 << 53)) // of a number in (0, 1]
+	return -math.Log((float64(h>>11) + 1) / (1 << 53)) // the argument is uniform in (0, 1]
 }

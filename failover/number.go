@@ -22,7 +22,7 @@ const MaxUnderWay = seqno.Window
 // 6.3).
 type Number once.Number
 
-// NumberOf returns the number of the call that a method serves; ok is false if the call has none.
+// NumberOf returns the idempotency key of a served call; ok is false if the call has none.
 func NumberOf(info *core.CallInfo) (n Number, ok bool, err error) {
 	if info == nil {
 		return Number{}, false, nil
@@ -55,8 +55,8 @@ type Numbers struct {
 	source seqno.Source[[16]byte]
 }
 
-// Next returns the number of a new call.  The caller calls end when it will not send the call again.
-// Next starts a new session when one slow call has held the floor for [MaxUnderWay] numbers.
+// Next returns the idempotency key of a new call.  Call end once the call will not be retried.  Next
+// starts a new session when the oldest call in flight is [MaxUnderWay] numbers behind.
 func (n *Numbers) Next() (number Number, end func()) {
 	number.Session, number.Sequence, number.Floor, end = n.source.Next(newSessionID)
 	return number, end

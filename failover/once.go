@@ -83,7 +83,7 @@ func (c *call) askNeighbor(ctx context.Context, r *replica, id core.CallID) (err
 	}
 	err = c.ask(ctx, others[0], id, neighborTimeout)
 	e, _ := errors.AsType[*core.ResolveError](err)
-	return err, err == nil || e != nil && e.Outcome == core.CallNotExecuted
+	return err, err == nil || (e != nil && e.Outcome == core.CallNotExecuted)
 }
 
 // askAround queries the member that was called, and the others if they may know the call. known
@@ -111,7 +111,7 @@ func (c *call) askAround(ctx context.Context, r *replica, id core.CallID, timeou
 	}
 	// The outcome is lost for good if r does not know the call, because r restarted or the entry
 	// expired, or if r's process has ended and its cache was in memory.
-	gone := errors.Is(own, core.ErrUnknownCall) || !id.IsShared() && sockerr.IsRefused(own)
+	gone := errors.Is(own, core.ErrUnknownCall) || (!id.IsShared() && sockerr.IsRefused(own))
 	return own, gone
 }
 
@@ -124,14 +124,15 @@ func (c *call) askOthers(ctx context.Context, r *replica, id core.CallID, timeou
 		return err
 	}
 	for _, other := range c.others(r) {
-		if err = c.ask(ctx, other, id, timeout); isFinal(err) {
+		err = c.ask(ctx, other, id, timeout)
+		if isFinal(err) {
 			break
 		}
 	}
 	return err
 }
 
-// ask asks one member.
+// ask queries one member for the outcome of the call.
 func (c *call) ask(ctx context.Context, r *replica, id core.CallID, timeout time.Duration) error {
 	e, ok := r.endpoint.(outcomeResolver)
 	if !ok {

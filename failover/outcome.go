@@ -21,7 +21,7 @@ type CallError struct {
 	Method   string
 	Outcome  core.CallOutcome // CallNotExecuted or CallUnknown
 	Attempts int              // 0 if no replica was known
-	Tries    []Try            // what happened to each, see [Receipt]
+	Tries    []Try            // the attempts and their results, see [Receipt]
 	Err      error
 
 	timeout    time.Duration // the call's timeout if that has ended it, or else 0
@@ -72,7 +72,7 @@ type class struct {
 // TransportError may wrap an exception of a name server, and a LocalError may wrap what looks like
 // an exception, but the method raised neither.
 func classify(err error) class {
-	if _, ok := handedBack(err); ok { // whichever exception the member has chosen
+	if _, ok := handedBack(err); ok { // pushback is retryable, whatever exception it carries
 		return class{outcome: core.CallNotExecuted, retryable: true}
 	}
 	switch e := outermost(err).(type) {
@@ -128,7 +128,8 @@ func classifyTransport(e *core.TransportError) class {
 	return class{outcome: core.CallUnknown, retryable: true, fault: true}
 }
 
-// builtinTimeout is what a server of this project raises when a call comes too late.
+// builtinTimeout is the exception class that a server of this project raises for a call that it
+// cannot start in time.
 const builtinTimeout python.ExceptionClass = "builtins.TimeoutError"
 
 // classifyRemote classifies an exception.
@@ -154,7 +155,7 @@ func classifyRemote(e *python.Exception) class {
 		// the caller may try another server.
 		return class{outcome: core.CallUnknown, retryable: true, fault: true}
 	}
-	// The method ran and raised it, or returned what the server cannot send.
+	// The method ran.  It raised the exception, or returned a value that the server cannot send.
 	return class{outcome: core.CallException, answered: true}
 }
 

@@ -18,7 +18,8 @@ const (
 	// consecutive failures reach the margin.
 	outlierMargin = 0.4
 	outlierFactor = 4
-	// minPeerWeight is the weight of ten calls.  Fewer say too little about a peer.
+	// minPeerWeight is the value of failureStats.weight after ten calls.  A peer with fewer calls is
+	// not used for comparison.
 	minPeerWeight = 0.4
 	// outlierBase is the length of a first ejection.  Each further one doubles, up to outlierMax.
 	outlierBase = time.Second
@@ -28,15 +29,16 @@ const (
 // failureStats has the recent results of a replica's calls.  The replica's mu guards it.
 type failureStats struct {
 	rate        float64 // moving average of 1 for a failure and 0 for a success, starting at 0
-	weight      float64 // moving average of 1; rate/weight corrects the bias of that start
+	weight      float64 // the same average over a constant 1; rate/weight removes the bias of starting at 0
 	lastSuccess int64
 	lastFailure int64
 	ejectedAt   int64
 	ejectedFor  time.Duration // length of the latest ejection; 0 once the rate is low again
 }
 
-// isScored reports whether outlier detection applies to the call.  A key or a Picker chooses its
-// member for reasons of its own, and members then get different kinds of calls.
+// isScored reports whether outlier detection applies to the call.  It does not with a key or a
+// Picker, because members then get different kinds of calls, and their failure rates are not
+// comparable.
 func (c *call) isScored() bool {
 	return c.req.key == anyMember && c.p.opts.Pick == nil && c.req.kind != doAttempt
 }
@@ -66,7 +68,8 @@ func (c *call) score(ctx context.Context, r *replica, start int64, ok bool) {
 	}
 }
 
-// scoreSuccess reports whether the call has ended an ejection.  It follows succeed.
+// scoreSuccess records a successful call, and reports whether that ends r's ejection as an outlier.
+// It must be called after succeed, which sets r.answered.
 func (r *replica) scoreSuccess(start int64) (back bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -84,7 +87,8 @@ func (r *replica) scoreSuccess(start int64) (back bool) {
 	return back
 }
 
-// scoreFailure returns the new failure rate, and the time of the failure before this one.
+// scoreFailure records a failed call.  It returns the new failure rate, and the time of the previous
+// failure.
 func (r *replica) scoreFailure(now int64) (rate float64, previous int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,7 +103,8 @@ func (s *failureStats) add(sample float64) {
 	s.weight += failureGain * (1 - s.weight)
 }
 
-// outperforms reports whether r has had a success since then, and fails far less often than rate.
+// outperforms reports whether r has had a success at or after since, and its failure rate is far
+// below rate.
 func (r *replica) outperforms(rate float64, since int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

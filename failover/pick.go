@@ -57,7 +57,8 @@ func (p *Proxy) pick(v *view, tried []*replica, now int64, key keyHash) *replica
 		draw /= float64(c.weight)
 		switch {
 		case first == nil || draw < firstDraw:
-			first, second, firstDraw, secondDraw = c, first, draw, firstDraw
+			second, secondDraw = first, firstDraw
+			first, firstDraw = c, draw
 		case second == nil || draw < secondDraw:
 			second, secondDraw = c, draw
 		}

@@ -51,7 +51,7 @@ func PickRoundRobin() Picker {
 		mu.Lock()
 		defer mu.Unlock()
 		if len(credit) > 2*len(members) {
-			clear(credit) // most of them have left
+			clear(credit) // most entries belong to members that have left
 		}
 		all, richest := 0, 0
 		for i := range members {

@@ -11,14 +11,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 )
 
-// A slow attempt at a repeatable call is not given up, because the next member may be just as slow.
-// Neither is one at a member that answers no PING: a Python server that holds the GIL looks frozen.
+// A slow attempt at a repeatable call is not canceled, because the next member may be just as slow.
+// That holds even if its member answers no PING: a Python server that holds the GIL looks frozen.
 // Instead the attempt races against backup attempts at other members.  The first reply wins, and
 // cancels the rest.
 const (
 	// backupAfter is the interval at which a slow call considers another attempt.
 	backupAfter = 750 * time.Millisecond
-	// pingAfter is when, within that interval, the members of the open attempts are pinged.
+	// pingAfter is the time into each backupAfter interval at which the members with open attempts
+	// are pinged.
 	pingAfter = 250 * time.Millisecond
 )
 
@@ -42,7 +43,7 @@ type race struct {
 	hedgePolicy
 
 	// The rest belongs to supervise while that runs.
-	tried   []*replica // members that have failed the call, or handed it back
+	tried   []*replica // members that have failed the call, or answered with pushback
 	open    []*replica // members with an attempt in flight
 	results chan *backup
 	ended   []*backup
@@ -66,7 +67,9 @@ func (c *call) race(ctx context.Context, r *replica, pin pinned, contract expose
 		h = &race{p: p, firstEnded: make(chan struct{}, 1), supervised: make(chan struct{}, 1)}
 	}
 	h.ctx, h.cancel, h.req, h.contract, h.first, h.start = ctx, cancel, c.req, contract, r, c.sent
-	h.tried, h.interval, h.hedgePolicy = c.asked(), c.roundTimeout(backupAfter), c.hedgePolicy(contract, p95)
+	h.tried = c.asked()
+	h.interval = c.roundTimeout(backupAfter)
+	h.hedgePolicy = c.hedgePolicy(contract, p95)
 	if c.req.kind == invoke {
 		h.args = c.req.encoded.Args
 	}
@@ -77,12 +80,13 @@ func (c *call) race(ctx context.Context, r *replica, pin pinned, contract expose
 	}
 	err := c.req.send(ctx, r, pin)
 	inTime := h.timer.Stop()
-	if took := p.now() - c.sent; p95 != nil && (err == nil || p95.Load() != 0 && took > p95.Load()) {
+	if took := p.now() - c.sent; p95 != nil && (err == nil || (p95.Load() != 0 && took > p95.Load())) {
 		p95.observe(took)
 	}
 	if !inTime {
 		return c.decide(h, err)
 	}
+	// The timer never fired, so no other goroutine has seen h, and it can be reused.
 	*h = race{p: p, timer: h.timer, firstEnded: h.firstEnded, supervised: h.supervised}
 	p.races.Put(h)
 	return err
@@ -146,8 +150,8 @@ func (h *race) next(excluded []*replica) (*view, *replica) {
 	return v, h.p.pick(v, slices.Concat(excluded, h.open), h.p.now(), h.req.key)
 }
 
-// ping probes the members of open attempts that have been silent since then, if the call has
-// another member to go to.
+// ping probes each member with an open attempt that has answered nothing after since.  It does
+// nothing if the call has no other member to go to.
 func (h *race) ping(since int64) {
 	h.p.refresh(h.p.now())
 	v := h.p.view.Load()
@@ -161,7 +165,8 @@ func (h *race) ping(since int64) {
 	}
 }
 
-// check starts a backup if too few members of open attempts have answered anything since then.
+// check fails over if no member with an open attempt has answered anything after since.  Otherwise
+// it starts a hedged attempt if the policy allows one.
 func (h *race) check(since int64) {
 	alive := 0
 	for _, r := range h.open {
@@ -179,7 +184,7 @@ func (h *race) check(since int64) {
 	}
 }
 
-// failOver tries another member when those of all open attempts are silent.
+// failOver tries another member, because all members with open attempts are unresponsive.
 func (h *race) failOver() {
 	h.p.refetch(h.p.now())
 	_, r := h.next(h.tried)
@@ -200,7 +205,7 @@ func (h *race) failOver() {
 // the backups, and prefers the reply of the first attempt.
 func (c *call) decide(h *race, err error) error {
 	answered := isAnswered(err)
-	if answered || !classify(err).retryable && !errors.Is(err, core.ErrContractChanged) {
+	if answered || (!classify(err).retryable && !errors.Is(err, core.ErrContractChanged)) {
 		h.cancel(nil)
 	}
 	h.firstEnded <- struct{}{}
@@ -216,7 +221,7 @@ func (c *call) decide(h *race, err error) error {
 			if !answered {
 				c.attempts++
 				c.tried = append(c.tried, b.by)
-				c.mayHaveRun = c.mayHaveRun || b.sent && classify(b.err).outcome == core.CallUnknown
+				c.mayHaveRun = c.mayHaveRun || (b.sent && classify(b.err).outcome == core.CallUnknown)
 			}
 		case answered || winner != nil:
 			b.drop(h.ctx)

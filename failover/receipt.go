@@ -20,17 +20,17 @@ type Receipt struct {
 	Outcome core.CallOutcome
 	Took    time.Duration // includes all attempts, the backoff between them, and resolving the members
 	Members int           // number of members known when the call began; 0 if it had to resolve them
-	// Age is how long ago the list of members was confirmed when the call began.
+	// Age is the time from the last confirmation of the member list to the start of the call.
 	Age time.Duration
-	// Tries are the attempts in their order.  Of more than 32, the first and the latest are kept.
+	// Tries are the attempts, in order.  At most 32 are kept: the first and the latest ones.
 	Tries []Try
 }
 
 // Try is one attempt at a call, at one member.
 type Try struct {
 	Member  python.URI
-	After   time.Duration // since the call began
-	Connect time.Duration // until the member was connected; 0 if it was already
+	After   time.Duration // time from the start of the call to this attempt
+	Connect time.Duration // time spent connecting; 0 if the member was already connected
 	Took    time.Duration // includes Connect
 	Outcome core.CallOutcome
 	Err     error // nil if the call succeeded

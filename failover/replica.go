@@ -30,7 +30,7 @@ const (
 	ejectMax  = 3 * time.Second
 )
 
-// endpoint is what the group proxy needs of one replica.
+// endpoint is the interface through which the group proxy calls one replica.
 type endpoint interface {
 	Conn
 	CallOneway(ctx context.Context, method string, args ...any) error
@@ -49,21 +49,22 @@ type pinned interface {
 // coreEndpoint is the endpoint of a real server.
 type coreEndpoint struct {
 	*core.Proxy
-	health *core.Proxy // for Ping; nil if calls share no session
+	health *core.Proxy // separate proxy for Ping; nil with IsolateCalls
 }
 
 func newCoreEndpoint(uri python.URI, opts core.ProxyOptions) coreEndpoint {
 	e := coreEndpoint{Proxy: core.NewProxy(uri, opts)}
 	if !opts.IsolateCalls {
-		opts.IsolateCalls = true // so that its idle connection expires
+		opts.IsolateCalls = true // makes the idle connection of the health check expire
 		e.health = core.NewProxy(uri, opts)
 	}
 	return e
 }
 
-// Ping has its own connection to a server that does not multiplex, beyond MaxConns.  Borrowing one
-// from the pool would move a sequential caller to another connection, and so to another session
-// instance.  The pool is the fallback for a server that takes no new connections, as while it drains.
+// Ping checks that the server is alive.  If the server does not multiplex, Ping uses a separate
+// connection, which does not count against MaxConns.  Borrowing one from the pool would move a
+// sequential caller to another connection, and so to another session instance.  The pool is only the
+// fallback for a server that accepts no new connections, as while it drains.
 func (r coreEndpoint) Ping(ctx context.Context) error {
 	if r.health == nil || !corehook.IsPlain(r.Proxy) {
 		return r.Proxy.Ping(ctx)
@@ -74,7 +75,7 @@ func (r coreEndpoint) Ping(ctx context.Context) error {
 	}
 	code, _ := errcode.OfRefusal(err)
 	if code == errcode.TooManyConnections && corehook.IsConnected(r.Proxy) {
-		return nil // it is alive, and the connections of this proxy are among those that fill it
+		return nil // the server is alive and full, but this proxy already has connections
 	}
 	return r.Proxy.Ping(ctx)
 }
@@ -109,13 +110,13 @@ type replica struct {
 	endpoint endpoint
 
 	pin      atomic.Pointer[pinned] // nil if the proxy has not connected since the last failure
-	inflight atomic.Int64           // calls
-	queued   atomic.Int64           // calls so far that went to its queue because all members were busy
-	retired  atomic.Bool            // left the group
-	probing  atomic.Bool            // one probe at a time
+	inflight atomic.Int64           // calls in flight
+	queued   atomic.Int64           // total calls queued at this member because all members were busy
+	retired  atomic.Bool            // the member has left the group
+	probing  atomic.Bool            // a probe is in progress
 	ejected  atomic.Int64           // end of the ejection; 0 if not ejected; untilPinged if only suspected
 	outlier  atomic.Int64           // time of the next trial call; 0 unless ejected as an outlier
-	latency  atomic.Uint64          // bits of a float64, nanoseconds, moving average; 0: not measured
+	latency  atomic.Uint64          // moving average in nanoseconds, as float64 bits; 0 if not measured
 	measured atomic.Int64           // time of the last sample
 
 	mu       sync.Mutex // held to change ejected, latency, measured, and what follows
@@ -139,7 +140,7 @@ func (r *replica) connect(ctx context.Context, timeout time.Duration) (pinned, e
 	return pin, nil
 }
 
-// pinned returns what connect has returned, or nil if it has to be called again.
+// pinned returns the contracts that connect has pinned, or nil if connect must be called again.
 func (r *replica) pinned() pinned {
 	if pin := r.pin.Load(); pin != nil {
 		return *pin

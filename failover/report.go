@@ -16,8 +16,8 @@ import (
 // maxReporting bounds one run of [Proxy.keepReporting].  The next failure starts another.
 const maxReporting = time.Minute
 
-// countFailure keeps the class of a call's error for the cluster's status.  The next request for the
-// members takes it along.
+// countFailure counts a failed call by its error class, for the cluster's status.  The counts are
+// sent with the next request for the member list.
 func (p *Proxy) countFailure(err error) {
 	class, isUnreadable := reportedClass(err)
 	if class == "" {
@@ -31,7 +31,8 @@ func (p *Proxy) countFailure(err error) {
 	}
 }
 
-// keepReporting follows the group until the failures are reported.  Otherwise only a later call would.
+// keepReporting fetches the member list until the failures have been reported.  Without it, they
+// would wait for the proxy's next call.
 func (p *Proxy) keepReporting(ctx context.Context) {
 	defer p.isReporting.Store(false)
 	for deadline.Sleep(ctx, outcomes.ReportInterval) && p.failures.AwaitRequest() {
@@ -39,8 +40,9 @@ func (p *Proxy) keepReporting(ctx context.Context) {
 	}
 }
 
-// reportedClass returns the class that a Python caller would see.  It is empty for an exception of the method,
-// which its server counts, and for a call that its caller no longer wanted.
+// reportedClass returns the exception class that a Python caller would see for err.  It is empty if
+// the method raised the exception, because the server counts that, and if the caller canceled the
+// call.
 func reportedClass(err error) (class string, isUnreadable bool) {
 	if errors.Is(err, core.ErrClosed) || isWithdrawn(err) {
 		return "", false

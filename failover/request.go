@@ -17,17 +17,17 @@ type request struct {
 	out      any
 	value    any // the new value, for writeAttr
 	args     []any
-	encoded  *core.Invocation // in place of out and args
-	calls    *core.BatchCalls // in place of args; out is nil or a *any
-	contract expose.Contract  // as the caller declares it
+	encoded  *core.Invocation // replaces out and args in an invoke request
+	calls    *core.BatchCalls // replaces args in a batch request; out is then nil or a *any
+	contract expose.Contract  // the contract that the caller declares
 	key      keyHash          // chooses the replica
-	attempt  Attempt          // for doAttempt
+	attempt  Attempt          // set in a doAttempt request
 
 	intercepted bool // the call is already inside Options.Intercept
-	mayHandBack bool // a busy member should hand the current attempt back
+	mayHandBack bool // the current attempt asks a busy member for pushback
 
 	receipt   *Receipt        // nil if nobody wants one
-	session   *session        // for forward
+	session   *session        // set in a forward request
 	forwarded *core.Forwarded // nil if the session only connects
 }
 
@@ -75,10 +75,10 @@ func (r *request) send(ctx context.Context, to *replica, pin pinned) (err error)
 	return err
 }
 
-// onlyConnects reports whether the request is that of a router's client that has called nothing yet.
+// onlyConnects reports whether the request only connects a router's client, and calls no method.
 func (r *request) onlyConnects() bool { return r.kind == forward && r.forwarded == nil }
 
-// isMissingFrom reports whether the request calls a method that is not among those that m lists.
+// isMissingFrom reports whether the request calls a method that m does not list.
 func (r *request) isMissingFrom(m core.Metadata) bool {
 	lacks := func(method string) bool { return len(m.Methods) > 0 && !slices.Contains(m.Methods, method) }
 	if r.kind == batch {

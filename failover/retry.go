@@ -34,8 +34,8 @@ const freeDisconnects = 3
 // Without a limit, a call whose attempts all fail slowly would outlive its client for ever.
 const maxExtensions = 2
 
-// patienceWithUnknownMember is how long a call whose method the other members lack waits for the
-// first handshake of a member.
+// patienceWithUnknownMember limits the wait for a member's first handshake, when all other members
+// lack the called method.
 const patienceWithUnknownMember = 5 * time.Second
 
 // call is the state of one call across its attempts.
@@ -48,12 +48,12 @@ type call struct {
 
 	attempts     int
 	sent         int64      // when the current attempt was sent, after connecting
-	reached      int64      // when a busy member last gave the call back; ReachTimeout starts again then
+	reached      int64      // time of the last pushback or queue timeout, which restarts ReachTimeout
 	rounds       int        // how often all members failed
 	tried        []*replica // members tried in this round
 	other        *replica   // the member whose backup attempt won, see race
 	oneway       bool       // the current attempt has no reply
-	unauthorized int        // how many of tried denied access
+	unauthorized int        // number of members in tried that denied access
 	shed         error      // the refusal of an overloaded member that had the whole deadline, or nil
 	patient      bool       // attempts get the whole deadline: there is no AttemptTimeout, or a member was overloaded
 	mayHaveRun   bool       // the outcome of some attempt is unknown
@@ -64,10 +64,10 @@ type call struct {
 	missing      error      // the error of a member that lacks the method, or nil
 	slowMayOffer bool       // a member that was too slow in this round may have the method
 	skipped      int        // attempts that found the method missing; they send nothing
-	search       search     // for an idle member
+	search       search     // state of the search for an idle member
 	pause        time.Duration
-	id           callid.ID // the same for all attempts; zero while none could be repeated
-	number       Number    // the same for all attempts
+	id           callid.ID // stable id of all attempts; zero until an attempt is repeatable
+	number       Number    // idempotency key of all attempts
 	endNumber    func()    // releases number once the call will not be retried; nil if it has none
 }
 
@@ -101,7 +101,7 @@ func (p *Proxy) do(ctx context.Context, req request) error {
 	if r := req.receipt; r != nil {
 		r.Took, r.Outcome = time.Duration(p.now()-start), core.OutcomeOf(err)
 		if p.opts.KeepReceipt {
-			p.last.Store(new(*r)) // r may be the caller's, for its next call too
+			p.last.Store(new(*r)) // a copy, because the caller may reuse r for its next call
 		}
 	}
 	if p.observer != nil && (err != nil || !req.onlyConnects()) {
@@ -154,7 +154,7 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 		case r == nil:
 			c.rounds++
 			c.tried, c.unauthorized, c.slowMayOffer = c.tried[:0], 0, false
-			c.search.busy = nil // their estimates are out of date
+			c.search.busy = nil // the members' wait estimates are out of date
 			c.sleep(ctx)
 		case c.isRetry() && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
@@ -229,7 +229,7 @@ func (c *call) begin(ctx context.Context, now int64) error {
 	return c.fail(ctx, err)
 }
 
-// defaultTimeout is that of a call whose context has no deadline.
+// defaultTimeout returns the timeout of a call whose context has no deadline.
 func (c *call) defaultTimeout() time.Duration {
 	if r := c.req.forwarded; r != nil && r.IsOneway() {
 		return c.req.session.router.onewayTimeout
@@ -334,13 +334,14 @@ func (c *call) mayYetOffer(r *replica, err error) bool {
 	if isStalled || r.pinned() != nil {
 		return true
 	}
-	// It has not answered a handshake.  The method may as well be misspelt, so the patience is limited.
+	// The member has not answered a handshake, so its methods are unknown.  The wait is limited,
+	// because the method name may simply be misspelled.
 	waited := time.Duration(c.p.now() - c.begun)
 	hasHalfLeft := c.deadline.IsZero() || waited < time.Until(c.deadline)
 	return waited < patienceWithUnknownMember && hasHalfLeft
 }
 
-// countAttempt counts the attempt that begins, unless it continues one that was handed back.
+// countAttempt counts a new attempt.  Trying the next member after pushback does not count.
 func (c *call) countAttempt() {
 	if c.search.continues {
 		c.search.continues = false
@@ -382,6 +383,7 @@ func isDisconnect(err error) bool {
 func (c *call) send(ctx context.Context, r *replica) (result class, contract expose.Contract, err error) {
 	r.inflight.Add(1)
 	defer c.p.leave(r)
+	// Each pass restores the deadline, which the outdated contract may have changed.
 	for end, bounded := c.deadline, c.bounded; ; c.deadline, c.bounded = end, bounded {
 		if c.req.kind == forward {
 			result, contract, err = c.forward(ctx, r)
@@ -394,7 +396,7 @@ func (c *call) send(ctx context.Context, r *replica) (result class, contract exp
 	}
 }
 
-// sendPinned is send with the contracts that r is known to have.
+// sendPinned makes one attempt under the contracts that are pinned for r.
 func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contract, error) {
 	pin := r.pinned()
 	if pin == nil && c.req.kind != doAttempt {
@@ -409,7 +411,9 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 	c.req.mayHandBack = c.asksForHandBack(r)
 	c.within(contract.Deadline())
 	if c.oneway && contract.Repeat() == expose.Numbered {
-		contract = expose.Plain // its key would expire with the next call, perhaps before it has run
+		// A oneway call gets no idempotency key.  The key would expire with the next call, perhaps
+		// before this one has run.
+		contract = expose.Plain
 	}
 	limit := c.deadline
 	if isRepeatable(contract) && !c.patient {
@@ -433,7 +437,7 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 	}
 	if own, ok := ctx.Deadline(); !limit.IsZero() && (!ok || limit.Before(own)) {
 		var cancel context.CancelFunc
-		ctx, cancel = deadline.At(ctx, limit) // core waits for it without a timer per call
+		ctx, cancel = deadline.At(ctx, limit) // unlike context.WithDeadline, this needs no timer per call
 		defer cancel()
 	}
 	err := c.req.send(ctx, r, pin)
@@ -583,12 +587,13 @@ func (c *call) fail(ctx context.Context, err error) error {
 	}
 }
 
-// mayBeCycle reports whether a served method has called another object, and has run out of time.  If that
-// object calls back, and one of the two runs one call at a time, they wait for each other.
+// mayBeCycle reports whether err may be due to a deadlock between objects: a served method has
+// called another object, and the call timed out or was shed.  Two objects that call each other
+// deadlock if one of them runs only one call at a time.
 func (c *call) mayBeCycle(ctx context.Context, err error) bool {
 	ranOutOfTime := errors.Is(err, context.DeadlineExceeded) || classify(err).overloaded
 	isNested := ctx.Value(callid.ContextKey{}) != nil && c.req.kind != forward
-	callsNodes := strings.HasPrefix(c.p.group, "Pyro.") // their services call nobody back
+	callsNodes := strings.HasPrefix(c.p.group, "Pyro.") // the nodes' services never call back
 	return ranOutOfTime && isNested && !callsNodes
 }
 

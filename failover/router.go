@@ -59,7 +59,9 @@ func NewRouter(r Resolver, opts Options) *Router {
 
 // Forward connects a client to a member of the group that it calls.
 func (r *Router) Forward(ctx context.Context, v *core.Visitor) (core.Forwarder, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.opts.CallTimeout) // shorter than the daemon's handshake timeout, so that the client gets the reason
+	// The timeout is shorter than the daemon's handshake timeout, so that the client gets the
+	// reason.
+	ctx, cancel := context.WithTimeout(ctx, r.opts.CallTimeout)
 	defer cancel()
 	s := &session{router: r, visitor: v, group: r.enter(v.Object)}
 	if err := s.group.do(ctx, request{kind: forward, name: "connect", session: s}); err != nil {
@@ -82,7 +84,7 @@ func connectError(group string, err error) error {
 	return fmt.Errorf("no member of %s can be reached: %v", group, err)
 }
 
-// enter returns the group of that name for one more client.
+// enter returns the named group, which it creates if necessary, and counts one more client of it.
 func (r *Router) enter(name string) *routed {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -129,9 +131,9 @@ type session struct {
 	group   *routed
 	visitor *core.Visitor
 	member  *replica    // the client's current member; nil before the first
-	proxy   *core.Proxy // connected to member; nil if none is
+	proxy   *core.Proxy // proxy for member; nil if not connected
 	pin     core.Pinned // contracts of proxy
-	former  *core.Proxy // connected to the last member that left with open item streams, or nil
+	former  *core.Proxy // proxy for the last member that left with open item streams, or nil
 }
 
 // Forward implements core.Forwarder.
@@ -164,7 +166,7 @@ func (s *session) ask(ctx context.Context, r *core.Forwarded) (unreachable error
 	if v == nil {
 		return core.ErrClosed
 	}
-	var members, suspects []*replica // those that may hang come last
+	var members, suspects []*replica // suspects may hang, so they are asked last
 	for _, c := range v.candidates {
 		if c.ejected.Load() == 0 {
 			members = append(members, c.replica)
@@ -219,7 +221,7 @@ func clientError(err error) error {
 
 // Close implements core.Forwarder.
 func (s *session) Close() error {
-	if s.member != nil && s.visitor.Unanswered() { // the client may have found the member silent
+	if s.member != nil && s.visitor.Unanswered() { // the client may have left after a keepalive timeout
 		s.group.suspect(s.member)
 	}
 	s.disconnect()
@@ -244,8 +246,9 @@ func (s *session) stays(tried []*replica) *replica {
 	return s.member
 }
 
-// hasOwnKey reports whether the client has given the call an idempotency key, with which it may retry
-// at another router.  A stock client's key is inherited from the call that it serves.
+// hasOwnKey reports whether the client has given the call an idempotency key, with which it may
+// retry at another router.  A stock client's key does not count, because that client has only
+// inherited it from a call that it is serving.
 func (s *session) hasOwnKey(ctx context.Context) bool {
 	_, keyed := core.RequestAnnotation(ctx, NumberAnnotation)
 	return keyed && s.visitor.IsNative()

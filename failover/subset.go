@@ -38,7 +38,8 @@ func (v *view) chooseSubset(n int, client keyHash) {
 	for i, r := range ranks {
 		v.candidates[i] = all[r.place]
 	}
-	// A member is in the subset if its draw, which is exponentially distributed, is below this one.
+	// A member is in the subset if its draw is below firstLeftOut's.  Draws are exponentially
+	// distributed, which gives the probability.
 	firstLeftOut := ranks[n]
 	for i := range n {
 		c := &v.candidates[i]

@@ -31,15 +31,15 @@ const (
 	forgiveAfter = 30 * time.Second
 )
 
-// throttle has the debt that one kind of backups has run up.  The zero value is ready.
+// throttle tracks the debt of one kind of backup attempt.  The zero value is ready.
 type throttle struct {
-	debt atomic.Int64 // in calls; changes only under mu
+	debt atomic.Int64 // measured in calls; changes only under mu
 
 	mu      sync.Mutex // guards charged
 	charged int64      // time of the last charge
 }
 
-// earn takes so many calls off the debt.
+// earn reduces the debt by the given number of calls.
 func (t *throttle) earn(calls int64) {
 	if t.debt.Load() == 0 { // the usual case needs no lock
 		return
@@ -87,9 +87,9 @@ func (h *race) isThrottled(b *backup, now int64) bool {
 	return h.p.failovers.isEngaged(now) && !h.isLastResort(b, now)
 }
 
-// isLastResort reports whether b may start in spite of the throttle, since a member may really
-// freeze while that is engaged.  The call's only member must have been silent for half of the
-// call's time, or for five seconds if that is less.
+// isLastResort reports whether b may bypass the throttle, because a member may really freeze while
+// backups are throttled.  The call's only member must have been unresponsive for half of the call's
+// timeout, or for five seconds if that is less.
 func (h *race) isLastResort(b *backup, now int64) bool {
 	if len(h.open) > 1 || !b.by.isHealthy() {
 		return false
