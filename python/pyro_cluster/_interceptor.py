@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from types import TracebackType
 from typing import Any, TypeAlias
 
+from ._codec._packed import SCALARS
+
 
 @dataclass(frozen=True, slots=True)
 class Invocation:
@@ -83,7 +85,8 @@ class Interception:
         try:
             for interceptor in interceptors:
                 manager = interceptor(invocation)
-                if not isinstance(manager, contextlib.AbstractContextManager):
+                is_context_manager = hasattr(type(manager), "__enter__") and hasattr(type(manager), "__exit__")
+                if not is_context_manager:
                     raise TypeError(f"the interceptor {interceptor!r} returned {manager!r}: {_FORM}")
                 manager.__enter__()
                 self._entered.append(manager)
@@ -115,7 +118,7 @@ def run_intercepted(interceptors: Sequence[Interceptor], invocation: Invocation,
     interception = Interception(interceptors, invocation)
     try:
         result = call()
-        is_iterator = isinstance(result, Iterator)
+        is_iterator = type(result) not in SCALARS and isinstance(result, Iterator)
     except BaseException:
         interception.__exit__(*sys.exc_info())
         raise

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 import time
 
@@ -60,5 +61,9 @@ def _draw(candidates: list[Member], total_weight: int, rng: random.Random) -> Me
 
 def _or_less_busy(drawn: Member, candidates: list[Member], rng: random.Random) -> Member:
     # The better of two draws would still let slow members collect calls, until they have all slots of the group.
-    idlest = min(candidates, key=lambda member: ((len(member.calls) + 1) / member.weight, rng.random()))
+    idlest, least = drawn, (math.inf, 0.0)
+    for member in candidates:
+        load = (len(member.calls) + 1) / member.weight, rng.random()
+        if load < least:
+            idlest, least = member, load
     return idlest if (len(idlest.calls) + 1) * drawn.weight <= len(drawn.calls) * idlest.weight else drawn

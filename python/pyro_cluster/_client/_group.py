@@ -68,7 +68,10 @@ class Group:
         """Report whether a call could go to another member, if this one is busy."""
         if not self.policy.spreads_calls:
             return False
-        return any(each is not member and each.is_healthy and each.is_as_near_as(member) for each in self.members)
+        for each in self.members:  # This runs in each call, and any() with a generator is slower.
+            if each is not member and each.is_healthy and each.is_as_near_as(member):
+                return True
+        return False
 
     def note_cancellation(self, call: Call, member: Member) -> None:
         """Check a member at which a call was cancelled. The caller's own timeout may be shorter than all of ours."""

@@ -93,13 +93,13 @@ def read_request(received: bytes) -> Request | None:
 def _read_annotations(received: bytes, annotated: int) -> tuple[bytes, bool]:
     """Read those that follow the deadline. Raises ValueError."""
     rest = received[_REQUEST.size : HEADER_SIZE + annotated]
-    may_hand_back = len(rest) in (len(HAND_BACK), _CALL_ID_SIZE + len(HAND_BACK)) and rest.endswith(HAND_BACK)
-    if may_hand_back:
-        rest = rest[: -len(HAND_BACK)]
-    has_call_id = len(rest) == _CALL_ID_SIZE and rest.startswith(CALL_ID)
-    if not has_call_id and (rest or not may_hand_back):
+    if rest == HAND_BACK:
+        return b"", True
+    call_id, after_id = rest[len(CALL_ID) : _CALL_ID_SIZE], rest[_CALL_ID_SIZE:]
+    has_call_id = len(rest) >= _CALL_ID_SIZE and rest.startswith(CALL_ID)
+    if not has_call_id or after_id not in (b"", HAND_BACK):
         raise ValueError("the annotations are unusual")
-    return rest[len(CALL_ID) :], may_hand_back
+    return call_id, bool(after_id)
 
 
 def write_reply(sequence: int, correlation: bytes, result: object) -> bytes | None:

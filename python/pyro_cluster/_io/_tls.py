@@ -35,6 +35,9 @@ class TLSStream:
             self._incoming.write(await self._stream.receive(deadline))
 
     def begin(self, data: bytes) -> bool:
+        if len(data) <= _RECORD_SIZE:  # Most requests are this small, and need neither a view nor a loop.
+            self._unsent = data[self._tls.write(data) :]
+            return self._stream.begin(self._outgoing.read()) and not self._unsent
         self._unsent = memoryview(data)
         while self._unsent:
             if not self._stream.begin(self._encrypt_next()):

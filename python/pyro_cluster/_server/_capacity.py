@@ -86,8 +86,20 @@ class Capacity:
             self._check_abandoned(call._member)
         if self.limit is None:
             self._running[call] = 0.0
-        else:
-            self._take_turn(call, caller, retryable=call._deadline != math.inf and not mid_batch)
+            return
+
+        with self._lock:
+            if self._closed:
+                raise ShuttingDown
+            if self._free:
+                self._free -= 1
+                self._running[call] = time.monotonic()
+                return
+            self._check_arrival(call, time.monotonic())
+            retryable = call._deadline != math.inf and not mid_batch
+            waiter = _Waiter(call, retryable, self._finished)
+            self._queue.append(waiter)
+        self._await_turn(waiter, caller)
 
     def release(self, call: CallInfo) -> None:
         if self.limit is None:
@@ -121,24 +133,13 @@ class Capacity:
         if sum(each._deadline < now and each._member == method for each in self._running.copy()) >= self._max_abandoned:
             raise Overloaded(f"{self._max_abandoned} calls of {method} still run after their deadlines (max_abandoned)")
 
-    def _take_turn(self, call: CallInfo, caller: Caller, retryable: bool) -> None:
-        with self._lock:
-            if self._closed:
-                raise ShuttingDown
-            if self._free:
-                self._free -= 1
-                self._running[call] = time.monotonic()
-                return
-            self._check_arrival(call, time.monotonic())
-            waiter = _Waiter(call, retryable, self._finished)
-            self._queue.append(waiter)
-
+    def _await_turn(self, waiter: _Waiter, caller: Caller) -> None:
         self._await_decision(waiter, caller)
         if waiter.refusal is not None:
             raise waiter.refusal
         if caller.is_lost():
             with self._lock:
-                del self._running[call]
+                del self._running[waiter.call]
                 self._pass_turn(time.monotonic())
             raise Overloaded("the client has hung up")
 

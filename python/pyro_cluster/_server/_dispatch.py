@@ -292,8 +292,11 @@ class Dispatcher:
         return result
 
     def _intercept(self, member: str, args: Any, kwargs: Any, run: Callable[[], Any]) -> Any:
-        annotations = {key: bytes(value) for key, value in current_context.annotations.items()}
-        invocation = Invocation(self.name, member, *_packed.expand_arguments(args, kwargs), annotations)
+        received = current_context.annotations
+        annotations = {key: bytes(value) for key, value in received.items()} if received else {}
+        if self.is_typed:  # Only typed arguments can still be packed.
+            args, kwargs = _packed.expand_arguments(args, kwargs)
+        invocation = Invocation(self.name, member, tuple(args), kwargs and {**kwargs}, annotations)
         return contain(lambda each: run_intercepted(each, invocation, run), self._interceptors)
 
     def _subcall(self, parent: CallInfo, suffix: str, size: int, *request: Any) -> Any:

@@ -364,7 +364,7 @@ class Server:
         return Dispatcher(
             self.name,
             self._interface,
-            self._as_own_method(replica.run if replica else self._run),
+            self._as_own_method(replica.run) if replica else self._run,
             {"pc_get_state": replica.get_state, "pc_set_state": replica.set_state} if replica else None,
             Capacity(self._options.max_concurrency, self._options.max_abandoned),
             self._options.max_oneway,
@@ -385,6 +385,7 @@ class Server:
         return marked
 
     def _run(self, operation: Operation) -> Any:
+        _SERVING.set(self)  # _as_own_method would do the same, at the cost of another layer in each call.
         return self._runner.run(operation, self._object)
 
     def _role(self, cluster: Cluster) -> Role:

@@ -100,7 +100,9 @@ class ShortWay:
                 STATS.count_later(dispatcher.totals, target, member, ended - began, len(received), len(reply))
             else:
                 dispatcher.count(call, outcome, len(received), len(reply), connection)
-            connection.sock.sendall(reply)
+            sent = connection.sock.send(reply)  # With TLS, sendall() is a slow loop in Python.
+            if sent < len(reply):
+                connection.sock.sendall(memoryview(reply)[sent:])
         finally:
             connection.idle_since = dispatcher.activity.end()
         return True

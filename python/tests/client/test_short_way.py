@@ -46,6 +46,9 @@ class Shop:
     def echo(self, value):
         return value
 
+    def pad(self, size: int) -> str:
+        return "x" * size
+
     def keywords(self, **given):
         return given
 
@@ -240,6 +243,7 @@ def test_usual_calls_take_the_short_ways(connect, address, general, cls, servers
     with served(address, cls, servers, **options) as (name, _), connect(address) as cluster:
         proxy = cluster.proxy(name, cls, timeout=BOUND)
         assert [proxy.add(i, 1) for i in range(100)] == list(range(1, 101))
+        assert len(proxy.pad(300_000)) == 300_000  # With TLS, this reply takes several writes.
     # Each connection has a first call, and a busy machine may delay some replies.
     assert servers <= general["client", name] < 30
     assert servers <= general["server", name] < 30

@@ -207,9 +207,12 @@ class ServerSocket(End):
         self._interpreter.regain()
         return data
 
-    def sendall(self, data):
+    def send(self, data):
         self._interpreter.regain()
         self.write(data)
+        return len(data)
+
+    sendall = send
 
 
 class Runtime:
