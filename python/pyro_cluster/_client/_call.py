@@ -40,7 +40,7 @@ _EMPTY: Mapping[Any, Any] = types.MappingProxyType({})
 
 def end_to_end(annotations: Mapping[str, bytes]) -> dict[str, bytes]:
     """Drop the annotations that are about one hop, such as the idempotency key of the call that a server is running."""
-    return {key: value for key, value in annotations.items() if key[:2] != "PC" or key in _annotations.END_TO_END}
+    return {key: value for key, value in annotations.items() if _annotations.is_end_to_end(key)}
 
 
 class Method(NamedTuple):

@@ -44,3 +44,8 @@ UNSET_FIELDS = "PCUS"  # a typed proxy names the unset fields of the models in t
 TEXT_ARGUMENTS = "PCTX"  # the gateway names the keyword arguments that were parameters of a URL or a form
 DIGITS = "PCDG"  # the command line gives the text of the numbers that it has sent as floats
 SHOWN_RESULT = "PCGW"  # the gateway names the member whose result it shows to an HTTP caller
+
+
+def is_end_to_end(key: str) -> bool:
+    """Report whether an annotation belongs to the application or to a trace, and is not about one hop."""
+    return key[:2] != "PC" or key in END_TO_END

@@ -3,6 +3,7 @@
 They are no format of their own, but the commonest of the messages that _wire.py and _encoding.py make. A usual message
 is packed and small, has arrived in one piece, and has no flag but that for a correlation id. A usual reply has no
 annotations. Those of a usual request are its deadline, and then perhaps CALL_ID and HAND_BACK, in that order.
+A server also reads a request in which end-to-end annotations, such as those of a trace, precede them.
 
 Each function returns None for any other message, and for one that is wrong. The general way then deals with it.
 """
@@ -21,8 +22,10 @@ from . import _annotations, _packed
 from ._values import SERPENT
 from ._wire import HEADER_SIZE, MAGIC, MIN_COMPRESSED, PREFIX
 
-Request: TypeAlias = tuple[int, bytes, int, bytes, bool, tuple[str, str, tuple[Any, ...], dict[str, Any]]]
-"""The sequence number, the correlation id, the milliseconds, the call id, whether it may be handed back, and the call.
+_Call: TypeAlias = tuple[str, str, tuple[Any, ...], dict[str, Any]]
+Request: TypeAlias = tuple[int, bytes, int, bytes, bool, dict[str, Any], _Call]
+"""The sequence number, the correlation id, the milliseconds, the call id, whether it may be handed back, the end-to-end
+annotations, and the call.
 
 Either id may be empty.
 """
@@ -30,7 +33,8 @@ Either id may be empty.
 _LARGEST = 1 << 14  # bytes of a payload
 
 _ANNOTATION = struct.Struct("!4sI")
-_DEADLINE_SIZE = _ANNOTATION.size + 4
+_DEADLINE = _ANNOTATION.pack(_annotations.DEADLINE.encode(), 4)
+_DEADLINE_SIZE = len(_DEADLINE) + 4
 CALL_ID = _ANNOTATION.pack(_annotations.CALL_ID.encode(), 16)
 """What precedes the id itself."""
 _CALL_ID_SIZE = len(CALL_ID) + 16
@@ -45,7 +49,8 @@ _REPLY_WITHOUT_ID = struct.Struct("!10sHII16xIB")  # with the first byte of the 
 _REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, SERPENT, 0)
 _CORRELATED_REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, SERPENT, FLAGS_CORR_ID)
 _REPLY_START = PREFIX + struct.pack("!BBH", MSG_RESULT, SERPENT, FLAGS_CORR_ID)
-_BEFORE_MILLISECONDS = struct.pack("!I", MAGIC) + _ANNOTATION.pack(_annotations.DEADLINE.encode(), 4)
+_MAGIC = struct.pack("!I", MAGIC)
+_BEFORE_MILLISECONDS = _MAGIC + _DEADLINE
 
 _PACKED_RESULT = 0x91  # msgpack's array of one
 
@@ -77,22 +82,44 @@ def write_request(
 def read_request(received: bytes) -> Request | None:
     try:
         start, sequence, size, annotated, correlation, before, milliseconds = _REQUEST.unpack_from(received)
-        payload = received[HEADER_SIZE + annotated :]
-        if before != _BEFORE_MILLISECONDS or len(payload) != size or size + annotated > config.MAX_MESSAGE_SIZE:
+        end = HEADER_SIZE + annotated
+        payload = received[end:]
+        if len(payload) != size or size + annotated > config.MAX_MESSAGE_SIZE:
             return None
         if start == _REQUEST_START:
             correlation = b""
         elif start != _CORRELATED_REQUEST_START:
             return None
-        call_id, may_hand_back = (b"", False) if annotated == _DEADLINE_SIZE else _read_annotations(received, annotated)
-        return sequence, correlation, milliseconds, call_id, may_hand_back, _packed.unpack_call(payload)
+
+        end_to_end: dict[str, Any] = {}
+        at = _REQUEST.size
+        if before != _BEFORE_MILLISECONDS:
+            end_to_end, at = _read_end_to_end(received)
+            if not at or not before.startswith(_MAGIC):
+                return None
+            milliseconds = int.from_bytes(received[at - 4 : at], "big")
+        call_id, may_hand_back = (b"", False) if at == end else _read_annotations(received[at:end])
+        return sequence, correlation, milliseconds, call_id, may_hand_back, end_to_end, _packed.unpack_call(payload)
     except Exception:  # noqa: BLE001 - the general way reports it
         return None
 
 
-def _read_annotations(received: bytes, annotated: int) -> tuple[bytes, bool]:
+def _read_end_to_end(received: bytes) -> tuple[dict[str, memoryview], int]:
+    """Return the annotations before the deadline, and the offset after it. The offset is 0 if one of them is unusual."""
+    annotations: dict[str, memoryview] = {}
+    at = HEADER_SIZE
+    while not received.startswith(_DEADLINE, at):
+        name, size = _ANNOTATION.unpack_from(received, at)
+        key = name.decode("ascii")
+        if not _annotations.is_end_to_end(key):
+            return {}, 0
+        at += _ANNOTATION.size + size
+        annotations[key] = memoryview(received)[at - size : at]
+    return annotations, at + _DEADLINE_SIZE
+
+
+def _read_annotations(rest: bytes) -> tuple[bytes, bool]:
     """Read those that follow the deadline. Raises ValueError."""
-    rest = received[_REQUEST.size : HEADER_SIZE + annotated]
     if rest == HAND_BACK:
         return b"", True
     call_id, after_id = rest[len(CALL_ID) : _CALL_ID_SIZE], rest[_CALL_ID_SIZE:]

@@ -64,7 +64,8 @@ class ShortWay:
         request = _usual.read_request(received)
         if request is None or dispatcher.activity.is_draining:
             return False
-        sequence, correlation, milliseconds, call_id, may_hand_back, (target, member, args, kwargs) = request
+        sequence, correlation, milliseconds, call_id, may_hand_back, annotations, requested = request
+        target, member, args, kwargs = requested
         if member not in dispatcher.usual_methods or target != dispatcher.name:
             return False
         if dispatcher.guard and not dispatcher.guard.allows(connection.identity, member):
@@ -74,7 +75,7 @@ class ShortWay:
             flags, correlation_id = FLAGS_CORR_ID, as_uuid(correlation)
         else:
             flags, correlation = 0, call._id
-        values = describe(connection, sequence, flags, SERPENT, correlation_id, {})
+        values = describe(connection, sequence, flags, SERPENT, correlation_id, annotations)
         call._began = began = time.monotonic()
         call._deadline = deadline = began + milliseconds / 1000
         call._member, call._permitted, call._may_hand_back = member, True, may_hand_back

@@ -316,8 +316,7 @@ INTERCEPTED_CALLS = [
 ]
 
 
-@pytest.mark.parametrize("annotations", [{}])
-@pytest.mark.parametrize("cls", [Shop, TypedShop])
+@pytest.mark.parametrize(("cls", "annotations"), [(Shop, {}), (TypedShop, {"PCTP": b"trace", "USER": b"ann"})])
 def test_interceptors_cannot_tell_the_ways_apart(shared_cluster, monkeypatch, cls, annotations):
     middle = None
 

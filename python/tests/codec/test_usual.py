@@ -93,6 +93,20 @@ def test_no_byte_is_overlooked():
         check_reply(received)
 
 
+def annotated_request(annotations):
+    own = {_annotations.DEADLINE: struct.pack("!I", 500), _annotations.HAND_BACK: b""}
+    payload = _packed.pack_simple(("shop", "add", (1,), {}))
+    return encode(protocol.MSG_INVOKE, 0, 1, SERPENT, payload, encode_annotations(annotations | own))
+
+
+def test_only_end_to_end_annotations_may_precede_the_deadline():
+    request = annotated_request({_annotations.TRACE_PARENT: b"trace", "USER": b""})
+    assert _usual.read_request(request) is not None
+    for received in request, *with_each_byte_changed(request):
+        check_request(received)
+    assert _usual.read_request(annotated_request({"USER": b"", _annotations.UNSET_FIELDS: b""})) is None
+
+
 def check_request(received):
     if (request := _usual.read_request(received)) is None:
         return
@@ -105,9 +119,13 @@ def check_request(received):
         int.from_bytes(annotations.pop(_annotations.DEADLINE), "big"),
         annotations.pop(_annotations.CALL_ID, b""),
         annotations.pop(_annotations.HAND_BACK, None) is not None,
+        annotations,
         (target, method, tuple(args), kwargs),
     )
-    assert (repr(request), annotations) == (repr(wanted), {})
+    *head, views, call = request
+    end_to_end = {key: bytes(view) for key, view in views.items()}
+    assert repr((*head, end_to_end, call)) == repr(wanted)
+    assert all(map(_annotations.is_end_to_end, end_to_end))
 
 
 def check_reply(received):
