@@ -360,10 +360,11 @@ func Describe(value any) string {
 // abbreviated quotes the beginning of a text.
 func abbreviated(s string) string {
 	const limit = 40
-	if utf8.RuneCountInString(s[:min(len(s), 4*limit)]) <= limit {
+	head := s[:min(len(s), utf8.UTFMax*(limit+1))]
+	if utf8.RuneCountInString(head) <= limit {
 		return strconv.Quote(s)
 	}
-	return strconv.Quote(string([]rune(s[:4*limit])[:limit])) + "..."
+	return strconv.Quote(string([]rune(head)[:limit])) + "..."
 }
 
 func convertScalar(dst reflect.Value, value any) error {
