@@ -100,7 +100,9 @@ func (s *muxServer) takeOver(number uint64) {
 	if !s.running.CompareAndSwap(number, 0) {
 		return
 	}
-	if s.current != nil {
+	if s.detaches {
+		s.current.speed.stalledOneway()
+	} else if s.current != nil {
 		s.current.speed.tookLong()
 	}
 	// The slow call may still read its request, so it keeps the old buffers.

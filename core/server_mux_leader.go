@@ -170,6 +170,9 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		return replaced
 	}
 	l.detaches = false
+	if detaches {
+		r.method.speed.ranOneway()
+	}
 	dp.pack.Seal(dp.out)
 	if alone && r.Size > wire.LargeBytes {
 		if dp.methodKeptMemory() {

@@ -11,7 +11,10 @@ import (
 //
 // A slow call sets calls to -calmCalls, and each timed short call adds one.  The method counts as
 // short while calls is not negative.
-type methodSpeed struct{ calls atomic.Int32 }
+type methodSpeed struct {
+	calls   atomic.Int32
+	oneways atomic.Int32 // oneway calls since the last stall, up to provenCalls
+}
 
 const (
 	shortCall = 100 * time.Microsecond
@@ -43,6 +46,26 @@ func (p *methodSpeed) took(d time.Duration) {
 		p.tookLong()
 	} else {
 		p.calls.Add(1)
+	}
+}
+
+// provenCalls is how many oneway calls in a row must run without a stall, before one is forgiven.
+const provenCalls = 1024
+
+// ranOneway records a oneway call of a Go value that the leader has run without a stall.
+func (p *methodSpeed) ranOneway() {
+	if p.oneways.Load() < provenCalls {
+		p.oneways.Add(1)
+	}
+}
+
+// stalledOneway records such a call that has stalled the leader.  After many short calls, the likely
+// cause is the scheduler or the garbage collector, so only a second stall makes the method slow.
+// Otherwise a flood would start a thousand goroutines, whose stacks cause the next collection.
+func (p *methodSpeed) stalledOneway() {
+	shortInRow := p.oneways.Swap(0)
+	if shortInRow < provenCalls {
+		p.tookLong()
 	}
 }
 

@@ -26,6 +26,25 @@ func TestMethodSpeed(t *testing.T) {
 	}
 }
 
+func TestOneStallInFloodIsForgiven(t *testing.T) {
+	t.Parallel()
+	p := newMethodSpeed(false)
+	for range 3 {
+		for range 2 * provenCalls {
+			p.ranOneway()
+		}
+		p.stalledOneway()
+		if !p.isShort() {
+			t.Fatal("slow after one stall among many short calls")
+		}
+	}
+	p.ranOneway()
+	p.stalledOneway()
+	if p.isShort() {
+		t.Error("short after a second stall")
+	}
+}
+
 // The watchdog ends soon after a call that came alone, and still finds a long call after that.
 func TestWatchdog(t *testing.T) {
 	t.Parallel()
