@@ -220,15 +220,23 @@ func (dp *dispatcher) finishDirect(call *directCall, r *incoming, start, message
 	case e.N == 0:
 		e.Nil()
 	}
+	isSmall := e.Large == nil && len(e.B)-value <= wire.MaxPackedPart
+	if dp.conn.packs && !isSmall {
+		dp.unpackResult(start, value)
+	}
+	if r.method.Direct == nil {
+		// Unlike generated code, a Go method has not promised to leave large bytes unchanged until they
+		// are sent.  They are copied only now, because unpackResult would have moved them once more.
+		e.Join()
+	}
 	a := call.end()
-	if dp.conn.packs {
-		if a == nil && e.Large == nil && len(e.B)-value <= wire.MaxPackedPart {
+	if dp.conn.packs && isSmall {
+		if a == nil {
 			dp.out = e.B
 			dp.pack.Value(e.B, r.Seq, message, value)
 			return true
 		}
-		e.B = slices.Replace(e.B, start, value, emptyHeader[:]...)
-		e.Cut += wire.HeaderBytes - (value - start)
+		dp.unpackResult(start, value)
 	}
 	if a != nil || dp.conn.daemon.opts.Compress {
 		return dp.finishSpecial(call, r, start, a)
@@ -243,6 +251,14 @@ func (dp *dispatcher) finishDirect(call *directCall, r *incoming, start, message
 		dp.large, dp.cut = e.Large, e.Cut
 	}
 	return true
+}
+
+// unpackResult gives the reply in dp.result room for a header of its own, in place of the bytes from
+// start to value that a part of a packed message needs.
+func (dp *dispatcher) unpackResult(start, value int) {
+	e := &dp.result
+	e.B = slices.Replace(e.B, start, value, emptyHeader[:]...)
+	e.Cut += wire.HeaderBytes - (value - start)
 }
 
 // finishSpecial is finishDirect for a reply with annotations, or one that is compressed.

@@ -173,8 +173,7 @@ func (b *boundMethod) results(out []reflect.Value) (any, error) {
 }
 
 // encodeResult encodes value as the daemon encodes the result of a Func.  A panic, of MarshalText
-// for instance, is an error of the result and not of the method.  Large bytes are copied: unlike a
-// Direct, a Go method has not promised to leave them unchanged until they are sent.
+// for instance, is an error of the result and not of the method.
 func encodeResult(result *Encoder, value any) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -182,5 +181,4 @@ func encodeResult(result *Encoder, value any) {
 		}
 	}()
 	result.Value(value)
-	result.Join()
 }

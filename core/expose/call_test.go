@@ -64,7 +64,12 @@ func (s *sample) Keep(v selfView) string {
 
 func serve(t *testing.T, obj any, opts expose.Options) *core.Proxy {
 	t.Helper()
-	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{})
+	return serveWith(t, core.DaemonOptions{}, obj, opts)
+}
+
+func serveWith(t *testing.T, daemon core.DaemonOptions, obj any, opts expose.Options) *core.Proxy {
+	t.Helper()
+	d, err := core.Listen("127.0.0.1:0", daemon)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,10 +125,15 @@ func invoke(ctx context.Context, p *core.Proxy, method string, args []any) (o ou
 	return o
 }
 
+func passThrough(ctx context.Context, _ string, run func(context.Context) error) error {
+	return run(ctx)
+}
+
 // A Go value gives the same answers whether its arguments arrive encoded, or decoded by way of Func.
 func TestEncodedCallsAgreeWithFunc(t *testing.T) {
 	t.Parallel()
 	encoded := serve(t, new(sample), expose.Options{})
+	intercepted := serve(t, new(sample), expose.Options{Intercept: passThrough})
 	decoded := serve(t, describe(t, new(sample)), expose.Options{})
 	values := []any{
 		nil, true, 0, -7, 300, int64(1) << 40, uint64(math.MaxUint64), 2.0, 2.5, "", "é", []byte{}, []byte("b"),
@@ -147,6 +157,10 @@ func TestEncodedCallsAgreeWithFunc(t *testing.T) {
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("%s%.80v: got %.200v, want %.200v", m.Name, args, got, want)
 			}
+			got = invoke(t.Context(), intercepted, m.Name, args)
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("%s%.80v with an interceptor: got %.200v, want %.200v", m.Name, args, got, want)
+			}
 		}
 	}
 }
@@ -158,10 +172,43 @@ func (stack) Stack(int, map[string]int) string { return string(debug.Stack()) }
 
 func TestDaemonPassesArgumentsEncoded(t *testing.T) {
 	t.Parallel()
-	var got string
-	err := serve(t, stack{}, expose.Options{}).Call(t.Context(), "stack", &got, 1, map[string]int{"a": 1})
-	if err != nil || !strings.Contains(got, "RunEncoded") {
-		t.Errorf("got %v, want a call through RunEncoded:\n%s", err, got)
+	for _, opts := range []expose.Options{{}, {Intercept: passThrough}} {
+		var got string
+		err := serve(t, stack{}, opts).Call(t.Context(), "stack", &got, 1, map[string]int{"a": 1})
+		if err != nil || !strings.Contains(got, "RunEncoded") {
+			t.Errorf("got %v, want a call through RunEncoded:\n%s", err, got)
+		}
+	}
+}
+
+// recorder keeps its arguments.
+type recorder struct{ got []string }
+
+func (r *recorder) Record(p []byte) { r.got = append(r.got, string(p)) }
+
+// An interceptor that has timed out may run the method after the connection has read further calls.
+func TestInterceptorOwnsArguments(t *testing.T) {
+	t.Parallel()
+	want := []string{"first", "other", strings.Repeat("a", 100_000), strings.Repeat("b", 100_000)}
+	postponed := make(chan func(context.Context) error, len(want))
+	r := new(recorder)
+	p := serve(t, r, expose.Options{Intercept: func(_ context.Context, _ string, run func(context.Context) error) error {
+		postponed <- run
+		return nil
+	}})
+	for _, text := range want {
+		if err := p.Call(t.Context(), "record", nil, []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range want {
+		run := <-postponed
+		if err := run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !slices.Equal(r.got, want) {
+		t.Errorf("got %.10q, want %.10q", r.got, want)
 	}
 }
 
@@ -184,17 +231,35 @@ func TestWrappedFuncIsNotBypassed(t *testing.T) {
 	}
 }
 
+// reuser returns bytes that the test overwrites as soon as the call has ended.
+type reuser struct{ returned chan []byte }
+
+func (r reuser) Ones(n int) []byte {
+	ones := bytes.Repeat([]byte{1}, n)
+	r.returned <- ones
+	return ones
+}
+
 func TestEncodedCallCopiesLargeResult(t *testing.T) {
 	t.Parallel()
-	s := describe(t, new(sample))
-	blob := s.Methods[slices.IndexFunc(s.Methods, func(m expose.Method) bool { return m.Name == "blob" })]
-	var args, result expose.Encoder
-	args.Bytes(make([]byte, 1<<20))
-	args.Join()
-	var d expose.Decoder
-	d.B, d.Left = args.B, args.N
-	if err := blob.RunEncoded(t.Context(), &d, &result); err != nil || result.Large != nil || !bytes.Equal(result.B, args.B) {
-		t.Errorf("got %v, %d bytes copied and %d borrowed, want all %d copied", err, len(result.B), len(result.Large), len(args.B))
+	for _, opts := range []expose.Options{{}, {Intercept: passThrough}} {
+		r := reuser{make(chan []byte, 1)}
+		overwrite := func(context.Context) core.Annotations {
+			select {
+			case ones := <-r.returned:
+				clear(ones)
+			default: // the reply is that of the handshake
+			}
+			return nil
+		}
+		p := serveWith(t, core.DaemonOptions{ReplyAnnotations: overwrite}, r, opts)
+		for _, n := range []int{10, 10_000, 40_000, 1 << 20, 1 << 20, 1 << 19} {
+			var got []byte
+			err := p.Call(t.Context(), "ones", &got, n)
+			if err != nil || !bytes.Equal(got, bytes.Repeat([]byte{1}, n)) {
+				t.Errorf("got %v and %d ones in %d bytes, want %d", err, bytes.Count(got, []byte{1}), len(got), n)
+			}
+		}
 	}
 }
 

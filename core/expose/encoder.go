@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
@@ -138,7 +137,7 @@ func (e *Encoder) value(v any) {
 // Join copies the large value that Bytes has borrowed into the buffer.
 func (e *Encoder) Join() {
 	if e.Large != nil {
-		e.B = slices.Insert(bufpool.Grown(e.B, len(e.Large)), e.Cut, e.Large...)
+		e.B = bufpool.Insert(e.B, e.Cut, e.Large)
 		e.Large = nil
 	}
 }

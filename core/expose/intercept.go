@@ -3,6 +3,8 @@ package expose
 import (
 	"context"
 	"reflect"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 // interceptor is the type of [Options].Intercept.
@@ -25,7 +27,7 @@ func (m *Method) intercept(f interceptor) {
 		m.code = codeOf(run, direct)
 	}
 	if run != nil {
-		m.bound = nil
+		m.isIntercepted = true
 		m.Func = func(ctx context.Context, args []any) (result any, err error) {
 			err = f(ctx, name, func(ctx context.Context) (err error) {
 				result, err = run(ctx, args)
@@ -48,6 +50,25 @@ func (m *Method) intercept(f interceptor) {
 			return results, err
 		}
 	}
+}
+
+// runIntercepted is RunEncoded for a Go method with an interceptor.  It decodes all arguments first,
+// and encodes the result last.  An interceptor may run the method again, or leave it running on
+// another goroutine, and args and result belong to the next call by then.
+func (m *Method) runIntercepted(ctx context.Context, args *Decoder, result *Encoder) error {
+	values := make([]any, len(m.Params))
+	for i := range values {
+		value, err := args.next(nil)
+		if err != nil {
+			return python.ValueError.New("%v", err)
+		}
+		values[i] = value
+	}
+	value, err := m.Func(ctx, values)
+	if err == nil {
+		encodeResult(result, value)
+	}
+	return err
 }
 
 // codeOf returns the entry point of a method's Func or Direct.

@@ -66,8 +66,10 @@ type Method struct {
 	code uintptr // entry point of the Go method, if Func or Direct only wraps it
 
 	// bound is the Go method behind Func, if it can also be called with encoded arguments.  Whoever
-	// may have replaced or wrapped Func clears it, or calls would bypass the new Func.
+	// may have replaced Func clears it, or calls would bypass the new Func.
 	bound *boundMethod
+	// isIntercepted says that Func wraps the Go method in an interceptor.
+	isIntercepted bool
 }
 
 // Attribute is a readable, perhaps writable member of a [Servant].
@@ -96,6 +98,9 @@ func (m *Method) RunsEncoded() bool { return m.Direct != nil || m.bound != nil }
 func (m *Method) RunEncoded(ctx context.Context, args *Decoder, result *Encoder) error {
 	if m.Direct != nil {
 		return m.Direct(ctx, args, result)
+	}
+	if m.isIntercepted {
+		return m.runIntercepted(ctx, args, result)
 	}
 	return m.bound.callEncoded(ctx, args, result)
 }

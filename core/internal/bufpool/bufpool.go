@@ -2,7 +2,11 @@
 // more than sending it.
 package bufpool
 
-import "sync"
+import (
+	"bytes"
+	"slices"
+	"sync"
+)
 
 var largeBuffers sync.Pool
 
@@ -70,4 +74,17 @@ func Grown(b []byte, n int) []byte {
 		}
 	}
 	return append(make([]byte, 0, max(need, 2*cap(b))), b...)
+}
+
+// Insert returns b with large inserted at an offset.
+func Insert(b []byte, at int, large []byte) []byte {
+	need := len(b) + len(large)
+	if need <= max(cap(b), keepBufferBytes) {
+		return slices.Insert(b, at, large...)
+	}
+	if pooled := GetLarge(need); pooled != nil {
+		return slices.Insert(append(pooled, b...), at, large...)
+	}
+	// Unlike make, bytes.Join does not clear the memory before it is filled.
+	return bytes.Join([][]byte{b[:at], large, b[at:]}, nil)
 }
