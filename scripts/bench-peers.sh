@@ -17,8 +17,11 @@ have() { command -v "$1" >/dev/null 2>&1; }
 # isolated runs a command in a network namespace with loopback alone.
 isolated() { unshare --map-root-user --net sh -ec 'PATH=$PATH:/usr/sbin:/sbin ip link set lo up; exec "$@"' sh "$@"; }
 
-prepare_grpc() { go build -o bin/bench ./loadtest/bench; }
-run_grpc() { bin/bench "$@"; }
+prepare_grpc() {
+    go build -o bin/bench ./loadtest/bench
+    go build -o bin/bench-production ./loadtest/bench/production
+}
+run_grpc() { bin/bench "$@" && bin/bench-production "$@"; }
 
 prepare_python() {
     # Ice 3.7 has no wheels for Linux, so all systems run on the Python that has it.
