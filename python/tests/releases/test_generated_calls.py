@@ -1,19 +1,25 @@
 """The first rule of typed calls: what a release has served or delivered rightly stays so."""
 
 import contextlib
+import dataclasses
 import functools
 import importlib.util
 import itertools
 import sys
 import uuid
+from collections import OrderedDict
+from datetime import datetime
+from decimal import Decimal
 
 import generated_fields
 import generated_oracles as oracles
+import msgspec
 import pydantic
 import pyro_cluster
 import pytest
 from generated_hints import VIOLATION
 from generated_runs import Comparison, assert_none, generate
+from pyro_cluster._codec._hints import Hint
 from released import COMMITS, RECORDED, python_path
 from typed_service import TIMEOUT, service_class
 
@@ -135,3 +141,47 @@ def test_releases_ignore_the_note_of_a_field_that_is_set_to_its_default(shared_c
     compare(
         shared_cluster, release, oracles.placed([(order, [order(note=""), order(note="", count=1)])]), is_still_right
     )
+
+
+class Paid(msgspec.Struct, tag=True):
+    amount: float
+
+
+class Refund(Paid):
+    reason: str = ""
+
+
+def nestings(hint, values):
+    """Yield the hints that have this one within them, each with right and wrong containers of the values."""
+    box = dataclasses.make_dataclass("Box", [("name", str), ("item", hint)])
+    subclass = type("Subclass", (box,), {})
+    right = values[0]
+    yield box, [*(box("a", each) for each in values), subclass("a", right), box(Paid(1), right), box.__new__(box)]
+    yield list[hint], [*([right, each] for each in values), [], (right,)]
+    yield dict[str, hint], [*({"a": right, "b": each} for each in values), {}, {(1,): right}, OrderedDict(a=right)]
+    yield hint | None, [*values, None]
+
+
+def test_the_same_values_skip_the_shapes_as_in_release_0_6():
+    """Nothing is cut from a value that travels in one pass, and its sender refuses nothing."""
+
+    def packed(hint, value, is_result):
+        found = hint.pack(value, is_result)
+        return found and (found.data, found.fingerprint)
+
+    released_hint = importlib.import_module(package_of("0.6").__name__ + "._codec._hints").Hint
+    leaves = [1, 1.5, "a", b"a", Decimal(1), datetime.fromisoformat("2020-01-02"), Paid(1), Refund(1)]
+    others = [*leaves, None, True, [1], {"amount": 1}, Paid(Paid(1)), object()]
+    cases = [(type(right), [right, *others]) for right in leaves]
+    cases += [(hint, [1, *others]) for hint in (int | str, int | Paid | Refund)]
+
+    outcomes = set()
+    for _ in range(2):
+        cases = [nested for case in cases for nested in nestings(*case)]
+        for hint, values in cases:
+            today, released = Hint(hint, "value"), released_hint(hint, "value")
+            for value, is_result in itertools.product(values, (False, True)):
+                wanted = packed(released, value, is_result)
+                assert packed(today, value, is_result) == wanted, (hint, value, is_result)
+                outcomes.add(bool(wanted))
+    assert outcomes == {False, True}

@@ -5,61 +5,83 @@ from __future__ import annotations
 import collections
 import datetime
 import decimal
+import functools
 import itertools
 import operator
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, TypeAlias
 
 from ._containers import Entries, Items
 from ._leaves import is_leaf_of
-from ._plain import FLAT
+from ._plain import FLAT, SCALARS
 from ._records import Record
 from ._shape import Shape, Wrapper
 from ._unions import Union
 
 Column: TypeAlias = tuple[Shape, Collection[Any]]
-Split: TypeAlias = Callable[[Shape, Collection[Any]], "list[Column] | None"]
+Check: TypeAlias = Callable[[Collection[Any]], bool]
 
 
-def _all_pass(split: Split, first: Column) -> bool:
-    """``split`` returns the columns below one, or None if that fails the check."""
-    pending = [first]
-    while pending:
-        shape, items = pending.pop()
-        below = split(shape, items) if items else []
-        if below is None:
-            return False
-        pending += below
-    return True
-
-
-def are_exact(shape: Shape, values: Collection[Any], with_leaves: bool) -> bool:
-    """Report whether each record and container within the values has exactly its hinted class.
+def exactness_check(shape: Shape, with_leaves: bool) -> Check:
+    """Return a function that reports whether each record and container within some values has exactly its hinted class.
 
     With ``with_leaves``, no record or container may take the place of a text, a number or the like.
+    The shape must not be recursive. It is walked once, here, since that takes longer than to check a hundred records.
     """
+    if not _has_parts(shape):
+        return _leaf_check(shape) if with_leaves else lambda values: True
+    if isinstance(shape, Union):
+        return _union_check(shape, with_leaves)
 
-    def split(shape: Shape, values: Collection[Any]) -> list[Column] | None:
-        if not _has_parts(shape):
-            return (
-                [] if not with_leaves or all(_may_stand_for(kind, shape) for kind in set(map(type, values))) else None
-            )
-        if isinstance(shape, Union):
-            return _by_alternative(shape, values, lambda value: shape.by_class.get(type(value)))
-        if not isinstance(shape, Record):
-            return _items(shape, values, lambda part: with_leaves or _has_parts(part))
-        if not _are_of(shape.cls, values):
-            return None
-        fields = [field for field in shape.fields if with_leaves or _has_parts(field.shape)]
-        return [(field.shape, list(map(operator.attrgetter(field.name), values))) for field in fields]
+    cls, parts = _class_and_parts(shape)
+    are_of_class = {cls}.issuperset
+    below = [(take, exactness_check(part, with_leaves)) for part, take in parts if with_leaves or _has_parts(part)]
 
-    return _all_pass(split, (shape, values))
+    def are_exact(values: Collection[Any]) -> bool:
+        if not are_of_class(map(type, values)):
+            return False
+        for take, check in below:
+            if not check(list(take(values))):
+                return False
+        return True
+
+    return are_exact
+
+
+def _class_and_parts(shape: Shape) -> tuple[type, list[tuple[Shape, Callable[[Any], Iterable[Any]]]]]:
+    """Each part of the record or container comes with a function that takes it from all values of a column."""
+    flatten = itertools.chain.from_iterable
+    if isinstance(shape, Items):
+        return list, [(shape.item, flatten)]
+    if isinstance(shape, Entries):
+        return dict, [(shape.key, flatten), (shape.item, lambda dicts: flatten(map(dict.values, dicts)))]
+    assert isinstance(shape, Record)
+    return shape.cls, [(field.shape, functools.partial(map, operator.attrgetter(field.name))) for field in shape.fields]
+
+
+def _leaf_check(leaf: Shape) -> Check:
+    def are_flat(values: Collection[Any]) -> bool:
+        kinds = set(map(type, values))
+        return kinds <= SCALARS or all(_may_stand_for(kind, leaf) for kind in kinds)
+
+    return are_flat
+
+
+def _union_check(union: Union, with_leaves: bool) -> Check:
+    checks = {each: exactness_check(each, with_leaves) for each in union.alternatives}
+
+    def are_exact(values: Collection[Any]) -> bool:
+        columns = _by_alternative(union, values, lambda value: union.by_class.get(type(value)))
+        return columns is not None and all(checks[alternative](items) for alternative, items in columns)
+
+    return are_exact
 
 
 def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape], bool] = lambda shape: False) -> bool:
     """Report whether each record has just the keys that its class writes, and no union has a choice to make."""
 
     def split(shape: Shape, data: Collection[Any]) -> list[Column] | None:
+        """Return the columns below one, or None if that fails the check."""
         if not shape.needs_preparation:
             return []
         if needs_care(shape):
@@ -69,13 +91,20 @@ def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape],
         if isinstance(shape, Union):
             return _by_alternative(shape, data, shape.only_taker)
         if not isinstance(shape, Record):
-            return _items(shape, data, operator.attrgetter("needs_preparation"))
+            return _items(shape, data)
         keys = shape.usual_keys
         if not (_are_of(dict, data) and {len(keys)}.issuperset(map(len, data)) and keys >= set().union(*data)):
             return None
         return [(field.shape, list(map(operator.itemgetter(field.key), data))) for field in shape.nested_fields]
 
-    return _all_pass(split, (shape, data))
+    pending = [(shape, data)]
+    while pending:
+        shape, data = pending.pop()
+        below = split(shape, data) if data else []
+        if below is None:
+            return False
+        pending += below
+    return True
 
 
 def _by_alternative(union: Union, items: Collection[Any], choose: Callable[[Any], Shape | None]) -> list[Column] | None:
@@ -93,14 +122,13 @@ def _by_alternative(union: Union, items: Collection[Any], choose: Callable[[Any]
     return list(columns.items())
 
 
-def _items(shape: Shape, containers: Collection[Any], matters: Callable[[Shape], bool]) -> list[Column] | None:
-    if isinstance(shape, Items) and _are_of(list, containers):
-        groups: list[tuple[Shape, Any]] = [(shape.item, containers)]
-    elif isinstance(shape, Entries) and _are_of(dict, containers):
-        groups = [(shape.key, containers), (shape.item, map(dict.values, containers))]
-    else:
+def _items(shape: Shape, containers: Collection[Any]) -> list[Column] | None:
+    if not isinstance(shape, (Items, Entries)):
         return None
-    return [(part, list(itertools.chain.from_iterable(group))) for part, group in groups if matters(part)]
+    cls, parts = _class_and_parts(shape)
+    if not _are_of(cls, containers):
+        return None
+    return [(part, list(take(containers))) for part, take in parts if part.needs_preparation]
 
 
 def _may_stand_for(kind: type, leaf: Shape) -> bool:

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from .._packed import Packed
-from ._columns import are_exact, are_usual
+from ._columns import are_usual, exactness_check
 from ._containers import Entries, Items
 from ._leaves import Choice, Leaf, is_leaf_of
 from ._plain import BYTES, SCALARS, plain
@@ -48,6 +48,9 @@ class OnePass:
         self._fingerprint = (zlib.crc32(_fields_text(shape, above=()).encode()) | 1).to_bytes(4, "big")
         self._decode = msgspec.msgpack.Decoder(hint).decode
         self._has_datetimes = any(is_leaf_of(each, datetime.datetime) for each in shape.reachable)
+        # The server refuses an argument with a record in the place of a text, but such a result must not even leave it.
+        self._are_exact_arguments = exactness_check(shape, with_leaves=False)
+        self._are_exact_results = exactness_check(shape, with_leaves=True)
 
     @classmethod
     def of(cls, hint: Any, shape: Shape) -> OnePass | None:
@@ -84,8 +87,8 @@ class OnePass:
             return None
 
     def _is_exact(self, value: object, is_result: bool) -> bool:
-        # The server refuses an argument with a record in the place of a text, but such a result must not even leave it.
-        return are_exact(self._shape, (value,), with_leaves=is_result)
+        are_exact = self._are_exact_results if is_result else self._are_exact_arguments
+        return are_exact((value,))
 
     def load(self, data: object) -> Any:
         """Like unpack, for plain data, whose keys take the place of the fingerprint."""
