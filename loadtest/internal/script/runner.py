@@ -3,6 +3,7 @@
 Requests come on standard input and replies go to standard output, a line of JSON each; see process.go.
 """
 
+import collections
 import contextlib
 import importlib.machinery
 import importlib.util
@@ -20,6 +21,7 @@ from collections.abc import Generator, Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import msgspec
 import pyro_cluster as pc
 from pyro_cluster import load
 
@@ -35,13 +37,28 @@ replies = os.fdopen(os.dup(1), "wb")
 os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
 os.dup2(2, 1)
 writing = threading.Lock()
+unsent: collections.deque[bytes] = collections.deque()
+
+
+def encode(reply: Message) -> bytes:
+    try:
+        return msgspec.json.encode(reply)
+    except (TypeError, UnicodeEncodeError):
+        # Only the slower json takes a subclass of str, or the lone surrogates that the name of a file may have.
+        return json.dumps(reply).encode()
 
 
 def send(reply: Message) -> None:
-    line = json.dumps(reply).encode() + b"\n"
-    with writing:
-        replies.write(line)
-        replies.flush()
+    """Write a reply at once. If another thread is writing, that thread writes this reply too before it goes on."""
+    unsent.append(encode(reply) + b"\n")
+    # The writer looks again after it has released the lock, or a reply that came during its write would stay unsent.
+    while unsent and writing.acquire(blocking=False):
+        try:
+            while unsent:
+                replies.write(unsent.popleft())
+            replies.flush()
+        finally:
+            writing.release()
 
 
 def is_users(frame: traceback.FrameSummary) -> bool:
@@ -136,11 +153,15 @@ class Threads:
 
     def __init__(self) -> None:
         self._requests: queue.SimpleQueue[Message] = queue.SimpleQueue()
-        self._idle = threading.Semaphore(0)
+        # This has an item for each idle thread. A Semaphore would do, but it is written in Python and much slower.
+        self._idle: list[None] = []
 
     def submit(self, request: Message) -> None:
+        """Only the main thread may call this."""
         self._requests.put(request)
-        if not self._idle.acquire(blocking=False):
+        if self._idle:
+            self._idle.pop()
+        else:
             threading.Thread(target=self._work, daemon=True).start()
 
     def _work(self) -> None:
@@ -151,7 +172,7 @@ class Threads:
             reply["seconds"] = time.perf_counter() - began
             reply["cpu"] = time.process_time()
             reply["id"] = request["id"]
-            self._idle.release()
+            self._idle.append(None)
             send(reply)
 
 
@@ -218,7 +239,7 @@ def main() -> None:
     announce()
     threads, checks = Threads(), Checks()
     for line in requests:
-        request = json.loads(line)
+        request = msgspec.json.decode(line)
         if "task" in request:
             threads.submit(request)
         else:
