@@ -7,8 +7,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/peeraddr"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // Caller is the client that requests an action.
@@ -85,7 +85,7 @@ func CallerFrom(ctx context.Context) (Caller, bool) {
 	case Caller: // the client of a gateway
 		return c, true
 	}
-	c := Caller{Name: info.Principal, peer: info.Peer, dialed: corehook.DialedAddr(ctx)}
+	c := Caller{Name: info.Principal, peer: info.Peer, dialed: servedcall.DialedAddr(ctx)}
 	if c.Name == "" {
 		c.Name = auth.NameOf(info.PeerCertificate())
 	}

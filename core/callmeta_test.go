@@ -32,8 +32,8 @@ func TestAnnotate(t *testing.T) {
 		made, want = append(made, callMetaFrom(ctx)), append(want, maps.Clone(model))
 	}
 	for i, v := range made {
-		if b, _ := wire.AppendAnnotations(nil, want[i]); !bytes.Equal(v.annotations, b) || v.err != nil {
-			t.Fatalf("step %d: got %q, %v, want %q", i, v.annotations, v.err, b)
+		if b, _ := wire.AppendAnnotations(nil, want[i]); !bytes.Equal(v.Annotations, b) || v.Err != nil {
+			t.Fatalf("step %d: got %q, %v, want %q", i, v.Annotations, v.Err, b)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func TestFitsPacked(t *testing.T) {
 		"small":          {noCallMeta.with("ABCD", []byte("x")), true},
 		"large":          {noCallMeta.with("ABCD", make([]byte, wire.MaxPackedPart)), false},
 		"bad id":         {noCallMeta.with("ABC", nil), false},
-		"correlation id": {&callMeta{hasID: true}, false},
+		"correlation id": {&callMeta{HasCorrelationID: true}, false},
 	} {
 		if got := test.v.fitsPacked(); got != test.want {
 			t.Errorf("%s: got %t, want %t", name, got, test.want)

@@ -276,14 +276,14 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	if err != nil {
 		return err
 	}
-	if len(o.annotations) > 0 && c.wouldPassKeyOn(v.method) {
+	if len(o.Annotations) > 0 && c.wouldPassKeyOn(v.method) {
 		o = new(*o)
-		if key, ok := wire.FindAnnotation(o.annotations, once.Annotation); ok {
-			o.stableID = relay.StableID(nil, key)
+		if key, ok := wire.FindAnnotation(o.Annotations, once.Annotation); ok {
+			o.StableID = relay.StableID(nil, key)
 		}
-		o.annotations = relay.EndToEnd(o.annotations)
+		o.Annotations = relay.EndToEnd(o.Annotations)
 	}
-	if o.mayHandBack {
+	if o.WantsPushback {
 		o = c.askForHandBack(o, flags)
 	}
 	if c.cacheSlot.Call != 0 {
@@ -321,8 +321,8 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 	if err := c.checkReply(m, s); err != nil {
 		return err
 	}
-	if o.reply != nil {
-		*o.reply = m.AnnotationMap()
+	if o.Reply != nil {
+		*o.Reply = m.AnnotationMap()
 	}
 	return c.result(m, s, v)
 }
@@ -346,15 +346,15 @@ func (c *clientConn) encode(h wire.Header, o *callMeta, deadline time.Time, payl
 	if h.Serializer == 0 {
 		h.Serializer = c.serializer.ID()
 	}
-	if o.hasID {
+	if o.HasCorrelationID {
 		h.Flags |= wire.FlagCorrelationID
-		h.CorrelationID = o.correlationID
+		h.CorrelationID = o.CorrelationID
 	}
-	if o.err != nil {
-		return o.err
+	if o.Err != nil {
+		return o.Err
 	}
-	out := append(append(c.Out[:0], emptyHeader[:]...), o.annotations...)
-	out = c.appendStableID(out, o.stableID)
+	out := append(append(c.Out[:0], emptyHeader[:]...), o.Annotations...)
+	out = c.appendStableID(out, o.StableID)
 	if !deadline.IsZero() {
 		// The time is rounded up, so that the caller's deadline expires before the server's.
 		out = wire.AppendDeadline(out, time.Until(deadline).Milliseconds()+1)

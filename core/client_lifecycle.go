@@ -126,3 +126,16 @@ func (p *Proxy) UnmarshalPython(value any) error {
 	p.initFrom(state, ProxyOptions{})
 	return nil
 }
+
+// IsConnected reports whether the proxy has a connection for calls, idle or not.  It does no I/O, so
+// the server may have gone since: [Proxy.Ping] finds that out.
+func (p *Proxy) IsConnected() bool {
+	if p.isClosed() {
+		return false
+	}
+	return p.mux.Load() != nil || p.hasPlainConn()
+}
+
+// IsPlain reports whether the proxy's calls are known not to be multiplexed, because of its options or
+// because the server that it last connected to does not multiplex.
+func (p *Proxy) IsPlain() bool { return p.plain.Load() }

@@ -279,8 +279,8 @@ func (m *muxConn) take(s *slot, v *Invocation, out *callMeta) error {
 		return unreadable(err)
 	}
 	v.received += reply.Size
-	if out.reply != nil {
-		*out.reply = reply.AnnotationMap()
+	if out.Reply != nil {
+		*out.Reply = reply.AnnotationMap()
 	}
 	switch {
 	case reply.Type != wire.MsgResult:

@@ -42,7 +42,7 @@ func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (er
 		return err
 	}
 	r.v, r.conn, r.meta = v, c, callMetaFrom(ctx)
-	if r.meta.mayHandBack {
+	if r.meta.WantsPushback {
 		r.meta = c.askForHandBack(r.meta, r.flags)
 	}
 	if deadline, ok := ctx.Deadline(); ok && !r.isOneway() {
@@ -80,10 +80,10 @@ func (r *request) append(b []byte, pack *wire.Packer, seq uint16) (_ []byte, cut
 	if r.isOneway() {
 		seq = wire.PackedOneway
 	}
-	annotations := r.meta.annotations
-	if !r.meta.stableID.IsZero() {
+	annotations := r.meta.Annotations
+	if !r.meta.StableID.IsZero() {
 		var room [128]byte
-		annotations = r.conn.appendStableID(append(room[:0], annotations...), r.meta.stableID)
+		annotations = r.conn.appendStableID(append(room[:0], annotations...), r.meta.StableID)
 	}
 	b, r.sent = pack.Call(b, seq, r.method.number, r.v.Args.N, r.v.Args.B, annotations, r.timeoutMillis, r.callID)
 	return b, 0, nil
@@ -105,10 +105,10 @@ func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err er
 	if r.method != nil && r.method.cached {
 		b = wire.AppendCallID(b, r.callID)
 	}
-	if r.meta.err != nil {
-		return b[:start], 0, r.v.unsent(r.meta.err)
+	if r.meta.Err != nil {
+		return b[:start], 0, r.v.unsent(r.meta.Err)
 	}
-	b = r.conn.appendStableID(append(b, r.meta.annotations...), r.meta.stableID)
+	b = r.conn.appendStableID(append(b, r.meta.Annotations...), r.meta.StableID)
 	if r.timeoutMillis > 0 {
 		b = wire.AppendDeadline(b, r.timeoutMillis)
 	}
@@ -129,9 +129,9 @@ func (r *request) appendMessage(b []byte, seq uint16) (_ []byte, cut int, err er
 	h := b[start : start+wire.HeaderBytes]
 	binary.BigEndian.PutUint64(h[8:], uint64(r.flags)<<48|uint64(seq)<<32|uint64(body-annotations))
 	binary.BigEndian.PutUint32(h[16:], uint32(annotations))
-	if r.meta.hasID {
+	if r.meta.HasCorrelationID {
 		h[9] |= wire.FlagCorrelationID
-		copy(h[20:], r.meta.correlationID[:])
+		copy(h[20:], r.meta.CorrelationID[:])
 	}
 	return b, cut, nil
 }

@@ -180,8 +180,8 @@ func (p *pool) dropIdle() {
 	}
 }
 
-// isConnected reports whether a plain connection is open, idle or not.
-func (p *pool) isConnected() bool {
+// hasPlainConn reports whether a plain connection is open, idle or not.
+func (p *pool) hasPlainConn() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for c := range p.open {

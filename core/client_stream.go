@@ -20,8 +20,8 @@ type Stream struct {
 	end error // why it ended
 }
 
-// hasStreams reports whether an open connection carries a stream.
-func (p *pool) hasStreams() bool {
+// HasStreams reports whether the proxy has item streams that have not ended.  Close would break them.
+func (p *Proxy) HasStreams() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.relayed) > 0 {

@@ -30,17 +30,17 @@ func WithAnnotation(ctx context.Context, id string, data []byte) context.Context
 // call overwrites a, so make them one at a time.  A call without a reply leaves a unchanged.
 func WithReplyAnnotations(ctx context.Context, a *Annotations) context.Context {
 	ctx, out := extendCallMeta(ctx)
-	out.reply = (*map[string][]byte)(a)
+	out.Reply = (*map[string][]byte)(a)
 	return ctx
 }
 
 // WantsReplyAnnotations reports whether calls with ctx store the annotations of their replies.
 // Such calls have to be made one after the other.
-func WantsReplyAnnotations(ctx context.Context) bool { return callMetaFrom(ctx).reply != nil }
+func WantsReplyAnnotations(ctx context.Context) bool { return callMetaFrom(ctx).Reply != nil }
 
 // ReplyAnnotationsFrom returns what [WithReplyAnnotations] set, or nil.
 func ReplyAnnotationsFrom(ctx context.Context) *Annotations {
-	return (*Annotations)(callMetaFrom(ctx).reply)
+	return (*Annotations)(callMetaFrom(ctx).Reply)
 }
 
 type connectTimeoutKey struct{}
@@ -55,6 +55,6 @@ func WithConnectTimeout(ctx context.Context, d time.Duration) context.Context {
 // of the call it serves.
 func WithCorrelationID(ctx context.Context, id [16]byte) context.Context {
 	ctx, out := extendCallMeta(ctx)
-	out.correlationID, out.hasID = id, true
+	out.CorrelationID, out.HasCorrelationID = id, true
 	return ctx
 }

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -9,23 +8,17 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // This file implements both ends of pushback (annotation PCHB).  A client that could call another
 // server asks a busy server to reject the call ("hand it back") instead of queueing it.  Package
 // failover decides when to ask.
 
-// withHandBack returns a context whose call asks for pushback, if the server supports that.
-func withHandBack(ctx context.Context) context.Context {
-	ctx, out := extendCallMeta(ctx)
-	out.mayHandBack = true
-	return ctx
-}
-
-// offersHandBack reports whether the server offered pushback when the proxy last connected.
-func (p *Proxy) offersHandBack() bool {
+// OffersPushback reports whether the server offered pushback when the proxy last connected.  Such a
+// server can reject a call while all its workers are busy, so that package failover tries another.
+func (p *Proxy) OffersPushback() bool {
 	known := p.known.Load()
 	return known != nil && known.handsBack
 }
@@ -39,17 +32,17 @@ func (c *clientConn) askForHandBack(meta *callMeta, flags uint16) *callMeta {
 	return meta.with(wire.AnnotationHandBack, nil)
 }
 
-// markHandedBack returns e, wrapped in a [corehook.HandedBack] if the reply is a pushback.
+// markHandedBack returns e, wrapped in a [callmeta.PushbackError] if the reply is a pushback.
 func markHandedBack(e *python.Exception, reply wire.Message) error {
 	data, _ := reply.Annotation(wire.AnnotationHandBack)
 	if !e.NotExecuted || len(data) < 8 {
 		return e
 	}
-	return &corehook.HandedBack{Err: e, Wait: readMillis(data), Step: readMillis(data[4:])}
+	return &callmeta.PushbackError{Err: e, Wait: readMillis(data), Step: readMillis(data[4:])}
 }
 
 func isHandedBack(err error) bool {
-	_, ok := errors.AsType[*corehook.HandedBack](err)
+	_, ok := errors.AsType[*callmeta.PushbackError](err)
 	return ok
 }
 
@@ -71,7 +64,7 @@ var errBusy = errcode.Overloaded.New("no worker is free, and the call was handed
 
 // replyHandedBack answers a call with pushback.  Pushback is not a failure, so the call is left out
 // of the statistics.
-func (dp *dispatcher) replyHandedBack(call *servedCall, m wire.Message, s python.Serializer, busy *corehook.HandedBack) bool {
+func (dp *dispatcher) replyHandedBack(call *servedCall, m wire.Message, s python.Serializer, busy *callmeta.PushbackError) bool {
 	call.observation.discard()
 	return dp.replyError(call, m, s, errBusy, Annotations{
 		wire.AnnotationNotExecuted: nil,

@@ -24,7 +24,7 @@ func (p *Proxy) CheckHealth(ctx context.Context, objects ...string) (confirmed b
 	question := noCallMeta.with(wire.AnnotationHealthCheck, []byte(strings.Join(objects, objectSeparator)))
 	err = p.with(ctx, true, func(taken conn) error {
 		c := taken.(*clientConn)
-		fits := len(question.annotations)+len(pingPayload) <= c.peerLimit
+		fits := len(question.Annotations)+len(pingPayload) <= c.peerLimit
 		if !c.native || c.Pyro4 != nil || !fits {
 			return c.ping(ctx)
 		}

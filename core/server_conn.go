@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/traceback"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // serverConn is the daemon's end of one connection.
@@ -51,7 +51,7 @@ type serverConn struct {
 	forwards       *Visitor                                  // the client, as forwarder sees it
 	undecided      *Visitor                                  // set while openForwarderLate may still open a forwarder
 	namedObject    atomic.Pointer[string]                    // the object named in CONNECT, for other goroutines; nil before that
-	dismissed      atomic.Bool                               // set by Daemon.dismissClients to drain this connection alone
+	dismissed      atomic.Bool                               // set by Daemon.DismissClients to drain this connection alone
 	checksHealth   atomic.Bool                               // the client is a monitor, see Proxy.CheckHealth
 	sendNotice     atomic.Pointer[func(notice []byte) error] // nil before the handshake, and unless multiplexed
 }
@@ -89,7 +89,7 @@ func (c *serverConn) serve(ctx context.Context) {
 	if c.tls == nil {
 		c.observePlain(ctx)
 		defer c.daemon.observeConn(ConnPlainClosed)
-	} else if o, ok := c.daemon.opts.Observer.(corehook.HandshakeObserver); ok && len(c.tls.PeerCertificates) > 0 {
+	} else if o, ok := c.daemon.opts.Observer.(servedcall.HandshakeObserver); ok && len(c.tls.PeerCertificates) > 0 {
 		closed := o.ObserveCertificate(c.tls.PeerCertificates[0])
 		defer closed()
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // CallInfo tells a method about the call it serves, as Pyro5's current_context does.
@@ -136,11 +138,18 @@ func (c *servedCall) Value(key any) any {
 		return c.stableID()
 	case notrun.CallerKey:
 		return notrun.Caller{KeepsConnection: c.conn.wantsMux, FailsOver: c.conn.failsOver}
+	case servedcall.OnewayKey:
+		return c.oneway
+	case servedcall.DialedAddrKey:
+		if c.conn == nil {
+			return nil
+		}
+		return c.conn.raw.LocalAddr()
 	case batchIndexKey:
 		return nil
 	case callIDKey:
 		return c.conn.cache.Name(c.number)
-	case callMetaKey:
+	case callmeta.ContextKey:
 		return callMetaFrom(c.Context).serving(c.info.CorrelationID, traceFromMap(c.info.Annotations))
 	}
 	return c.Context.Value(key)
@@ -164,21 +173,6 @@ func CallInfoFrom(ctx context.Context) *CallInfo {
 		return &call.info
 	}
 	return nil
-}
-
-// isOneway implements corehook.IsOneway.
-func isOneway(ctx context.Context) bool {
-	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
-	return ok && call.oneway
-}
-
-// dialedAddr implements corehook.DialedAddr.
-func dialedAddr(ctx context.Context) net.Addr {
-	call, ok := ctx.Value(servedCallKey{}).(*servedCall)
-	if !ok || call.conn == nil {
-		return nil
-	}
-	return call.conn.raw.LocalAddr()
 }
 
 // annotatedKey finds the context of a method, without making a CallInfo.

@@ -8,6 +8,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // directCall is the context of a direct call.  A method may retain its context, so the memory is
@@ -116,13 +118,13 @@ func (c *directCall) Value(key any) any {
 	switch key.(type) {
 	case servedCallKey:
 		return c.served()
-	case callid.ContextKey, batchIndexKey, notrun.CallerKey:
+	case callid.ContextKey, batchIndexKey, notrun.CallerKey, servedcall.OnewayKey, servedcall.DialedAddrKey:
 		return c.served().Value(key)
 	case callIDKey:
 		return c.conn.cache.Name(c.number)
 	case annotatedKey:
 		return c
-	case callMetaKey:
+	case callmeta.ContextKey:
 		if c.timing&lazyCorrelationID != 0 {
 			return c.served().Value(key)
 		}

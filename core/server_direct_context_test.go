@@ -111,7 +111,7 @@ func TestCorrelationIDOfOneway(t *testing.T) {
 		if infoFirst {
 			i.info = CallInfoFrom(ctx).CorrelationID
 		}
-		i.calls = callMetaFrom(ctx).correlationID
+		i.calls = callMetaFrom(ctx).CorrelationID
 		i.info = CallInfoFrom(ctx).CorrelationID
 		infoFirst = !infoFirst
 		got <- i

@@ -2,9 +2,10 @@ package core
 
 import "slices"
 
-// dismissClients drains the present connections of an object's clients as Shutdown would, while the
-// daemon goes on accepting new ones.  areGone reports whether all of them have ended.
-func (d *Daemon) dismissClients(object string) (areGone func() bool) {
+// DismissClients drains the present connections of an object's clients as Shutdown would, while the
+// daemon goes on accepting new ones.  That includes the Pyro4 clients that have named no object.  It
+// returns at once, and areGone reports whether all those connections have ended.
+func (d *Daemon) DismissClients(object string) (areGone func() bool) {
 	var dismissed []*serverConn
 	d.mu.Lock()
 	defer d.mu.Unlock()

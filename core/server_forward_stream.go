@@ -31,7 +31,9 @@ func (p *pool) forgetStream(r *Forwarded) {
 	p.relayed = slices.DeleteFunc(p.relayed, r.namesStream)
 }
 
-func (p *pool) ownsStream(r *Forwarded) bool {
+// OwnsStream reports whether r is about an open item stream that began with [Proxy.Forward] on this
+// proxy.  Such a request must be forwarded through the same proxy.
+func (p *Proxy) OwnsStream(r *Forwarded) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.ContainsFunc(p.relayed, r.namesStream)

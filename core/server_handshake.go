@@ -16,9 +16,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // handshake answers CONNECT; false means that the connection is to be closed.
@@ -84,7 +84,7 @@ func (c *serverConn) logRefused(ctx context.Context, object string, err error) {
 		attrs = append(attrs, slog.String("certificate", fmt.Sprintf("%.64s", e.UnverifiedCertificates[0].Subject.CommonName)))
 	}
 	c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelInfo, "client refused", attrs...)
-	if o, ok := c.daemon.opts.Observer.(corehook.HandshakeObserver); ok {
+	if o, ok := c.daemon.opts.Observer.(servedcall.HandshakeObserver); ok {
 		o.ObserveRefusal(err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // newCall makes the context of a method.
@@ -105,7 +105,7 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 	defer func() { done() }()
 	attribute := o.attributeLock(r.Method, m.Flags)
 	if err := o.enter(call, attribute); err != nil {
-		if busy, ok := err.(*corehook.HandedBack); ok {
+		if busy, ok := err.(*callmeta.PushbackError); ok {
 			return dp.replyHandedBack(call, m, s, busy)
 		}
 		return dp.replyError(call, m, s, err, notExecuted)

@@ -7,8 +7,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // attributeLock returns the lock that a request needs, or nil.  Methods take the object's lock
@@ -119,7 +119,7 @@ func (s *serialLock) admit(call *servedCall) (*admission.Ticket, error) {
 	if call.mayHandBack {
 		ticket, wait := s.turns.AdmitIfIdle(call.info.Method, call.deadline)
 		if ticket == nil {
-			return nil, &corehook.HandedBack{Err: errBusy, Wait: wait, Step: s.turns.Step(call.info.Method)}
+			return nil, &callmeta.PushbackError{Err: errBusy, Wait: wait, Step: s.turns.Step(call.info.Method)}
 		}
 		return ticket, nil
 	}

@@ -68,17 +68,6 @@ func (c *servedCall) stableID() callid.ID {
 	return c.id
 }
 
-// withStableID returns a context whose call carries id.  A call with an idempotency key is left
-// unchanged, because the server derives the id from the key.
-func withStableID(ctx context.Context, id callid.ID) context.Context {
-	if callMetaFrom(ctx).has(once.Annotation) {
-		return ctx
-	}
-	ctx, out := extendCallMeta(ctx)
-	out.stableID = id
-	return ctx
-}
-
 // appendStableID appends an id to annotations, if the server takes it.
 func (c *clientConn) appendStableID(annotations []byte, id callid.ID) []byte {
 	if !c.stableIDs {

@@ -95,7 +95,7 @@ func WithTraceContext(ctx context.Context, t TraceContext) context.Context {
 // TraceContextFrom returns the trace context that calls with ctx propagate: the one from
 // [WithTraceContext], or inside a method that of the served call.  It is zero if there is none.
 func TraceContextFrom(ctx context.Context) TraceContext {
-	return traceFromWire(callMetaFrom(ctx).annotations)
+	return traceFromWire(callMetaFrom(ctx).Annotations)
 }
 
 // traceID returns the log attribute "trace_id", or the zero Attr, which handlers omit.

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // identified is an object that returns call ids.
@@ -55,7 +55,7 @@ func TestStableCallID(t *testing.T) {
 	}
 
 	given := callid.New()
-	withID := corehook.WithStableID(t.Context(), given)
+	withID := callmeta.WithStableID(t.Context(), given)
 	key := failover.Number{Session: callid.New(), Sequence: 1}
 	for _, uri := range []python.URI{direct, routeBy(t, failover.Static(direct)).URI("ids")} {
 		for _, opts := range []core.ProxyOptions{{}, {Compress: true}, {Serializer: "serpent"}} {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // A proxy knows only its own calls, so it may pick a member that is busy with other clients while
@@ -33,19 +33,19 @@ type search struct {
 // busyMember is a member that has answered a call with pushback.
 type busyMember struct {
 	*replica
-	told         *corehook.HandedBack // the member's estimate of the wait
-	queuedBefore int64                // replica.queued when the call was sent
+	told         *callmeta.PushbackError // the member's estimate of the wait
+	queuedBefore int64                   // replica.queued when the call was sent
 }
 
 // handedBack reports whether err is a pushback, and returns the member's estimate of the wait.
-func handedBack(err error) (*corehook.HandedBack, bool) {
-	return errors.AsType[*corehook.HandedBack](err)
+func handedBack(err error) (*callmeta.PushbackError, bool) {
+	return errors.AsType[*callmeta.PushbackError](err)
 }
 
 // offersHandBack reports whether the member offered pushback when it was last connected.
 func (r *replica) offersHandBack() bool {
 	e, ok := r.endpoint.(coreEndpoint)
-	return ok && corehook.OffersHandBack(e.Proxy)
+	return ok && e.OffersPushback()
 }
 
 // isMovable reports whether the request may go to whichever member is idle.  It may not if a key or

@@ -11,7 +11,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 )
 
@@ -66,7 +65,7 @@ func newCoreEndpoint(uri python.URI, opts core.ProxyOptions) coreEndpoint {
 // sequential caller to another connection, and so to another session instance.  The pool is only the
 // fallback for a server that accepts no new connections, as while it drains.
 func (r coreEndpoint) Ping(ctx context.Context) error {
-	if r.health == nil || !corehook.IsPlain(r.Proxy) {
+	if r.health == nil || !r.IsPlain() {
 		return r.Proxy.Ping(ctx)
 	}
 	err := r.health.Ping(ctx)
@@ -74,7 +73,7 @@ func (r coreEndpoint) Ping(ctx context.Context) error {
 		return err
 	}
 	code, _ := errcode.OfRefusal(err)
-	if code == errcode.TooManyConnections && corehook.IsConnected(r.Proxy) {
+	if code == errcode.TooManyConnections && r.IsConnected() {
 		return nil // the server is alive and full, but this proxy already has connections
 	}
 	return r.Proxy.Ping(ctx)
@@ -92,7 +91,7 @@ func (r coreEndpoint) pin() pinned { return r.Pin() }
 
 // awaitStreams returns soon after the last item stream has ended, or when ctx ends.
 func (r coreEndpoint) awaitStreams(ctx context.Context) {
-	for corehook.HasStreams(r.Proxy) {
+	for r.HasStreams() {
 		select {
 		case <-time.After(time.Second):
 		case <-ctx.Done():

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // request is what one call sends, to as many replicas as it takes.
@@ -47,7 +47,7 @@ const (
 // send makes one attempt.  pin is nil for doAttempt.
 func (r *request) send(ctx context.Context, to *replica, pin pinned) (err error) {
 	if r.mayHandBack {
-		ctx = corehook.WithHandBack(ctx)
+		ctx = callmeta.WithPushback(ctx)
 	}
 	switch e := to.endpoint; r.kind {
 	case readAttr:

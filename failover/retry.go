@@ -12,10 +12,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 
 // Bounds of the backoff after all members failed.  They are short, so that a call notices the end
@@ -455,7 +455,7 @@ func (c *call) identify(ctx context.Context, contract expose.Contract) context.C
 		}
 		c.id = callid.New()
 	}
-	return corehook.WithStableID(ctx, c.id)
+	return callmeta.WithStableID(ctx, c.id)
 }
 
 // setNumber gives the call its idempotency key, unless it has one: the key in ctx, or else a new

@@ -11,7 +11,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
 )
 
@@ -145,7 +144,7 @@ func (s *session) Forward(ctx context.Context, r *core.Forwarded) error {
 		return clientError(s.group.do(ctx, request{kind: forward, name: r.Method(), session: s, forwarded: r, out: r}))
 	}
 	send := s.send
-	if s.former != nil && corehook.OwnsStream(s.former, r) {
+	if s.former != nil && s.former.OwnsStream(r) {
 		send = s.sendFormer
 	} else if s.proxy == nil {
 		return python.ConnectionClosedError.New("the server has gone")
@@ -262,7 +261,7 @@ func (s *session) contract(method string) expose.Contract {
 // connect makes a member the client's current one, and pins its contracts for the next request.
 func (s *session) connect(ctx context.Context, to *replica, timeout time.Duration) error {
 	if s.member != to {
-		if s.proxy != nil && s.member.retired.Load() && corehook.HasStreams(s.proxy) {
+		if s.proxy != nil && s.member.retired.Load() && s.proxy.HasStreams() {
 			s.closeFormer()
 			s.former, s.proxy = s.proxy, nil
 		}
@@ -297,7 +296,7 @@ func (s *session) send(ctx context.Context, r *core.Forwarded) error {
 // it after its last stream.
 func (s *session) sendFormer(ctx context.Context, r *core.Forwarded) error {
 	err := s.former.Forward(ctx, r)
-	if !corehook.HasStreams(s.former) {
+	if !s.former.HasStreams() {
 		s.closeFormer()
 	}
 	return err

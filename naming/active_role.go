@@ -14,9 +14,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/onemember"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
 	"github.com/pyro-cluster/pyro-cluster/internal/handover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // Handover in an active/standby group.  The nodes choose the active member, and clients follow at
@@ -131,7 +131,7 @@ func (r *activeRole) intercept(ctx context.Context, _ string, run func(context.C
 	}
 	// A draining connection starts only oneway calls.  So during a handover any other call comes by
 	// the member's own URI, and the successor need not wait for it.
-	if !r.isDismissing.Load() || corehook.IsOneway(ctx) {
+	if !r.isDismissing.Load() || servedcall.IsOneway(ctx) {
 		r.running.Add(1)
 		defer r.running.Add(-1)
 	}
@@ -266,7 +266,7 @@ func (r *activeRole) handOver(ctx context.Context) {
 	draining, cancel := context.WithTimeout(ctx, r.drainTimeout)
 	defer cancel()
 	deadline.Sleep(draining, settleTime)
-	areGone := corehook.DismissClients(r.daemon, r.group)
+	areGone := r.daemon.DismissClients(r.group)
 	r.isDismissing.Store(true)
 	defer r.isDismissing.Store(false)
 

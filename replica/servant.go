@@ -12,7 +12,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // engine runs calls on all replicas, or on one.
@@ -116,7 +116,7 @@ func submit(ctx context.Context, e engine, numbers *failover.Numbers, m *expose.
 	method := m.Name
 	info := core.CallInfoFrom(ctx)
 	p := &pending{done: make(chan struct{})}
-	p.method, p.from, p.oneway = method, clientOf(info), corehook.IsOneway(ctx)
+	p.method, p.from, p.oneway = method, clientOf(info), servedcall.IsOneway(ctx)
 	format := formatOf(info)
 	p.serializer = format.ID()
 	var err error

@@ -10,8 +10,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/corehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/peeraddr"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 
 // warnOfLocalAddress logs, at most once a second, that a caller on the network registers an address
@@ -21,7 +21,7 @@ func (s *Server) warnOfLocalAddress(ctx context.Context, name, address string) {
 	if info == nil {
 		return
 	}
-	if peer, ok := info.Peer.(*net.TCPAddr); !ok || peeraddr.OverLoopback(peer.String(), corehook.DialedAddr(ctx)) {
+	if peer, ok := info.Peer.(*net.TCPAddr); !ok || peeraddr.OverLoopback(peer.String(), servedcall.DialedAddr(ctx)) {
 		return
 	}
 	if uri, err := python.ParseURI(address); err != nil || uri.Protocol != python.ProtocolObject || !isLocalHost(uri.Host) {

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -48,10 +49,12 @@ func (c *Clients) ObserveConn(e core.ConnEvent) {
 	c.Observer.ObserveConn(e)
 }
 
-// ObserveRefusal implements [corehook.HandshakeObserver].
+var _ servedcall.HandshakeObserver = (*Clients)(nil)
+
+// ObserveRefusal implements [servedcall.HandshakeObserver].
 func (c *Clients) ObserveRefusal(err error) { c.refusals.addHandshake(err) }
 
-// ObserveCertificate implements [corehook.HandshakeObserver].
+// ObserveCertificate implements [servedcall.HandshakeObserver].
 func (c *Clients) ObserveCertificate(certificate *x509.Certificate) (closed func()) {
 	name := fmt.Sprintf("%.64s", auth.NameOf(certificate))
 	c.mu.Lock()
