@@ -26,6 +26,7 @@ func New(opts Options) *Page {
 		opts.Replicated = func() map[string]ReplicatedStatus { return nil }
 	}
 	p := &Page{opts: opts, started: time.Now(), streams: make(chan struct{}, maxStreams)}
+	p.outcomes.table = opts.Outcomes
 	p.watch.sooner = make(chan struct{}, 1)
 	rand.Read(p.tokens.key[:])
 	mux := http.NewServeMux()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
@@ -18,10 +17,6 @@ const (
 	// shortestSpan is the least that a chart of outcomes shows.
 	shortestSpan = 5 * time.Minute
 )
-
-func init() {
-	nodehook.ChartOutcomes = func(page any, table *outcomes.Table) { page.(*Page).outcomes.table = table }
-}
 
 // outcomeHistory samples the node's records of services and consumer groups.  It keeps only the samples
 // with calls, so a busy service takes 4 kB, and an idle one nothing.

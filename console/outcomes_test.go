@@ -9,7 +9,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/console"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/consoletest"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -20,9 +19,11 @@ func TestServiceHasCharts(t *testing.T) {
 		addGroup(n, "shop", fsm.Alive)
 		addGroup(n, "idle", fsm.Alive)
 		var isFailing atomic.Bool
+		table := new(outcomes.Table)
 		p := console.New(console.Options{
-			Facts:   func() console.Facts { return console.Facts{} },
-			Traffic: func() console.Traffic { return console.Traffic{} },
+			Outcomes: table,
+			Facts:    func() console.Facts { return console.Facts{} },
+			Traffic:  func() console.Traffic { return console.Traffic{} },
 			Conditions: func() []naming.Condition {
 				if !isFailing.Load() {
 					return nil
@@ -30,8 +31,6 @@ func TestServiceHasCharts(t *testing.T) {
 				return []naming.Condition{{Kind: "service_raising", Object: "shop", What: "shop has begun to fail", Warning: true}}
 			},
 		})
-		table := new(outcomes.Table)
-		nodehook.ChartOutcomes(p, table)
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		go p.Run(ctx, n)

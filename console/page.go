@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -103,6 +104,9 @@ type Options struct {
 	Members func(group string) []naming.MemberStats
 	Events  Events // nil omits subscribers and live events
 	Load    Load   // nil disables draining
+	// Outcomes has the records behind the charts of services and consumer groups; nil omits the charts.
+	// Its type is internal, and package server sets it.
+	Outcomes *outcomes.Table
 
 	// Who returns the name of the signed-in user of a request, or "".  Nil disables signing in,
 	// which makes the UI read-only.

@@ -13,7 +13,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/core/python/re"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -79,13 +78,12 @@ func (g *Gateway) Shutdown(ctx context.Context) error {
 	return err
 }
 
-func init() {
-	nodehook.CutOff = func(gateway any) int {
-		g := gateway.(*Gateway)
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		return g.cutOff
-	}
+// RequestsCutOff returns how many requests were still in flight when the context of [Gateway.Shutdown]
+// ended.  It returns 0 if that has not happened.
+func (g *Gateway) RequestsCutOff() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.cutOff
 }
 
 // enter admits a request, unless the gateway is overloaded or shutting down.

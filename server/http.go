@@ -22,7 +22,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // serveHTTP serves the HTTP port until the caller closes the server.
@@ -135,7 +134,7 @@ func (n *Node) initWebUI() (err error) {
 			return introspect.Object(ctx, uri, n.dial)
 		},
 		Replicated: n.conductor.Stats, Members: n.statsOf, Value: introspect.JSON, Stage: &n.stage, CheckDrain: n.checkDrain, Logger: n.log,
-		Console: console.Options{Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients, Conditions: n.monitor.Local},
+		Console: console.Options{Authorize: n.guard.Check, Allowed: n.guard.Allowed, Clients: n.clients, Conditions: n.monitor.Local, Outcomes: &n.outcomes},
 	}
 	if a := n.httpAuth; a != nil {
 		opts.Console.Who, opts.Console.SignIn, opts.Console.SignOut = a.Who, a.SignIn, a.SignOut
@@ -144,11 +143,7 @@ func (n *Node) initWebUI() (err error) {
 		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest
 	}
 	n.ui, err = webui.New(opts)
-	if err != nil {
-		return err
-	}
-	nodehook.ChartOutcomes(n.ui.Page, &n.outcomes)
-	return nil
+	return err
 }
 
 // serveWebUI checks the Host header against DNS rebinding, then serves the web UI.

@@ -8,10 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/metrics"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 )
@@ -69,19 +67,17 @@ func (n *Node) initMonitor() error {
 	opts := monitor.Options{
 		Name:            n.cfg.Name,
 		Replicated:      n.conductor.Stats,
-		ReplicatedCalls: func() map[string]memberstats.Message { return nodehook.ReplicatedCalls(n.conductor) },
+		ReplicatedCalls: n.conductor.CallStats,
 		Subscriptions:   n.events.Problems,
-		InProgress: func(topic, subscription string) []uint64 {
-			return nodehook.FirstAttempts(n.events, topic, subscription)
-		},
-		Certificates: n.certificates,
-		Members:      n.statsAtLeader,
-		Services:     n.verdicts,
-		Outcomes:     &n.outcomes,
-		HasWorker:    func() func(string, string) bool { return nodehook.HasWorker(n.events) },
-		Clients:      n.metrics.served,
-		HoldsFormat:  n.cfg.HoldFormat,
-		ACLDiffers:   n.aclDiffers,
+		InProgress:      n.events.Jobs().FirstAttempts,
+		Certificates:    n.certificates,
+		Members:         n.statsAtLeader,
+		Services:        n.verdicts,
+		Outcomes:        &n.outcomes,
+		HasWorker:       n.events.Jobs().WorkerPresence,
+		Clients:         n.metrics.served,
+		HoldsFormat:     n.cfg.HoldFormat,
+		ACLDiffers:      n.aclDiffers,
 	}
 	if n.saver != nil {
 		opts.BackupEvery, opts.Backup = n.saver.Every, n.saver.Latest

@@ -25,7 +25,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
@@ -105,8 +104,7 @@ func New(cfg Config) (*Node, error) {
 	n.aclPending.Store(n.cfg.ACL != "")
 	n.aclKnown.CatchUp = n.catchUp
 	n.guard = acl.NewGuard(n.rules, acl.GuardOptions{Judged: n.judged, Ready: n.aclKnown.Check, Logger: n.log})
-	n.events = broker.New(broker.Options{Proxy: n.dial, Guard: n.guard, Logger: n.log})
-	nodehook.CountJobs(n.events, n.countJobs)
+	n.events = broker.New(broker.Options{Proxy: n.dial, Guard: n.guard, CountJobs: n.countJobs, Logger: n.log})
 	n.conductor = conductor.New(conductor.Options{
 		Proxy: n.dial, Guard: n.guard, Logger: n.log, PrimaryTimeout: cfg.PrimaryTimeout, Ready: n.checkReady, Caller: authn.Encode,
 		Transfer: func(ctx context.Context, node string) error { return n.raft.Load().TransferLeadership(ctx, node) },

@@ -7,7 +7,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/monitor"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
@@ -18,8 +17,8 @@ const (
 )
 
 // callerReports returns the hooks through which the name server reports the failures of callers.
-func (n *Node) callerReports() nodehook.Callers {
-	return nodehook.Callers{
+func (n *Node) callerReports() *outcomes.Callers {
+	return &outcomes.Callers{
 		Missed: n.monitor.Missed,
 		Reported: func(ctx context.Context, name string, report []byte) {
 			caller, _ := acl.CallerFrom(ctx)

@@ -11,7 +11,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 )
@@ -219,7 +218,7 @@ func (n *Node) drain(ctx context.Context) {
 	if g := n.gateway.Load(); g != nil {
 		byHTTP.Go(func() {
 			if err := g.Shutdown(ctx); err != nil {
-				n.log.Warn("calls by HTTP were cut off", "requests", nodehook.CutOff(g), "error", err)
+				n.log.Warn("calls by HTTP were cut off", "requests", g.RequestsCutOff(), "error", err)
 			}
 		})
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	metricsnode "github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
@@ -36,9 +35,8 @@ func (n *Node) serveClients(ctx context.Context, group *services) error {
 	raft := n.raft.Load()
 	n.names = nameserver.NewServer(raft, nameserver.ServerOptions{
 		URI: n.uri, Guard: n.guard, Leader: raft.LeaderAddress, Consistency: n.cfg.Consistency,
-		Events: n.daemon.URI(events.ObjectID), Route: n.cfg.Route, Logger: n.log,
+		Events: n.daemon.URI(events.ObjectID), Route: n.cfg.Route, Callers: n.callerReports(), Logger: n.log,
 	})
-	nodehook.ReportCallers(n.names, n.callerReports())
 	routed := newRegisteredGroups(n.metrics.routed, n.isRegistered)
 	n.router = failover.NewRouter(n.names.Groups(), failover.Options{SilenceTimeout: keepaliveTimeout(n.cfg.Profile), Proxy: n.dial, Observer: routed, Logger: n.log})
 	if err := metricsnode.NewRouter(n.metrics.registry, n.router.Clients); err != nil {
@@ -84,8 +82,7 @@ func (n *Node) startBackground(ctx context.Context, group *services) {
 	group.Go(func() { n.conductor.Run(ctx, raft) })
 	group.Go(func() { n.monitor.Run(ctx, raft) })
 	group.Go(func() {
-		prober := nameserver.Prober{Store: raft, Leader: raft, Proxy: n.dial, Logger: n.log}
-		nodehook.ReportCertificates(&prober, n.monitor.SawCertificate)
+		prober := nameserver.Prober{Store: raft, Leader: raft, Proxy: n.dial, OnCertificate: n.monitor.SawCertificate, Logger: n.log}
 		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
 			group.cancel(fmt.Errorf("probe members: %w", err))
 		}

@@ -9,6 +9,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 // ObjectID, "Pyro.EventService", is the id under which a daemon registers [Broker.Servant].
@@ -21,6 +23,9 @@ type Options struct {
 	Proxy core.ProxyOptions
 	// Guard authorizes publishers and subscribers. Nil allows everything.
 	Guard Guard
+	// CountJobs gets the outcomes of the attempts that this broker commits. It must not block, and
+	// may be nil. Its types are internal, and package server sets it.
+	CountJobs func(outcomes.Subject, outcomes.Update)
 	// Logger gets changes of subscriptions and failures of callbacks. Nil discards them.
 	Logger *slog.Logger
 }
@@ -48,8 +53,12 @@ func New(opts Options) *Broker {
 	r := newRouter(h)
 	p := newPeers(r)
 	d := &durable{host: h, small: newGate(smallWindowBytes, smallQueueBytes), bulk: newGate(bulkWindowBytes, bulkQueueBytes)}
-	return &Broker{host: h, router: r, peers: p, streams: newStreams(r, p), callbacks: newCallbacks(r, p, opts.Proxy), changes: newClusterChanges(r), feed: newFeed(r), durable: d, cursors: &cursors{durable: d}}
+	return &Broker{host: h, router: r, peers: p, streams: newStreams(r, p), callbacks: newCallbacks(r, p, opts.Proxy), changes: newClusterChanges(r), feed: newFeed(r), durable: d, cursors: &cursors{durable: d, countJobs: opts.CountJobs}}
 }
+
+// Jobs returns the view of the consumer groups that package server needs for the status and the web
+// UI. Its type is internal, and may change in any release.
+func (b *Broker) Jobs() jobview.Inspector { return b.cursors }
 
 // Run attaches the broker to its cluster and serves until ctx ends. It returns the cause of ctx
 // once all its goroutines have ended. Call it only once.

@@ -42,7 +42,7 @@ type cursors struct {
 	problems atomic.Pointer[[]Problem] // result of the latest health check; nil on a follower
 	draining atomic.Bool               // the node is closing its connections
 
-	countJobs func(outcomes.Subject, outcomes.Update) // see [nodehook.CountJobs]; may be nil
+	countJobs func(outcomes.Subject, outcomes.Update) // see [Options].CountJobs; may be nil
 
 	mu         sync.Mutex
 	all        map[cursorID]*cursor

@@ -16,7 +16,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // jobs is a topic with a consumer group, in virtual time.
@@ -317,7 +316,7 @@ func TestLongHeldJob(t *testing.T) {
 			j.must(s.Extend(j.Context(), job))
 			wantProblems(j.T, j.client)
 		}
-		if got := nodehook.FirstAttempts(j.net.broker, "t", "x"); !slices.Equal(got, []uint64{1}) {
+		if got := j.net.broker.Jobs().FirstAttempts("t", "x"); !slices.Equal(got, []uint64{1}) {
 			j.Errorf("got the first attempts %v, want event 1", got)
 		}
 		for range 15 {

@@ -6,20 +6,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 // The node that commits the outcome of an attempt counts it for the status.
-
-func init() {
-	nodehook.CountJobs = func(broker any, count func(outcomes.Subject, outcomes.Update)) {
-		broker.(*Broker).cursors.countJobs = count
-	}
-	nodehook.HasWorker = func(broker any) func(topic, subscription string) bool {
-		return broker.(*Broker).cursors.attended()
-	}
-}
 
 func (cs *cursors) count(id cursorID, u outcomes.Update) {
 	if cs.countJobs != nil && u.Calls() > 0 {
@@ -57,8 +47,8 @@ func (cs *cursors) countVanished(id cursorID, failures []fsm.Failure, stored int
 	cs.countFailed(id, outcomes.NotAcknowledged, vanished[:min(len(vanished), stored)]...)
 }
 
-// attended implements [nodehook.HasWorker].
-func (cs *cursors) attended() func(topic, subscription string) bool {
+// WorkerPresence implements [jobview.Inspector].
+func (cs *cursors) WorkerPresence() func(topic, subscription string) bool {
 	found := map[cursorID]bool{}
 	cs.mu.Lock()
 	for _, m := range cs.members {

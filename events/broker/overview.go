@@ -8,7 +8,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 const (
@@ -18,14 +17,8 @@ const (
 	maxShownBytes = 16 << 10
 )
 
-func init() {
-	nodehook.ConsumerGroup = func(ctx context.Context, broker any, q jobview.Query) (*jobview.Group, error) {
-		return broker.(*Broker).cursors.overview(ctx, q)
-	}
-}
-
-// overview implements [nodehook.ConsumerGroup].
-func (cs *cursors) overview(ctx context.Context, q jobview.Query) (*jobview.Group, error) {
+// ConsumerGroup implements [jobview.Inspector].
+func (cs *cursors) ConsumerGroup(ctx context.Context, q jobview.Query) (*jobview.Group, error) {
 	id, err := cs.idFor(ctx, q.Topic, q.Group)
 	if err != nil {
 		return nil, err

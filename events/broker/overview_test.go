@@ -11,12 +11,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 func (j jobs) overview(lettersBefore uint64) *jobview.Group {
 	j.Helper()
-	g, err := nodehook.ConsumerGroup(j.Context(), j.net.broker, jobview.Query{Topic: "t", Group: "x", LettersBefore: lettersBefore})
+	g, err := j.net.broker.Jobs().ConsumerGroup(j.Context(), jobview.Query{Topic: "t", Group: "x", LettersBefore: lettersBefore})
 	j.must(err)
 	return g
 }
@@ -101,7 +100,7 @@ func TestOverviewPagesTheLettersThatAreStillDead(t *testing.T) {
 		}
 		j.wantJobs(j.overview(0).Waiting, "job30 attempt 1 age 0s due 0s")
 
-		_, err := nodehook.ConsumerGroup(j.Context(), j.net.broker, jobview.Query{Topic: "t", Group: "nobody"})
+		_, err := j.net.broker.Jobs().ConsumerGroup(j.Context(), jobview.Query{Topic: "t", Group: "nobody"})
 		if !errors.Is(err, jobview.ErrUnknownGroup) {
 			j.Errorf("got %v for an unknown group", err)
 		}
@@ -118,7 +117,7 @@ func TestOverviewFollowsTheACL(t *testing.T) {
 		ann.must(worker.Reject(t.Context(), ann.next(worker, 1), errors.New("hopeless")))
 		asJoe := func() (*jobview.Group, error) {
 			ctx := acl.WithCaller(t.Context(), acl.Caller{Name: "joe", Address: "10.0.0.7:4711"})
-			return nodehook.ConsumerGroup(ctx, w.broker, jobview.Query{Topic: "t", Group: "x"})
+			return w.broker.Jobs().ConsumerGroup(ctx, jobview.Query{Topic: "t", Group: "x"})
 		}
 
 		if _, err := asJoe(); !errors.Is(err, python.PermissionError) {

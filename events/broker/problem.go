@@ -12,7 +12,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/events/topic"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // Problem is a condition of a durable subscription that needs an operator. It is the same type as
@@ -160,17 +159,11 @@ func (c *cursor) longestHeld(now time.Time) (longest pendingDelivery, count int)
 	return longest, count
 }
 
-func init() {
-	nodehook.FirstAttempts = func(broker any, topic, subscription string) []uint64 {
-		return broker.(*Broker).firstAttempts(topic, subscription)
-	}
-}
-
-// firstAttempts implements [nodehook.FirstAttempts].
-func (b *Broker) firstAttempts(topicName, subscription string) (offsets []uint64) {
-	b.cursors.mu.Lock()
-	c := b.cursors.all[cursorID{topicName, subscription}]
-	b.cursors.mu.Unlock()
+// FirstAttempts implements [jobview.Inspector].
+func (cs *cursors) FirstAttempts(topicName, subscription string) (offsets []uint64) {
+	cs.mu.Lock()
+	c := cs.all[cursorID{topicName, subscription}]
+	cs.mu.Unlock()
 	if c == nil {
 		return nil
 	}

@@ -29,6 +29,17 @@ type Source interface {
 	Requeue(ctx context.Context, topic, group, id string) (int, error)
 }
 
+// Inspector reads the state of the consumer groups at one broker.
+type Inspector interface {
+	// ConsumerGroup describes a consumer group, with the permissions of the caller of ctx.
+	ConsumerGroup(ctx context.Context, q Query) (*Group, error)
+	// FirstAttempts returns, in order, the offsets of the events that the workers of a subscription are
+	// handling for the first time.  It returns nil on a follower, and does no I/O.
+	FirstAttempts(topic, subscription string) []uint64
+	// WorkerPresence returns a snapshot of which consumer groups have a worker.  Only the leader knows.
+	WorkerPresence() (hasWorker func(topic, subscription string) bool)
+}
+
 // Group is a consumer group.
 type Group struct {
 	MaxAttempts int // 0 means no limit

@@ -6,17 +6,12 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 // The name server forwards reports about the callers of services, for the cluster's status.
 
-func init() {
-	nodehook.ReportCallers = func(server any, to nodehook.Callers) { server.(*Server).callers = to }
-}
-
-var nobodyListens = nodehook.Callers{
+var nobodyListens = outcomes.Callers{
 	Missed:   func(string, bool) {},
 	Reported: func(context.Context, string, []byte) {},
 	Denied:   func(context.Context, string) {},

@@ -14,7 +14,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 
@@ -84,14 +83,12 @@ type Prober struct {
 	Proxy    core.ProxyOptions // options of the connections, such as TLS; Serializer and MaxMessageBytes are ignored
 	Logger   *slog.Logger      // gets each verdict, and failures to read or write the store; nil discards them
 
-	sawCertificate func(server python.URI, expires time.Time) // see [nodehook.ReportCertificates]; may be nil
+	// OnCertificate gets the expiry of each certificate that a server shows to a probe.  It is called
+	// concurrently, and may be nil.
+	OnCertificate func(server python.URI, expires time.Time)
 
 	probe func(ctx context.Context, uri python.URI, objects []string) (confirmation, error) // for tests
 	list  func(ctx context.Context, daemon python.URI) ([]string, error)                    // for tests
-}
-
-func init() {
-	nodehook.ReportCertificates = func(prober any, saw func(python.URI, time.Time)) { prober.(*Prober).sawCertificate = saw }
 }
 
 // Run probes while the node is the leader, until ctx ends, and returns ctx's cause.
@@ -154,7 +151,7 @@ func (r *proberRun) setDefaults(client *probeClient) {
 		r.Timeout = probeTimeout
 	}
 	r.Logger = loggerOr(r.Logger)
-	client.sawCertificate = r.sawCertificate
+	client.sawCertificate = r.OnCertificate
 	if r.probe == nil {
 		r.probe = client.check
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
+	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 )
 
 // Store holds the replicated state.  A node of package cluster implements it.
@@ -47,6 +47,9 @@ type ServerOptions struct {
 	Leader func() string
 	// Guard enforces the ACL.  Nil allows everything.
 	Guard Guard
+	// Callers gets the failures of callers, for the cluster's status; nil discards them.  Its type is
+	// internal, and package server sets it.
+	Callers *outcomes.Callers
 	// Route lists prefixes of names.  A stock client that looks up such a name gets this node's
 	// address, and the node proxies its calls ([failover.Router]).
 	Route  []string
@@ -76,7 +79,7 @@ type Server struct {
 	changeLog   *changeLogger
 	consistency Consistency
 	leader      func() string // may be nil
-	callers     nodehook.Callers
+	callers     outcomes.Callers
 	pager       pager
 	summaries   *groupSummaries // a pointer, or its cleanups would keep the server and its store alive
 	warned      atomic.Int64    // Unix time of the last warning about a local address
@@ -93,9 +96,12 @@ func NewServer(s Store, opts ServerOptions) *Server {
 	if opts.Guard == nil {
 		opts.Guard = openGuard{}
 	}
+	if opts.Callers == nil {
+		opts.Callers = &nobodyListens
+	}
 	server := &Server{
 		store: s, uri: opts.URI, events: opts.Events, route: opts.Route, guard: authorizer{opts.Guard}, log: log, changeLog: newChangeLogger(log), consistency: opts.Consistency, leader: opts.Leader,
-		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain, callers: nobodyListens, summaries: new(groupSummaries),
+		pager: pager{pageBytes: pageBytes}, draining: draining, drain: drain, callers: *opts.Callers, summaries: new(groupSummaries),
 	}
 	server.router.Store(&opts.URI)
 	return server

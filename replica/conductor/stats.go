@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // Stats are the counters of a [Service] since it started, summed over all objects, and the status
@@ -38,12 +37,9 @@ func (s *Service) Stats() Stats {
 	return stats
 }
 
-func init() {
-	nodehook.ReplicatedCalls = func(service any) map[string]memberstats.Message { return service.(*Service).countCalls() }
-}
-
-// countCalls implements [nodehook.ReplicatedCalls].
-func (s *Service) countCalls() map[string]memberstats.Message {
+// CallStats counts the calls of each object since the service began to drive it.  Package server needs
+// that for the status.  The type of the counts is internal, and may change in any release.
+func (s *Service) CallStats() map[string]memberstats.Message {
 	calls := map[string]memberstats.Message{}
 	for _, v := range s.allSupervisors() {
 		calls[v.object] = v.meter.TakeMessage()

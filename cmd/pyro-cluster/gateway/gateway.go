@@ -17,7 +17,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/auth"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -141,7 +140,7 @@ func (p Program) serve(cmd *cobra.Command, address string, opts gateway.Options)
 	late, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), shutdownTimeout)
 	defer cancel()
 	if cause := g.Shutdown(late); cause != nil {
-		err = errors.Join(err, fmt.Errorf("%d requests were cut off: %w", nodehook.CutOff(g), cause))
+		err = errors.Join(err, fmt.Errorf("%d requests were cut off: %w", g.RequestsCutOff(), cause))
 	}
 	return errors.Join(err, server.Shutdown(late))
 }

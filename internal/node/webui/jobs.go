@@ -5,7 +5,6 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/internal/jobview"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodehook"
 )
 
 // jobs is a console.Events that is also a [jobview.Source].
@@ -16,7 +15,7 @@ type jobs struct {
 
 // ConsumerGroup implements [jobview.Source].  It replaces each message by its text.
 func (j *jobs) ConsumerGroup(ctx context.Context, q jobview.Query) (*jobview.Group, error) {
-	g, err := nodehook.ConsumerGroup(ctx, j.broker, q)
+	g, err := j.broker.Jobs().ConsumerGroup(ctx, q)
 	if err != nil {
 		return nil, err
 	}
