@@ -24,7 +24,7 @@ func (c *active) status() *Status {
 			continue
 		}
 		j, age := m.conn.oldest()
-		hung := age > hungAfter && !c.isAwaitedLocked(j)
+		hung := c.isHungLocked(j, age)
 		s.Members[i].Loading = !m.inSync && (m.lastErr == errNotConnected || hung)
 		if hung || age > BlockedAfter {
 			s.Members[i].InStep = s.Members[i].InStep && !hung
@@ -32,6 +32,30 @@ func (c *active) status() *Status {
 		}
 	}
 	return s
+}
+
+// isHungLocked reports whether a member hangs, given its oldest job and the age of that job.
+func (c *active) isHungLocked(j job, age time.Duration) bool {
+	return age > hungAfter && !c.isAwaitedLocked(j)
+}
+
+// hasTried implements [engine].
+func (c *active) hasTried(uri string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i := slices.IndexFunc(c.members, func(m *activeMember) bool { return m.uri.String() == uri })
+	if i < 0 {
+		return false
+	}
+	m := c.members[i]
+	if m.lastErr != errNotConnected {
+		return true
+	}
+	if m.leaving || m.conn == nil {
+		return false
+	}
+	j, age := m.conn.oldest()
+	return c.isHungLocked(j, age) || age > BlockedAfter
 }
 
 func (c *active) progress() *Status {

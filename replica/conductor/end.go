@@ -90,15 +90,27 @@ func (v *supervisor) leaveWithMembers(ctx context.Context, state storedState) er
 // yet to try, as after an election.
 func (v *supervisor) hasMemberInSync(ctx context.Context) bool {
 	for began := time.Now(); ; {
+		// In the other order, a member that gets in sync between the two looks would be missed by both.
+		untried := v.hasUntriedMember()
 		members := v.status().Members
 		if slices.ContainsFunc(members, func(m MemberStatus) bool { return m.InStep }) {
 			return true
 		}
-		untried := slices.ContainsFunc(members, func(m MemberStatus) bool { return m.Trouble == errNotConnected.Error() })
 		if !untried || time.Since(began) > memberTimeout || !deadline.Sleep(ctx, pollInterval) {
 			return false
 		}
 	}
+}
+
+// hasUntriedMember reports whether the outcome of some member's first resync is still to come.
+func (v *supervisor) hasUntriedMember() bool {
+	v.mu.Lock()
+	e, members, isSuspended := v.current.engine, v.endpoints, v.settings.Suspended
+	v.mu.Unlock()
+	if isSuspended {
+		return false
+	}
+	return slices.ContainsFunc(members, func(m endpoint) bool { return e == nil || !e.hasTried(m.uri.String()) })
 }
 
 func (c *chain) leaveWith(ctx context.Context, v *supervisor, m endpoint, term uint64) error {

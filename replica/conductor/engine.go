@@ -24,6 +24,8 @@ type engine interface {
 	// itself.
 	answer(ctx context.Context, q *leaderRequest) ([]byte, error)
 	status() *Status
+	// hasTried reports whether the first resync of a member has succeeded, has failed, or hangs.
+	hasTried(uri string) bool
 	// setMembers replaces the members.  Those that stay are not disturbed; the same URI with another
 	// token is another member.  Those that leave finish their calls: in active mode until ctx ends,
 	// and in primary mode in the background.

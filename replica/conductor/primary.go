@@ -299,6 +299,25 @@ func (p *primary) status() *Status {
 	return s
 }
 
+// hasTried implements [engine].
+func (p *primary) hasTried(uri string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.IndexFunc(p.members, func(m *primaryMember) bool { return m.uri.String() == uri })
+	if i < 0 {
+		return false
+	}
+	m := p.members[i]
+	if m.lastErr != errNotConnected {
+		return true
+	}
+	if !m.syncing {
+		return false
+	}
+	_, age := m.link.running()
+	return age > m.slowResyncLocked()
+}
+
 func (p *primary) save(ctx context.Context) (*savedState, error) { return p.checkpoint(ctx, false) }
 
 // checkpoint implements save.  If final is set, no commit may follow.

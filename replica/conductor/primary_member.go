@@ -466,7 +466,7 @@ func (m *primaryMember) statusLocked() MemberStatus {
 	s := MemberStatus{URI: m.uri.String(), InStep: m.inSync, Since: m.since, Trouble: textOf(m.lastErr), Primary: m == m.engine.current}
 	if m.syncing {
 		s.Loading = m.lastErr == errNotConnected
-		if request, age := m.link.running(); age > max(slowResync, 4*m.syncTook) {
+		if request, age := m.link.running(); age > m.slowResyncLocked() {
 			s.InStep, s.Since, s.Trouble = false, time.Now().Add(-age), request.Method()+" does not return"
 			s.Loading = true
 			if request.Method() == joinedSet { // the name of this internal method would mean nothing to users
@@ -476,3 +476,6 @@ func (m *primaryMember) statusLocked() MemberStatus {
 	}
 	return s
 }
+
+// slowResyncLocked returns how long a request of a resync may run before the member counts as hung.
+func (m *primaryMember) slowResyncLocked() time.Duration { return max(slowResync, 4*m.syncTook) }
