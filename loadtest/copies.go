@@ -196,7 +196,7 @@ func (r *run) stopPrograms(ctx context.Context) {
 	if exit == nil {
 		return
 	}
-	hasCutRunShort := slices.ContainsFunc(r.problems, func(p string) bool { return strings.Contains(p, exit.Error()) })
+	hasCutRunShort := slices.ContainsFunc(r.causes, func(cause error) bool { return errors.Is(cause, exit) })
 	if !hasCutRunShort {
 		r.problem(true, "%v", exit)
 	}

@@ -60,8 +60,9 @@ type run struct {
 	faults     []report.Fault
 	failures   map[string]bool // the kinds of errors so far
 	problems   []string
-	fatal      bool // a problem that fails the run whatever its SLO
-	overloaded bool // like fatal, but a lower rate may pass
+	causes     []error // the errors that the problems quote
+	fatal      bool    // a problem that fails the run whatever its SLO
+	overloaded bool    // like fatal, but a lower rate may pass
 }
 
 // Run executes a load test.  The report is nil if the run could not start.  If ctx ends early, or a
@@ -163,6 +164,11 @@ func (r *run) problem(fatal bool, format string, args ...any) {
 	defer r.mu.Unlock()
 	r.problems = append(r.problems, fmt.Sprintf(format, args...))
 	r.fatal = r.fatal || fatal
+	for _, arg := range args {
+		if cause, ok := arg.(error); ok {
+			r.causes = append(r.causes, cause)
+		}
+	}
 }
 
 // overload notes a problem that fails the run, and that too high a rate can cause.
