@@ -22,6 +22,7 @@ const (
 	markAge    = 24 * 3600e9 // nanoseconds after which the mark of an absent group or member ends
 	maxExpired = 1000        // the most expired groups that are remembered; the oldest are evicted
 
+	// Only this text marks a member as drained in stored data, so it must not change.
 	drainedReason = "drained by an operator"
 )
 

@@ -71,6 +71,7 @@ func (c Code) New(format string, args ...any) *python.Exception {
 
 // IsDenial reports whether an exception is the ACL's refusal of a call.
 func IsDenial(e *python.Exception) bool {
+	// Released servers send no code with a denial, so the text is the only signal.
 	return e.Is(python.PermissionError) && strings.Contains(e.Text(), " may not call:")
 }
 
@@ -86,6 +87,7 @@ func Of(err error) Code {
 	if !e.Is(python.PyroError) && e.Class != exceptions[Overloaded].class {
 		return ""
 	}
+	// Older releases send no code, so their text is the only signal.
 	text := e.Text()
 	if text == releasedKeyExpired {
 		return KeyExpired

@@ -60,6 +60,7 @@ var causes = []struct {
 // SyntaxError turns an error of the YAML parser into one line, and adds the likely cause.
 func SyntaxError(err error, text []byte) error {
 	message := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n  ", " "), "yaml: ")
+	// The parser has no types for its syntax errors, so their texts are the only signal.
 	for _, c := range causes {
 		if !c.message.MatchString(message) {
 			continue

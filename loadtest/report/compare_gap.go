@@ -30,6 +30,7 @@ func gapsDiffer(a, b float64) bool {
 // isDisturbed reports whether a phase has a fault, or was begun through the control object for a
 // disturbance of the user's own.  A single long gap is then no coincidence.
 func (r *Report) isDisturbed(phase int) bool {
+	// Saved reports mark the phase after a fault only by its name.
 	return phase > 0 && !strings.HasPrefix(r.Phases[phase].Name, "after ")
 }
 

@@ -32,6 +32,7 @@ const (
 // an exception that the method raised.
 func NotRun(err error) bool {
 	e, ok := errors.AsType[*python.Exception](err)
+	// Released servants tell this exception from others of its class only by the text.
 	return ok && e.Class == errNotRun && strings.HasPrefix(e.Text(), notRunPrefix)
 }
 

@@ -30,6 +30,7 @@ func classifyProbe(err error) probeResult {
 	case isLocalError(err):
 		return probeInconclusive
 	}
+	// Package tls marks an alert from the peer only by this text.
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
 		return probeAlive // the server runs, but rejects this node's certificate
 	}

@@ -381,6 +381,7 @@ func (w *lineWriter) end() {
 		w.log(line)
 	}
 	if !w.panics {
+		// The guest's Go runtime marks the cause of a crash only by these words.
 		w.recent, w.panics = line, strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ")
 	}
 }

@@ -115,6 +115,7 @@ func explainDial(err error) error {
 
 // explainAlert adds an explanation to a TLS alert from the peer.
 func explainAlert(err error) error {
+	// Package tls marks an alert from the peer only by this text.
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
 		return fmt.Errorf("the other node does not accept this one's certificate, and its log says why: %w",
 			err)

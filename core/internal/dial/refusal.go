@@ -24,7 +24,8 @@ func IsFinal(err error) bool {
 	if e, ok := errors.AsType[*RefusedError](err); ok {
 		return e.Final || e.Is(ErrAccessDenied) || e.Is(ErrTLSRequired)
 	}
-	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" { // an alert of TLS
+	// Package tls marks an alert from the peer only by this text.
+	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
 		return true
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)

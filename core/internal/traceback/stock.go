@@ -11,6 +11,7 @@ import (
 // same exception may come from a nested call that the method made; then the traceback passes
 // through Pyro5's client.  Without a traceback the result is false.
 func IsUnknownObject(e *python.Exception) bool {
+	// A stock server sends no code, so its text is the only signal.
 	return e.Class == python.DaemonError && e.Text() == "unknown object" && len(e.Traceback) > 0 &&
 		!slices.ContainsFunc(e.Traceback, func(line string) bool { return strings.Contains(line, "_pyroInvoke") })
 }

@@ -80,6 +80,7 @@ func (s *story) apply(ctx context.Context) error {
 	}
 	s.say("installing in namespace %s", s.kube.namespace)
 	if _, err := s.kube.run(ctx, "create", "namespace", s.kube.namespace); err != nil {
+		// The command tells this failure from others only by its text.
 		if strings.Contains(err.Error(), "already exists") {
 			return fmt.Errorf("namespace %s exists: remove it, or choose another one with -namespace", s.kube.namespace)
 		}

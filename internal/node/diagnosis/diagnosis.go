@@ -210,6 +210,7 @@ func (s *Status) addOutage(condition, what, do string) {
 }
 
 // Drained begins the reason that a drained node gives for not being ready.
+// Released nodes signal a drain only by this text, so it must not change.
 const Drained = "drained by "
 
 // AwaitsQuorum is the reason of a node that delays its shutdown.  Other nodes recognize the text.
