@@ -283,10 +283,3 @@ func (s *streamTable) hasOwner(c *streamOwner) bool {
 	}
 	return false
 }
-
-// count returns how many streams there are.
-func (s *streamTable) count() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.all)
-}

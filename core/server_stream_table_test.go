@@ -372,3 +372,10 @@ func TestItemStreamSerial(t *testing.T) {
 		t.Errorf("%d times another call could have run meanwhile, %v", free, err)
 	}
 }
+
+// count returns how many streams there are.
+func (s *streamTable) count() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.all)
+}

@@ -165,3 +165,14 @@ func TestStreamsShareBatches(t *testing.T) {
 		t.Errorf("got %d events, %v", len(events), err)
 	}
 }
+
+// events iterates over the run.
+func (r *routed) events(yield func(protocol.Event) bool) {
+	e := r.Event
+	for at := 0; at < len(r.messages); e.Sequence++ {
+		e.Payload, at = protocol.CutMessage(r.messages, at)
+		if !yield(e) {
+			return
+		}
+	}
+}

@@ -114,17 +114,6 @@ func (r *routed) end(n int) (end int) {
 	return end
 }
 
-// events iterates over the run.
-func (r *routed) events(yield func(protocol.Event) bool) {
-	e := r.Event
-	for at := 0; at < len(r.messages); e.Sequence++ {
-		e.Payload, at = protocol.CutMessage(r.messages, at)
-		if !yield(e) {
-			return
-		}
-	}
-}
-
 // appendRuns appends events to a batch, in as few runs as possible.
 func appendRuns(b []byte, events []*routed) []byte {
 	for len(events) > 0 {

@@ -5,7 +5,6 @@ import (
 	"crypto/hmac"
 	"crypto/sha1"
 	"encoding/binary"
-	"io"
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
@@ -352,24 +351,6 @@ func (p *Pyro4) chunks(annotations, correlationID []byte, hasID bool, payload []
 		chunks = append(chunks, chunk48{[]byte(annotationHMAC), p.sign(chunks, payload)})
 	}
 	return chunks, nil
-}
-
-// parse48 parses the message at the start of b and returns the bytes behind it.
-// io.ErrUnexpectedEOF means that b is too short.
-func (p *Pyro4) parse48(b []byte, limit int) (m Message, rest []byte, err error) {
-	if len(b) < header48Bytes {
-		return Message{}, b, io.ErrUnexpectedEOF
-	}
-	h, err := p.parseHeader(b[:header48Bytes], limit)
-	if err != nil {
-		return Message{}, b, err
-	}
-	end := header48Bytes + int(h.BodyLen())
-	if len(b) < end {
-		return Message{}, b, io.ErrUnexpectedEOF
-	}
-	m, err = p.parseBody(h, b[header48Bytes:end], limit)
-	return m, b[end:], err
 }
 
 // serializerFrom48 converts a serializer id from protocol 48 to protocol 502.  It returns false if

@@ -399,3 +399,21 @@ func pyro4SerializerByID(id uint8) (python.Serializer, bool) {
 
 // serpentStart begins all that serpent writes.
 const serpentStart = "# serpent utf-8 python3.2\n"
+
+// parse48 parses the message at the start of b and returns the bytes behind it.
+// io.ErrUnexpectedEOF means that b is too short.
+func (p *Pyro4) parse48(b []byte, limit int) (m Message, rest []byte, err error) {
+	if len(b) < header48Bytes {
+		return Message{}, b, io.ErrUnexpectedEOF
+	}
+	h, err := p.parseHeader(b[:header48Bytes], limit)
+	if err != nil {
+		return Message{}, b, err
+	}
+	end := header48Bytes + int(h.BodyLen())
+	if len(b) < end {
+		return Message{}, b, io.ErrUnexpectedEOF
+	}
+	m, err = p.parseBody(h, b[header48Bytes:end], limit)
+	return m, b[end:], err
+}
