@@ -15,6 +15,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 //go:embed assets
@@ -25,7 +26,7 @@ var pages embed.FS
 
 // functions are the helpers that templates can call.
 var functions = template.FuncMap{
-	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": plural, "rate": rate,
+	"asset": assetPath, "ago": ago, "in": until, "bytes": size, "number": number, "plural": numtext.GroupedCount, "rate": rate,
 	"clock": clock, "took": duration, "stamp": func(t time.Time) string { return t.Format(time.RFC3339) }, "day": day, "commands": commands,
 	"lasted": lasted, "shell": shellCommand, "plain": errtext.Plain, "where": where,
 	"seconds": func(s float64) time.Duration { return time.Duration(s) * time.Second },

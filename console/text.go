@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // whole converts any of the pages' integer types to int64.  Templates do not convert.
@@ -20,20 +22,7 @@ func whole(n any) int64 {
 }
 
 // number formats a number with thousands separators.
-func number(n any) string {
-	digits := strconv.FormatInt(whole(n), 10)
-	for i := len(digits) - 3; i > 0 && digits[i-1] != '-'; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
-}
-
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return number(n) + " " + noun + "s"
-}
+func number(n any) string { return numtext.Grouped(strconv.FormatInt(whole(n), 10)) }
 
 // does returns the form of a verb that goes with n things.
 func does(n int, one, several string) string {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // newGroup returns a command that only has subcommands.
@@ -43,7 +44,7 @@ func exactly(names ...string) cobra.PositionalArgs {
 		if len(names) > 0 {
 			want = strings.Join(names, " ")
 		}
-		return usageError(fmt.Errorf("got %s, want %s", count(len(args), "argument"), want), seeHelp(cmd))
+		return usageError(fmt.Errorf("got %s, want %s", numtext.Count(len(args), "argument"), want), seeHelp(cmd))
 	}
 }
 
@@ -95,14 +96,6 @@ func given(cmd *cobra.Command, flags []string) []string {
 		}
 	}
 	return names
-}
-
-// count returns "1 name", "2 names".
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 func seeHelp(cmd *cobra.Command) string {

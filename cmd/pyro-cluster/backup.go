@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 func newBackup(g *globals) *cobra.Command {
@@ -58,7 +59,7 @@ check the exit code.  A symbolic link is followed.`,
 				Lost []cluster.LostEvents `json:"lost"`
 			}{args[0], info.Size, info.Lost}
 			reportLost(cmd, info)
-			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], count(int(info.Size), "byte")) })
+			return g.print(summary, value, func(w io.Writer) { fmt.Fprintf(w, "saved %s, %s\n", args[0], numtext.Count(int(info.Size), "byte")) })
 		},
 	}
 	cmd.Flags().BoolVar(&noEvents, "no-events", false, "leave out the events of durable topics: they are empty after a restore, but replicated objects keep their state")
@@ -272,7 +273,7 @@ for each node: each would begin a cluster of its own.  Nodes of the old cluster 
 				WithoutState []string `json:"without_state"`
 			}{dir, id.Cluster, id.Node, b.View.Count(), len(topicsOf(b.View)), reportMissingStates(cmd, b.View)}
 			return g.print(cmd.OutOrStdout(), value, func(w io.Writer) {
-				fmt.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", count(value.Names, "name"), count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
+				fmt.Fprintf(w, "restored %s and %s to %s: node %s of the new cluster %s\n", numtext.Count(value.Names, "name"), numtext.Count(value.Topics, "durable topic"), dir, id.Node, id.Cluster)
 			})
 		},
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
 )
@@ -60,7 +61,7 @@ A call that surely did not run is sent again to another server of the group; wit
   pyro-cluster call PYRONAME:bank interest --attr`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError(fmt.Errorf("got %s, want OBJECT METHOD [ARG...]", count(len(args), "argument")), seeHelp(cmd))
+				return usageError(fmt.Errorf("got %s, want OBJECT METHOD [ARG...]", numtext.Count(len(args), "argument")), seeHelp(cmd))
 			}
 			return exclusive("attr", "oneway")(cmd, args)
 		},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -161,6 +162,6 @@ func (g *globals) leaveDead(cmd *cobra.Command, group string) error {
 			Group string `json:"group"`
 			Left  int    `json:"left"`
 		}{group, n}
-		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", count(n, "dead member"), group) })
+		return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s left %s\n", numtext.Count(n, "dead member"), group) })
 	})
 }

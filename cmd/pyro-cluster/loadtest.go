@@ -17,6 +17,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
@@ -118,7 +119,7 @@ It has no keys for the files of reports, nor for the flags that only "loadtest c
 
 func optionalTarget(cmd *cobra.Command, args []string) error {
 	if _, targets := splitScript(args); len(targets) > 1 {
-		return usageError(fmt.Errorf("got %s, want at most SCRIPT.py and TARGET", count(len(args), "argument")), seeHelp(cmd))
+		return usageError(fmt.Errorf("got %s, want at most SCRIPT.py and TARGET", numtext.Count(len(args), "argument")), seeHelp(cmd))
 	}
 	return nil
 }
@@ -457,7 +458,7 @@ latencies merged exactly. If only one generator has injected faults, its phases 
 		Example: `  pyro-cluster loadtest merge generator1.json generator2.json --json both.json --html both.html`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) < 2 {
-				return usageError(fmt.Errorf("got %s, want two reports or more", count(len(args), "argument")), seeHelp(cmd))
+				return usageError(fmt.Errorf("got %s, want two reports or more", numtext.Count(len(args), "argument")), seeHelp(cmd))
 			}
 			return nil
 		},

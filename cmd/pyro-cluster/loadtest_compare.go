@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
@@ -30,7 +31,7 @@ than 400 calls is "not judged", unless it clearly differs. Both fail with --stri
   pyro-cluster loadtest compare yesterday.json today.json`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if a, b := comparedSides(args); len(a) == 0 || len(b) == 0 {
-				return usageError(fmt.Errorf("got %s, want two reports, or two lists of reports with vs between them", count(len(args), "argument")), seeHelp(cmd))
+				return usageError(fmt.Errorf("got %s, want two reports, or two lists of reports with vs between them", numtext.Count(len(args), "argument")), seeHelp(cmd))
 			}
 			return nil
 		},

@@ -15,6 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -285,7 +286,7 @@ func (rm remover) printRemoved(n int) error {
 	value := struct {
 		Removed int `json:"removed"`
 	}{n}
-	return rm.g.print(rm.cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", count(n, "name")) })
+	return rm.g.print(rm.cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", numtext.Count(n, "name")) })
 }
 
 func (rm remover) removeMatching(q naming.Query, yes bool) error {
@@ -324,7 +325,7 @@ func (rm remover) confirmRemoval(q naming.Query) error {
 	if found == 0 {
 		return nil
 	}
-	fmt.Fprintf(rm.cmd.ErrOrStderr(), "remove %s? [y/N] ", count(found, "name"))
+	fmt.Fprintf(rm.cmd.ErrOrStderr(), "remove %s? [y/N] ", numtext.Count(found, "name"))
 	answer, err := bufio.NewReader(rm.cmd.InOrStdin()).ReadString('\n')
 	if err != nil {
 		fmt.Fprintln(rm.cmd.ErrOrStderr()) // the input ended without a newline, so finish the prompt's line
@@ -358,7 +359,7 @@ func newNSSetMetadata(g *globals) *cobra.Command {
 					Name string   `json:"name"`
 					Tags []string `json:"tags"`
 				}{name, append([]string{}, tags...)}
-				return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s has %s\n", name, count(len(tags), "tag")) })
+				return g.print(cmd.OutOrStdout(), value, func(w io.Writer) { fmt.Fprintf(w, "%s has %s\n", name, numtext.Count(len(tags), "tag")) })
 			})
 		},
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -75,7 +76,7 @@ func (im importer) registerFrom(cmd *cobra.Command, path string) error {
 		refused++
 	}
 	if refused > 0 {
-		return &failure{exitFailed, fmt.Errorf("%s not registered", count(refused, "name")), "see the lines above"}
+		return &failure{exitFailed, fmt.Errorf("%s not registered", numtext.Count(refused, "name")), "see the lines above"}
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // The commands in this file have their own packages, which are released API.  Each package declares
@@ -101,7 +102,7 @@ func newEvents(g *globals) *cobra.Command {
 // exportsProgram is for "ns export" and "ns import".
 func (g *globals) exportsProgram() exports.Program {
 	return exports.Program{
-		Connect: g.withClient, Client: g.client, Backup: g.readOrTakeBackup, Print: g.print, Exactly: exactly, URI: parseURI, Count: count,
+		Connect: g.withClient, Client: g.client, Backup: g.readOrTakeBackup, Print: g.print, Exactly: exactly, URI: parseURI, Count: numtext.Count,
 		File: fileError, Failed: failWith(exitFailed), Answer: func(err error) error { return namingError(err, g.nodes) },
 	}
 }

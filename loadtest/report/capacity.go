@@ -9,6 +9,8 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // CapacitySchema is the version of the JSON of a [Capacity].
@@ -170,7 +172,7 @@ func (c *Capacity) title() string { return cmp.Or(c.Name, c.Target.Kind+" "+c.Ta
 func (c *Capacity) caveats() []string {
 	var caveats []string
 	if c.Target.Kind == "spawned" {
-		caveats = append(caveats, "The generator and the spawned target shared "+count(c.Environment.CPUs, "CPU")+".")
+		caveats = append(caveats, "The generator and the spawned target shared "+numtext.GroupedCount(c.Environment.CPUs, "CPU")+".")
 	}
 	if len(c.Load.Clients) > 0 {
 		caveats = append(caveats, "Each Python client is one process, which may saturate before the target does.")

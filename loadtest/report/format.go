@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // formatMicros formats a time with three digits: "6.10 ms".
@@ -36,41 +38,20 @@ func digits(f float64) string {
 	case f < 99.95:
 		decimals = 1
 	}
-	return grouped(strconv.FormatFloat(f, 'f', decimals, 64))
+	return numtext.Grouped(strconv.FormatFloat(f, 'f', decimals, 64))
 }
 
 // formatRate writes calls per second, without the unit.
 func formatRate(f float64) string { return digits(f) }
 
-func formatInt(n int64) string { return grouped(strconv.FormatInt(n, 10)) }
+func formatInt(n int64) string { return numtext.Grouped(strconv.FormatInt(n, 10)) }
 
 // formatNumber formats an integer in full, and any other number as digits does.
 func formatNumber(f float64) string {
 	if f == math.Trunc(f) {
-		return grouped(strconv.FormatFloat(f, 'f', -1, 64))
+		return numtext.Grouped(strconv.FormatFloat(f, 'f', -1, 64))
 	}
 	return digits(f)
-}
-
-// grouped puts commas between the thousands.
-func grouped(number string) string {
-	sign, rest := "", number
-	if strings.HasPrefix(rest, "-") {
-		sign, rest = "-", rest[1:]
-	}
-	whole, fraction, hasFraction := strings.Cut(rest, ".")
-	var b strings.Builder
-	b.WriteString(sign)
-	for i, c := range whole {
-		if i > 0 && (len(whole)-i)%3 == 0 {
-			b.WriteByte(',')
-		}
-		b.WriteRune(c)
-	}
-	if hasFraction {
-		b.WriteString("." + fraction)
-	}
-	return b.String()
 }
 
 // formatShare formats a fraction as a percentage with three significant digits.

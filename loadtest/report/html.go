@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 //go:embed assets/*.html.tmpl assets/page.css assets/page.js assets/uPlot.iife.min.js assets/uPlot.min.css assets/LICENSE.uPlot
@@ -234,7 +235,7 @@ func (r *Report) facts() []fact {
 func machine(e Environment) string {
 	text := strings.TrimSpace(e.CPU + " " + e.Arch)
 	if e.CPUs > 0 {
-		text += ", " + count(e.CPUs, "CPU")
+		text += ", " + numtext.GroupedCount(e.CPUs, "CPU")
 	}
 	return strings.TrimPrefix(text, ", ")
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // Script holds what only a run of a Python script has.  Each of its tasks is also a [Work].
@@ -75,7 +77,7 @@ func (s *Script) failure() string {
 	}
 	var reasons []string
 	if n := s.wrongCount(); n > 0 {
-		reasons = append(reasons, count(int(n), "wrong answer"))
+		reasons = append(reasons, numtext.GroupedCount(int(n), "wrong answer"))
 	}
 	for _, c := range s.Checks {
 		if !c.OK {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // WriteText writes the summary for the end of a run: the requested load, a table of phases,
@@ -124,12 +126,12 @@ func (l Load) describe() string {
 	if l.WarmupS > 0 {
 		parts[0] += " after " + seconds(l.WarmupS) + " of warm-up"
 	}
-	parts = append(parts, count(l.Callers, "caller"))
+	parts = append(parts, numtext.GroupedCount(l.Callers, "caller"))
 	if len(l.Clients) > 0 {
 		parts = append(parts, "clients "+strings.Join(l.Clients, ","))
 	}
 	if l.Connections > 0 {
-		parts = append(parts, count(l.Connections, "connection")+" to each member")
+		parts = append(parts, numtext.GroupedCount(l.Connections, "connection")+" to each member")
 	}
 	if len(l.Works) > 0 {
 		parts = append(parts, "workload "+strings.Join(l.Works, ","))
@@ -141,7 +143,7 @@ func (l Load) describe() string {
 		parts = append(parts, "serializer "+l.Serializer)
 	}
 	if l.Generators > 1 {
-		parts = append(parts, count(l.Generators, "generator"))
+		parts = append(parts, numtext.GroupedCount(l.Generators, "generator"))
 	}
 	return strings.Join(parts, "; ")
 }
@@ -170,13 +172,6 @@ func (g Generator) describe(mode string) string {
 // seconds formats a configured duration, as in "1m30s".
 func seconds(s float64) string {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond).String()
-}
-
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return formatInt(int64(n)) + " " + noun + "s"
 }
 
 func (r *Report) textPhases(b *strings.Builder) {

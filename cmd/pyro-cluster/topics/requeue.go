@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // requeued is the result of "events requeue" in JSON.
@@ -54,7 +55,7 @@ Letters that releases before 0.6 have written need --id, because somebody may ha
 				result, err := c.Requeue(ctx, args[0], durable, id)
 				switch {
 				case err != nil && result.Jobs > 0:
-					return fmt.Errorf("after %s: %w", counted(result.Jobs, "requeued job"), err)
+					return fmt.Errorf("after %s: %w", numtext.Count(result.Jobs, "requeued job"), err)
 				case errors.Is(err, events.ErrUnknownSubscription):
 					return fmt.Errorf("%w %q: %s", err, durable, describeGroups(topic.Subscriptions))
 				case err != nil:
@@ -84,11 +85,11 @@ func describeGroups(groups []events.SubscriptionStatus) string {
 }
 
 func printRequeued(w io.Writer, result events.Requeued) {
-	fmt.Fprintln(w, "requeued", counted(result.Jobs, "job"))
+	fmt.Fprintln(w, "requeued", numtext.Count(result.Jobs, "job"))
 	if result.Earlier > 0 {
-		fmt.Fprintf(w, "left %s that had been requeued before\n", counted(result.Earlier, "letter"))
+		fmt.Fprintf(w, "left %s that had been requeued before\n", numtext.Count(result.Earlier, "letter"))
 	}
 	if result.Old > 0 {
-		fmt.Fprintf(w, "left %s from before release 0.6: requeue each with --id, which \"events replay -o json\" shows\n", counted(result.Old, "letter"))
+		fmt.Fprintf(w, "left %s from before release 0.6: requeue each with --id, which \"events replay -o json\" shows\n", numtext.Count(result.Old, "letter"))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // subFlags are the flags of "events sub".
@@ -292,7 +293,7 @@ func (p Program) printLetter(w io.Writer, e *events.Event) error {
 	if e.Letter.ID != "" {
 		summary += ", job " + e.Letter.ID
 	}
-	summary += ", " + counted(e.Letter.Attempts, "attempt")
+	summary += ", " + numtext.Count(e.Letter.Attempts, "attempt")
 	lines := slices.AppendSeq([]string{summary}, strings.Lines(e.Letter.Error))
 	for _, line := range lines {
 		if _, err := fmt.Fprintf(w, "    %s\n", p.Text(strings.TrimRight(line, "\r\n"))); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // Program holds the dependencies that the main program supplies.
@@ -212,14 +213,6 @@ func (p Program) printStatus(w io.Writer, s *status) {
 	}
 }
 
-// counted returns "1 event" or "2 events".
-func counted(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 func orNone(limit int64) any {
 	if limit == 0 {
 		return ""
@@ -252,7 +245,7 @@ more.  An offset beyond the end of the topic is refused; --before 0s drops all e
 				if err != nil {
 					return p.explainOffset("--before", err)
 				}
-				return p.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) { fmt.Fprintln(w, "purged", counted(n, "event")) })
+				return p.Print(cmd.OutOrStdout(), map[string]int{"purged": n}, func(w io.Writer) { fmt.Fprintln(w, "purged", numtext.Count(n, "event")) })
 			})
 		},
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -19,7 +20,7 @@ func Unenforced(ctx context.Context, c *naming.Client, group string) (notes []st
 	}
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		notes = append(notes, fmt.Sprintf("Direct calls of %q may bypass the ACL: %s did not confirm enforcing it, such as %q.  Serve with acl=True, or in Go with both Authenticate and Intercept of an acl.Guard",
-			name, count(len(groups[name]), "member"), groups[name][0]))
+			name, numtext.Count(len(groups[name]), "member"), groups[name][0]))
 	}
 	return notes
 }

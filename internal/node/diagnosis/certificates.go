@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
@@ -62,9 +63,9 @@ func isRenewed(c Certificate, all []Certificate) bool {
 func TimeLeft(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
-		return count(int(d.Hours()/24), "day")
+		return numtext.Count(int(d.Hours()/24), "day")
 	case d >= 2*time.Hour:
-		return count(int(d.Hours()), "hour")
+		return numtext.Count(int(d.Hours()), "hour")
 	}
-	return count(int(d.Minutes()), "minute")
+	return numtext.Count(int(d.Minutes()), "minute")
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
@@ -300,7 +301,7 @@ func (s *Status) Conclude(rows []Node) {
 	s.putOutagesFirst()
 	s.OK = len(s.Problems) == 0
 	if !s.OK {
-		s.Summary = count(len(s.Causes()), "problem")
+		s.Summary = numtext.Count(len(s.Causes()), "problem")
 		return
 	}
 	leader := s.Leader
@@ -309,7 +310,7 @@ func (s *Status) Conclude(rows []Node) {
 			leader = r.title()
 		}
 	}
-	s.Summary = fmt.Sprintf("%s: %s is the leader of %s, of which %d may fail.", s.Headline(), leader, count(s.Voters, "node"), s.MayFail)
+	s.Summary = fmt.Sprintf("%s: %s is the leader of %s, of which %d may fail.", s.Headline(), leader, numtext.Count(s.Voters, "node"), s.MayFail)
 }
 
 // Headline returns how the summary begins.
@@ -318,14 +319,7 @@ func (s *Status) Headline() string {
 	case !s.OK:
 		return s.Summary
 	case len(s.Notes) > 0:
-		return "Running, with " + count(len(s.Notes), "note")
+		return "Running, with " + numtext.Count(len(s.Notes), "note")
 	}
 	return "All is well"
-}
-
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }

@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"text/tabwriter"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
 )
 
 // Table collects the results of several rounds.  Rows and systems keep the order of their first result.
@@ -84,18 +86,10 @@ func Median(values []float64) float64 {
 func Number(x float64) string {
 	switch {
 	case x == math.Trunc(x) || x >= 100:
-		return thousands(int64(math.Round(x)))
+		return numtext.Grouped(fmt.Sprint(int64(math.Round(x))))
 	case x >= 10:
 		return fmt.Sprintf("%.1f", x)
 	default:
 		return fmt.Sprintf("%.2f", x)
 	}
-}
-
-func thousands(n int64) string {
-	text := fmt.Sprint(n)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
 }
