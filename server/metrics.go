@@ -67,7 +67,7 @@ func (n *Node) initMonitor() error {
 	opts := monitor.Options{
 		Name:            n.cfg.Name,
 		Replicated:      n.conductor.Stats,
-		ReplicatedCalls: n.conductor.CallStats,
+		ReplicatedCalls: n.conductor.TakeCallStats,
 		Subscriptions:   n.events.Problems,
 		InProgress:      n.events.Jobs().FirstAttempts,
 		Certificates:    n.certificates,

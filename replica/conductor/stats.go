@@ -37,9 +37,10 @@ func (s *Service) Stats() Stats {
 	return stats
 }
 
-// CallStats counts the calls of each object since the service began to drive it.  Package server needs
-// that for the status.  The type of the counts is internal, and may change in any release.
-func (s *Service) CallStats() map[string]memberstats.Message {
+// TakeCallStats counts the calls of each object since the service began to drive it.  It returns the class
+// of each error only once, so it can have only one caller: package server, for the status.
+// The type of the counts is internal, and may change in any release.
+func (s *Service) TakeCallStats() map[string]memberstats.Message {
 	calls := map[string]memberstats.Message{}
 	for _, v := range s.allSupervisors() {
 		calls[v.object] = v.meter.TakeMessage()
