@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -40,6 +41,9 @@ const (
 	// The file names sort chronologically.
 	saverPrefix, saverLayout, saverSuffix = "pyro-", "20060102T150405Z", ".backup"
 )
+
+// saverFile matches the name of a saver's backup, and that of the temporary file that [Save] writes first.
+var saverFile = regexp.MustCompile(`^pyro-\d{8}T\d{6}Z\.backup(\.\d+\.tmp)?$`)
 
 // Run saves backups until ctx ends.
 func (s *Saver) Run(ctx context.Context, backup func(context.Context) (*Backup, error)) {
@@ -72,7 +76,7 @@ func (s *Saver) files() []string {
 	}
 	var names []string
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), saverPrefix) {
+		if saverFile.MatchString(e.Name()) {
 			names = append(names, e.Name())
 		}
 	}

@@ -121,3 +121,22 @@ func TestSaverMakesRoom(t *testing.T) {
 		}
 	}
 }
+
+// TestSaverIgnoresOtherFiles checks that the files of others are neither counted nor removed.
+func TestSaverIgnoresOtherFiles(t *testing.T) {
+	t.Parallel()
+	s := &Saver{Dir: t.TempDir()}
+	old := []string{"pyro-20260101T000000Z.backup", "pyro-20260102T000000Z.backup.123.tmp"}
+	want := []string{"pyro-0.5.tar.gz", "pyro-20260101T000000Z.backup.gpg", "pyro-20260103T000000Z.backup", "pyro-before-upgrade.backup"}
+	for _, name := range slices.Concat(old, want) {
+		if err := os.WriteFile(filepath.Join(s.Dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := s.prune(1); err != nil {
+		t.Fatal(err)
+	}
+	if got := names(t, s.Dir); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
