@@ -461,7 +461,7 @@ func (g *globals) promises(ctx context.Context, uri python.URI) map[string]expos
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	p := core.NewProxy(uri, opts)
+	p := core.NewProxy(uri, withoutSecret(opts))
 	defer p.Close()
 	meta, err := p.Metadata(ctx)
 	if err != nil {

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
+)
+
+// TestJoinHidesSecret checks that "ns join" asks for a server's contracts with a token alone.
+func TestJoinHidesSecret(t *testing.T) {
+	t.Parallel()
+	const secret = "0123456789abcdef0123456789abcdef"
+	validate := func(ctx context.Context, handshake any) (any, error) {
+		if handshake == secret {
+			t.Error("the object server got the secret")
+		}
+		_, token := servertoken.Presented(ctx)
+		if token == "" {
+			return nil, errors.New("no token")
+		}
+		return "hello", nil
+	}
+	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{ValidateHandshake: validate})
+	if err != nil {
+		t.Fatal(err)
+	}
+	serveUntilEnd(t, d)
+	uri, err := d.Register("till", &expose.Servant{Class: "Till", Methods: []expose.Method{{
+		Name: "total", Contract: expose.ReadOnly, Func: func(context.Context, []any) (any, error) { return 0, nil },
+	}}}, expose.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := &globals{secure: security{secretFile: filepath.Join(t.TempDir(), "secret")}}
+	writeFile(t, g.secure.secretFile, secret)
+	for range 10 { // an attempt may time out on a busy machine
+		if g.promises(t.Context(), uri)["total"] == expose.ReadOnly {
+			return
+		}
+	}
+	t.Error("got no contract, want that of total")
+}
