@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -157,7 +158,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// names returns the names that registering r may change.
+// names returns the names that registering r may change, each once.
 func (r *nameRow) names() []string {
 	names := []string{r.Name}
 	for _, tag := range r.Tags {
@@ -165,7 +166,8 @@ func (r *nameRow) names() []string {
 			names = append(names, group)
 		}
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // parseLine returns the name in a line, or nil for a blank line or a comment.  A # that stands alone
