@@ -106,7 +106,11 @@ func (f *publication) lines(ctx context.Context, c *events.Client, in io.Reader)
 		select {
 		case line, ok := <-lines:
 			if !ok {
-				if err := <-failed; err != nil {
+				err := <-failed
+				if ctx.Err() != nil {
+					return context.Cause(ctx)
+				}
+				if err != nil {
 					return f.Usage(fmt.Errorf("standard input: %w", err), fmt.Sprintf("give lines of UTF-8 or UTF-16 text, of at most %d bytes", events.MaxEventBytes))
 				}
 				return c.Flush(ctx)
@@ -140,6 +144,7 @@ func readLines(ctx context.Context, in io.Reader) (lines <-chan string, failed <
 			select {
 			case out <- scanner.Text():
 			case <-ctx.Done():
+				end <- context.Cause(ctx)
 				return
 			}
 		}
