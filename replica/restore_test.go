@@ -240,3 +240,15 @@ func TestBuildDependsOnInitialObject(t *testing.T) {
 		t.Errorf("got %x, %x and %x, want that only the first two are equal", a, again, b)
 	}
 }
+
+func TestUnstableSnapshotInReusedBuffer(t *testing.T) {
+	t.Parallel()
+	buffer := []byte{0}
+	object := scripted{snapshot: func() ([]byte, error) {
+		buffer[0]++
+		return buffer, nil
+	}}
+	if newState(object, nil, nil).isStable() {
+		t.Error("snapshots that differ count as stable")
+	}
+}

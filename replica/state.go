@@ -239,7 +239,8 @@ func (s *state) snapshotObject() (object []byte, err error) {
 
 // isStable reports whether the object gives the same snapshot twice.
 func (s *state) isStable() bool {
-	a, _, err1 := s.snapshot()
-	b, _, err2 := s.snapshot()
+	a, err1 := s.snapshotObject()
+	a = bytes.Clone(a) // Snapshot may reuse its buffer
+	b, err2 := s.snapshotObject()
 	return err1 == nil && err2 == nil && bytes.Equal(a, b)
 }
