@@ -359,3 +359,26 @@ type Bank interface {
 		}
 	}
 }
+
+// TestKwargsImport checks that package python is imported if, and only if, the code needs it.
+func TestKwargsImport(t *testing.T) {
+	t.Parallel()
+	for method, want := range map[string]bool{
+		"//pyro:keywords\nPut(python int) error": true,
+		"Put(python ...any) error":               true,
+		"//pyro:keywords\nPut() error":           false,
+	} {
+		dir := module(t, map[string]string{"bank.go": "package bank\n\ntype Bank interface {\n" + method + "\n}\n"})
+		files, err := generate(t.Context(), Options{Dir: dir, Type: "Bank"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		code := string(files[0].text)
+		if got := strings.Contains(code, pythonPath); got != want {
+			t.Errorf("%q: imports python: got %v, want %v", method, got, want)
+		}
+		if strings.Contains(code, "Put(python ") {
+			t.Errorf("%q: the parameter shadows the package", method)
+		}
+	}
+}

@@ -87,6 +87,11 @@ func isForeign(importPath string) bool {
 // typeName returns a type as the file writes it, and imports what it needs.
 func (w *goWriter) typeName(t types.Type) string { return types.TypeString(t, w.importName) }
 
+// kwargsType returns python.Kwargs as the file writes it, and imports its package.
+func (w *goWriter) kwargsType() string {
+	return w.importName(types.NewPackage(pythonPath, "python")) + ".Kwargs"
+}
+
 // importName returns the name of a package in the file: its own, unless that is taken.
 func (w *goWriter) importName(p *types.Package) string {
 	if p == w.s.pkg {
@@ -142,6 +147,10 @@ func (w *goWriter) scope(m *method, own ...string) names {
 	}
 	if m.stream != nil {
 		w.typeName(m.iterator)
+	}
+	sendsKeywords := m.keywords && len(m.params) > 0
+	if sendsKeywords || m.takesAnything() {
+		w.kwargsType()
 	}
 	for _, name := range w.imports {
 		n[name] = true
@@ -250,7 +259,7 @@ func (w *goWriter) proxyMethod(m *method) {
 // arguments prints the code that adds a method's arguments to its call.
 func (w *goWriter) arguments(m *method, scope names, params []string) {
 	if m.keywords && len(params) > 0 {
-		w.f("call.Kwargs(python.Kwargs{\n")
+		w.f("call.Kwargs(%s{\n", w.kwargsType())
 		for i, v := range m.params {
 			w.f("%q: %s,\n", v.keyword, params[i])
 		}
@@ -262,7 +271,7 @@ func (w *goWriter) arguments(m *method, scope names, params []string) {
 			item := scope.take("item")
 			w.f("for _, %s := range %s {\n", item, params[i])
 			if m.takesAnything() {
-				w.f("if %s, ok := %s.(python.Kwargs); ok {\ncall.Kwargs(%[1]s)\ncontinue\n}\n", scope.take("kwargs"), item)
+				w.f("if %s, ok := %s.(%s); ok {\ncall.Kwargs(%[1]s)\ncontinue\n}\n", scope.take("kwargs"), item, w.kwargsType())
 			}
 			w.encode("call.Args", item, v.typ.Underlying().(*types.Slice).Elem())
 			w.f("}\n")
