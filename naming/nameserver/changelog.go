@@ -187,6 +187,9 @@ func (s *Server) changed(ctx context.Context, c *fsm.Command, r *fsm.Result) {
 		action, attrs, counts = "leave", []slog.Attr{slog.String("group", c.Name), slog.String("member", c.Member.ID)}, true
 	case fsm.KindDrainMember, fsm.KindResumeMember:
 		action, attrs = "set_drained", []slog.Attr{slog.String("group", c.Name), slog.String("member", c.Member.ID), slog.Bool("drained", c.Kind == fsm.KindDrainMember)}
+	case fsm.KindHealth: // a member reports its own readiness
+		v := c.Verdicts[0]
+		action, attrs, counts = "report", []slog.Attr{slog.String("group", v.Group), slog.String("member", v.Member), slog.Bool("ready", v.Health == fsm.Alive)}, true
 	case fsm.KindGrantLease:
 		action, attrs = "grant", []slog.Attr{slog.String("lease", c.Lease.ID), slog.Duration("ttl", c.Lease.TTL)}
 	case fsm.KindEndLeases:

@@ -70,3 +70,18 @@ func TestChangeLog(t *testing.T) {
 		}
 	})
 }
+
+func TestChangeLogOfReadiness(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		s := newSubjectWith(ServerOptions{URI: ownURI, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		s.must(t, "join", "g", uri2)
+		s.must(t, "report", "g", uri2, map[string]any{"unready": "no database"})
+		s.Flush()
+		want := "action=report group=g member=" + uri2 + " ready=false"
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("got %q, want %q", log.String(), want)
+		}
+	})
+}
