@@ -222,6 +222,9 @@ func (d *durable) readShared(ctx context.Context, q readRequest) ([]byte, error)
 
 // checkCluster rejects a reader that expects another cluster id. An empty id matches any.
 func (d *durable) checkCluster(id string) error {
+	if !d.isRunning() {
+		return errNotRunning()
+	}
 	own := d.cluster.LocalView().ClusterID() // empty if the node has no events yet
 	if id == "" || own == "" || id == own {
 		return nil
