@@ -30,7 +30,9 @@ func openRefusals(ledger string) (_ *refusals, err error) {
 	r := &refusals{file: f, names: make(map[uint64]bool)}
 	info, err := f.Stat()
 	if err == nil && info.Size() < numberBytes {
-		err = f.Truncate(numberBytes)
+		// Appending cannot erase what another process has added meanwhile.  If both append a count,
+		// the second reads as a hash of zero, which at worst causes a needless search of the ledger.
+		_, err = f.Write(make([]byte, numberBytes))
 	}
 	if err == nil {
 		r.count, r.unmap, err = mapNumber(f)
