@@ -179,12 +179,14 @@ class Connection:
             )
         return reply
 
-    def take_usual_reply(self, received: bytes, now: float) -> list[Any] | None:
+    def take_usual_reply(self, received: bytes, now: float, typed: bool) -> list[Any] | None:
         """Return a list with the result, if the first bytes after a request are a usual reply.
 
         Otherwise keep them, so that receive() goes on with them.
         """
         results = _usual.read_reply(received, self._sequence)
+        if results is None and typed:
+            results = _usual.read_typed_reply(received, self._sequence)
         if results is None:
             self._chunks.append(received)
         else:

@@ -54,7 +54,7 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
             until = now + PROBE_AFTER if seconds_left > PROBE_AFTER else call.deadline
             received = await connection.stream.receive(until)
             ended = time.monotonic()
-            results = connection.take_usual_reply(received, ended)
+            results = connection.take_usual_reply(received, ended, call.typed)
     except TRANSPORT_ERRORS as error:
         _leave_open(call, member, connection, route, now).note_error(error)
         return None

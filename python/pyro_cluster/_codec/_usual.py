@@ -1,9 +1,10 @@
 """The usual request and reply, which the short ways of both ends write and read in one step each.
 
 They are no format of their own, but the commonest of the messages that _wire.py and _encoding.py make. A usual message
-is packed and small, has arrived in one piece, and has no flag but that for a correlation id. A usual reply has no
-annotations. Those of a usual request are its deadline, and then perhaps CALL_ID and HAND_BACK, in that order.
+is packed and small, has arrived in one piece, and has no flag but that for a correlation id. The annotations of a
+usual request are its deadline, and then perhaps CALL_ID and HAND_BACK, in that order.
 A server also reads a request in which end-to-end annotations, such as those of a trace, precede them.
+The fingerprints of typed records may precede them too, and are the one annotation that a reply may have.
 
 Each function returns None for any other message, and for one that is wrong. The general way then deals with it.
 """
@@ -54,6 +55,10 @@ _BEFORE_MILLISECONDS = _MAGIC + _DEADLINE
 
 _PACKED_RESULT = 0x91  # msgpack's array of one
 
+_FINGERPRINT = _ANNOTATION.pack(_annotations.FINGERPRINTS.encode(), 4)
+_FINGERPRINT_SIZE = len(_FINGERPRINT) + 4
+_AFTER_TYPED_HEADER = struct.Struct("!8s4sB")  # _FINGERPRINT, its value, and the first byte of the payload
+
 
 def write_request(
     call: tuple[str, str, tuple[Any, ...], Mapping[str, Any]],
@@ -79,7 +84,8 @@ def write_request(
     return head + annotations + payload
 
 
-def read_request(received: bytes) -> Request | None:
+def read_request(received: bytes, typed: bool = False) -> Request | None:
+    """If the served class is ``typed``, the arguments that have a fingerprint stay Packed."""
     try:
         start, sequence, size, annotated, correlation, before, milliseconds = _REQUEST.unpack_from(received)
         end = HEADER_SIZE + annotated
@@ -92,26 +98,34 @@ def read_request(received: bytes) -> Request | None:
             return None
 
         end_to_end: dict[str, Any] = {}
+        fingerprints = None
         at = _REQUEST.size
         if before != _BEFORE_MILLISECONDS:
-            end_to_end, at = _read_end_to_end(received)
+            end_to_end, at = _read_before_deadline(received)
             if not at or not before.startswith(_MAGIC):
                 return None
             milliseconds = int.from_bytes(received[at - 4 : at], "big")
+            fingerprints = end_to_end.pop(_annotations.FINGERPRINTS, None)
         call_id, may_hand_back = (b"", False) if at == end else _read_annotations(received[at:end])
-        return sequence, correlation, milliseconds, call_id, may_hand_back, end_to_end, _packed.unpack_call(payload)
+
+        if fingerprints and typed:
+            target, method, args, kwargs = _packed.unpack_typed_call(payload, bytes(fingerprints))
+            call = target, method, tuple(args), kwargs
+        else:
+            call = _packed.unpack_call(payload)
+        return sequence, correlation, milliseconds, call_id, may_hand_back, end_to_end, call
     except Exception:  # noqa: BLE001 - the general way reports it
         return None
 
 
-def _read_end_to_end(received: bytes) -> tuple[dict[str, memoryview], int]:
+def _read_before_deadline(received: bytes) -> tuple[dict[str, memoryview], int]:
     """Return the annotations before the deadline, and the offset after it. The offset is 0 if one of them is unusual."""
     annotations: dict[str, memoryview] = {}
     at = HEADER_SIZE
     while not received.startswith(_DEADLINE, at):
         name, size = _ANNOTATION.unpack_from(received, at)
         key = name.decode("ascii")
-        if not _annotations.is_end_to_end(key):
+        if key != _annotations.FINGERPRINTS and not _annotations.is_end_to_end(key):
             return {}, 0
         at += _ANNOTATION.size + size
         annotations[key] = memoryview(received)[at - size : at]
@@ -130,9 +144,9 @@ def _read_annotations(rest: bytes) -> tuple[bytes, bool]:
 
 
 def write_reply(sequence: int, correlation: bytes, result: object) -> bytes | None:
-    """Return the reply for a result that is a scalar."""
+    """Return the reply for a result that is a scalar, or Packed."""
     if type(result) not in _packed.SCALARS:
-        return None
+        return _write_typed_reply(sequence, correlation, result) if type(result) is _packed.Packed else None
     try:
         payload = _packed.pack_simple((result,))
     except _packed.TOO_MUCH:
@@ -141,6 +155,28 @@ def write_reply(sequence: int, correlation: bytes, result: object) -> bytes | No
     if size >= MIN_COMPRESSED and _needs_more(size):
         return None
     return _REPLY.pack(_REPLY_START, sequence, size, 0, correlation, MAGIC) + payload
+
+
+def _write_typed_reply(sequence: int, correlation: bytes, result: _packed.Packed) -> bytes | None:
+    size = 1 + len(result.data)
+    if _needs_more(size):
+        return None
+    head = _REPLY.pack(_REPLY_START, sequence, size, _FINGERPRINT_SIZE, correlation, MAGIC)
+    return head + _AFTER_TYPED_HEADER.pack(_FINGERPRINT, result.fingerprint, _PACKED_RESULT) + result.data
+
+
+def read_typed_reply(received: bytes, sequence: int) -> list[Any] | None:
+    """Return a list with the Packed result of a typed call."""
+    data = memoryview(received)[HEADER_SIZE + _AFTER_TYPED_HEADER.size :]
+    if not data or len(received) > config.MAX_MESSAGE_SIZE:
+        return None
+    header = _REPLY_WITHOUT_ID.unpack_from(received)[:-1]
+    if header != (_REPLY_START, sequence, 1 + len(data), _FINGERPRINT_SIZE, MAGIC):
+        return None
+    annotation, fingerprint, first_byte = _AFTER_TYPED_HEADER.unpack_from(received, HEADER_SIZE)
+    if annotation != _FINGERPRINT or first_byte != _PACKED_RESULT:
+        return None
+    return [_packed.Packed(data, fingerprint)]
 
 
 def _needs_more(size: int) -> bool:

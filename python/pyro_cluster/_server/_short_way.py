@@ -61,7 +61,7 @@ class ShortWay:
     def _answer(self, received: bytes, call: CallInfo, correlation_id: uuid.UUID, context: contextvars.Context) -> bool:
         """Answer the bytes if they are a usual request, and report whether they were."""
         dispatcher, connection = self._dispatcher, self._connection
-        request = _usual.read_request(received)
+        request = _usual.read_request(received, dispatcher.is_typed)
         if request is None or dispatcher.activity.is_draining:
             return False
         sequence, correlation, milliseconds, call_id, may_hand_back, annotations, requested = request

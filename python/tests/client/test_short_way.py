@@ -55,6 +55,9 @@ class Shop:
     def move(self, point: Point) -> Point:
         return point
 
+    def repeat(self, point: Point, count: int) -> list[Point]:
+        return [point] * count
+
     def fail(self):
         raise LookupError("sold out")
 
@@ -145,6 +148,11 @@ CALLS = [
     lambda shop: shop.keywords(data="dGVh", encoding="base64"),
     lambda shop: shop.keywords(__class__="float", value="1"),
     lambda shop: shop.move(Point(1)),
+    lambda shop: (shop.move(point=Point(1)), current_context.response_annotations),
+    lambda shop: shop.move(Point("one")),
+    lambda shop: shop.move(Point(2**64)),
+    lambda shop: shop.move(Point(1), 2),
+    *(lambda shop, count=count: shop.repeat(Point(1), count) for count in (0, 100, 5000)),
     lambda shop: shop.fail(),
     lambda shop: shop.leave(),
     lambda shop: shop.unsendable(),
@@ -247,6 +255,22 @@ def test_usual_calls_take_the_short_ways(connect, address, general, cls, servers
     # Each connection has a first call, and a busy machine may delay some replies.
     assert servers <= general["client", name] < 30
     assert servers <= general["server", name] < 30
+
+
+def test_typed_records_take_the_short_ways(connect, shared_cluster, general):
+    seen = []
+
+    def note(call):
+        seen.append((call.args, call.annotations))
+        return contextlib.nullcontext()
+
+    address = shared_cluster.address
+    with served(address, TypedShop, interceptors=[note]) as (name, _), connect(address) as cluster:
+        proxy = cluster.proxy(name, TypedShop, timeout=BOUND)
+        assert [proxy.repeat(Point(1), 2) for _ in range(100)] == [[Point(1)] * 2] * 100
+    assert seen == [(({"x": 1}, 2), {})] * 100
+    assert general["client", name] < 30
+    assert general["server", name] < 30
 
 
 def recorder(events, label):

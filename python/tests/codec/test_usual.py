@@ -107,6 +107,29 @@ def test_only_end_to_end_annotations_may_precede_the_deadline():
     assert _usual.read_request(annotated_request({"USER": b"", _annotations.UNSET_FIELDS: b""})) is None
 
 
+def test_only_a_typed_server_leaves_arguments_packed():
+    request = annotated_request({_annotations.FINGERPRINTS: b"1234"})
+    assert _usual.read_request(request) == _usual.read_request(annotated_request({}))
+    *_, annotations, (_, _, (argument,), _) = _usual.read_request(request, typed=True)
+    assert (annotations, argument.fingerprint, _packed.expand(argument)) == ({}, b"1234", 1)
+
+
+def test_a_typed_reply_is_written_and_read_as_the_general_way_would():
+    reply = _usual.write_reply(1, bytes(16), _packed.Packed(_packed.pack_simple({"x": 1}), b"1234"))
+    chunks = encode_annotations({_annotations.FINGERPRINTS: b"1234"})
+    assert reply == encode(protocol.MSG_RESULT, 0, 1, SERPENT, _packed.pack_simple([{"x": 1}]), chunks, bytes(16))
+    assert _usual.read_typed_reply(reply, 1) is not None
+
+    codec = ClientCodec(serializers.serializers["serpent"], direct=True)
+    beginnings = [reply[:size] for size in range(len(reply))]
+    for received in reply, reply + b"x", *beginnings, *with_each_byte_changed(reply):
+        for result in _usual.read_typed_reply(received, 1) or ():
+            message = parse(received, protocol.MSG_RESULT)
+            wanted = codec.load_result(message, typed=True)
+            assert (message.seq, message.annotations) == (1, {})
+            assert (result.data, result.fingerprint) == (wanted.data, wanted.fingerprint)
+
+
 def check_request(received):
     if (request := _usual.read_request(received)) is None:
         return
