@@ -142,7 +142,7 @@ test-macos: venv ## the demo, the README and the tutorial with a Mac's one addre
 	@command -v lsof >/dev/null || { apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends lsof; }
 	scripts/in-memory.sh $(PCLUSTER_PYTHON) scripts/like_macos.py make first-day-on-macos
 first-day-on-macos: demo
-	$(GO) test $(TESTFLAGS) ./internal/spawn ./internal/proctree
+	$(GO) test $(TESTFLAGS) ./internal/spawn ./internal/sys/proctree
 	$(PYTEST) -o faulthandler_timeout=0 python/tests/guides/first_day_on_macos.py
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/servedname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedname"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

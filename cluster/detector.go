@@ -15,10 +15,10 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/transport"
-	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
-	"github.com/pyro-cluster/pyro-cluster/internal/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // faultDetector starts an election as soon as the leader is gone, long before raft's own timeouts.

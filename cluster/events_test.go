@@ -16,7 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 func apply(t testing.TB, n *Node, c fsm.Command) fsm.Result {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 )
 
 // cutOffAfter is the number of election timeouts without a leader after which a node considers itself

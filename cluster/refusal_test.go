@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 )
 
 func callOf(t *testing.T, caller notrun.Caller) context.Context {

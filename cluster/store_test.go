@@ -23,7 +23,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/raftext"
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 func smallLogs(c *raft.Config) {

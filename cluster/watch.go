@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
 )
 
 // leaderWatch knows which node leads the cluster.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
 )
 

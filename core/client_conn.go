@@ -20,8 +20,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
 // clientConn is one connection of a proxy, used by one call at a time.

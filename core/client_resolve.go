@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 )
 
 // CallIDOf returns the id of the call that failed with err.  It is empty if the outcome is known,

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
 // Observer receives the events of proxies and daemons, for metrics; package metrics has one for

@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/mutate"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 // bugs is a handler that keeps what must never be logged, whatever clients send.

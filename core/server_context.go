@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
-	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 )
 
 // A call of an [expose.Once] method is never retried blindly.  After a lost reply, the proxy

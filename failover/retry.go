@@ -11,11 +11,11 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callmeta"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // Bounds of the backoff after all members failed.  They are short, so that a call notices the end

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
 )
 
 // Router is a server-side load balancer for clients that know nothing of groups, such as stock

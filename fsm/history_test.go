@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 // The history has the latest 50,000 changes for 30 days, and says when it does not go back further.

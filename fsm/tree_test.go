@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 func TestTreeAgainstMap(t *testing.T) {

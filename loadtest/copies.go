@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/proctree"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 // minStopTimeout is how long a program may take to end after SIGTERM, unless --fault-timeout is longer.

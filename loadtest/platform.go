@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"runtime"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 func TestSpawnReplicated(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/fault"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/arguments"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 func TestPublishThroughFailover(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/onemember"
-	"github.com/pyro-cluster/pyro-cluster/internal/handover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/handover"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 

@@ -14,9 +14,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/onemember"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/handover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/handover"
 	"github.com/pyro-cluster/pyro-cluster/internal/protocol/servedcall"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // Handover in an active/standby group.  The nodes choose the active member, and clients follow at

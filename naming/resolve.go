@@ -12,9 +12,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/protocol"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
 // call is a call that changes the object, as stored in the log.

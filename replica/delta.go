@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/objectlog"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/objectlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
 // In primary mode, a delta is a saved state that has the object's whole snapshot, but only the

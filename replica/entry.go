@@ -1,6 +1,6 @@
 package replica
 
-import "github.com/pyro-cluster/pyro-cluster/internal/varint"
+import "github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 
 // The first byte of an event in the log is its kind.
 const (

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
 )
 
 // batchTime bounds the work that a replica has in the log, or in one batch.  Further calls wait at

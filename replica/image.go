@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 

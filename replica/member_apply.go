@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
 	"golang.org/x/sync/semaphore"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
 func TestReplicasRunTheSameCalls(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/handover"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/handover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // Handover.  The replica with the latest claim holds the role of the primary.  It gives the role up

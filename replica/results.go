@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
 // Bounds of the reply cache.  They determine the replicated state: changing one makes replicas of

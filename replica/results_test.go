@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
 func numbered(session byte, sequence, floor uint64) *call {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/handover"
 	"github.com/pyro-cluster/pyro-cluster/internal/memberstats"
-	"github.com/pyro-cluster/pyro-cluster/internal/objectlog"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/handover"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/objectlog"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

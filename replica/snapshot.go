@@ -9,7 +9,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
 // snapshot is the state right after an event, which is a mark or a step of a state transfer.

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/jsonfields"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/jsonfields"
 )
 
 // warnOfOmittedFields warns if the snapshot is the object's plain JSON, and that leaves fields out.

@@ -10,7 +10,7 @@ rm -rf "$out"
 mkdir -p "$out/go-data"
 
 # The product is the program and the importable packages, without the examples and the support of tests.
-product=$(go list ./... | grep -vE '/(examples|internal/(e2e|testutil|repocheck|tier))(/|$)' | paste -sd , -)
+product=$(go list ./... | grep -vE '/(examples|internal/(e2e|testutil|repocheck))(/|$)' | paste -sd , -)
 tested=$(go list ./... | grep -v /internal/e2e)
 # "go test" would repeat the list of all packages in each line.  The counters of all test programs add up in one directory.
 if ! go test -short -vet=off -count=1 -coverpkg "$product" $tested -args -test.gocoverdir "$out/go-data" >"$out/go.log"; then

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs the tests that call a function of package internal/tier: Long, which "make test" leaves out, or Samples, which it
+# Runs the tests that call a function of package internal/testutil/tier: Long, which "make test" leaves out, or Samples, which it
 # shortens.  The first argument is that name, and the others are flags for "go test".
 set -eu
 cd "$(dirname "$0")/.."

@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
-	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

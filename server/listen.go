@@ -12,10 +12,10 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/nodetrace"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
-	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -16,8 +16,6 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/internal/host"
-	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/audit"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authz"
@@ -26,6 +24,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webauth"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/webui"
 	"github.com/pyro-cluster/pyro-cluster/internal/outcomes"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/gateway"
-	"github.com/pyro-cluster/pyro-cluster/internal/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
 	"github.com/pyro-cluster/pyro-cluster/naming/nameserver"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )

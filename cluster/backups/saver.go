@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/storage"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // Saver saves backups to a directory periodically, and removes old ones.

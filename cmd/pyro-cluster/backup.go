@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/cluster/backups"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 )
 
 func newBackup(g *globals) *cobra.Command {

@@ -19,11 +19,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
 )
 
 // callFlags are the flags of one call.

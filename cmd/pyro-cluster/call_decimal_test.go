@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 const walletScript = `

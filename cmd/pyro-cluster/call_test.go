@@ -18,7 +18,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
-	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 	"github.com/pyro-cluster/pyro-cluster/loadtest"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 // shopScript serves an object whose meet fails unless 20 calls are in flight at some time.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 

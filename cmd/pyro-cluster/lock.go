@@ -16,7 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/outlet"
-	"github.com/pyro-cluster/pyro-cluster/internal/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

@@ -15,8 +15,8 @@ import (
 	"unicode"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/escape"
-	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

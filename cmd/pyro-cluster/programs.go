@@ -24,7 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/introspect"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 )
 
 // The commands in this file have their own packages, which are released API.  Each package declares

@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/servertoken"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
 // systemCA is the --tls-ca that selects the operating system's CAs.

@@ -15,9 +15,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/sdnotify"
-	"github.com/pyro-cluster/pyro-cluster/internal/listener"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/memory"
-	"github.com/pyro-cluster/pyro-cluster/internal/openfiles"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/listener"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/openfiles"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )

@@ -21,7 +21,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/topics"
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/support"
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pyro-cluster/pyro-cluster/cmd/pyro-cluster/settings"
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
 )
 
 // environment is the program's view of its process and machine.  Tests pass their own.

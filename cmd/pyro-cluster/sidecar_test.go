@@ -10,7 +10,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 // sidecarPod is a sidecar for the stock bank of examples/replicated.

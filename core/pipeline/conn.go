@@ -24,7 +24,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/once"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 )
 
 // annotationForwarded marks the CONNECT of a node that forwards calls.  The receiver does not

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/limits"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 func FuzzSerpent(f *testing.F) { fuzzSerializer(f, Serpent{}) }

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/mutate"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 // valueSources are messages of a serializer.

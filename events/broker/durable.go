@@ -14,8 +14,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
 	"github.com/pyro-cluster/pyro-cluster/internal/client/leaderwrite"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/nodetitle"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/nodetitle"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 const (

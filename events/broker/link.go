@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/events/internal/protocol"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 // testRun makes a run of events whose messages are their numbers.

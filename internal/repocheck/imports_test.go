@@ -41,11 +41,13 @@ var layerRules = []layerRule{
 	{"only tests and tools use the test suites and the release tools", "acl/... agents/... cluster/... cmd/... console/... core/... events/... failover/... gateway/... loadtest/... metrics/... naming/... replica/... server/... tracing/...", "internal/e2e/... internal/release/...", ""},
 }
 
-// isHelper reports whether a package lies directly in internal/ or internal/protocol/, and is no suite or tool.
+// isHelper reports whether a package lies in a group of helpers, or directly in internal/ without being a suite.
 func isHelper(pkg string) bool {
 	name, ok := strings.CutPrefix(pkg, "internal/")
-	name = strings.TrimPrefix(name, "protocol/")
-	return ok && !strings.Contains(name, "/") && !slices.Contains([]string{"e2e", "repocheck"}, name)
+	if group, _, isNested := strings.Cut(name, "/"); isNested {
+		return ok && slices.Contains([]string{"protocol", "sys", "text", "wait"}, group)
+	}
+	return ok && !slices.Contains([]string{"e2e", "repocheck"}, name)
 }
 
 // forbids reports whether the rule forbids an import.  Imports within one pattern of notTo, as from

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/ports"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/ports"
 )
 
 // Cluster runs its nodes as child processes.  Each node has its own loopback address, from 127.0.0.1

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/ports"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/ports"
 )
 
 const localhost = "127.0.0.1"

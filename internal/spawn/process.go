@@ -17,7 +17,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/notify"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
 )
 
 const (

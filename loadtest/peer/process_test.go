@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 const deadline = 60 * time.Second // for what takes no time

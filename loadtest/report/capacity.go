@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 )
 
 // CapacitySchema is the version of the JSON of a [Capacity].

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 )
 
 // formatMicros formats a time with three digits: "6.10 ms".

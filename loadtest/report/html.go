@@ -12,8 +12,8 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 )
 
 //go:embed assets/*.html.tmpl assets/page.css assets/page.js assets/uPlot.iife.min.js assets/uPlot.min.css assets/LICENSE.uPlot

@@ -10,7 +10,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
 // Limits on the input of Read.

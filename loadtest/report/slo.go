@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
 )
 
 // Check is the result of one condition of the SLO.

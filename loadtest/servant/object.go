@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/flock"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/flock"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/lostname"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/lostname"
 	"github.com/pyro-cluster/pyro-cluster/naming/internal/namingtest"
 )
 

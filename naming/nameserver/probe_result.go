@@ -5,8 +5,8 @@ import (
 	"net"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
 )
 
 // probeResult classifies the outcome of a probe.

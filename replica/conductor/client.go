@@ -11,11 +11,11 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/pipeline"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
-	"github.com/pyro-cluster/pyro-cluster/internal/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/notrun"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // connectTimeout is shorter than a daemon's handshake timeout, so that the client learns why the

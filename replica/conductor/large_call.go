@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 

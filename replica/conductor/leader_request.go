@@ -10,9 +10,9 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/admission"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/admission"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 const (

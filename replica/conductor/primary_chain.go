@@ -10,8 +10,8 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // followPause is the interval at which standbys get the deltas of a chain.

@@ -6,7 +6,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
 )
 
 // watch waits for the outcome of a batch.  It tells a slow call from a hung primary by a health

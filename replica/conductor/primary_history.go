@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core/once"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 func testKey(session int, sequence, floor uint64) once.Number {

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"runtime"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
 )
 
 // WriteFile replaces a file.  After a crash there is either the old file or the new one, and never

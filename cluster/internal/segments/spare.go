@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/fsm"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // In disk-full mode ("sparing"), Write keeps new events in memory, as pending writes.  Settle then

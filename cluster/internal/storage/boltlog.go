@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
-	"github.com/pyro-cluster/pyro-cluster/internal/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
 )
 
 // boltLog is the log store "boltdb": every write is one transaction of raft-boltdb, and returns

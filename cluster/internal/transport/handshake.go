@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 

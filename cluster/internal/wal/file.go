@@ -14,7 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 )
 

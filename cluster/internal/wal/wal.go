@@ -24,8 +24,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/pyro-cluster/pyro-cluster/cluster/internal/atomicfile"
-	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
-	"github.com/pyro-cluster/pyro-cluster/internal/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
 )
 
 // limits say how large a journal gets.

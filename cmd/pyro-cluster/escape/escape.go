@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/errtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/errtext"
 )
 
 // String returns s with control characters and invalid UTF-8 escaped.

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/cli/pyrodb"
-	"github.com/pyro-cluster/pyro-cluster/internal/parse"
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 	"github.com/pyro-cluster/pyro-cluster/internal/versions"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )

@@ -6,7 +6,7 @@ package proctree
 import (
 	"os/exec"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/proctree"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/proctree"
 )
 
 type (

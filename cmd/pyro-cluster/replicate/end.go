@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/shellword"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"
 )
 

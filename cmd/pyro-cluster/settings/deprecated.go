@@ -5,7 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
 )
 
 // ReadFile returns the mapping in a YAML file, nil if there is none.

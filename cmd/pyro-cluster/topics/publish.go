@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
 // publication is what "events pub" is to publish.

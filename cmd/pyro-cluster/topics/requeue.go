@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pyro-cluster/pyro-cluster/events"
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 )
 
 // requeued is the result of "events requeue" in JSON.

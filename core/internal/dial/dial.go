@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
 )
 
 // stagger is the delay before the next address of a name is tried in parallel (RFC 8305, section 5:

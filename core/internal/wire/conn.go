@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
-	"github.com/pyro-cluster/pyro-cluster/internal/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/certs"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testcert"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 	"github.com/pyro-cluster/pyro-cluster/server"
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 var update = flag.Bool("update", false, "write the files that the tests compare with")

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/notify"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/notify"
 )
 
 // maxOutput bounds what is kept of a program's output, in bytes; the rest is read and dropped.

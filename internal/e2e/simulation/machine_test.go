@@ -16,7 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/cluster"
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e/simulation/simdisk"
-	"github.com/pyro-cluster/pyro-cluster/internal/host"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/host"
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 	"github.com/pyro-cluster/pyro-cluster/server"
 )

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

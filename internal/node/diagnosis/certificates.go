@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/protocol/numtext"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 

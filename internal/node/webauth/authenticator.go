@@ -16,7 +16,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/acl"
 	"github.com/pyro-cluster/pyro-cluster/internal/node/authn"
-	"github.com/pyro-cluster/pyro-cluster/internal/peeraddr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/peeraddr"
 )
 
 // Options configure an [Authenticator].

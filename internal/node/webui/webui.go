@@ -20,7 +20,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/events/broker"
-	"github.com/pyro-cluster/pyro-cluster/internal/chanlock"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/chanlock"
 	"github.com/pyro-cluster/pyro-cluster/metrics/node"
 	"github.com/pyro-cluster/pyro-cluster/naming"
 	"github.com/pyro-cluster/pyro-cluster/replica/conductor"

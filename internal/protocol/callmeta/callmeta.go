@@ -5,7 +5,7 @@ package callmeta
 import (
 	"context"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/callid"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/callid"
 )
 
 // Meta is the metadata of a call.  It is immutable once it is in a context: [Extend] makes a copy.

@@ -26,7 +26,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
-	"github.com/pyro-cluster/pyro-cluster/internal/verbatim"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
 )
 
 //go:embed client.py

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/node/diagnosis"
-	"github.com/pyro-cluster/pyro-cluster/internal/tier"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/tier"
 )
 
 var seeds = flag.Int("seeds", 0, "how many seeds to run; 0 runs each fault with each kind of service")

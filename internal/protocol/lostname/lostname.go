@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/python"
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
-	"github.com/pyro-cluster/pyro-cluster/internal/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // attribute is true in the exception for a name that may return.  _codec/_codes.py has it too.

@@ -13,7 +13,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
 func wide(order binary.AppendByteOrder, s string) (b []byte) {

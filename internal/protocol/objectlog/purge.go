@@ -5,7 +5,7 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/varint"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/varint"
 )
 
 // Records yields the offsets and the content of the events that replicas have written to a topic,

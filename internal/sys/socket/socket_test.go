@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/socket"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/socket"
 )
 
 func pair(t *testing.T) (near, far *net.TCPConn) {

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/deadline"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
 // Backoff yields delays that double up to a limit.  It is not safe for concurrent use.

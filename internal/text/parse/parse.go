@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
 // Bool parses true, yes, on, 1 and their opposites and initials, in any case.

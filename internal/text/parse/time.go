@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/yamlfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/yamlfile"
 )
 
 func TestSettings(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/parse"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/parse"
 )
 
 // check tests the spellings that a parser accepts, and a part of the error for those it refuses.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/flock"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/flock"
 )
 
 func TestLock(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 )
 
 // supervisorName is the supervisor's argv[0] and process name.  Its command line names neither this

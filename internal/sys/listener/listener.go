@@ -12,7 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/sockerr"
+	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
 )
 
 // freePortTries bounds how often TCP looks for a port that is free at all addresses of a name.

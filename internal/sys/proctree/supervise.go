@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/backoff"
+	"github.com/pyro-cluster/pyro-cluster/internal/wait/backoff"
 )
 
 // settings are the options that the supervisor needs.

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/pyro-cluster/pyro-cluster/internal/textfile"
+	"github.com/pyro-cluster/pyro-cluster/internal/text/textfile"
 )
 
 // decimal matches an unsigned number in lower case, such as 12, 1_000, .5 or 1e6.
