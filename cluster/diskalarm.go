@@ -13,7 +13,7 @@ import (
 const diskAlarmTick = time.Second // how often a node checks its disk; see also [diskAlarm].Grown
 
 // diskAlarm reports to the cluster when this node's disk is too full for more events, and when it has
-// room again.  room.go handles the consequences.
+// room again.  diskfull.go handles the consequences.
 type diskAlarm struct {
 	ID     string // this node's id
 	View   func() *fsm.View
