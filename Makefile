@@ -49,7 +49,7 @@ UNRACED = ./internal/repocheck ./loadtest/report
 # The suites that kill and pause processes for minutes.
 FAULTS = ./internal/e2e/chaos ./internal/e2e/agents
 # The tools that build releases, measure and deploy have modules of their own, with large dependencies.
-TOOLS = ./deploy/k8s/story/... ./internal/testutil/powercut/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
+TOOLS = ./deploy/k8s/e2e/... ./internal/testutil/powercut/... ./loadtest/bench/... ./examples/spreadsheet/workbook/...
 # These tools do one thing at a time, and need no race detector.
 SERIAL_TOOLS = ./deploy/k8s ./internal/release/...
 
@@ -373,7 +373,7 @@ test-packages: ## jobs of osBrain, gensim, HpBandSter, PyroLab and PyUtilib (Pyo
 
 .PHONY: test-kube
 test-kube: image example-images ## the end-to-end test on the Kubernetes of KUBECONFIG, see CONTRIBUTING.md (STORY='-out story', IMAGE_LOAD=...)
-	@go build -o bin/story ./deploy/k8s/story
+	@go build -o bin/story ./deploy/k8s/e2e
 	bin/story -archive '$(IMAGE_ARCHIVE)' -image '$(IMAGE)' -bank-archive bin/bank.tar -bank-archive bin/stock-bank.tar $(STORY)
 
 .PHONY: fuzz

@@ -4,4 +4,4 @@ set -eu
 cd "$(dirname "$0")/../.."
 make -s build venv
 go build -o bin/images/ ./examples/images/...
-exec bin/images/story -python "${PCLUSTER_PYTHON:-.venv/bin/python}"
+exec bin/images/e2e -python "${PCLUSTER_PYTHON:-.venv/bin/python}"

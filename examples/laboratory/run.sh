@@ -4,4 +4,4 @@ set -eu
 cd "$(dirname "$0")/../.."
 make -s build venv
 go build -o bin/laboratory/ ./examples/laboratory/...
-exec bin/laboratory/story -python "${PCLUSTER_PYTHON:-.venv/bin/python}"
+exec bin/laboratory/e2e -python "${PCLUSTER_PYTHON:-.venv/bin/python}"

@@ -3,4 +3,4 @@
 set -eu
 cd "$(dirname "$0")/../.."
 make -s build venv
-PCLUSTER_PROGRAM=$PWD/bin/pyro-cluster exec "${PCLUSTER_PYTHON:-.venv/bin/python}" examples/shop/story.py
+PCLUSTER_PROGRAM=$PWD/bin/pyro-cluster exec "${PCLUSTER_PYTHON:-.venv/bin/python}" examples/shop/e2e.py

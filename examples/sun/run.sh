@@ -4,4 +4,4 @@ set -eu
 cd "$(dirname "$0")/../.."
 make -s build venv
 go build -o bin/sun/ ./examples/sun/...
-exec bin/sun/story -python "${PCLUSTER_PYTHON:-.venv/bin/python}"
+exec bin/sun/e2e -python "${PCLUSTER_PYTHON:-.venv/bin/python}"

@@ -4,4 +4,4 @@ set -eu
 cd "$(dirname "$0")/../.."
 make -s build venv
 go build -o bin/tradingfloor/ ./examples/tradingfloor/...
-exec bin/tradingfloor/story -python "${PCLUSTER_PYTHON:-.venv/bin/python}"
+exec bin/tradingfloor/e2e -python "${PCLUSTER_PYTHON:-.venv/bin/python}"

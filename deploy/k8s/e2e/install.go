@@ -16,7 +16,7 @@ import (
 const wantNodes = 3
 
 // install deploys the cluster, then starts the load.  It appends its row to res.
-func (s *story) install(ctx context.Context, res *result) error {
+func (s *testRun) install(ctx context.Context, res *result) error {
 	began := time.Now()
 	r := &row{Step: "install"}
 	res.Steps = append(res.Steps, r)
@@ -36,7 +36,7 @@ func (s *story) install(ctx context.Context, res *result) error {
 
 // chooseWatch chooses the Kubernetes node for the observer.  It prefers a node that runs the
 // cluster's DNS: the observer's node is never crashed, and DNS outages are not under test.
-func (s *story) chooseWatch(ctx context.Context, res *result) error {
+func (s *testRun) chooseWatch(ctx context.Context, res *result) error {
 	nodes, err := s.kube.nodes(ctx)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func watchOf(nodes []kubeNode, dns []pod) string {
 }
 
 // apply loads the image and applies the manifests in a namespace of the test's own.
-func (s *story) apply(ctx context.Context) error {
+func (s *testRun) apply(ctx context.Context) error {
 	if s.opts.imageLoad.text != "" {
 		s.say("loading %s", s.opts.archive)
 		if err := s.opts.imageLoad.run(ctx, s.opts.archive); err != nil {
@@ -119,7 +119,7 @@ func withImage(manifests, image string) string {
 }
 
 // observe starts the load.
-func (s *story) observe(ctx context.Context) error {
+func (s *testRun) observe(ctx context.Context) error {
 	s.observer = observer{s.kube, s.servers.flag("ns")}
 	text, err := observerValues{
 		Name: observerName, Node: s.watch, Image: s.servers.Spec.Template.Spec.Containers[0].Image, Group: s.servers.flag("group"), NS: s.observer.ns,

@@ -10,7 +10,7 @@ import (
 )
 
 // steps returns the steps that follow the installation.
-func (s *story) steps() []step {
+func (s *testRun) steps() []step {
 	return append([]step{
 		{key: "call", name: "register and call", planned: true, run: s.registerAndCall},
 		{key: "update-servers", name: "rolling update of the object servers", planned: true, run: func(ctx context.Context) (string, error) { return s.update(ctx, s.servers) }},
@@ -43,7 +43,7 @@ func chosen(steps []step, keys []string) ([]step, error) {
 }
 
 // ready waits until nodes and object servers are all ready.
-func (s *story) ready(ctx context.Context) error {
+func (s *testRun) ready(ctx context.Context) error {
 	for _, w := range append([]workload{s.nodes, s.servers}, s.banks...) {
 		if err := s.kube.settled(ctx, s.opts.limit, w); err != nil {
 			return err
@@ -53,7 +53,7 @@ func (s *story) ready(ctx context.Context) error {
 }
 
 // registerAndCall is a smoke test: it registers a name, looks it up, and calls the group.
-func (s *story) registerAndCall(ctx context.Context) (string, error) {
+func (s *testRun) registerAndCall(ctx context.Context) (string, error) {
 	const name, uri = "hello.story", "PYRO:hello@localhost:1"
 	if _, err := s.observer.asked(ctx, "ns", "register", name, uri, "--force"); err != nil {
 		return "", err
@@ -77,7 +77,7 @@ func (s *story) registerAndCall(ctx context.Context) (string, error) {
 }
 
 // update replaces all pods of a workload, as a new image or a new setting does.
-func (s *story) update(ctx context.Context, w workload) (string, error) {
+func (s *testRun) update(ctx context.Context, w workload) (string, error) {
 	if _, err := s.kube.run(ctx, "rollout", "restart", w.ref()); err != nil {
 		return "", err
 	}
@@ -88,7 +88,7 @@ func (s *story) update(ctx context.Context, w workload) (string, error) {
 }
 
 // podOf returns one of the workload's pods by its name.
-func (s *story) podOf(ctx context.Context, w workload, name string) (pod, error) {
+func (s *testRun) podOf(ctx context.Context, w workload, name string) (pod, error) {
 	pods, err := s.kube.pods(ctx, w.selector())
 	if err != nil {
 		return pod{}, err
@@ -101,7 +101,7 @@ func (s *story) podOf(ctx context.Context, w workload, name string) (pod, error)
 }
 
 // killLeader kills the pod that leads the nodes.
-func (s *story) killLeader(ctx context.Context) (string, error) {
+func (s *testRun) killLeader(ctx context.Context) (string, error) {
 	name, err := s.observer.leader(ctx)
 	if err != nil {
 		return "", err
@@ -129,7 +129,7 @@ func (s *story) killLeader(ctx context.Context) (string, error) {
 }
 
 // killPod ends a pod's program as abruptly as it can, and says how.
-func (s *story) killPod(ctx context.Context, p pod) (how string, err error) {
+func (s *testRun) killPod(ctx context.Context, p pod) (how string, err error) {
 	if s.opts.podKill.text == "" || len(p.Status.Containers) == 0 {
 		_, err := s.kube.run(ctx, "delete", "pod", p.Meta.Name, "--force", "--grace-period=0")
 		return "delete --force", err
@@ -141,7 +141,7 @@ func (s *story) killPod(ctx context.Context, p pod) (how string, err error) {
 // victims returns the Kubernetes nodes that may be crashed and drained, which run a pyro-cluster
 // node but not the observer.  The leader's machine comes first.  If the leader shares the
 // observer's machine, leadership is transferred beforehand.
-func (s *story) victims(ctx context.Context) ([]string, error) {
+func (s *testRun) victims(ctx context.Context) ([]string, error) {
 	var pods []pod
 	var leader string
 	err := waitFor(ctx, s.opts.limit, "a leader that is not beside the observer", func(ctx context.Context) (wait string, err error) {
@@ -185,7 +185,7 @@ func victimsOf(pods []pod, watch, leader string) []string {
 
 // crashNode crashes a Kubernetes node, waits until it is reported as not ready, and starts it
 // again.
-func (s *story) crashNode(ctx context.Context) (string, error) {
+func (s *testRun) crashNode(ctx context.Context) (string, error) {
 	names, err := s.victims(ctx)
 	if err != nil {
 		return "", err
@@ -211,7 +211,7 @@ func (s *story) crashNode(ctx context.Context) (string, error) {
 }
 
 // nodeIs waits until a Kubernetes node's readiness equals want.
-func (s *story) nodeIs(ctx context.Context, name string, want bool) error {
+func (s *testRun) nodeIs(ctx context.Context, name string, want bool) error {
 	return waitFor(ctx, s.opts.limit, "node "+name, func(ctx context.Context) (string, error) {
 		var n kubeNode
 		err := s.kube.get(ctx, &n, "get", "node", name)
@@ -222,8 +222,8 @@ func (s *story) nodeIs(ctx context.Context, name string, want bool) error {
 	})
 }
 
-// storyLabel is on the pods that a drain may evict; kustomization.yaml puts it there.
-const storyLabel = "pyro-cluster/story=yes"
+// testLabel is on the pods that a drain may evict; kustomization.yaml puts it there.
+const testLabel = "pyro-cluster/story=yes"
 
 // drainTimeout is ample for evictions, and short compared with the whole test.
 const (
@@ -233,7 +233,7 @@ const (
 
 // drain drains a Kubernetes node, and checks that a second drain is refused while the evicted
 // pyro-cluster node is down.  It then uncordons both machines.
-func (s *story) drain(ctx context.Context) (string, error) {
+func (s *testRun) drain(ctx context.Context) (string, error) {
 	names, err := s.victims(ctx)
 	if err != nil {
 		return "", err
@@ -265,7 +265,7 @@ func (s *story) drain(ctx context.Context) (string, error) {
 
 // holdPodOn puts a finalizer on our node's pod on a machine.  After an eviction the pod is then not
 // replaced before release is called; otherwise it could be ready elsewhere before the second drain.
-func (s *story) holdPodOn(ctx context.Context, machine string) (release func(context.Context) error, err error) {
+func (s *testRun) holdPodOn(ctx context.Context, machine string) (release func(context.Context) error, err error) {
 	p, err := s.podOn(ctx, machine)
 	if err != nil {
 		return nil, err
@@ -274,7 +274,7 @@ func (s *story) holdPodOn(ctx context.Context, machine string) (release func(con
 }
 
 // holdPod keeps a pod from being replaced before release is called.
-func (s *story) holdPod(ctx context.Context, name string) (release func(context.Context) error, err error) {
+func (s *testRun) holdPod(ctx context.Context, name string) (release func(context.Context) error, err error) {
 	setFinalizers := func(ctx context.Context, list string) error {
 		_, err := s.kube.run(ctx, "patch", "pod", name, "--type=merge", `--patch={"metadata": {"finalizers": `+list+`}}`)
 		return err
@@ -292,7 +292,7 @@ func (s *story) holdPod(ctx context.Context, name string) (release func(context.
 }
 
 // podOn returns our node's pod on a Kubernetes node.
-func (s *story) podOn(ctx context.Context, node string) (pod, error) {
+func (s *testRun) podOn(ctx context.Context, node string) (pod, error) {
 	pods, err := s.kube.pods(ctx, s.nodes.selector())
 	if err != nil {
 		return pod{}, err
@@ -305,19 +305,19 @@ func (s *story) podOn(ctx context.Context, node string) (pod, error) {
 }
 
 // drainNode drains a Kubernetes node, evicting only the test's pods.
-func (s *story) drainNode(ctx context.Context, name string, timeout time.Duration, flags ...string) error {
+func (s *testRun) drainNode(ctx context.Context, name string, timeout time.Duration, flags ...string) error {
 	s.onUndo("uncordoning "+name, func(ctx context.Context) error {
 		_, err := s.kube.run(ctx, "uncordon", name)
 		return err
 	})
 	_, err := s.kube.run(ctx, append([]string{"drain", name, "--ignore-daemonsets", "--delete-emptydir-data",
-		"--pod-selector=" + storyLabel, "--timeout=" + timeout.String()}, flags...)...)
+		"--pod-selector=" + testLabel, "--timeout=" + timeout.String()}, flags...)...)
 	return err
 }
 
 // refusedDrain tries to drain a node, and checks that the PodDisruptionBudget protects the pod
 // kept.
-func (s *story) refusedDrain(ctx context.Context, name string, kept pod) error {
+func (s *testRun) refusedDrain(ctx context.Context, name string, kept pod) error {
 	err := s.drainNode(ctx, name, refusedTimeout)
 	if err == nil {
 		return fmt.Errorf("the drain of a second node, %s, was not refused by the PodDisruptionBudget", name)
@@ -344,7 +344,7 @@ func refusedFor(stderr, pod string) bool {
 }
 
 // deleteAll deletes the pods of all nodes and object servers at once.
-func (s *story) deleteAll(ctx context.Context) (string, error) {
+func (s *testRun) deleteAll(ctx context.Context) (string, error) {
 	before, err := s.kube.pods(ctx, s.nodes.selector())
 	if err != nil {
 		return "", err
@@ -365,7 +365,7 @@ func (s *story) deleteAll(ctx context.Context) (string, error) {
 }
 
 // replaced waits until none of these pods is there any more.
-func (s *story) replaced(ctx context.Context, old []pod) error {
+func (s *testRun) replaced(ctx context.Context, old []pod) error {
 	return waitFor(ctx, s.opts.limit, s.nodes.ref(), func(ctx context.Context) (string, error) {
 		now, err := s.kube.pods(ctx, s.nodes.selector())
 		for _, p := range now {
@@ -390,7 +390,7 @@ func otherIPs(before, after []pod) int {
 }
 
 // scale gives the object servers factor times the replicas that they were installed with.
-func (s *story) scale(ctx context.Context, factor int) (string, error) {
+func (s *testRun) scale(ctx context.Context, factor int) (string, error) {
 	replicas := factor * s.servers.Spec.Replicas
 	_, err := s.kube.run(ctx, "scale", s.servers.ref(), fmt.Sprintf("--replicas=%d", replicas))
 	if err != nil {

@@ -53,7 +53,7 @@ func (m *fakeMeter) names(context.Context) (map[string]string, error) {
 	return names, m.listErr
 }
 
-// tellOf tells a story of these steps with a name registered every second.
+// tellOf runs a test of these steps with a name registered every second.
 func tellOf(t *testing.T, m *fakeMeter, steps ...step) (*result, error) {
 	t.Helper()
 	return tellWith(t, m, fakeStream(func(name, _ string) (string, time.Duration, bool) { return "registered " + name + "\n", 0, true }), steps...)
@@ -61,7 +61,7 @@ func tellOf(t *testing.T, m *fakeMeter, steps ...step) (*result, error) {
 
 func tellWith(t *testing.T, m *fakeMeter, names func(context.Context) (*stream, error), steps ...step) (*result, error) {
 	t.Helper()
-	s := &story{out: io.Discard, began: time.Now()}
+	s := &testRun{out: io.Discard, began: time.Now()}
 	s.registry = newRegistrar(time.Second, time.Minute, names)
 	m.registry, m.began = s.registry, time.Now()
 	res := &result{}
@@ -156,7 +156,7 @@ func TestTellIsBrokenOff(t *testing.T) {
 	}
 }
 
-// TestTellWithoutNames: a story in which nothing can be registered proves nothing, and is not
+// TestTellWithoutNames: a test in which nothing can be registered proves nothing, and is not
 // begun.
 func TestTellWithoutNames(t *testing.T) {
 	t.Parallel()
@@ -174,13 +174,13 @@ func TestTellWithoutNames(t *testing.T) {
 
 func TestPutRight(t *testing.T) {
 	t.Parallel()
-	s := &story{out: io.Discard}
+	s := &testRun{out: io.Discard}
 	var did []string
 	do := func(what string, err error) func() {
 		return s.onUndo(what, func(context.Context) error { did = append(did, what); return err })
 	}
 	do("namespace", nil)
-	do("start n1", nil)() // done in the story
+	do("start n1", nil)() // done in the test
 	do("uncordon n2", errors.New("no answer"))
 	err := s.putRight(t.Context())
 	if !slices.Equal(did, []string{"uncordon n2", "namespace"}) || err == nil || err.Error() != "uncordon n2: no answer" {
@@ -229,7 +229,7 @@ func TestWaitFor(t *testing.T) {
 func TestSayRow(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
-	s := &story{out: &b, began: time.Now()}
+	s := &testRun{out: &b, began: time.Now()}
 	r := calm("drain", true)
 	r.FailedCalls = 1
 	s.sayRow(r)

@@ -16,7 +16,7 @@ import (
 var version2Source string
 
 // bankSteps are the steps under Python callers.  Each acts on both banks.
-func (s *story) bankSteps() []step {
+func (s *testRun) bankSteps() []step {
 	return []step{
 		{bank: true, key: "bank-update", name: "roll the banks to a new version", planned: true, run: s.updateBanks},
 		{bank: true, key: "bank-scale-up", name: "scale the banks to 5", planned: true, run: s.scaleBanks(5)},
@@ -28,7 +28,7 @@ func (s *story) bankSteps() []step {
 }
 
 // kubectlAll runs kubectl commands in order, up to the first error.
-func (s *story) kubectlAll(ctx context.Context, commands ...[]string) error {
+func (s *testRun) kubectlAll(ctx context.Context, commands ...[]string) error {
 	for _, args := range commands {
 		if _, err := s.kube.run(ctx, args...); err != nil {
 			return err
@@ -38,7 +38,7 @@ func (s *story) kubectlAll(ctx context.Context, commands ...[]string) error {
 }
 
 // updateBanks gives the package's bank new code, and restarts the stock one.
-func (s *story) updateBanks(ctx context.Context) (string, error) {
+func (s *testRun) updateBanks(ctx context.Context) (string, error) {
 	command, _ := json.Marshal([]string{"python", "-c", version2Source}) // strings always encode
 	patch := fmt.Sprintf(`--patch=[{"op": "add", "path": "/spec/template/spec/containers/0/command", "value": %s}]`, command)
 	err := s.kubectlAll(ctx,
@@ -67,7 +67,7 @@ type member struct {
 	Primary bool   `json:"primary"`
 }
 
-func (s *story) members(ctx context.Context, bank workload) ([]member, error) {
+func (s *testRun) members(ctx context.Context, bank workload) ([]member, error) {
 	var status struct {
 		Members []member `json:"members"`
 	}
@@ -76,7 +76,7 @@ func (s *story) members(ctx context.Context, bank workload) ([]member, error) {
 }
 
 // scaleBanks also checks that ready pods are in sync, and that stopped ones have left.
-func (s *story) scaleBanks(replicas int) func(context.Context) (string, error) {
+func (s *testRun) scaleBanks(replicas int) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		for _, bank := range s.banks {
 			if _, err := s.kube.run(ctx, "scale", bank.ref(), fmt.Sprintf("--replicas=%d", replicas)); err != nil {
@@ -98,7 +98,7 @@ func (s *story) scaleBanks(replicas int) func(context.Context) (string, error) {
 }
 
 // drainPrimary evicts the primary of the package's bank, and the test's other pods on its machine.
-func (s *story) drainPrimary(ctx context.Context) (string, error) {
+func (s *testRun) drainPrimary(ctx context.Context) (string, error) {
 	machine, err := s.machineOfPrimary(ctx, s.banks[0])
 	if err != nil {
 		return "", err
@@ -110,7 +110,7 @@ func (s *story) drainPrimary(ctx context.Context) (string, error) {
 	return machine, err
 }
 
-func (s *story) machineOfPrimary(ctx context.Context, bank workload) (string, error) {
+func (s *testRun) machineOfPrimary(ctx context.Context, bank workload) (string, error) {
 	members, err := s.members(ctx, bank)
 	if err != nil {
 		return "", err
@@ -129,14 +129,14 @@ func (s *story) machineOfPrimary(ctx context.Context, bank workload) (string, er
 }
 
 // deleteBanks leaves the servers no time for a graceful shutdown.
-func (s *story) deleteBanks(ctx context.Context) (string, error) {
+func (s *testRun) deleteBanks(ctx context.Context) (string, error) {
 	_, err := s.kube.run(ctx, "delete", "pods", "--now", "--selector=app.kubernetes.io/name in ("+strings.Join(bankNames, ",")+")")
 	return "", err
 }
 
 // restore follows docs/kubernetes.md.  The callers pause before the last backup, since a restore
 // loses what came after it.  They and the banks' pods keep running, and must find the new cluster.
-func (s *story) restore(ctx context.Context) (string, error) {
+func (s *testRun) restore(ctx context.Context) (string, error) {
 	if _, err := s.tellCallers(ctx, "pause"); err != nil {
 		return "", err
 	}
@@ -178,7 +178,7 @@ func (s *story) restore(ctx context.Context) (string, error) {
 }
 
 // depositFirst makes a deposit at each bank, to an account that must be empty.
-func (s *story) depositFirst(ctx context.Context) error {
+func (s *testRun) depositFirst(ctx context.Context) error {
 	for _, name := range bankNames {
 		var balance int
 		if err := s.onNode(ctx, &balance, "call", "PYRONAME:"+name, "deposit", "late", "1"); err != nil {
@@ -193,7 +193,7 @@ func (s *story) depositFirst(ctx context.Context) error {
 
 // awaitBackup waits for a scheduled backup that has all changes until now.  It detects one by a name
 // that it registers, so it compares no clocks.
-func (s *story) awaitBackup(ctx context.Context) error {
+func (s *testRun) awaitBackup(ctx context.Context) error {
 	const marker = "before-backup"
 	if err := s.onNode(ctx, new(any), "ns", "register", marker, "PYRO:marker@localhost:1"); err != nil {
 		return err

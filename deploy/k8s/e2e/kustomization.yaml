@@ -1,4 +1,4 @@
-# What the story installs: three nodes and the object servers of the example, marked so that a drain can tell them from what else runs there.
+# What the test installs: three nodes and the object servers of the example, marked so that a drain can tell them from what else runs there.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:

@@ -9,7 +9,7 @@ import (
 
 // diagnose writes the state of the namespace to files in dir: events, objects, and the logs of all
 // pods.
-func (s *story) diagnose(ctx context.Context, dir string) error {
+func (s *testRun) diagnose(ctx context.Context, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}

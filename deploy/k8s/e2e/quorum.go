@@ -12,7 +12,7 @@ const heldFor = 20 * time.Second
 
 // updateDegraded begins a rolling update while the first node is down.  The others have to keep
 // running, and the update has to finish by itself when that node is back.
-func (s *story) updateDegraded(ctx context.Context) (string, error) {
+func (s *testRun) updateDegraded(ctx context.Context) (string, error) {
 	before, err := s.kube.pods(ctx, s.nodes.selector())
 	if err != nil {
 		return "", err

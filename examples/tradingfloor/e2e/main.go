@@ -1,4 +1,4 @@
-// Command story runs the trading floor on this machine, kills parts of it, and checks that the book
+// Command e2e runs the trading floor on this machine, kills parts of it, and checks that the book
 // has what the desktops have traded, to the euro.
 package main
 

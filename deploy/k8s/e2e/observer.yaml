@@ -1,4 +1,4 @@
-# The story's own pod: the load generator, and the place in which it runs the command line.  It measures, so it stays on one node that is
+# The test's own pod: the load generator, and the place in which it runs the command line.  It measures, so it stays on one node that is
 # neither crashed nor drained.
 apiVersion: v1
 kind: Pod
@@ -30,7 +30,7 @@ spec:
     - --timeout={{.Timeout}}
     - --warmup=2s
     - --interval=1s
-    - --duration=24h # the story ends it
+    - --duration=24h # the test ends it
     - --control={{.Control}}
     - --output=json
     securityContext:

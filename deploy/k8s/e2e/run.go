@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// story is the state of one run of the end-to-end test.
-type story struct {
+// testRun is the state of one run of the end-to-end test.
+type testRun struct {
 	opts  options
 	kube  kubectl
 	out   io.Writer // receives progress messages
@@ -52,19 +52,19 @@ const settle = callTimeout + time.Second
 const firstNameLimit = time.Minute
 
 // say prints a progress message.
-func (s *story) say(format string, args ...any) {
+func (s *testRun) say(format string, args ...any) {
 	fmt.Fprintf(s.out, "%6.1fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // onUndo registers a cleanup action for the end of the test.  Calling done cancels it.
-func (s *story) onUndo(what string, do func(ctx context.Context) error) (done func()) {
+func (s *testRun) onUndo(what string, do func(ctx context.Context) error) (done func()) {
 	s.undo = append(s.undo, undo{what, do})
 	n := len(s.undo) - 1
 	return func() { s.undo[n].do = nil }
 }
 
 // putRight runs the pending cleanup actions, the latest first.
-func (s *story) putRight(ctx context.Context) error {
+func (s *testRun) putRight(ctx context.Context) error {
 	var errs []error
 	for _, u := range slices.Backward(s.undo) {
 		if u.do == nil {
@@ -87,7 +87,7 @@ type meter interface {
 
 // tell runs the steps one after the other while calls and registrations go on, and appends a row
 // for each to res.  The rows are complete also when it returns an error.
-func (s *story) tell(ctx context.Context, m meter, steps []step, res *result) (err error) {
+func (s *testRun) tell(ctx context.Context, m meter, steps []step, res *result) (err error) {
 	registering, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() { defer close(ended); s.registry.run(registering) }()
@@ -132,7 +132,7 @@ func (s *story) tell(ctx context.Context, m meter, steps []step, res *result) (e
 }
 
 // step runs one step, waits for its effects to settle, and checks for lost names.
-func (s *story) step(ctx context.Context, m meter, st step, r *row) error {
+func (s *testRun) step(ctx context.Context, m meter, st step, r *row) error {
 	began := time.Now()
 	note, err := st.run(ctx)
 	r.Seconds, r.Note = time.Since(began).Seconds(), note
@@ -151,7 +151,7 @@ func (s *story) step(ctx context.Context, m meter, st step, r *row) error {
 	return nil
 }
 
-func (s *story) sayRow(r *row) {
+func (s *testRun) sayRow(r *row) {
 	s.say("  %.1f s, %d calls, %d failed, longest gap %s; %d registrations, %d failed, longest gap %s; lost %d of %d", r.Seconds,
 		r.Calls, r.FailedCalls, millis(r.GapMS), r.Registered, r.FailedRegistrations, millis(r.RegistrationGapMS), r.Lost, r.Acknowledged)
 	for _, text := range r.missed() {

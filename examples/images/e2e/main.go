@@ -1,4 +1,4 @@
-// Command story runs the managers, machines and operators on one machine, and kills some of them.
+// Command e2e runs the managers, machines and operators on one machine, and kills some of them.
 package main
 
 import (

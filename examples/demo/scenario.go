@@ -29,8 +29,8 @@ const (
 	packageReport = "package "
 )
 
-// story holds what the clients and the replicas share.
-type story struct {
+// scenario holds what the clients and the replicas share.
+type scenario struct {
 	*stage.Stage
 	replicas []*stage.Program
 	victim   *stage.Program // the replica that was killed
@@ -45,7 +45,7 @@ type story struct {
 }
 
 func tell(ctx context.Context, on *stage.Stage) error {
-	s := &story{Stage: on, acked: map[string]python.URI{}}
+	s := &scenario{Stage: on, acked: map[string]python.URI{}}
 	if err := s.cast(ctx); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func tell(ctx context.Context, on *stage.Stage) error {
 }
 
 // cast starts everybody.
-func (s *story) cast(ctx context.Context) error {
+func (s *scenario) cast(ctx context.Context) error {
 	if err := s.StartNodes(ctx, 3); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (s *story) cast(ctx context.Context) error {
 }
 
 // status compares the clients with what they had done a second ago.
-func (s *story) status() string {
+func (s *scenario) status() string {
 	g := s.goMeter.read()
 	p, _ := s.readPython(stockReport)
 	s.mu.Lock()
@@ -114,7 +114,7 @@ func (s *story) status() string {
 
 // killReplica kills the replica that the stock client is connected to: that client has no other at
 // hand.
-func (s *story) killReplica(ctx context.Context) error {
+func (s *scenario) killReplica(ctx context.Context) error {
 	_, name := s.readPython(stockReport)
 	i := slices.IndexFunc(s.replicas, func(p *stage.Program) bool { return p.Name == name })
 	if i < 0 {
@@ -126,7 +126,7 @@ func (s *story) killReplica(ctx context.Context) error {
 }
 
 // callAll is the Go client.
-func (s *story) callAll(ctx context.Context) {
+func (s *scenario) callAll(ctx context.Context) {
 	p := failover.New(group, s.Names, failover.Options{
 		Contracts: map[string]expose.Contract{"joke": expose.ReadOnly}, // the Python replica cannot say so
 	})
@@ -144,7 +144,7 @@ func (s *story) callAll(ctx context.Context) {
 }
 
 // readPython returns what a Python client has reported last, and the replica that answered it.
-func (s *story) readPython(prefix string) (r reading, member string) {
+func (s *scenario) readPython(prefix string) (r reading, member string) {
 	reports := s.Said(prefix)
 	if len(reports) == 0 {
 		return r, ""
@@ -167,7 +167,7 @@ func (s *story) readPython(prefix string) (r reading, member string) {
 }
 
 // registerAll registers one name after the other and remembers those that were acknowledged.
-func (s *story) registerAll(ctx context.Context) {
+func (s *scenario) registerAll(ctx context.Context) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for i := 0; ; i++ {
@@ -190,7 +190,7 @@ func (s *story) registerAll(ctx context.Context) {
 }
 
 // watchLeader counts the changes of leadership.
-func (s *story) watchLeader(ctx context.Context) {
+func (s *scenario) watchLeader(ctx context.Context) {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -211,7 +211,7 @@ func (s *story) watchLeader(ctx context.Context) {
 }
 
 // epilogue asks every node for every acknowledged registration, prints the table and judges.
-func (s *story) epilogue() error {
+func (s *scenario) epilogue() error {
 	missing := 0
 	for _, address := range s.Nodes.Addresses() {
 		m, err := s.missingAt(address)
@@ -249,7 +249,7 @@ func (s *story) epilogue() error {
 }
 
 // missingAt counts the acknowledged registrations that one node does not have.
-func (s *story) missingAt(address string) (int, error) {
+func (s *scenario) missingAt(address string) (int, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	ns, err := naming.NewClient([]string{address}, naming.ClientOptions{})

@@ -24,7 +24,7 @@ const callersOverrides = `{"spec": {"terminationGracePeriodSeconds": 1,
 var bankNames = []string{"bank", "stock-bank"}
 
 // playBanks installs the Python examples, and runs steps while Python callers make deposits.
-func (s *story) playBanks(ctx context.Context, steps []step, res *result) error {
+func (s *testRun) playBanks(ctx context.Context, steps []step, res *result) error {
 	if len(steps) == 0 {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (s *story) playBanks(ctx context.Context, steps []step, res *result) error 
 	return nil
 }
 
-func (s *story) installBanks(ctx context.Context) (string, error) {
+func (s *testRun) installBanks(ctx context.Context) (string, error) {
 	if s.opts.imageLoad.text != "" {
 		for _, archive := range s.opts.bankArchives {
 			if err := s.opts.imageLoad.run(ctx, archive); err != nil {
@@ -56,7 +56,7 @@ func (s *story) installBanks(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	if err := s.applyKustomization(ctx, "story/bank"); err != nil {
+	if err := s.applyKustomization(ctx, "e2e/bank"); err != nil {
 		return "", err
 	}
 	s.banks = make([]workload, len(bankNames))
@@ -68,7 +68,7 @@ func (s *story) installBanks(ctx context.Context) (string, error) {
 	if err := s.ready(ctx); err != nil {
 		return "", err
 	}
-	// The pod lacks storyLabel, so drains spare it.
+	// The pod lacks testLabel, so drains spare it.
 	run := []string{"run", callersPod, "--image=" + s.banks[0].Spec.Template.Spec.Containers[0].Image, "--restart=Never",
 		"--override-type=strategic", "--overrides=" + callersOverrides, "--env=PCLUSTER_NS=" + s.servers.flag("ns"), "--command", "--", "python", "-c", callersSource}
 	if _, err := s.kube.run(ctx, append(run, bankNames...)...); err != nil {
@@ -81,7 +81,7 @@ func (s *story) installBanks(ctx context.Context) (string, error) {
 }
 
 // applyKustomization applies a directory below deploy/k8s, with the images of this run.
-func (s *story) applyKustomization(ctx context.Context, dir string) error {
+func (s *testRun) applyKustomization(ctx context.Context, dir string) error {
 	text, err := s.kube.run(ctx, "kustomize", filepath.Join("deploy/k8s", dir))
 	if err != nil {
 		return err
@@ -95,13 +95,13 @@ func (s *story) applyKustomization(ctx context.Context, dir string) error {
 }
 
 // tellCallers calls a method of the class Control in bank/callers.py, and returns its result as JSON.
-func (s *story) tellCallers(ctx context.Context, method string) (string, error) {
+func (s *testRun) tellCallers(ctx context.Context, method string) (string, error) {
 	return s.kube.run(ctx, "exec", callersPod, "--", "pyro-cluster", "call", "PYRO:callers@"+controlAddress, method,
 		"--output=json", "--timeout="+s.opts.limit.String())
 }
 
 // audit has every caller check its balance, and returns what they saw since the last audit.
-func (s *story) audit(ctx context.Context) (sum tally, err error) {
+func (s *testRun) audit(ctx context.Context) (sum tally, err error) {
 	out, err := s.tellCallers(ctx, "audit")
 	if err != nil {
 		return sum, err
@@ -117,6 +117,6 @@ func (s *story) audit(ctx context.Context) (sum tally, err error) {
 }
 
 // onNode runs the command line in the first node's pod, and decodes its output.
-func (s *story) onNode(ctx context.Context, into any, args ...string) error {
+func (s *testRun) onNode(ctx context.Context, into any, args ...string) error {
 	return s.kube.get(ctx, into, append([]string{"exec", s.nodes.Meta.Name + "-0", "--", program}, args...)...)
 }

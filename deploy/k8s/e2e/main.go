@@ -1,4 +1,4 @@
-// Story is the end-to-end test on Kubernetes.  It installs pyro-cluster in the cluster of
+// Command e2e, built as bin/story, is the end-to-end test on Kubernetes.  It installs pyro-cluster in the cluster of
 // KUBECONFIG, and puts it through updates, kills, a node crash, drains and scaling, while a load
 // test makes calls and names are registered.  It then does much the same to the Python banks of
 // examples/kubernetes, and restores a backup.  It prints what callers noticed.  It exits with 1 if
@@ -68,7 +68,7 @@ func parseOptions(args []string, getenv func(string) string, stderr io.Writer) (
 	f := flag.NewFlagSet("story", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	f.StringVar(&o.kubectl, "kubectl", "kubectl", "`program` to use; it finds the cluster as always, by KUBECONFIG for instance")
-	f.StringVar(&o.manifests, "manifests", "deploy/k8s/story", "folder of the kustomization to install")
+	f.StringVar(&o.manifests, "manifests", "deploy/k8s/e2e", "folder of the kustomization to install")
 	f.StringVar(&o.image, "image", "", "image of all containers, if not that of the manifests")
 	f.StringVar(&o.archive, "archive", "", "archive of the image, for IMAGE_LOAD")
 	f.Func("bank-archive", "`archive` of a Python example's image, for IMAGE_LOAD; repeat it for both", func(path string) error {
@@ -121,7 +121,7 @@ func (o *options) check(args []string) error {
 	case o.namespace == "" || o.namespace == "default" || strings.HasPrefix(o.namespace, "kube-"):
 		return fmt.Errorf("-namespace is %q: it is removed in the end, so give one of the story's own", o.namespace)
 	}
-	_, err := chosen((&story{}).steps(), o.only)
+	_, err := chosen((&testRun{}).steps(), o.only)
 	return err
 }
 
@@ -166,7 +166,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stdout,
 	if err != nil {
 		return err
 	}
-	s := &story{opts: opts, kube: kube, out: stderr, began: time.Now()}
+	s := &testRun{opts: opts, kube: kube, out: stderr, began: time.Now()}
 	s.registry = newRegistrar(time.Duration(float64(time.Second)/opts.names), 2*registerTimeout, func(ctx context.Context) (*stream, error) {
 		return s.observer.registerStream(ctx)
 	})
@@ -181,7 +181,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stdout,
 
 // play installs the cluster and runs the steps.  It returns the load test's report, or nil if the
 // load test did not finish.
-func (s *story) play(ctx context.Context, res *result) (json.RawMessage, error) {
+func (s *testRun) play(ctx context.Context, res *result) (json.RawMessage, error) {
 	if err := s.install(ctx, res); err != nil {
 		return nil, fmt.Errorf("install: %w", err)
 	}
@@ -208,7 +208,7 @@ func (s *story) play(ctx context.Context, res *result) (json.RawMessage, error) 
 }
 
 // cleanUp undoes the test's changes, even after Ctrl-C.
-func (s *story) cleanUp(ctx context.Context) error {
+func (s *testRun) cleanUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*cleanupTimeout)
 	defer cancel()
 	return s.putRight(ctx)
@@ -216,7 +216,7 @@ func (s *story) cleanUp(ctx context.Context) error {
 
 // sayDiagnosed saves diagnostics and prints their location.  It must run before cleanUp removes the
 // namespace.
-func (s *story) sayDiagnosed(ctx context.Context) {
+func (s *testRun) sayDiagnosed(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	dir := filepath.Join(s.opts.out, "diagnostics")
@@ -234,7 +234,7 @@ func (s *story) sayDiagnosed(ctx context.Context) {
 }
 
 // save prints the table, and writes the results to files.
-func (s *story) save(res *result, report json.RawMessage, stdout io.Writer) error {
+func (s *testRun) save(res *result, report json.RawMessage, stdout io.Writer) error {
 	if err := res.writeTable(stdout); err != nil || s.opts.out == "" {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Command story runs the whole example on this machine, restarts each program of it by kill -9, and
+// Command e2e runs the whole example on this machine, restarts each program of it by kill -9, and
 // checks that the visitors of both web sites saw each picture, once and in order.
 package main
 

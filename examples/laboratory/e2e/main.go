@@ -1,4 +1,4 @@
-// Command story runs the record service and twenty workstations on one machine, and breaks the
+// Command e2e runs the record service and twenty workstations on one machine, and breaks the
 // service while people type.
 package main
 

@@ -20,7 +20,7 @@ func podOn(name, node, ip string) pod {
 
 func TestChosen(t *testing.T) {
 	t.Parallel()
-	all := (&story{}).steps()
+	all := (&testRun{}).steps()
 	var keys []string
 	for _, st := range all {
 		if slices.Contains(keys, st.key) || st.name == "" || st.run == nil {
@@ -31,7 +31,7 @@ func TestChosen(t *testing.T) {
 	if got, err := chosen(all, nil); err != nil || len(got) != len(all) {
 		t.Errorf("without keys: %d steps, %v, want all", len(got), err)
 	}
-	got, err := chosen((&story{}).steps(), []string{"drain", "call"})
+	got, err := chosen((&testRun{}).steps(), []string{"drain", "call"})
 	if err != nil || len(got) != 2 || got[0].key != "call" || got[1].key != "drain" {
 		t.Errorf("got %v, %v, want call, then drain", got, err)
 	}
