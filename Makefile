@@ -104,7 +104,7 @@ clean: ## remove what the other targets made
 ##@ Slower tests: the stages of .ci/run and of "make before-release"
 
 STAGES = test-race test-long test-faults test-power test-stopping test-gray api released-guides test-upgrade test-million \
-  test-general-way test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
+  test-slow-path test-pythons test-applications test-postgres test-examples test-suites test-java test-page \
   test-localhost6 test-machines test-tools test-install test-deb lint-workflows cross test-macos test-windows
 
 .PHONY: before-release
@@ -182,10 +182,11 @@ test-python-oldest test-python-newest: test-python-%: build
 	@scripts/python.sh $*
 	scripts/in-memory.sh .cache/python-$*/bin/python -m pytest -q -m '$(PLAIN)' $(PYTHON_TESTS)
 
-.PHONY: test-general-way
-test-general-way: build venv ## the tests of Python's proxies and its simulation again, without the short ways for usual calls
+.PHONY: test-slow-path test-general-way
+test-general-way: test-slow-path # the deprecated name of release 0.6
+test-slow-path: build venv ## the tests of Python's proxies and its simulation again, without the fast paths
 	scripts/in-memory.sh $(PYTEST) -m '$(PLAIN)' python/tests/client python/tests/simulation \
-	  --general-way --ignore python/tests/client/test_short_way.py
+	  --slow-path --ignore python/tests/client/test_fast_path.py
 
 .PHONY: test-simulation
 test-simulation: ## whole clusters in simulated time: random faults from fixed seeds, outages and handovers

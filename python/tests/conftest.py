@@ -7,9 +7,9 @@ import hypothesis.configuration
 import pyro_cluster as pc
 import pytest
 import runtimes
+from fast_paths import without_fast_path
 from pyro_cluster._pytest_plugin import local_cluster  # noqa: F401 (the package is not installed)
 from pyro_cluster.testing import LocalCluster
-from ways import without_short_way
 
 ROOT = Path(__file__).parents[2]
 
@@ -29,7 +29,10 @@ hypothesis.settings.load_profile("repeatable")
 
 
 def pytest_addoption(parser):
-    parser.addoption("--general-way", action="store_true", help="make and serve all calls without the short ways")
+    # --general-way is the deprecated name of release 0.6.
+    parser.addoption(
+        "--slow-path", "--general-way", action="store_true", help="make and serve all calls without the fast paths"
+    )
 
 
 def pytest_runtest_setup(item):
@@ -40,8 +43,8 @@ def pytest_runtest_setup(item):
 @pytest.fixture(autouse=True, scope="session")
 def way(request):
     with pytest.MonkeyPatch.context() as monkeypatch:
-        if request.config.getoption("--general-way"):
-            without_short_way(monkeypatch, "client", "server")
+        if request.config.getoption("--slow-path"):
+            without_fast_path(monkeypatch, "client", "server")
         yield
 
 

@@ -1,7 +1,7 @@
 """The path of a call, for the servers of an object and for the nodes alike.
 
-A call takes a slot, and the policy picks a member. The first attempt takes the short way if it is a usual one. The
-general way goes on from wherever that has stopped, and makes all other attempts.
+A call takes a slot, and the policy picks a member. The first attempt takes the fast path if it is eligible. The
+slow path goes on from wherever that has stopped, and makes all other attempts.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from .._interceptor import Interception, Invocation, arguments
 from .._io._process import notice_fork
 from ._call import DESCRIBE, IN_SERVED_CALL, OUTER_DEADLINE, Call
 from ._connect import join_session
-from ._general_way import GeneralWay
+from ._fast_path import first_attempt
 from ._group import Group
-from ._short_way import first_attempt
+from ._slow_path import SlowPath
 
 
 def make_call(group: Group, call: Call) -> Coroutine[Any, Any, Any]:
@@ -55,7 +55,7 @@ async def _call(group: Group, call: Call) -> Any:
 
         member = None
         if group.is_stale:
-            await group.refresh(call)  # it may use up the time, which the general way checks before it picks
+            await group.refresh(call)  # it may use up the time, which the slow path checks before it picks
         elif call.session is None and not group.runtime.closed:
             members = group.members
             member = members[0] if len(members) == 1 else (group.subset.pick() or group.policy.pick(members))
@@ -67,7 +67,7 @@ async def _call(group: Group, call: Call) -> Any:
                 slots.release(call)
                 return results[0]
 
-        result = await GeneralWay(group, call).go_on(None if call.attempts else member)
+        result = await SlowPath(group, call).go_on(None if call.attempts else member)
         _finish(group, call)  # not in a finally clause, where Ctrl-C could skip it
     except BaseException as error:
         _abandon(group, call, error)

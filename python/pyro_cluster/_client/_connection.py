@@ -10,7 +10,7 @@ from typing import Any
 from Pyro5 import errors, protocol, serializers
 
 from .. import _contract
-from .._codec import _annotations, _codes, _remote_exceptions, _usual, _values
+from .._codec import _annotations, _codes, _fast_messages, _remote_exceptions, _values
 from .._codec._encoding import ClientCodec
 from .._codec._values import Serializer
 from .._codec._wire import HEADER_SIZE, MAX_HANDSHAKE_BYTES, Message, encode, encode_annotations
@@ -132,8 +132,8 @@ class Connection:
         return sequence
 
     @property
-    def has_usual_calls(self) -> bool:
-        """Whether both ends write and read the messages of _usual.py."""
+    def has_fast_path(self) -> bool:
+        """Whether both ends write and read the messages of _fast_messages.py."""
         metadata = self.metadata
         takes_annotations = metadata.heeds_deadlines and metadata.takes_call_ids
         return metadata.is_package and takes_annotations and self.codec.packs_directly
@@ -179,14 +179,14 @@ class Connection:
             )
         return reply
 
-    def take_usual_reply(self, received: bytes, now: float, typed: bool) -> list[Any] | None:
-        """Return a list with the result, if the first bytes after a request are a usual reply.
+    def take_fast_reply(self, received: bytes, now: float, typed: bool) -> list[Any] | None:
+        """Return a list with the result, if the first bytes after a request are a fast-path reply.
 
         Otherwise keep them, so that receive() goes on with them.
         """
-        results = _usual.read_reply(received, self._sequence)
+        results = _fast_messages.read_reply(received, self._sequence)
         if results is None and typed:
-            results = _usual.read_typed_reply(received, self._sequence)
+            results = _fast_messages.read_typed_reply(received, self._sequence)
         if results is None:
             self._chunks.append(received)
         else:

@@ -80,7 +80,7 @@ class Member:
         self.silent_since = math.inf  # it has not even refused a probe since then
         self.failures = FailureRate()
         self.metadata: Metadata | None = None  # of the latest handshake
-        self._has_usual_calls = False  # the latest handshake has shown a server for which the short way is made
+        self._has_fast_path = False  # the latest handshake has shown a server for which the fast path is made
         self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
         self._ips: list[str] = []  # of the last connection
         self._dialer = dialer
@@ -110,8 +110,8 @@ class Member:
         return connection
 
     def take_ready(self, now: float) -> Connection | None:
-        """Return the newest idle connection, if it has usual calls, and neither it nor this member needs a check."""
-        if self.ejected or not self._has_usual_calls:
+        """Return the newest idle connection, if it has a fast path, and neither it nor this member needs a check."""
+        if self.ejected or not self._has_fast_path:
             return None
         return self._pool.take_ready(self.location, self._ref, self._ips, now)
 
@@ -167,7 +167,7 @@ class Member:
             raise
         connection.is_expendable = connection.metadata.sessionless and not dialer.is_node(self.uri.location)
         self._ips = connection.ips = ips
-        self._has_usual_calls = connection.has_usual_calls
+        self._has_fast_path = connection.has_fast_path
         self.connect_allowance = min(2 * (time.monotonic() - dial.started), MAX_CONNECT_TIMEOUT)
         return connection
 

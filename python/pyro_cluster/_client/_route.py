@@ -7,7 +7,7 @@ import struct
 import time
 
 from .._codec import _annotations
-from .._codec._usual import CALL_ID, HAND_BACK
+from .._codec._fast_messages import CALL_ID, HAND_BACK
 from .._codec._wire import encode_annotations
 from .._contract import Contract
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
@@ -41,10 +41,10 @@ class Route:
         "_heeds_deadlines",
         "_object_id",
         "_takes_ids",
+        "allows_fast_path",
         "contract",
         "hands_back",
         "is_numbered",
-        "is_usual",
         "oneway",
         "repeatable",
         "time_limit",
@@ -60,8 +60,8 @@ class Route:
         self.hands_back = metadata.hands_back and not self.oneway and not self.is_numbered
         self.time_limit = metadata.time_limits.get(method.name)
         needs_more = self.oneway or self.is_numbered or self.time_limit is not None or method.request == DESCRIBE
-        self.is_usual = connection.has_usual_calls and not needs_more
-        """Whether a first attempt can take the short way."""
+        self.allows_fast_path = connection.has_fast_path and not needs_more
+        """Whether a first attempt can take the fast path."""
         self._object_id = object_id
         self._heeds_deadlines = metadata.heeds_deadlines and not self.oneway
         self._takes_ids = metadata.takes_call_ids

@@ -26,9 +26,9 @@ from ._capacity import ShuttingDown
 from ._connection import Connection, reply_to
 from ._dispatch import Dispatcher
 from ._failures import refusal, serializer_of
+from ._fast_path import FastPath, is_possible
 from ._guard import GREETING
 from ._reactor import REACTOR
-from ._short_way import ShortWay, is_possible
 from ._stats import NOT_EXECUTED, STATS, UNKNOWN
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -280,12 +280,12 @@ class Daemon:
         return True
 
     def _answer_all(self, connection: Connection) -> None:
-        short_way = None
+        fast_path = None
         if is_possible(self._dispatcher, connection, self._max_request_bytes):
-            short_way = ShortWay(self._dispatcher, connection)
+            fast_path = FastPath(self._dispatcher, connection)
         while self._answer(connection):
-            if short_way:
-                short_way.answer_until_unusual()
+            if fast_path:
+                fast_path.answer_while_eligible()
 
     def _answer(self, connection: Connection) -> bool:
         """Serve the next request, and report whether the connection stays open."""

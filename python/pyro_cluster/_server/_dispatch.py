@@ -117,8 +117,8 @@ class Dispatcher:
             name: extra,
         }
         has_only_to_run_them = not (cancel_abandoned or replicated or extra)
-        self.usual_methods = interface.binders() if has_only_to_run_them else {}
-        """The methods that the short way may call."""
+        self.fast_methods = interface.binders() if has_only_to_run_them else {}
+        """The methods that the fast path may call."""
 
     def serves(self, target: str) -> bool:
         return target in self._builtins
@@ -257,9 +257,9 @@ class Dispatcher:
         finally:
             self.capacity.release(call)
 
-    def call_usual(self, call: CallInfo, member: str, args: Any, kwargs: Any, caller: Caller) -> Any:
-        """Run one of the usual methods, for a caller who may call it."""
-        bind = self.usual_methods[member]
+    def call_fast(self, call: CallInfo, member: str, args: Any, kwargs: Any, caller: Caller) -> Any:
+        """Run one of ``fast_methods``, for a caller who may call it."""
+        bind = self.fast_methods[member]
         self.capacity.acquire(call, caller)
         try:
             if self._interceptors:

@@ -21,7 +21,7 @@ CORE_TESTS = [
     "client/test_outcome.py",
     "client/test_proxy.py",
     "client/test_sessions.py",
-    "client/test_short_way.py",
+    "client/test_fast_path.py",
     "codec/test_across_systems.py",
     "server/test_async_generators.py",
     "server/test_cancellation.py",

@@ -1,7 +1,7 @@
-"""The usual first attempt: a call on an idle connection to a server of this package, which soon returns a result.
+"""The fast path: a first attempt on an idle connection to a server of this package, which soon returns a result.
 
-A small call has no hot spot, and its time depends on how much code it runs. So this does for that case what the general
-way does for all, without asking what cannot apply. It decides nothing about failures.
+A small call has no hot spot, and its time depends on how much code it runs. So this does for that case what the slow
+path does for all, without asking what cannot apply. It decides nothing about failures.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Any
 
 from Pyro5.callcontext import current_context
 
-from .._codec import _usual
+from .._codec import _fast_messages
 from .._io._ids import fresh_id
 from ._attempt import Attempt
 from ._call import Call
@@ -24,7 +24,7 @@ _MAX_SECONDS = 4_000_000  # whose milliseconds fit into the annotation
 
 
 async def first_attempt(group: Group, call: Call, member: Member, now: float) -> list[Any] | None:
-    """Return a list with the result, or None if the general way has to go on.
+    """Return a list with the result, or None if the slow path has to go on.
 
     The call then has an open attempt if its request was sent, and is otherwise untouched.
     """
@@ -33,7 +33,7 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
         return None
     route: Route | None = connection.metadata.derived.get(call.method)
     seconds_left = call.deadline - now
-    if route is None or not route.is_usual or not 0 < seconds_left < _MAX_SECONDS:
+    if route is None or not route.allows_fast_path or not 0 < seconds_left < _MAX_SECONDS:
         member.release(connection)
         return None
     try:
@@ -54,7 +54,7 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
             until = now + PROBE_AFTER if seconds_left > PROBE_AFTER else call.deadline
             received = await connection.stream.receive(until)
             ended = time.monotonic()
-            results = connection.take_usual_reply(received, ended, call.typed)
+            results = connection.take_fast_reply(received, ended, call.typed)
     except TRANSPORT_ERRORS as error:
         _leave_open(call, member, connection, route, now).note_error(error)
         return None
@@ -89,10 +89,10 @@ def _request(
     annotations = b""
     if route.contract:
         call.id = fresh_id()
-        annotations = _usual.CALL_ID + call.id
+        annotations = _fast_messages.CALL_ID + call.id
     if hand_back := route.hands_back and group.has_alternative_to(member):
-        annotations += _usual.HAND_BACK
-    request = not call.annotations and _usual.write_request(
+        annotations += _fast_messages.HAND_BACK
+    request = not call.annotations and _fast_messages.write_request(
         (member.object_id, call.method.request, call.args, call.kwargs),
         connection.next_sequence(),
         int(1000 * seconds_left) + 1,

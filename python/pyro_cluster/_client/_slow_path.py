@@ -34,7 +34,7 @@ from ._tracer import Ending
 _PATIENCE_WITH_UNKNOWN_MEMBER = 5.0  # seconds
 
 
-class GeneralWay:
+class SlowPath:
     """Makes the attempts of one call, which has its slot."""
 
     __slots__ = ("_call", "_group", "_retries")
@@ -45,7 +45,7 @@ class GeneralWay:
         self._retries: Retries | None = None  # most calls need none
 
     async def go_on(self, member: Member | None) -> Any:
-        """Return the result. ``member`` gets the next attempt; the short way may have left an open one instead."""
+        """Return the result. ``member`` gets the next attempt; the fast path may have left an open one instead."""
         call, tracer = self._call, self._group.tracer
         waiting_since = call.attempts[0].sent if call.attempts else None
         while True:

@@ -1,4 +1,4 @@
-"""The usual messages are those that the general codec writes, and read as it reads them."""
+"""The fast-path messages are those that the general codec writes, and read as it reads them."""
 
 import math
 import struct
@@ -6,7 +6,7 @@ import struct
 from hypothesis import given
 from hypothesis import strategies as st
 from Pyro5 import protocol, serializers
-from pyro_cluster._codec import _annotations, _packed, _usual
+from pyro_cluster._codec import _annotations, _fast_messages, _packed
 from pyro_cluster._codec._encoding import ClientCodec
 from pyro_cluster._codec._values import SERPENT
 from pyro_cluster._codec._wire import Message, encode, encode_annotations
@@ -21,18 +21,18 @@ IDS = st.binary(min_size=16, max_size=16)
 
 @st.composite
 def requests(draw):
-    """A request as the short way writes it, and as the general way does."""
+    """A request as the fast path writes it, and as the slow path does."""
     call, sequence, milliseconds = draw(CALLS), draw(SEQUENCES), draw(st.integers(1, 2**32 - 1))
     correlation_id, call_id, hand_back = draw(st.none() | st.uuids()), draw(st.none() | IDS), draw(st.booleans())
     further = ({_annotations.CALL_ID: call_id} if call_id else {}) | (
         {_annotations.HAND_BACK: b""} if hand_back else {}
     )
-    short = _usual.write_request(call, sequence, milliseconds, correlation_id, encode_annotations(further))
+    fast = _fast_messages.write_request(call, sequence, milliseconds, correlation_id, encode_annotations(further))
 
     payload, _ = ClientCodec(serializers.serializers["serpent"], direct=True).dump_call(*call)
     chunks = encode_annotations({_annotations.DEADLINE: struct.pack("!I", milliseconds)} | further)
     correlation = correlation_id.bytes if correlation_id else b""
-    return short, encode(protocol.MSG_INVOKE, 0, sequence, SERPENT, payload, chunks, correlation)
+    return fast, encode(protocol.MSG_INVOKE, 0, sequence, SERPENT, payload, chunks, correlation)
 
 
 @st.composite
@@ -54,19 +54,17 @@ def parse(received, kind):
 
 @given(requests())
 def test_both_ways_write_the_same_request(pair):
-    short, general = pair
-    assert short == general
-    assert _usual.read_request(short) is not None
+    fast, slow = pair
+    assert fast == slow
+    assert _fast_messages.read_request(fast) is not None
 
 
 @given(SEQUENCES, IDS, SCALARS)
 def test_both_ways_write_the_same_reply(sequence, correlation, result):
-    short = _usual.write_reply(sequence, correlation, result)
-    assert short == encode(
-        protocol.MSG_RESULT, 0, sequence, SERPENT, _packed.pack([result], [result]), b"", correlation
-    )
-    assert _usual.read_reply(short, sequence) == [result]
-    assert _usual.read_reply(short, sequence + 1) is None
+    fast = _fast_messages.write_reply(sequence, correlation, result)
+    assert fast == encode(protocol.MSG_RESULT, 0, sequence, SERPENT, _packed.pack([result], [result]), b"", correlation)
+    assert _fast_messages.read_reply(fast, sequence) == [result]
+    assert _fast_messages.read_reply(fast, sequence + 1) is None
 
 
 def with_each_byte_changed(message):
@@ -74,22 +72,22 @@ def with_each_byte_changed(message):
 
 
 @given(damaged(requests().map(lambda pair: pair[0])))
-def test_a_request_is_left_alone_or_read_as_the_general_way_would(received):
+def test_a_request_is_left_alone_or_read_as_the_slow_path_would(received):
     check_request(received)
 
 
-@given(damaged(st.builds(_usual.write_reply, st.just(1), IDS, SCALARS)))
-def test_a_reply_is_left_alone_or_read_as_the_general_way_would(received):
+@given(damaged(st.builds(_fast_messages.write_reply, st.just(1), IDS, SCALARS)))
+def test_a_reply_is_left_alone_or_read_as_the_slow_path_would(received):
     check_reply(received)
 
 
 def test_no_byte_is_overlooked():
-    request = _usual.write_request(
-        ("shop", "add", (1,), {}), 1, 500, None, _usual.CALL_ID + bytes(16) + _usual.HAND_BACK
+    request = _fast_messages.write_request(
+        ("shop", "add", (1,), {}), 1, 500, None, _fast_messages.CALL_ID + bytes(16) + _fast_messages.HAND_BACK
     )
     for received in with_each_byte_changed(request):
         check_request(received)
-    for received in with_each_byte_changed(_usual.write_reply(1, bytes(16), 3)):
+    for received in with_each_byte_changed(_fast_messages.write_reply(1, bytes(16), 3)):
         check_reply(received)
 
 
@@ -101,29 +99,29 @@ def annotated_request(annotations):
 
 def test_only_end_to_end_annotations_may_precede_the_deadline():
     request = annotated_request({_annotations.TRACE_PARENT: b"trace", "USER": b""})
-    assert _usual.read_request(request) is not None
+    assert _fast_messages.read_request(request) is not None
     for received in request, *with_each_byte_changed(request):
         check_request(received)
-    assert _usual.read_request(annotated_request({"USER": b"", _annotations.UNSET_FIELDS: b""})) is None
+    assert _fast_messages.read_request(annotated_request({"USER": b"", _annotations.UNSET_FIELDS: b""})) is None
 
 
 def test_only_a_typed_server_leaves_arguments_packed():
     request = annotated_request({_annotations.FINGERPRINTS: b"1234"})
-    assert _usual.read_request(request) == _usual.read_request(annotated_request({}))
-    *_, annotations, (_, _, (argument,), _) = _usual.read_request(request, typed=True)
+    assert _fast_messages.read_request(request) == _fast_messages.read_request(annotated_request({}))
+    *_, annotations, (_, _, (argument,), _) = _fast_messages.read_request(request, typed=True)
     assert (annotations, argument.fingerprint, _packed.expand(argument)) == ({}, b"1234", 1)
 
 
-def test_a_typed_reply_is_written_and_read_as_the_general_way_would():
-    reply = _usual.write_reply(1, bytes(16), _packed.Packed(_packed.pack_simple({"x": 1}), b"1234"))
+def test_a_typed_reply_is_written_and_read_as_the_slow_path_would():
+    reply = _fast_messages.write_reply(1, bytes(16), _packed.Packed(_packed.pack_simple({"x": 1}), b"1234"))
     chunks = encode_annotations({_annotations.FINGERPRINTS: b"1234"})
     assert reply == encode(protocol.MSG_RESULT, 0, 1, SERPENT, _packed.pack_simple([{"x": 1}]), chunks, bytes(16))
-    assert _usual.read_typed_reply(reply, 1) is not None
+    assert _fast_messages.read_typed_reply(reply, 1) is not None
 
     codec = ClientCodec(serializers.serializers["serpent"], direct=True)
     beginnings = [reply[:size] for size in range(len(reply))]
     for received in reply, reply + b"x", *beginnings, *with_each_byte_changed(reply):
-        for result in _usual.read_typed_reply(received, 1) or ():
+        for result in _fast_messages.read_typed_reply(received, 1) or ():
             message = parse(received, protocol.MSG_RESULT)
             wanted = codec.load_result(message, typed=True)
             assert (message.seq, message.annotations) == (1, {})
@@ -131,7 +129,7 @@ def test_a_typed_reply_is_written_and_read_as_the_general_way_would():
 
 
 def check_request(received):
-    if (request := _usual.read_request(received)) is None:
+    if (request := _fast_messages.read_request(received)) is None:
         return
     message = parse(received, protocol.MSG_INVOKE)
     annotations = {key: bytes(value) for key, value in message.annotations.items()}
@@ -152,7 +150,7 @@ def check_request(received):
 
 
 def check_reply(received):
-    if (results := _usual.read_reply(received, 1)) is None:
+    if (results := _fast_messages.read_reply(received, 1)) is None:
         return
     message = parse(received, protocol.MSG_RESULT)
     assert (message.seq, message.annotations, repr(results)) == (1, {}, repr(_packed.unpack(message.data)))

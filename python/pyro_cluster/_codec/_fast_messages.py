@@ -1,12 +1,12 @@
-"""The usual request and reply, which the short ways of both ends write and read in one step each.
+"""The fast-path request and reply, which both ends write and read in one step each.
 
-They are no format of their own, but the commonest of the messages that _wire.py and _encoding.py make. A usual message
+They are no format of their own, but the commonest of the messages that _wire.py and _encoding.py make. Such a message
 is packed and small, has arrived in one piece, and has no flag but that for a correlation id. The annotations of a
-usual request are its deadline, and then perhaps CALL_ID and HAND_BACK, in that order.
+fast-path request are its deadline, and then perhaps CALL_ID and HAND_BACK, in that order.
 A server also reads a request in which end-to-end annotations, such as those of a trace, precede them.
 The fingerprints of typed records may precede them too, and are the one annotation that a reply may have.
 
-Each function returns None for any other message, and for one that is wrong. The general way then deals with it.
+Each function returns None for any other message, and for one that is wrong. The slow path then deals with it.
 """
 
 from __future__ import annotations
@@ -114,12 +114,12 @@ def read_request(received: bytes, typed: bool = False) -> Request | None:
         else:
             call = _packed.unpack_call(payload)
         return sequence, correlation, milliseconds, call_id, may_hand_back, end_to_end, call
-    except Exception:  # noqa: BLE001 - the general way reports it
+    except Exception:  # noqa: BLE001 - the slow path reports it
         return None
 
 
 def _read_before_deadline(received: bytes) -> tuple[dict[str, memoryview], int]:
-    """Return the annotations before the deadline, and the offset after it. The offset is 0 if one of them is unusual."""
+    """Return the annotations before the deadline, and the offset after it, which is 0 if one needs the slow path."""
     annotations: dict[str, memoryview] = {}
     at = HEADER_SIZE
     while not received.startswith(_DEADLINE, at):
@@ -191,6 +191,6 @@ def read_reply(received: bytes, sequence: int) -> list[Any] | None:
         if _REPLY_WITHOUT_ID.unpack_from(received) != (_REPLY_START, sequence, size, 0, MAGIC, _PACKED_RESULT):
             return None
         results: list[Any] = _packed.unpack(received[HEADER_SIZE:])
-    except Exception:  # noqa: BLE001 - the general way reports it
+    except Exception:  # noqa: BLE001 - the slow path reports it
         return None
     return results if size <= config.MAX_MESSAGE_SIZE else None

@@ -1,4 +1,4 @@
-"""The short ways of the client and the server are optimizations, so nobody may be able to tell them from the general."""
+"""The fast paths of the client and the server are optimizations, which must be indistinguishable from the slow path."""
 
 import asyncio
 import collections
@@ -15,16 +15,16 @@ import uuid
 import Pyro5.api
 import pyro_cluster as pc
 import pytest
+from fast_paths import without_fast_path
 from Pyro5.api import current_context
-from pyro_cluster._client._general_way import GeneralWay
 from pyro_cluster._client._member import PROBE_AFTER
+from pyro_cluster._client._slow_path import SlowPath
 from pyro_cluster._server._dispatch import Dispatcher
 from pyro_cluster._server._stats import STATS
 from pyro_cluster._settings._config import find_program
 from pyro_cluster.testing import LocalCluster
 from things import BOUND
 from waiting import wait_until
-from ways import without_short_way
 
 CORRELATION_ID = uuid.UUID(int=7)
 SESSION = contextvars.ContextVar("session", default=None)
@@ -166,7 +166,7 @@ CALLS = [
 
 @pytest.fixture(scope="module")
 def certificates(tmp_path_factory):
-    directory = tmp_path_factory.mktemp("short-way") / "pki"
+    directory = tmp_path_factory.mktemp("fast-path") / "pki"
     for args in ["init", directory], ["issue", directory, "--for", "node", "n1", "--host", "127.0.0.1"]:
         subprocess.run([find_program(), "tls", *args], check=True, capture_output=True)
     return {"CA": directory / "ca.pem", "CERT": directory / "n1.pem", "KEY": directory / "n1.key"}
@@ -186,9 +186,9 @@ def address(request, monkeypatch):
 
 
 @pytest.fixture
-def general(monkeypatch):
-    """Counts the calls of each object that have taken the general way, at each end."""
-    counts, go_on, dispatch = collections.Counter(), GeneralWay.go_on, Dispatcher.dispatch
+def slow_calls(monkeypatch):
+    """Counts the calls of each object that have taken the slow path, at each end."""
+    counts, go_on, dispatch = collections.Counter(), SlowPath.go_on, Dispatcher.dispatch
 
     def counted_go_on(self, member):
         counts["client", self._group.name] += 1
@@ -198,7 +198,7 @@ def general(monkeypatch):
         counts["server", self.name] += 1
         return dispatch(self, *args)
 
-    monkeypatch.setattr(GeneralWay, "go_on", counted_go_on)
+    monkeypatch.setattr(SlowPath, "go_on", counted_go_on)
     monkeypatch.setattr(Dispatcher, "dispatch", counted_dispatch)
     return counts
 
@@ -230,11 +230,11 @@ def counts_of(name):
 @pytest.mark.parametrize("cls", [Shop, TypedShop])
 @pytest.mark.long
 def test_all_ways_have_the_same_outcomes(connect, address, monkeypatch, cls):
-    def observe(*general_ends):
+    def observe(*slow_ends):
         with monkeypatch.context() as patch, served(address, cls) as (name, _), connect(address) as cluster:
-            without_short_way(patch, *general_ends)
+            without_fast_path(patch, *slow_ends)
             proxy = cluster.proxy(name, cls, timeout=BOUND)
-            # The first call of a method on a connection always takes the general way.
+            # The first call of a method on a connection always takes the slow path.
             outcomes = [outcome(call, proxy, name) for call in CALLS for _ in range(3)]
             outcomes += [proxy.slow(), proxy.slow()]
             wait_until(lambda: sum(counts_of(name)["lose_reply"].values()) == 6)  # no reply says when these have ended
@@ -242,22 +242,22 @@ def test_all_ways_have_the_same_outcomes(connect, address, monkeypatch, cls):
 
     wanted = observe("client", "server")
     assert wanted[0][:3] == ["3"] * 3
-    for general_ends in (), ("client",), ("server",):
-        assert observe(*general_ends) == wanted, general_ends
+    for slow_ends in (), ("client",), ("server",):
+        assert observe(*slow_ends) == wanted, slow_ends
 
 
 @pytest.mark.parametrize(("cls", "servers", "options"), [(Shop, 1, {}), (TypedShop, 3, {"max_concurrency": 4})])
-def test_usual_calls_take_the_short_ways(connect, address, general, cls, servers, options):
+def test_eligible_calls_take_the_fast_paths(connect, address, slow_calls, cls, servers, options):
     with served(address, cls, servers, **options) as (name, _), connect(address) as cluster:
         proxy = cluster.proxy(name, cls, timeout=BOUND)
         assert [proxy.add(i, 1) for i in range(100)] == list(range(1, 101))
         assert len(proxy.pad(300_000)) == 300_000  # With TLS, this reply takes several writes.
     # Each connection has a first call, and a busy machine may delay some replies.
-    assert servers <= general["client", name] < 30
-    assert servers <= general["server", name] < 30
+    assert servers <= slow_calls["client", name] < 30
+    assert servers <= slow_calls["server", name] < 30
 
 
-def test_typed_records_take_the_short_ways(connect, shared_cluster, general):
+def test_typed_records_take_the_fast_paths(connect, shared_cluster, slow_calls):
     seen = []
 
     def note(call):
@@ -269,8 +269,8 @@ def test_typed_records_take_the_short_ways(connect, shared_cluster, general):
         proxy = cluster.proxy(name, TypedShop, timeout=BOUND)
         assert [proxy.repeat(Point(1), 2) for _ in range(100)] == [[Point(1)] * 2] * 100
     assert seen == [(({"x": 1}, 2), {})] * 100
-    assert general["client", name] < 30
-    assert general["server", name] < 30
+    assert slow_calls["client", name] < 30
+    assert slow_calls["server", name] < 30
 
 
 def recorder(events, label):
@@ -351,35 +351,35 @@ def test_interceptors_cannot_tell_the_ways_apart(shared_cluster, monkeypatch, cl
     def intercept_with_middle(call):
         return middle(call)
 
-    def observe(*general_ends):
+    def observe(*slow_ends):
         nonlocal middle
-        events, usual_calls, call_usual = [], [], Dispatcher.call_usual
+        events, fast_calls, call_fast = [], [], Dispatcher.call_fast
         interceptors = [recorder(events, "outer"), intercept_with_middle, recorder(events, "inner")]
         with (
             monkeypatch.context() as patch,
             served(shared_cluster.address, cls, interceptors=interceptors, max_concurrency=1) as (name, _),
             pc.connect(shared_cluster.address, interceptors=[annotate]) as cluster,
         ):
-            without_short_way(patch, *general_ends)
-            patch.setattr(Dispatcher, "call_usual", lambda *args: usual_calls.append(None) or call_usual(*args))
+            without_fast_path(patch, *slow_ends)
+            patch.setattr(Dispatcher, "call_fast", lambda *args: fast_calls.append(None) or call_fast(*args))
             proxy = cluster.proxy(name, cls, timeout=BOUND)
             for middle, call in itertools.product(INTERCEPTORS, INTERCEPTED_CALLS):
                 events.append((middle, outcome(call, proxy, name)))
-            return events, counts_of(name), len(usual_calls)
+            return events, counts_of(name), len(fast_calls)
 
-    wanted_events, wanted_counts, usual_calls = observe("client", "server")
-    assert usual_calls == 0
+    wanted_events, wanted_counts, fast_calls = observe("client", "server")
+    assert fast_calls == 0
     order = [("outer", "add"), ("inner", "add"), ("inner", "commits"), ("outer", "commits")]
     assert [event[:2] for event in wanted_events[:4]] == order
 
-    events, counts, usual_calls = observe()
+    events, counts, fast_calls = observe()
     assert events == wanted_events
     assert counts == wanted_counts
-    # The first call of each connection takes the general way, and on a busy machine a probe may open another one.
-    assert usual_calls > (len(INTERCEPTORS) - 1) * len(INTERCEPTED_CALLS)
+    # The first call of each connection takes the slow path, and on a busy machine a probe may open another one.
+    assert fast_calls > (len(INTERCEPTORS) - 1) * len(INTERCEPTED_CALLS)
 
 
-def test_a_call_that_has_queued_takes_the_short_way(shared_cluster, general):
+def test_a_call_that_has_queued_takes_the_fast_path(shared_cluster, slow_calls):
     async def main():
         async with await pc.aio.connect(shared_cluster.address, max_connections=2) as cluster:
             proxy = cluster.proxy(name, timeout=BOUND)
@@ -387,7 +387,7 @@ def test_a_call_that_has_queued_takes_the_short_way(shared_cluster, general):
 
     with served(shared_cluster.address, Shop) as (name, _):
         assert asyncio.run(main()) == list(range(1, 101))
-    assert general["client", name] < 30
+    assert slow_calls["client", name] < 30
 
 
 def test_the_context_of_the_caller_travels(shared_cluster, monkeypatch):
@@ -425,7 +425,7 @@ def test_the_reply_to_a_cancelled_call_reaches_no_other(address):
         asyncio.run(main())
 
 
-def test_a_timeout_ends_a_call_that_took_the_short_way(connect, shared_cluster):
+def test_a_timeout_ends_a_call_that_took_the_fast_path(connect, shared_cluster):
     with served(shared_cluster.address, Shop) as (name, _), connect(shared_cluster.address) as cluster:
         assert cluster.proxy(name, timeout=BOUND).hold(False) is False
         with pytest.raises((pc.OutcomeUnknown, pc.NotExecuted), match="no reply within its timeout"):
@@ -449,9 +449,9 @@ def test_compression_and_the_limit_on_messages_hold(shared_cluster, monkeypatch)
             proxy.echo("x" * 10_000)
 
 
-def test_a_server_that_drains_takes_no_usual_call(shared_cluster, monkeypatch):
-    dispatchers, call_usual = [], Dispatcher.call_usual
-    monkeypatch.setattr(Dispatcher, "call_usual", lambda *args: dispatchers.append(args[0]) or call_usual(*args))
+def test_a_server_that_drains_takes_no_call_on_the_fast_path(shared_cluster, monkeypatch):
+    dispatchers, call_fast = [], Dispatcher.call_fast
+    monkeypatch.setattr(Dispatcher, "call_fast", lambda *args: dispatchers.append(args[0]) or call_fast(*args))
     with served(shared_cluster.address, Shop) as (name, _), pc.connect(shared_cluster.address) as cluster:
         proxy = cluster.proxy(name, timeout=BOUND)
         wait_until(lambda: proxy.add(1) and dispatchers)

@@ -1,10 +1,10 @@
-"""Turns the short way of an end off, so that tests can compare it with the general way."""
+"""Turns the fast path of an end off, so that tests can compare it with the slow path."""
 
 from pyro_cluster._client import _calling
 from pyro_cluster._server import _daemon
 
 
-def without_short_way(monkeypatch, *ends):
+def without_fast_path(monkeypatch, *ends):
     """``ends`` are "client" and "server". A server decides it for each new connection."""
 
     async def decline(*_):

@@ -1,4 +1,4 @@
-"""Answers the usual request: a small call of a method, from this package's client.
+"""The server's fast path, which answers a small call of a method, from this package's client.
 
 A small call has no hot spot, and its time depends on how much code it runs. So this does for that case what the
 dispatcher does for all, without asking what cannot apply. It leaves other requests untouched, and it has the dispatcher
@@ -15,7 +15,7 @@ from typing import Any
 from Pyro5.protocol import FLAGS_CORR_ID
 
 from .._client._call import IN_SERVED_CALL
-from .._codec import _usual
+from .._codec import _fast_messages
 from .._codec._encoding import ServerCodec
 from .._codec._values import SERPENT
 from .._codec._wire import Message
@@ -29,14 +29,14 @@ from ._stats import OK, SLOW, STATS
 
 
 def is_possible(dispatcher: Dispatcher, connection: Connection, max_request_bytes: int | None) -> bool:
-    """Report whether a client may send usual requests, and the limit on their size can refuse none."""
+    """Report whether a client may send fast-path requests, and the limit on their size can refuse none."""
     is_own_client = connection.is_ours and connection.packs and connection.credentials is None
     takes_any_size = max_request_bytes is None or max_request_bytes >= FIRST_READ
-    return is_own_client and takes_any_size and bool(dispatcher.usual_methods)
+    return is_own_client and takes_any_size and bool(dispatcher.fast_methods)
 
 
-class ShortWay:
-    """Answers the usual requests of one connection, in its thread."""
+class FastPath:
+    """Answers the fast-path requests of one connection, in its thread."""
 
     def __init__(self, dispatcher: Dispatcher, connection: Connection) -> None:
         self._dispatcher = dispatcher
@@ -44,8 +44,8 @@ class ShortWay:
         self._served_context = contextvars.Context()
         self._served_context.run(IN_SERVED_CALL.set, True)
 
-    def answer_until_unusual(self) -> None:
-        """Return when the next request is one for the general way. That finds it in the connection's buffer."""
+    def answer_while_eligible(self) -> None:
+        """Return when the next request is one for the slow path. That finds it in the connection's buffer."""
         connection = self._connection
         while not connection.unread:
             # The client is still busy with the last reply, so these preparations do not delay it.
@@ -59,14 +59,14 @@ class ShortWay:
                 connection.unread = received
 
     def _answer(self, received: bytes, call: CallInfo, correlation_id: uuid.UUID, context: contextvars.Context) -> bool:
-        """Answer the bytes if they are a usual request, and report whether they were."""
+        """Answer the bytes if they are a fast-path request, and report whether they were."""
         dispatcher, connection = self._dispatcher, self._connection
-        request = _usual.read_request(received, dispatcher.is_typed)
+        request = _fast_messages.read_request(received, dispatcher.is_typed)
         if request is None or dispatcher.activity.is_draining:
             return False
         sequence, correlation, milliseconds, call_id, may_hand_back, annotations, requested = request
         target, member, args, kwargs = requested
-        if member not in dispatcher.usual_methods or target != dispatcher.name:
+        if member not in dispatcher.fast_methods or target != dispatcher.name:
             return False
         if dispatcher.guard and not dispatcher.guard.allows(connection.identity, member):
             return False
@@ -87,9 +87,9 @@ class ShortWay:
         try:
             outcome = OK
             try:
-                result = context.run(dispatcher.call_usual, call, member, args, kwargs, connection)
+                result = context.run(dispatcher.call_fast, call, member, args, kwargs, connection)
                 has_changed_context = values["response_annotations"] or values["correlation_id"] is not correlation_id
-                reply = None if has_changed_context else _usual.write_reply(sequence, correlation, result)
+                reply = None if has_changed_context else _fast_messages.write_reply(sequence, correlation, result)
                 if reply is None:
                     reply = context.run(self._reply, received, context, member, result)
             except Exception as error:  # noqa: BLE001 - the caller gets it
