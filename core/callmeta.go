@@ -116,7 +116,7 @@ const annotationForwarded = "PCFW"
 func isUserAnnotation(id string) bool {
 	switch id {
 	case wire.AnnotationStream, wire.AnnotationContracts, wire.AnnotationNotExecuted, wire.AnnotationAbilities,
-		wire.AnnotationDrain, wire.AnnotationDeadline, wire.AnnotationHandBack,
+		wire.AnnotationDrain, wire.AnnotationDeadline, wire.AnnotationPushback,
 		callid.Annotation, annotationForwarded, annotationTraceParent, annotationTraceState:
 		return false
 	}

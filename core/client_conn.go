@@ -170,7 +170,7 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	contracts, c.native = m.Annotation(wire.AnnotationContracts)
 	if c.native {
 		c.members.declare(expose.ParseContracts(contracts))
-		c.members.handsBack = m.HasAnnotation(wire.AnnotationHandBack)
+		c.members.supportsPushback = m.HasAnnotation(wire.AnnotationPushback)
 		c.readCacheSession(m)
 	}
 	c.singleUse = c.proxy.opts.IsolateCalls && !m.HasAnnotation(wire.AnnotationNoSession)
@@ -284,7 +284,7 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 		o.Annotations = relay.EndToEnd(o.Annotations)
 	}
 	if o.WantsPushback {
-		o = c.askForHandBack(o, flags)
+		o = c.askForPushback(o, flags)
 	}
 	if c.cacheSlot.Call != 0 {
 		o = o.with(wire.AnnotationCallID, binary.BigEndian.AppendUint64(nil, c.cacheSlot.Call))
@@ -555,7 +555,7 @@ func (c *clientConn) exception(m wire.Message, s python.Serializer) error {
 	if e.Is(python.CommunicationError) || e.Is(python.SecurityError) {
 		c.broken = true // the server is about to close the connection
 	}
-	return markHandedBack(e, m)
+	return markPushback(e, m)
 }
 
 // exceptionIn returns the exception in a reply; an error if there is none.

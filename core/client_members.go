@@ -15,9 +15,9 @@ import (
 // members is a remote object's metadata, indexed for lookups.
 type members struct {
 	Metadata
-	methods     methodTable
-	hasTimeouts bool // some method's contract has a deadline
-	handsBack   bool // the server supports pushback
+	methods          methodTable
+	hasTimeouts      bool // some method's contract has a deadline
+	supportsPushback bool // the server supports pushback
 
 	agrees atomic.Pointer[members] // metadata that is known to have the same contracts, see Pinned.check
 }

@@ -316,5 +316,5 @@ func (m *muxConn) exception(reply wire.Message) error {
 	if e.NotExecuted && e.Is(python.ConnectionClosedError) {
 		m.retire() // the server shuts down
 	}
-	return markHandedBack(e, reply)
+	return markPushback(e, reply)
 }

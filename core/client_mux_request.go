@@ -43,7 +43,7 @@ func (r *request) prepare(ctx context.Context, c *clientConn, v *Invocation) (er
 	}
 	r.v, r.conn, r.meta = v, c, callMetaFrom(ctx)
 	if r.meta.WantsPushback {
-		r.meta = c.askForHandBack(r.meta, r.flags)
+		r.meta = c.askForPushback(r.meta, r.flags)
 	}
 	if deadline, ok := ctx.Deadline(); ok && !r.isOneway() {
 		r.timeoutMillis = max(time.Until(deadline).Milliseconds(), 1)

@@ -232,7 +232,7 @@ func (p *Proxy) observed(ctx context.Context, v *Invocation) error {
 	start := time.Now()
 	v.sent, v.received = 0, 0
 	err := p.send(ctx, v)
-	if isHandedBack(err) { // pushback: the call is retried at another server
+	if isPushedBack(err) { // pushback: the call is retried at another server
 		return err
 	}
 	p.observer(v.method).ObserveCall(Observation{Took: time.Since(start), Outcome: OutcomeOf(err), Sent: v.sent, Received: v.received})

@@ -22,38 +22,38 @@ import (
 // serverConn is the daemon's end of one connection.
 type serverConn struct {
 	*wire.Conn
-	daemon         *Daemon
-	raw            net.Conn // the socket beneath TLS; other goroutines use it, since the handshake may replace Socket
-	peer           net.Addr
-	ctx            context.Context      // parent of the calls' contexts
-	tls            *tls.ConnectionState // nil without TLS
-	principal      string               // see SetPrincipal
-	value          any                  // see SetConnValue
-	name           callerName           // see CallerName
-	session        session
-	quota          *quota.Conn                               // the client's limits; nil if the connection was not admitted
-	accepted       bool                                      // the handshake is done
-	native         bool                                      // the client claims to be a program of this project
-	handsBack      bool                                      // the handshake offered pushback to the client
-	backlog        *onewayBacklog                            // nil before the first oneway call; unused if multiplexed
-	forwardsOneway atomic.Bool                               // a oneway call has gone to forwarder
-	called         bool                                      // the client has made a call; unused if multiplexed
-	streams        streamOwner                               // owner of the streams that the client reads
-	wantsMux       bool                                      // the connection is multiplexed
-	failsOver      bool                                      // the client retries a refused call
-	wantsKeepalive bool                                      // the client accepts keepalive PINGs
-	packs          bool                                      // both ends have agreed on packed messages
-	offeredBy      string                                    // object named in CONNECT
-	offered        []string                                  // methods of offeredBy, indexed by their numbers in packed messages
-	cache          *replycache.Session                       // session in the reply cache, or nil
-	outcome        replycache.Outcome                        // Outcome hook of the object named in CONNECT
-	forwarder      Forwarder                                 // nil if the object is local
-	forwards       *Visitor                                  // the client, as forwarder sees it
-	undecided      *Visitor                                  // set while openForwarderLate may still open a forwarder
-	namedObject    atomic.Pointer[string]                    // the object named in CONNECT, for other goroutines; nil before that
-	dismissed      atomic.Bool                               // set by Daemon.DismissClients to drain this connection alone
-	checksHealth   atomic.Bool                               // the client is a monitor, see Proxy.CheckHealth
-	sendNotice     atomic.Pointer[func(notice []byte) error] // nil before the handshake, and unless multiplexed
+	daemon           *Daemon
+	raw              net.Conn // the socket beneath TLS; other goroutines use it, since the handshake may replace Socket
+	peer             net.Addr
+	ctx              context.Context      // parent of the calls' contexts
+	tls              *tls.ConnectionState // nil without TLS
+	principal        string               // see SetPrincipal
+	value            any                  // see SetConnValue
+	name             callerName           // see CallerName
+	session          session
+	quota            *quota.Conn                               // the client's limits; nil if the connection was not admitted
+	accepted         bool                                      // the handshake is done
+	native           bool                                      // the client claims to be a program of this project
+	supportsPushback bool                                      // the handshake offered pushback to the client
+	backlog          *onewayBacklog                            // nil before the first oneway call; unused if multiplexed
+	forwardsOneway   atomic.Bool                               // a oneway call has gone to forwarder
+	called           bool                                      // the client has made a call; unused if multiplexed
+	streams          streamOwner                               // owner of the streams that the client reads
+	wantsMux         bool                                      // the connection is multiplexed
+	failsOver        bool                                      // the client retries a refused call
+	wantsKeepalive   bool                                      // the client accepts keepalive PINGs
+	packs            bool                                      // both ends have agreed on packed messages
+	offeredBy        string                                    // object named in CONNECT
+	offered          []string                                  // methods of offeredBy, indexed by their numbers in packed messages
+	cache            *replycache.Session                       // session in the reply cache, or nil
+	outcome          replycache.Outcome                        // Outcome hook of the object named in CONNECT
+	forwarder        Forwarder                                 // nil if the object is local
+	forwards         *Visitor                                  // the client, as forwarder sees it
+	undecided        *Visitor                                  // set while openForwarderLate may still open a forwarder
+	namedObject      atomic.Pointer[string]                    // the object named in CONNECT, for other goroutines; nil before that
+	dismissed        atomic.Bool                               // set by Daemon.DismissClients to drain this connection alone
+	checksHealth     atomic.Bool                               // the client is a monitor, see Proxy.CheckHealth
+	sendNotice       atomic.Pointer[func(notice []byte) error] // nil before the handshake, and unless multiplexed
 }
 
 // TakeMemory implements [wire.Memory].

@@ -40,7 +40,7 @@ type servedCall struct {
 	handshake   bool               // the context is that of ValidateHandshake
 	async       bool               // the call runs while the connection reads on
 	oneway      bool               // the call has no reply, so it runs even while the daemon drains
-	mayHandBack bool               // the client prefers pushback to queueing
+	mayPushBack bool               // the client prefers pushback to queueing
 	abandoned   atomic.Bool        // watchCaller has seen the caller give up
 	cancel      context.CancelFunc // cancels Context; set by watchCaller or beginStream, otherwise nil
 	deadline    time.Time          // the caller's deadline, or zero

@@ -373,8 +373,8 @@ func (dp *dispatcher) forward(m wire.Message) (goesOn bool) {
 		call.observation.ends(CallNotExecuted)
 		return dp.conn.loseForwarded(call)
 	}
-	if m.HasAnnotation(callid.Annotation) || m.HasAnnotation(wire.AnnotationHandBack) {
-		m.Annotations = relay.Without(m.Annotations, callid.Annotation, wire.AnnotationHandBack)
+	if m.HasAnnotation(callid.Annotation) || m.HasAnnotation(wire.AnnotationPushback) {
+		m.Annotations = relay.Without(m.Annotations, callid.Annotation, wire.AnnotationPushback)
 	}
 	request, err := relay.Read(m, s, call.deadline)
 	if err != nil {

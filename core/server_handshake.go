@@ -196,9 +196,9 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 	}
 	// A router gets no pushback.  It copies multiplexed calls unchanged, so they may carry its
 	// client's request for pushback, which must be ignored here.
-	c.handsBack = o.handsBack() && !m.HasAnnotation(annotationForwarded)
-	if c.handsBack {
-		a[wire.AnnotationHandBack] = []byte{}
+	c.supportsPushback = o.supportsPushback() && !m.HasAnnotation(annotationForwarded)
+	if c.supportsPushback {
+		a[wire.AnnotationPushback] = []byte{}
 	}
 	if c.offersCancellation() {
 		a[wire.AnnotationCancel] = []byte{}

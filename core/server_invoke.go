@@ -29,7 +29,7 @@ func (dp *dispatcher) newCall(ctx context.Context, m wire.Message, s python.Seri
 		call.info.CorrelationID = wire.NewCorrelationID()
 	}
 	call.setAnnotations(m.AnnotationMap())
-	call.takeHandBack(m.Flags)
+	call.takePushback(m.Flags)
 	call.setDeadline(&m)
 	return call
 }
@@ -106,7 +106,7 @@ func (dp *dispatcher) invoke(call *servedCall, m wire.Message, s python.Serializ
 	attribute := o.attributeLock(r.Method, m.Flags)
 	if err := o.enter(call, attribute); err != nil {
 		if busy, ok := err.(*callmeta.PushbackError); ok {
-			return dp.replyHandedBack(call, m, s, busy)
+			return dp.replyWithPushback(call, m, s, busy)
 		}
 		return dp.replyError(call, m, s, err, notExecuted)
 	}

@@ -116,7 +116,7 @@ func (s *serialLock) enter(call *servedCall) error {
 
 // admit queues the call.  Its error means that the call is shed, or answered with pushback.
 func (s *serialLock) admit(call *servedCall) (*admission.Ticket, error) {
-	if call.mayHandBack {
+	if call.mayPushBack {
 		ticket, wait := s.turns.AdmitIfIdle(call.info.Method, call.deadline)
 		if ticket == nil {
 			return nil, &callmeta.PushbackError{Err: errBusy, Wait: wait, Step: s.turns.Step(call.info.Method)}

@@ -85,7 +85,7 @@ func (h *race) send(b *backup) (err error) {
 	}
 	b.sent = true
 	// A hedge that has to queue would only take the turn of another call.
-	b.req.mayHandBack = b.isHedge && b.by.offersHandBack() && h.p.isMovable(&b.req)
+	b.req.mayPushBack = b.isHedge && b.by.offersPushback() && h.p.isMovable(&b.req)
 	ctx := h.ctx
 	if core.WantsReplyAnnotations(ctx) {
 		ctx = core.WithReplyAnnotations(ctx, &b.reply)

@@ -72,7 +72,7 @@ type class struct {
 // TransportError may wrap an exception of a name server, and a LocalError may wrap what looks like
 // an exception, but the method raised neither.
 func classify(err error) class {
-	if _, ok := handedBack(err); ok { // pushback is retryable, whatever exception it carries
+	if _, ok := pushedBack(err); ok { // pushback is retryable, whatever exception it carries
 		return class{outcome: core.CallNotExecuted, retryable: true}
 	}
 	switch e := outermost(err).(type) {

@@ -212,7 +212,7 @@ func (c *call) decide(h *race, err error) error {
 	<-h.supervised
 	var winner *backup
 	for _, b := range h.ended {
-		told, isBusy := handedBack(b.err)
+		told, isBusy := pushedBack(b.err)
 		switch {
 		case isBusy:
 			c.p.budget.refund(1)

@@ -24,7 +24,7 @@ type request struct {
 	attempt  Attempt          // set in a doAttempt request
 
 	intercepted bool // the call is already inside Options.Intercept
-	mayHandBack bool // the current attempt asks a busy member for pushback
+	mayPushBack bool // the current attempt asks a busy member for pushback
 
 	receipt   *Receipt        // nil if nobody wants one
 	session   *session        // set in a forward request
@@ -46,7 +46,7 @@ const (
 
 // send makes one attempt.  pin is nil for doAttempt.
 func (r *request) send(ctx context.Context, to *replica, pin pinned) (err error) {
-	if r.mayHandBack {
+	if r.mayPushBack {
 		ctx = callmeta.WithPushback(ctx)
 	}
 	switch e := to.endpoint; r.kind {

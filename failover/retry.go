@@ -188,7 +188,7 @@ func (c *call) pick(v *view, now int64) *replica {
 		}
 	}
 	if len(c.search.busy) > 0 {
-		if r := c.pickAfterHandBack(v, now); r != nil {
+		if r := c.pickAfterPushback(v, now); r != nil {
 			return r
 		}
 	}
@@ -251,7 +251,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		r, start, c.other = c.other, c.sent, nil
 	}
 	c.note(r, start, err)
-	if told, ok := handedBack(err); ok {
+	if told, ok := pushedBack(err); ok {
 		c.noteBusy(busyMember{r, told, queuedBefore})
 		c.search.continues, c.last = true, err
 		return false, nil
@@ -408,7 +408,7 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 	}
 	contract := c.p.contract(&c.req, pin)
 	c.oneway = c.isOneway(pin)
-	c.req.mayHandBack = c.asksForHandBack(r)
+	c.req.mayPushBack = c.asksForPushback(r)
 	c.within(contract.Deadline())
 	if c.oneway && contract.Repeat() == expose.Numbered {
 		// A oneway call gets no idempotency key.  The key would expire with the next call, perhaps

@@ -90,7 +90,7 @@ const (
 	AnnotationNoSession   = "PCNS"
 	AnnotationCancel      = "PCCN"
 	AnnotationHealthCheck = "PCHC"
-	AnnotationHandBack    = "PCHB"
+	AnnotationPushback    = "PCHB"
 )
 
 // MaxSendBytes bounds what is sent: Pyro5 refuses more than 1 GiB when nobody changed its

@@ -17,7 +17,7 @@ from .._errors import NotExecuted, OutcomeUnknown
 from ._attempt import Attempt
 from ._keys import Key
 from ._member import Member
-from ._outcome import HandedBack
+from ._outcome import Pushback
 from ._session import Session
 
 GET_ATTRIBUTE = "__getattr__"
@@ -94,8 +94,8 @@ class Call:
     """How often all members have failed."""
     errors: Mapping[str, BaseException] = _EMPTY
     """The last one of each member, by location."""
-    waits: Mapping[Member, HandedBack] = _EMPTY
-    """The members that have handed the call back, with their forecasts."""
+    waits: Mapping[Member, Pushback] = _EMPTY
+    """The members that have pushed back, with their forecasts."""
     queues_at: Member | None = None
     """The one of them that it has chosen."""
 

@@ -41,7 +41,7 @@ class Metadata:
         """The size of the largest request that the server takes. Only servers in Go have one."""
         self.heeds_deadlines = bool(self.max_request) or _annotations.DEADLINE in annotations
         self.takes_call_ids = _annotations.CALL_ID in annotations
-        self.hands_back = _annotations.HAND_BACK in annotations
+        self.offers_pushback = _annotations.PUSHBACK in annotations
         self.is_own_server = self.sessionless
         """Whether it is a server of this project, or a replicated object. A router may lead to a stock server."""
         self.is_package = self.sessionless and not self.max_request

@@ -90,8 +90,8 @@ def _request(
     if route.contract:
         call.id = fresh_id()
         annotations = _fast_messages.CALL_ID + call.id
-    if hand_back := route.hands_back and group.has_alternative_to(member):
-        annotations += _fast_messages.HAND_BACK
+    if may_push_back := route.offers_pushback and group.has_alternative_to(member):
+        annotations += _fast_messages.PUSHBACK
     request = not call.annotations and _fast_messages.write_request(
         (member.object_id, call.method.request, call.args, call.kwargs),
         connection.next_sequence(),
@@ -99,4 +99,4 @@ def _request(
         call.correlation_id,
         annotations,
     )
-    return request or route.request(call, connection, call.deadline, hand_back)
+    return request or route.request(call, connection, call.deadline, may_push_back)

@@ -18,7 +18,7 @@ class Outcome(enum.Enum):
     RAISED = "the method has raised the value"
     ITERATOR = "the method has returned an iterator"
 
-    HANDED_BACK = "it did not run, since no worker is free; it may queue here if no other member has one"
+    PUSHED_BACK = "it did not run, since no worker is free; it may queue here if no other member has one"
     BUSY = "it did not run, since the server cannot take it now"
     UNAVAILABLE = "it did not run, since the server cannot serve now"
     REJECTED = "it did not run, and no other member would take it either"
@@ -46,8 +46,8 @@ def classify(flags: int, annotations: Container[str], value: object) -> Outcome:
     did_not_run = _annotations.NOT_EXECUTED in annotations or _is_unknown_object(value)
     if not did_not_run:
         return Outcome.UNKNOWN if is_cut_off else Outcome.RAISED
-    if _annotations.HAND_BACK in annotations:
-        return Outcome.HANDED_BACK
+    if _annotations.PUSHBACK in annotations:
+        return Outcome.PUSHED_BACK
     if is_cut_off:
         return Outcome.UNAVAILABLE
     return Outcome.BUSY if isinstance(value, errors.DaemonError | TimeoutError) else Outcome.REJECTED
@@ -68,7 +68,7 @@ class Failed(Exception):
         self.error, self.may_have_run, self.repeatable = error, may_have_run, repeatable
 
 
-class HandedBack(Exception):
+class Pushback(Exception):
     """The member has no free worker. That is no failure."""
 
     def __init__(self, annotation: bytes) -> None:

@@ -1,4 +1,4 @@
-"""What becomes of a call whose first attempt has failed, was handed back, or takes long."""
+"""What becomes of a call whose first attempt has failed, got pushback, or takes long."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ import struct
 import time
 
 from .._codec import _annotations
-from .._codec._fast_messages import CALL_ID, HAND_BACK
+from .._codec._fast_messages import CALL_ID, PUSHBACK
 from .._codec._wire import encode_annotations
 from .._contract import Contract
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
@@ -43,8 +43,8 @@ class Route:
         "_takes_ids",
         "allows_fast_path",
         "contract",
-        "hands_back",
         "is_numbered",
+        "offers_pushback",
         "oneway",
         "repeatable",
         "time_limit",
@@ -57,7 +57,7 @@ class Route:
         self.is_numbered = contract is Contract.NUMBERED and not self.oneway
         """Whether a call gets an idempotency key."""
         self.repeatable = self.is_numbered or contract in (Contract.IDEMPOTENT, Contract.READ_ONLY)
-        self.hands_back = metadata.hands_back and not self.oneway and not self.is_numbered
+        self.offers_pushback = metadata.offers_pushback and not self.oneway and not self.is_numbered
         self.time_limit = metadata.time_limits.get(method.name)
         needs_more = self.oneway or self.is_numbered or self.time_limit is not None or method.request == DESCRIBE
         self.allows_fast_path = connection.has_fast_path and not needs_more
@@ -66,7 +66,7 @@ class Route:
         self._heeds_deadlines = metadata.heeds_deadlines and not self.oneway
         self._takes_ids = metadata.takes_call_ids
 
-    def request(self, call: Call, connection: Connection, limit: float, hand_back: bool = False) -> bytes:
+    def request(self, call: Call, connection: Connection, limit: float, may_push_back: bool = False) -> bytes:
         """Return the message for one attempt, which ends at ``limit``. An exception leaves the connection usable."""
         codec, encoded = connection.codec, call.encoded
         if encoded is None or encoded[:2] != (codec.kind, self._object_id):
@@ -90,6 +90,6 @@ class Route:
             annotations += _DEADLINE.pack(_DEADLINE_NAME, 4, milliseconds)
         if call.id and self._takes_ids:
             annotations += CALL_ID + call.id
-        if hand_back:
-            annotations += HAND_BACK
+        if may_push_back:
+            annotations += PUSHBACK
         return connection.request(payload, self.oneway, annotations, call.correlation_id)

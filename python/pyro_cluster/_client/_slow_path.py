@@ -26,7 +26,7 @@ from ._connection import Connection, Metadata
 from ._group import Group
 from ._iterator import AsyncRemoteIterator
 from ._member import TRANSPORT_ERRORS, Member
-from ._outcome import RAISED, RETURNED, Failed, HandedBack, Outcome, classify
+from ._outcome import RAISED, RETURNED, Failed, Outcome, Pushback, classify
 from ._retries import Retries
 from ._route import Route, contract_for, is_offered
 from ._tracer import Ending
@@ -59,9 +59,9 @@ class SlowPath:
             except Failed as failed:
                 assert member is not None
                 await self._begin_retries().note_failure(member, ended, failed)
-            except HandedBack as handed_back:
+            except Pushback as pushed_back:
                 assert member is not None
-                call.waits = {**call.waits, member: handed_back.with_traceback(None)}
+                call.waits = {**call.waits, member: pushed_back.with_traceback(None)}
             except NotUnpacked as refusal:
                 if not call.may_pack:
                     raise refusal.error from None
@@ -195,11 +195,11 @@ class SlowPath:
         if call.attempt_timeout is not None:
             limit = min(limit, now + call.wait + call.attempt_timeout * call.timeout_factor)
 
-        # Each member is asked once to hand the call back if it is busy, the last one too.
-        may_ask = route.hands_back and not connection.pinned and member not in call.waits
-        hand_back = may_ask and self._group.has_alternative_to(member)
+        # Each member is asked once to push back if it is busy, the last one too.
+        may_ask = route.offers_pushback and not connection.pinned and member not in call.waits
+        may_push_back = may_ask and self._group.has_alternative_to(member)
         try:
-            return route.request(call, connection, limit, hand_back), limit
+            return route.request(call, connection, limit, may_push_back), limit
         except errors.ProtocolError as error:
             self._reject(member, error)
 
@@ -221,7 +221,7 @@ class SlowPath:
             result = self._conclude(attempt)
             ending = "ok"
             return result
-        except HandedBack:
+        except Pushback:
             ending = "handed back"
             raise
         finally:
@@ -297,9 +297,9 @@ class SlowPath:
     def _fail(self, attempt: Attempt, outcome: Outcome, error: Exception) -> NoReturn:
         """End an attempt whose reply is no answer of the method."""
         match outcome:
-            case Outcome.HANDED_BACK:
+            case Outcome.PUSHED_BACK:
                 attempt.member.readmit()
-                raise HandedBack(attempt.reply.annotations[_annotations.HAND_BACK])
+                raise Pushback(attempt.reply.annotations[_annotations.PUSHBACK])
             case Outcome.BUSY | Outcome.UNAVAILABLE:
                 raise Failed(error)
             case Outcome.UNKNOWN:

@@ -2,7 +2,7 @@
 
 They are no format of their own, but the commonest of the messages that _wire.py and _encoding.py make. Such a message
 is packed and small, has arrived in one piece, and has no flag but that for a correlation id. The annotations of a
-fast-path request are its deadline, and then perhaps CALL_ID and HAND_BACK, in that order.
+fast-path request are its deadline, and then perhaps CALL_ID and PUSHBACK, in that order.
 A server also reads a request in which end-to-end annotations, such as those of a trace, precede them.
 The fingerprints of typed records may precede them too, and are the one annotation that a reply may have.
 
@@ -25,7 +25,7 @@ from ._wire import HEADER_SIZE, MAGIC, MIN_COMPRESSED, PREFIX
 
 _Call: TypeAlias = tuple[str, str, tuple[Any, ...], dict[str, Any]]
 Request: TypeAlias = tuple[int, bytes, int, bytes, bool, dict[str, Any], _Call]
-"""The sequence number, the correlation id, the milliseconds, the call id, whether it may be handed back, the end-to-end
+"""The sequence number, the correlation id, the milliseconds, the call id, whether it may get pushback, the end-to-end
 annotations, and the call.
 
 Either id may be empty.
@@ -39,7 +39,7 @@ _DEADLINE_SIZE = len(_DEADLINE) + 4
 CALL_ID = _ANNOTATION.pack(_annotations.CALL_ID.encode(), 16)
 """What precedes the id itself."""
 _CALL_ID_SIZE = len(CALL_ID) + 16
-HAND_BACK = _ANNOTATION.pack(_annotations.HAND_BACK.encode(), 0)
+PUSHBACK = _ANNOTATION.pack(_annotations.PUSHBACK.encode(), 0)
 
 # The fields that never differ are joined, so that each run of them is written and compared at once. A message begins
 # with the prefix, its kind, the serializer and the flags. Then come the sequence number, the sizes of the payload and
@@ -106,14 +106,14 @@ def read_request(received: bytes, typed: bool = False) -> Request | None:
                 return None
             milliseconds = int.from_bytes(received[at - 4 : at], "big")
             fingerprints = end_to_end.pop(_annotations.FINGERPRINTS, None)
-        call_id, may_hand_back = (b"", False) if at == end else _read_annotations(received[at:end])
+        call_id, may_push_back = (b"", False) if at == end else _read_annotations(received[at:end])
 
         if fingerprints and typed:
             target, method, args, kwargs = _packed.unpack_typed_call(payload, bytes(fingerprints))
             call = target, method, tuple(args), kwargs
         else:
             call = _packed.unpack_call(payload)
-        return sequence, correlation, milliseconds, call_id, may_hand_back, end_to_end, call
+        return sequence, correlation, milliseconds, call_id, may_push_back, end_to_end, call
     except Exception:  # noqa: BLE001 - the slow path reports it
         return None
 
@@ -134,11 +134,11 @@ def _read_before_deadline(received: bytes) -> tuple[dict[str, memoryview], int]:
 
 def _read_annotations(rest: bytes) -> tuple[bytes, bool]:
     """Read those that follow the deadline. Raises ValueError."""
-    if rest == HAND_BACK:
+    if rest == PUSHBACK:
         return b"", True
     call_id, after_id = rest[len(CALL_ID) : _CALL_ID_SIZE], rest[_CALL_ID_SIZE:]
     has_call_id = len(rest) >= _CALL_ID_SIZE and rest.startswith(CALL_ID)
-    if not has_call_id or after_id not in (b"", HAND_BACK):
+    if not has_call_id or after_id not in (b"", PUSHBACK):
         raise ValueError("the annotations are unusual")
     return call_id, bool(after_id)
 

@@ -40,7 +40,7 @@ class ShuttingDown(Overloaded):
         super().__init__("the server is shutting down, and did not run the call")
 
 
-class HandedBack(Overloaded):
+class Pushback(Overloaded):
     """No worker is free, and the client has asked to try other members first."""
 
     def __init__(self, wait: float, step: float) -> None:
@@ -169,13 +169,13 @@ class Capacity:
         backlog = [(count, self._admission.estimate(method, now)) for method, count in queued.items()]
         running = [(now - began, self._admission.estimate(each._member, now)) for each, began in self._running.items()]
 
-        if call._may_hand_back:
+        if call._may_push_back:
             wait = _probable_wait(running, backlog, self.limit)
             # The calls in the queue have searched the group in vain. If all of them are known to be quick, further
             # searches would take more of the members' time than the calls do.
             is_saturated = len(self._queue) >= self.limit and all(estimate.mean for _, estimate in backlog + running)
             if not (is_saturated and wait < min(_SHORT_WAIT, margin_of(budget))):
-                raise HandedBack(wait, self._admission.estimate(call._member, now).mean / self.limit)
+                raise Pushback(wait, self._admission.estimate(call._member, now).mean / self.limit)
 
         # A refusal at once leaves the client time for another member. It must be sure, so it assumes the best.
         own = Estimate(mean=self._admission.estimate(call._member, now).shortest)

@@ -45,7 +45,7 @@ class CallInfo:
         "_has_ended",
         "_id",
         "_identity",
-        "_may_hand_back",
+        "_may_push_back",
         "_member",
         "_notes",
         "_permitted",
@@ -61,7 +61,7 @@ class CallInfo:
         self.caller, self._identity = identity.name, identity
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
         self._member: str | None = UNKNOWN  # under which it is counted
-        self._permitted = self._reads = self._may_hand_back = self._has_ended = False
+        self._permitted = self._reads = self._may_push_back = self._has_ended = False
         self._events: CallEvents | None = None  # set when a replicated object runs the call
         self._notes: Notes | None = None  # what the request has said beside the plain data of its arguments
 

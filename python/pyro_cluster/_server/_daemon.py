@@ -273,7 +273,7 @@ class Daemon:
             if self._deadlines:
                 annotations[_annotations.DEADLINE] = b""
             if self._dispatcher.capacity.limit is not None:
-                annotations[_annotations.HAND_BACK] = b""
+                annotations[_annotations.PUSHBACK] = b""
             if self._dispatcher.cancels_abandoned:
                 annotations[_annotations.CANCEL] = b""
         connection.send(reply_to(request, payload, annotations, kind=protocol.MSG_CONNECTOK))

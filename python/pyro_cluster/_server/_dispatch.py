@@ -24,11 +24,11 @@ from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
 from .._tally import class_name
 from ._abandonment import Watch
 from ._caller import ONEWAY_CALLER, Caller
-from ._capacity import Capacity, HandedBack, Overloaded
+from ._capacity import Capacity, Overloaded, Pushback
 from ._connection import Connection, reply_to
 from ._context import CURRENT, CallInfo
 from ._expose import Interface, Operation, Surround
-from ._failures import failure, from_the_method, hand_back, not_admitted, refusal, serializer_of, with_traceback
+from ._failures import failure, from_the_method, not_admitted, push_back, refusal, serializer_of, with_traceback
 from ._guard import Guard
 from ._iterators import Iterators
 from ._request import enter
@@ -203,9 +203,9 @@ class Dispatcher:
         self, connection: Connection, request: Any, call: CallInfo, error: Exception
     ) -> tuple[str, bytes]:
         """Return the outcome and the reply for the exception that is being handled."""
-        if isinstance(error, HandedBack):
+        if isinstance(error, Pushback):
             call._member = None  # it is no refusal, and is counted where it ends
-            return NOT_EXECUTED, hand_back(request, error)
+            return NOT_EXECUTED, push_back(request, error)
         if isinstance(error, Overloaded):
             return NOT_EXECUTED, refusal(request, not_admitted(error))
         # A client that is late in noticing its own timeout must not take this for the method's answer.

@@ -10,7 +10,7 @@ from typing import Any
 from Pyro5 import config, errors, protocol, serializers
 
 from .._codec import _annotations, _codes, _remote_exceptions
-from ._capacity import HandedBack, Overloaded, ShuttingDown, Stalled
+from ._capacity import Overloaded, Pushback, ShuttingDown, Stalled
 from ._connection import reply_to
 
 
@@ -25,9 +25,9 @@ def refusal(request: Any, error: Exception) -> bytes:
     return failure(request, error, {_annotations.NOT_EXECUTED: b""})
 
 
-def hand_back(request: Any, reason: HandedBack) -> bytes:
+def push_back(request: Any, reason: Pushback) -> bytes:
     forecast = _milliseconds(reason.wait) + _milliseconds(reason.step)
-    return failure(request, not_admitted(reason), {_annotations.NOT_EXECUTED: b"", _annotations.HAND_BACK: forecast})
+    return failure(request, not_admitted(reason), {_annotations.NOT_EXECUTED: b"", _annotations.PUSHBACK: forecast})
 
 
 def _milliseconds(seconds: float) -> bytes:

@@ -64,7 +64,7 @@ class FastPath:
         request = _fast_messages.read_request(received, dispatcher.is_typed)
         if request is None or dispatcher.activity.is_draining:
             return False
-        sequence, correlation, milliseconds, call_id, may_hand_back, annotations, requested = request
+        sequence, correlation, milliseconds, call_id, may_push_back, annotations, requested = request
         target, member, args, kwargs = requested
         if member not in dispatcher.fast_methods or target != dispatcher.name:
             return False
@@ -78,7 +78,7 @@ class FastPath:
         values = describe(connection, sequence, flags, SERPENT, correlation_id, annotations)
         call._began = began = time.monotonic()
         call._deadline = deadline = began + milliseconds / 1000
-        call._member, call._permitted, call._may_hand_back = member, True, may_hand_back
+        call._member, call._permitted, call._may_push_back = member, True, may_push_back
         if call_id:
             call._id = call_id
 

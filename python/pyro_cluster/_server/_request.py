@@ -68,11 +68,11 @@ def _client_of_leader(annotations: dict[str, bytes]) -> Identity:
 def _take_annotations(call: CallInfo, annotations: dict[str, bytes], is_ours: bool) -> None:
     """A stock proxy may only be sending on what its own caller has sent, so its annotations are ignored."""
     call_id = annotations.pop(_annotations.CALL_ID, b"")
-    may_hand_back = annotations.pop(_annotations.HAND_BACK, None) is not None
+    may_push_back = annotations.pop(_annotations.PUSHBACK, None) is not None
     annotations.pop(_annotations.IDEMPOTENCY_KEY, None)
     annotations.pop(_annotations.REPLY_CACHE_ID, None)
     if is_ours:
-        call._may_hand_back = may_hand_back
+        call._may_push_back = may_push_back
         if len(call_id) == 16:
             call._id = bytes(call_id)
     else:

@@ -39,7 +39,7 @@ def unknown_object(frames):
         (RAISED, [], unknown_object(frames=1), Outcome.BUSY),
         (RAISED, ["PCNX"], TimeoutError(), Outcome.BUSY),
         (RAISED, ["PCNX"], errors.DaemonError(), Outcome.BUSY),
-        (RAISED, ["PCNX", "PCHB"], TimeoutError(), Outcome.HANDED_BACK),
+        (RAISED, ["PCNX", "PCHB"], TimeoutError(), Outcome.PUSHED_BACK),
         (RAISED, ["PCNX"], errors.ConnectionClosedError(), Outcome.UNAVAILABLE),
         (RAISED, ["PCNX", "PCDL"], TimeoutError(), Outcome.UNAVAILABLE),
         (RAISED, ["PCNX"], TypeError(), Outcome.REJECTED),
@@ -121,7 +121,7 @@ def test_class_of_the_client_counts_at_a_stock_server(cluster, announced):
     assert payments.runs == 2
 
 
-def test_handing_back_is_no_refusal_and_stock_clients_queue(cluster, shared_cluster, request):
+def test_pushback_is_no_refusal_and_stock_clients_queue(cluster, shared_cluster, request):
     name, busy, idle = f"busy-{request.node.callspec.id}", Thing(), Thing()
     options = {"cluster": shared_cluster.address, "drain_timeout": 0, "max_concurrency": 1}
     with pc.Server(name, busy, **options) as first, pc.Server(name, idle, **options), ThreadPoolExecutor(2) as pool:

@@ -23,9 +23,9 @@ IDS = st.binary(min_size=16, max_size=16)
 def requests(draw):
     """A request as the fast path writes it, and as the slow path does."""
     call, sequence, milliseconds = draw(CALLS), draw(SEQUENCES), draw(st.integers(1, 2**32 - 1))
-    correlation_id, call_id, hand_back = draw(st.none() | st.uuids()), draw(st.none() | IDS), draw(st.booleans())
+    correlation_id, call_id, may_push_back = draw(st.none() | st.uuids()), draw(st.none() | IDS), draw(st.booleans())
     further = ({_annotations.CALL_ID: call_id} if call_id else {}) | (
-        {_annotations.HAND_BACK: b""} if hand_back else {}
+        {_annotations.PUSHBACK: b""} if may_push_back else {}
     )
     fast = _fast_messages.write_request(call, sequence, milliseconds, correlation_id, encode_annotations(further))
 
@@ -83,7 +83,7 @@ def test_a_reply_is_left_alone_or_read_as_the_slow_path_would(received):
 
 def test_no_byte_is_overlooked():
     request = _fast_messages.write_request(
-        ("shop", "add", (1,), {}), 1, 500, None, _fast_messages.CALL_ID + bytes(16) + _fast_messages.HAND_BACK
+        ("shop", "add", (1,), {}), 1, 500, None, _fast_messages.CALL_ID + bytes(16) + _fast_messages.PUSHBACK
     )
     for received in with_each_byte_changed(request):
         check_request(received)
@@ -92,7 +92,7 @@ def test_no_byte_is_overlooked():
 
 
 def annotated_request(annotations):
-    own = {_annotations.DEADLINE: struct.pack("!I", 500), _annotations.HAND_BACK: b""}
+    own = {_annotations.DEADLINE: struct.pack("!I", 500), _annotations.PUSHBACK: b""}
     payload = _packed.pack_simple(("shop", "add", (1,), {}))
     return encode(protocol.MSG_INVOKE, 0, 1, SERPENT, payload, encode_annotations(annotations | own))
 
@@ -139,7 +139,7 @@ def check_request(received):
         message.corr_id if message.flags else b"",
         int.from_bytes(annotations.pop(_annotations.DEADLINE), "big"),
         annotations.pop(_annotations.CALL_ID, b""),
-        annotations.pop(_annotations.HAND_BACK, None) is not None,
+        annotations.pop(_annotations.PUSHBACK, None) is not None,
         annotations,
         (target, method, tuple(args), kwargs),
     )

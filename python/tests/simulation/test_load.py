@@ -176,12 +176,12 @@ def test_call_waits_for_the_only_member_that_has_its_method(world, seed, delay):
 
 @SEEDS
 def test_saturated_group_with_a_quick_method_hands_few_calls_back(world, seed, monkeypatch):
-    handed_back, original = [], _dispatch.hand_back
-    monkeypatch.setattr(_dispatch, "hand_back", lambda *args: handed_back.append(1) or original(*args))
+    pushed_back, original = [], _dispatch.push_back
+    monkeypatch.setattr(_dispatch, "push_back", lambda *args: pushed_back.append(1) or original(*args))
     it = world(members=3, max_concurrency=1)
     calls = it.run([Call(it.rng.randrange(20), at, 0.001, 10) for at in arrivals(it.rng, 3600, 0, 0.15)])
     assert not failed(calls)
-    assert len(handed_back) < 1.5 * len(calls)  # asking each member would be three times
+    assert len(pushed_back) < 1.5 * len(calls)  # asking each member would be three times
 
 
 @SEEDS

@@ -88,7 +88,7 @@ func TestCallFindsIdleMember(t *testing.T) {
 					const calls = 20
 					events := newRecorder()
 					for _, p := range g.clients(calls, Options{CallTimeout: 7 * time.Second, Observer: events, Proxy: core.ProxyOptions{Plain: plain}}) {
-						p.budget.calls.Store(-1000) // handing back needs no token
+						p.budget.calls.Store(-1000) // pushback needs no token
 						began := time.Now()
 						g.must(p.Call(t.Context(), "solve", nil, 4000))
 						if took := time.Since(began); took > 4100*time.Millisecond {
@@ -196,7 +196,7 @@ func TestQueuedCallsLeaveMemberBeforeItsShutdownEnds(t *testing.T) {
 	})
 }
 
-func TestCallsThatAreNotHandedBack(t *testing.T) {
+func TestCallsWithoutPushback(t *testing.T) {
 	t.Parallel()
 	solve := func(ctx context.Context, p *Proxy) error { return p.Call(ctx, "solve", nil, 0) }
 	for name, tt := range map[string]struct {
@@ -251,7 +251,7 @@ func TestBusyZoneKeepsItsCalls(t *testing.T) {
 	})
 }
 
-func TestRouterDoesNotForwardHandBack(t *testing.T) {
+func TestRouterDoesNotForwardPushback(t *testing.T) {
 	t.Parallel()
 	for _, plain := range []bool{false, true} {
 		t.Run(fmt.Sprint(plain), func(t *testing.T) {

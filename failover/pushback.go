@@ -11,7 +11,7 @@ import (
 
 // A proxy knows only its own calls, so it may pick a member that is busy with other clients while
 // another member is idle.  A member that limits its concurrent calls therefore offers pushback: with
-// no free worker, it rejects the call at once ("hands it back") and estimates the wait.  The proxy
+// no free worker, it rejects the call at once and estimates the wait.  The proxy
 // asks each member at most once.  If all are busy, the call queues at the member with the shortest
 // estimate.
 //
@@ -37,13 +37,13 @@ type busyMember struct {
 	queuedBefore int64                   // replica.queued when the call was sent
 }
 
-// handedBack reports whether err is a pushback, and returns the member's estimate of the wait.
-func handedBack(err error) (*callmeta.PushbackError, bool) {
+// pushedBack reports whether err is a pushback, and returns the member's estimate of the wait.
+func pushedBack(err error) (*callmeta.PushbackError, bool) {
 	return errors.AsType[*callmeta.PushbackError](err)
 }
 
-// offersHandBack reports whether the member offered pushback when it was last connected.
-func (r *replica) offersHandBack() bool {
+// offersPushback reports whether the member offered pushback when it was last connected.
+func (r *replica) offersPushback() bool {
 	e, ok := r.endpoint.(coreEndpoint)
 	return ok && e.OffersPushback()
 }
@@ -58,9 +58,9 @@ func (p *Proxy) isMovable(req *request) bool {
 	return false
 }
 
-// asksForHandBack reports whether the call should ask r for pushback instead of queueing there.
-func (c *call) asksForHandBack(r *replica) bool {
-	if !r.offersHandBack() || c.search.over || !c.p.isMovable(&c.req) {
+// asksForPushback reports whether the call should ask r for pushback instead of queueing there.
+func (c *call) asksForPushback(r *replica) bool {
+	if !r.offersPushback() || c.search.over || !c.p.isMovable(&c.req) {
 		return false
 	}
 	if len(c.search.busy) > 0 { // even the last member is asked, since its wait may be the longest
@@ -107,9 +107,9 @@ func (c *call) asked() []*replica {
 	return asked
 }
 
-// pickAfterHandBack chooses the next member to try after pushback.  If all are busy, it chooses the
+// pickAfterPushback chooses the next member to try after pushback.  If all are busy, it chooses the
 // member at which to queue.  It returns nil if no busy member is usable any more.
-func (c *call) pickAfterHandBack(v *view, now int64) *replica {
+func (c *call) pickAfterPushback(v *view, now int64) *replica {
 	if !c.search.over {
 		next := c.p.pick(v, c.asked(), now, anyMember)
 		if next != nil && v.isAlternative(next, c.search.busy[0].replica) {

@@ -13,62 +13,62 @@ import (
 )
 
 // This file implements both ends of pushback (annotation PCHB).  A client that could call another
-// server asks a busy server to reject the call ("hand it back") instead of queueing it.  Package
+// server asks a busy server to reject the call instead of queueing it.  Package
 // failover decides when to ask.
 
 // OffersPushback reports whether the server offered pushback when the proxy last connected.  Such a
 // server can reject a call while all its workers are busy, so that package failover tries another.
 func (p *Proxy) OffersPushback() bool {
 	known := p.known.Load()
-	return known != nil && known.handsBack
+	return known != nil && known.supportsPushback
 }
 
-// askForHandBack returns meta with the pushback annotation added, unless the server lacks support or
+// askForPushback returns meta with the pushback annotation added, unless the server lacks support or
 // the call is oneway or a batch.
-func (c *clientConn) askForHandBack(meta *callMeta, flags uint16) *callMeta {
-	if !c.members.handsBack || flags&(wire.FlagOneway|wire.FlagBatch) != 0 {
+func (c *clientConn) askForPushback(meta *callMeta, flags uint16) *callMeta {
+	if !c.members.supportsPushback || flags&(wire.FlagOneway|wire.FlagBatch) != 0 {
 		return meta
 	}
-	return meta.with(wire.AnnotationHandBack, nil)
+	return meta.with(wire.AnnotationPushback, nil)
 }
 
-// markHandedBack returns e, wrapped in a [callmeta.PushbackError] if the reply is a pushback.
-func markHandedBack(e *python.Exception, reply wire.Message) error {
-	data, _ := reply.Annotation(wire.AnnotationHandBack)
+// markPushback returns e, wrapped in a [callmeta.PushbackError] if the reply is a pushback.
+func markPushback(e *python.Exception, reply wire.Message) error {
+	data, _ := reply.Annotation(wire.AnnotationPushback)
 	if !e.NotExecuted || len(data) < 8 {
 		return e
 	}
 	return &callmeta.PushbackError{Err: e, Wait: readMillis(data), Step: readMillis(data[4:])}
 }
 
-func isHandedBack(err error) bool {
+func isPushedBack(err error) bool {
 	_, ok := errors.AsType[*callmeta.PushbackError](err)
 	return ok
 }
 
-// handsBack reports whether the object supports pushback.  An object with session instances does
+// supportsPushback reports whether the object supports pushback.  An object with session instances does
 // not, because no other server has the caller's instance.
-func (o *object) handsBack() bool { return o.serial != nil && !o.hasSessions() }
+func (o *object) supportsPushback() bool { return o.serial != nil && !o.hasSessions() }
 
-// takeHandBack records whether the client asks for pushback.  It removes the annotation, or else a
+// takePushback records whether the client asks for pushback.  It removes the annotation, or else a
 // method that forwards its annotations would ask for pushback on its nested calls.
-func (c *servedCall) takeHandBack(flags uint16) {
-	if _, asked := c.info.Annotations[wire.AnnotationHandBack]; asked {
-		delete(c.info.Annotations, wire.AnnotationHandBack)
-		c.mayHandBack = c.conn.handsBack && flags&(wire.FlagOneway|wire.FlagBatch) == 0
+func (c *servedCall) takePushback(flags uint16) {
+	if _, asked := c.info.Annotations[wire.AnnotationPushback]; asked {
+		delete(c.info.Annotations, wire.AnnotationPushback)
+		c.mayPushBack = c.conn.supportsPushback && flags&(wire.FlagOneway|wire.FlagBatch) == 0
 	}
 }
 
 // errBusy is the exception in a pushback reply.
 var errBusy = errcode.Overloaded.New("no worker is free, and the call was handed back")
 
-// replyHandedBack answers a call with pushback.  Pushback is not a failure, so the call is left out
+// replyWithPushback answers a call with pushback.  Pushback is not a failure, so the call is left out
 // of the statistics.
-func (dp *dispatcher) replyHandedBack(call *servedCall, m wire.Message, s python.Serializer, busy *callmeta.PushbackError) bool {
+func (dp *dispatcher) replyWithPushback(call *servedCall, m wire.Message, s python.Serializer, busy *callmeta.PushbackError) bool {
 	call.observation.discard()
 	return dp.replyError(call, m, s, errBusy, Annotations{
 		wire.AnnotationNotExecuted: nil,
-		wire.AnnotationHandBack:    appendMillis(appendMillis(nil, busy.Wait), busy.Step),
+		wire.AnnotationPushback:    appendMillis(appendMillis(nil, busy.Wait), busy.Step),
 	})
 }
 
