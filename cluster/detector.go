@@ -26,7 +26,7 @@ import (
 //
 //   - when the connection to the leader has ended and its port refuses a new one: the process has
 //     exited;
-//   - when nothing has come from the leader for [timing.silence]: it hangs, or the network does.
+//   - when nothing has come from the leader for [timing.keepaliveTimeout]: it hangs, or the network does.
 //
 // The follower then asks the other voters.  If a quorum suspects the leader, the one of them with
 // the most complete log stands for election.  So a broken link between two nodes deposes nobody.
@@ -57,7 +57,7 @@ type faultDetector struct {
 func (d *faultDetector) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { d.watchSilence(ctx) })
+	wg.Go(func() { d.watchKeepalive(ctx) })
 	wg.Go(func() { d.findFirst(ctx) })
 	for ctx.Err() == nil {
 		changed := d.watch.changes.Channel()
@@ -103,7 +103,7 @@ func (d *faultDetector) watchProcess(ctx context.Context, leader peer) {
 
 // refuses reports whether nobody listens at a node's port.
 func (d *faultDetector) refuses(ctx context.Context, p peer) bool {
-	ctx, cancel := context.WithTimeout(ctx, d.timing.silence()/4)
+	ctx, cancel := context.WithTimeout(ctx, d.timing.keepaliveTimeout()/4)
 	defer cancel()
 	conn, err := d.members.dial(ctx, p)
 	if err == nil {
@@ -112,20 +112,20 @@ func (d *faultDetector) refuses(ctx context.Context, p peer) bool {
 	return sockerr.IsRefused(err)
 }
 
-// watchSilence detects a heartbeat timeout of the leader, until ctx ends.  It checks after half of
-// [timing.silence], and then after every eighth.  If its own timer fires late, this node was paused
+// watchKeepalive detects a heartbeat timeout of the leader, until ctx ends.  It checks after half of
+// [timing.keepaliveTimeout], and then after every eighth.  If its own timer fires late, this node was paused
 // or starved and the leader's messages may be waiting in its sockets, so the timeout starts again.
-func (d *faultDetector) watchSilence(ctx context.Context) {
+func (d *faultDetector) watchKeepalive(ctx context.Context) {
 	defer socket.Timed()()
-	period := d.timing.silence() / 8
+	period := d.timing.keepaliveTimeout() / 8
 	timer := time.NewTimer(period)
 	defer timer.Stop()
 	replaced := time.Now()
 	d.awake.Store(int64(replaced.Sub(epoch)))
 	for {
-		wait := max(d.timing.silence()/2-d.silent(), period)
+		wait := max(d.timing.keepaliveTimeout()/2-d.silent(), period)
 		if d.raft.State() == raft.Leader {
-			wait = deadline.UntilTick(d.timing.silence())
+			wait = deadline.UntilTick(d.timing.keepaliveTimeout())
 		}
 		due := time.Now().Add(wait)
 		timer.Reset(wait)
@@ -145,7 +145,7 @@ func (d *faultDetector) watchSilence(ctx context.Context) {
 		case missed != nil && time.Since(replaced) > period:
 			d.replace(ctx, *missed, "another node misses it, too")
 			replaced = time.Now()
-		case missed == nil && leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.silence():
+		case missed == nil && leader.ID != "" && leader.ID != d.self && d.silent() >= d.timing.keepaliveTimeout():
 			d.replace(ctx, leader, "heartbeat timeout")
 		}
 	}
@@ -194,7 +194,7 @@ func (d *faultDetector) replace(ctx context.Context, leader peer, why string) {
 	if !votes || !stillFollows() {
 		return
 	}
-	asking, cancel := context.WithTimeout(ctx, d.timing.silence()/2)
+	asking, cancel := context.WithTimeout(ctx, d.timing.keepaliveTimeout()/2)
 	defer cancel()
 	question := binary.AppendUvarint(transport.AppendString(nil, leader.ID), term)
 	agree, own := 1, d.claim()
@@ -267,7 +267,7 @@ func (d *faultDetector) misses(ctx context.Context, id string, term uint64) (lea
 	if !known || (follows != "" && follows != server.ID) || d.raft.CurrentTerm() > term {
 		return leader, false
 	}
-	return leader, d.silent() >= d.timing.silence()/2 || d.refuses(ctx, leader)
+	return leader, d.silent() >= d.timing.keepaliveTimeout()/2 || d.refuses(ctx, leader)
 }
 
 // claim is a node's qualification as a candidate: how complete its log is.

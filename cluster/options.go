@@ -176,14 +176,14 @@ type timing struct {
 	promiseTimeout time.Duration // how long a coordinator may be silent before its promise is given up
 }
 
-// silence returns how long a leader may be silent before the others replace it.  It is shorter than
+// keepaliveTimeout returns how long a leader may be silent before the others replace it.  It is shorter than
 // raft's own timeout: a node that has begun an election by itself cannot be told to hurry.
 //
 // A leader that is merely busy is not silent for 200 ms.  Neither is one whose network loses a
 // packet: raft sends something every 20 to 40 ms without waiting for answers, which makes TCP
 // retransmit the lost packet at once.  An idle leader sends less, and gets a longer timeout, see
 // [faultDetector.silent] and [raftext.LogEnd.Heartbeat].
-func (t *timing) silence() time.Duration {
+func (t *timing) keepaliveTimeout() time.Duration {
 	return min(max(t.election/2, 200*time.Millisecond), t.election*4/5)
 }
 
@@ -308,7 +308,7 @@ func (o *Options) checkJoin() error {
 	return nil
 }
 
-// A busy leader sends something every one to two times commitTimeout, see [timing.silence].
+// A busy leader sends something every one to two times commitTimeout, see [timing.keepaliveTimeout].
 const commitTimeout = 20 * time.Millisecond
 
 // newRaftConfig returns hashicorp/raft's configuration for a node.

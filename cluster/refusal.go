@@ -33,9 +33,9 @@ func (f *forwarder) refusal(ctx context.Context) error {
 	// The whole cluster may lack a leader.  A client that does not retry is then better off waiting here.  And
 	// if clients had to connect anew after each refusal, their handshakes would keep the nodes from recovering.
 	caller, _ := notrun.CallerOf(ctx)
-	silence := f.timeWithoutLeader()
-	if caller.FailsOver && caller.KeepsConnection && silence >= cutOffAfter*f.timing.election {
-		return fmt.Errorf("%w: node %s has heard of none for %v", ErrNoLeader, f.self, silence.Round(time.Second))
+	leaderless := f.timeWithoutLeader()
+	if caller.FailsOver && caller.KeepsConnection && leaderless >= cutOffAfter*f.timing.election {
+		return fmt.Errorf("%w: node %s has heard of none for %v", ErrNoLeader, f.self, leaderless.Round(time.Second))
 	}
 	return nil
 }

@@ -99,9 +99,9 @@ func (c *frozenConn) Write(b []byte) (int, error) {
 func TestTransferToSilentNode(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
-		name    string
-		silence func(*frost, *Node)
-		want    string
+		name             string
+		keepaliveTimeout func(*frost, *Node)
+		want             string
 	}{
 		{"down", func(_ *frost, n *Node) { n.Close() }, "does not answer"},
 		{"hangs", func(f *frost, n *Node) { f.freeze(n) }, "does not answer"},
@@ -113,7 +113,7 @@ func TestTransferToSilentNode(t *testing.T) {
 				nodes, f := newFrozenCluster(t, 3, patient)
 				leader := leaderOf(t, nodes...)
 				rest := others(nodes, leader)
-				test.silence(f, rest[0])
+				test.keepaliveTimeout(f, rest[0])
 				for i, asked := range []*Node{leader, rest[1]} {
 					var err error
 					for term := uint64(0); term != asked.raft.CurrentTerm(); { // again if a busy machine lost its leader meanwhile

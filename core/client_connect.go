@@ -218,6 +218,6 @@ func (d *connector) dial(ctx context.Context, network, address string) (net.Conn
 	if err != nil {
 		return nil, err
 	}
-	wire.BoundSilence(nc, d.proxy.opts.SilenceTimeout)
+	wire.SetKeepaliveTimeout(nc, d.proxy.opts.SilenceTimeout)
 	return d.proxy.opts.clientTLS(ctx, nc, address)
 }

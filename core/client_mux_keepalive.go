@@ -23,7 +23,7 @@ import (
 // after the PING has had about half of SilenceTimeout, and one check before all of it is over,
 // which leaves time to call another server.
 //
-// A connection with unread oneway calls may stay open for longer, see outwaitsSilenceLocked.
+// A connection with unread oneway calls may stay open for longer, see outwaitsKeepaliveLocked.
 //
 // Silence is the sum of the scheduled check intervals, not elapsed time: if this process was
 // paused, it could not have heard the server.
@@ -191,7 +191,7 @@ func (k *keepalive) checkLocked() (ended, recovered bool) {
 		if taken != k.acked && left >= uploadBytes { // the PING is queued behind an upload that makes progress
 			k.quiet = 0
 		} else if k.quiet+3*k.every > limit && (taken > 0 || !m.flushing.Load()) {
-			if !m.outwaitsSilenceLocked() {
+			if !m.outwaitsKeepaliveLocked() {
 				return true, false
 			}
 			m.lost.Store(true)

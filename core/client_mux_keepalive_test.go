@@ -221,7 +221,7 @@ func TestForgottenWithoutDeadline(t *testing.T) {
 }
 
 // A server that pauses for less than half of SilenceTimeout loses no call, whenever it does so.
-func TestPauseIsNotSilence(t *testing.T) {
+func TestKeepaliveToleratesPause(t *testing.T) {
 	behindWall(t, ProxyOptions{SilenceTimeout: time.Second}, func(t *testing.T, w *wall, a *account, p *Proxy) {
 		long := start(func() error { return p.Call(context.Background(), "block", nil, "x") })
 		<-a.entered
@@ -292,7 +292,7 @@ func TestForgottenAgainAndAgain(t *testing.T) {
 }
 
 // Methods that take long are no reason to leave a connection, nor to ask it all the time.
-func TestSlowMethodIsNotSilence(t *testing.T) {
+func TestKeepaliveToleratesSlowMethod(t *testing.T) {
 	behindWall(t, ProxyOptions{}, func(t *testing.T, w *wall, a *account, p *Proxy) {
 		done := start(func() error { return p.Call(context.Background(), "block", nil, "x") })
 		<-a.entered
@@ -361,7 +361,7 @@ func (numbers) Count() func(yield func(int) bool) {
 
 // A server that reads nothing, as more oneway calls are in flight than it runs at once, is not
 // taken for dead.
-func TestCrowdIsNotSilence(t *testing.T) {
+func TestKeepaliveToleratesCrowd(t *testing.T) {
 	behindWall(t, ProxyOptions{SilenceTimeout: 3 * time.Second}, func(t *testing.T, w *wall, a *account, p *Proxy) {
 		if err := p.Call(t.Context(), "sum", nil, 1, 2); err != nil {
 			t.Fatal(err)
@@ -393,7 +393,7 @@ func TestCrowdIsNotSilence(t *testing.T) {
 
 // Calls that came after the server fell silent wait for a new connection.  They end together with
 // those that were sent, and not one ConnectTimeout after the other.
-func TestSilenceEndsConnects(t *testing.T) {
+func TestKeepaliveTimeoutEndsConnects(t *testing.T) {
 	const silence = 300 * time.Millisecond
 	behindWall(t, ProxyOptions{SilenceTimeout: silence, ConnectTimeout: time.Second}, func(t *testing.T, w *wall, _ *account, p *Proxy) {
 		sum := func() error { return p.Call(t.Context(), "sum", nil, 1, 2) }

@@ -70,7 +70,7 @@ func (m *muxConn) queuedOnewayLocked() {
 	m.unconfirmed.Store(m.queued)
 	if !m.carriesOneway {
 		m.carriesOneway = true
-		wire.BoundSilence(dial.BeneathTLS(m.c.Socket), maxZeroWindow)
+		wire.SetKeepaliveTimeout(dial.BeneathTLS(m.c.Socket), maxZeroWindow)
 	}
 }
 
@@ -81,10 +81,10 @@ func (m *muxConn) confirm(s *slot) {
 	}
 }
 
-// outwaitsSilenceLocked reports whether the connection stays open after a keepalive timeout, so that
+// outwaitsKeepaliveLocked reports whether the connection stays open after a keepalive timeout, so that
 // a server that was only paused still gets the oneway calls.  A caller who waits for a reply comes
 // first: it needs the error to fail over.
-func (m *muxConn) outwaitsSilenceLocked() bool {
+func (m *muxConn) outwaitsKeepaliveLocked() bool {
 	return m.unconfirmed.Load() != 0 && m.keepalive.quiet < maxLinger &&
 		!slices.ContainsFunc(*m.slots.Load(), func(s *slot) bool { return s.isCall && s.state.Load() == slotWaiting })
 }

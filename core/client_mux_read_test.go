@@ -118,7 +118,7 @@ func TestOnewayCallsBehindWrite(t *testing.T) {
 
 // A keepalive that comes while no call waits leaves the connection in use.  Servers send them to
 // clients whose oneway calls they hold back, and those calls would be lost with the connection.
-func TestSignOfLifeWhileIdle(t *testing.T) {
+func TestKeepaliveWhileIdle(t *testing.T) {
 	t.Parallel()
 	_, d, uri := serveTill(t, DaemonOptions{})
 	p := NewProxy(uri, ProxyOptions{})

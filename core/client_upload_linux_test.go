@@ -59,7 +59,7 @@ func (v *narrows) dial(ctx context.Context, network, address string) (net.Conn, 
 
 // A request that takes long on its way is no silence while it gets on.  The test makes the looks
 // itself, and says what the network takes between them.
-func TestUploadIsNotSilence(t *testing.T) {
+func TestKeepaliveToleratesUpload(t *testing.T) {
 	t.Parallel()
 	v := &narrows{pass: make(chan struct{}), ended: make(chan struct{})}
 	_, _, p := serveAccount(t, DaemonOptions{}, ProxyOptions{Dial: v.dial, SilenceTimeout: 4 * time.Hour})

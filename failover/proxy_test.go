@@ -688,7 +688,7 @@ func TestCallerWhoGivesUpEjectsNobody(t *testing.T) {
 }
 
 // A stopped process is noticed by calls that must not be repeated, too.
-func TestSilenceEjects(t *testing.T) {
+func TestKeepaliveTimeoutEjects(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := newFakeGroup("a", "b", "c")

@@ -256,7 +256,7 @@ func TestRollCallWaitsForHandover(t *testing.T) {
 			t.Error("a replica has answered during the handover")
 		}
 		crash()
-		time.Sleep(3 * drainSilence)
+		time.Sleep(3 * drainHeartbeatTimeout)
 		if !hasAnswers() {
 			t.Error("no replica has answered after the primary had crashed")
 		}

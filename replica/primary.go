@@ -83,7 +83,7 @@ func newPrimary(s *state, c config) *primary {
 	rand.Read(p.id[:])
 	s.tracksReplies = true
 	p.accepted, p.finishTimeout = newRWLock(), defaultShutdownTimeout
-	p.patienceWith = func(context.Context, string) time.Duration { return drainSilence }
+	p.patienceWith = func(context.Context, string) time.Duration { return drainHeartbeatTimeout }
 	p.rollCall = rollCall{topic: c.snapshots, logger: c.logger, registered: make(chan python.URI, 1)}
 	p.wantsWhole = make(chan struct{}, 1)
 	p.gate = newGate(s, p.isLogged)

@@ -33,7 +33,7 @@ func (p *primary) useGroup(ns *naming.Client, name string, opts *naming.ServeOpt
 	p.patienceWith = func(ctx context.Context, holder string) time.Duration {
 		members, err := ns.Members(ctx, name)
 		if err != nil {
-			return drainSilence
+			return drainHeartbeatTimeout
 		}
 		return patienceAmong(members, p.ownURI(), holder)
 	}
@@ -60,11 +60,11 @@ func patienceAmong(members []naming.MemberHealth, own, holder string) time.Durat
 	isDead := func(m naming.MemberHealth) bool { return !m.Alive && !isOutOfService(m) }
 	switch {
 	case len(candidates) == 0:
-		return unlistedSilence
+		return unlistedTimeout
 	case slices.ContainsFunc(candidates, isDead) && !slices.ContainsFunc(candidates, isOutOfService):
 		return 0
 	}
-	return drainSilence
+	return drainHeartbeatTimeout
 }
 
 // isOutOfService reports whether a member runs, although it is not listed as alive.

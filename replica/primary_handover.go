@@ -26,8 +26,8 @@ import (
 // the log they would make the conditional appends conflict.
 
 const (
-	drainHeartbeat = 500 * time.Millisecond
-	drainSilence   = handover.Silence // heartbeat timeout, after which a draining primary counts as dead
+	drainHeartbeat        = 500 * time.Millisecond
+	drainHeartbeatTimeout = handover.Silence // heartbeat timeout, after which a draining primary counts as dead
 )
 
 // Snapshot readers ignore these events, which look like parts of a snapshot whose beginning was
@@ -127,7 +127,7 @@ func (p *primary) sendHeartbeats(ctx context.Context) (stop func()) {
 		return func() {}
 	}
 	send := func(event []byte) {
-		ctx, cancel := context.WithTimeout(ctx, drainSilence/2)
+		ctx, cancel := context.WithTimeout(ctx, drainHeartbeatTimeout/2)
 		defer cancel()
 		if err := p.snapshots.append(ctx, 0, event); err != nil {
 			p.logger.Warn("could not notify the successor of the handover", slog.Any("error", err))

@@ -181,7 +181,7 @@ func TestPatienceWithHolder(t *testing.T) {
 	unready := naming.MemberHealth{URI: "unready", Reason: "unready: no database"}
 	all := []naming.MemberHealth{own, alive, dead, drained, unready}
 	for holder, want := range map[string]time.Duration{
-		"own": 0, "dead": 0, "gone": unlistedSilence, "alive": drainSilence, "drained": drainSilence, "unready": drainSilence, "": drainSilence,
+		"own": 0, "dead": 0, "gone": unlistedTimeout, "alive": drainHeartbeatTimeout, "drained": drainHeartbeatTimeout, "unready": drainHeartbeatTimeout, "": drainHeartbeatTimeout,
 	} {
 		if got := patienceAmong(all, "own", holder); got != want {
 			t.Errorf("holder %q: got %v, want %v", holder, got, want)

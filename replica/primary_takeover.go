@@ -20,10 +20,10 @@ import (
 // requests it back with its next call.
 
 const (
-	// unlistedSilence is the heartbeat timeout, in place of drainSilence, for a holder that is no
+	// unlistedTimeout is the heartbeat timeout, in place of drainHeartbeatTimeout, for a holder that is no
 	// longer in the group.  Such a holder probably died some time ago, because in a graceful shutdown
 	// it sends its first heartbeat before it leaves.
-	unlistedSilence = time.Second
+	unlistedTimeout = time.Second
 	// yieldTime is how long a replica waits for another to claim the role that it has released.
 	yieldTime = time.Second
 )
@@ -190,7 +190,7 @@ func (r *roleRequest) next(a attempt, patience time.Duration) (isDue, isSilent b
 	if !isDue && ignored > 0 {
 		ignored -= drainHeartbeat // the answer to the last one may be on its way
 	}
-	return isDue, ignored >= patience && time.Since(r.heartbeat) >= drainSilence
+	return isDue, ignored >= patience && time.Since(r.heartbeat) >= drainHeartbeatTimeout
 }
 
 func (r *roleRequest) sent() {

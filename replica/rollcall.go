@@ -179,5 +179,5 @@ func (c *rollCall) isFresh(heartbeat uint64) bool {
 	if heartbeat != c.heartbeat {
 		c.heartbeat, c.heartbeatSeen = heartbeat, time.Now()
 	}
-	return time.Since(c.heartbeatSeen) < drainSilence
+	return time.Since(c.heartbeatSeen) < drainHeartbeatTimeout
 }

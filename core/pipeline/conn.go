@@ -31,8 +31,8 @@ import (
 // forward again, which prevents loops.
 const annotationForwarded = "PCFW"
 
-// defaultSilence is the default timeout for a server that accepts none of the data sent to it.
-const defaultSilence = time.Minute
+// defaultKeepaliveTimeout is the default timeout for a server that accepts none of the data sent to it.
+const defaultKeepaliveTimeout = time.Minute
 
 // Conn is a connection to an object.  One goroutine may send while another one receives.
 type Conn struct {
@@ -69,7 +69,7 @@ func Dial(ctx context.Context, uri python.URI, opts core.ProxyOptions) (*Conn, e
 			return nil, fmt.Errorf("pipeline: connect to %s: %w", address, err)
 		}
 	}
-	wire.BoundSilence(nc, cmp.Or(opts.SilenceTimeout, defaultSilence))
+	wire.SetKeepaliveTimeout(nc, cmp.Or(opts.SilenceTimeout, defaultKeepaliveTimeout))
 	config := opts.TLS
 	if opts.TLSSource != nil {
 		config = opts.TLSSource()

@@ -16,7 +16,7 @@ from ._group import Group
 from ._member import CONNECT_TIMEOUT, TRANSPORT_ERRORS, Member
 from ._outcome import Failed
 from ._route import is_offered
-from ._session import MAX_SILENCE, Session
+from ._session import KEEPALIVE_TIMEOUT, Session
 
 _MAX_PING_WAIT = 30.0
 
@@ -96,7 +96,7 @@ async def _ping(group: Group, call: Call, member: Member, idle: Connection) -> N
         # A new connection would escape the backpressure on one-way calls, or lose the session.
         if_alive = now + min((call.deadline - now) / 2, _MAX_PING_WAIT)
     if idle.pinned:
-        if_silent = min(now + MAX_SILENCE, call.deadline)
+        if_silent = min(now + KEEPALIVE_TIMEOUT, call.deadline)
     if len(group.members) == 1:
         if_silent = max(if_silent, if_alive)
     await member.ping(idle, if_silent, if_alive)

@@ -17,7 +17,7 @@ from ._connection import Refused
 from ._group import Group
 from ._member import CONNECT_TIMEOUT, PROBE_AFTER, Member, is_denial
 from ._outcome import Failed
-from ._session import MAX_SILENCE
+from ._session import KEEPALIVE_TIMEOUT
 
 _MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
 _ROUND = 1.0  # seconds after which members are tried again while an attempt is open
@@ -203,7 +203,7 @@ class Retries:
 
         if pinned := next((attempt for attempt in call.attempts if attempt.connection.pinned), None):
             silence = now - max(pinned.sent, pinned.member.silent_since)
-            if silence >= MAX_SILENCE and len(silent) < len(members):
+            if silence >= KEEPALIVE_TIMEOUT and len(silent) < len(members):
                 pinned.deadline = 0.0  # it times out, and the call fails over
             return None
 

@@ -8,7 +8,7 @@ from .._io._semaphore import Semaphore
 from ._connection import Connection
 from ._member import Member
 
-MAX_SILENCE = 10.0
+KEEPALIVE_TIMEOUT = 10.0
 """Seconds for which a session waits for a server that answers nothing."""
 
 

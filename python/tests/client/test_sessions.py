@@ -14,9 +14,9 @@ from things import BOUND, Repeatable, Thing, daemon_of, freeze, group_of
 from waiting import wait_until
 
 
-def set_max_silence(monkeypatch, seconds):
+def set_keepalive_timeout(monkeypatch, seconds):
     for module in _connect, _retries:
-        monkeypatch.setattr(module, "MAX_SILENCE", seconds)
+        monkeypatch.setattr(module, "KEEPALIVE_TIMEOUT", seconds)
 
 
 @pytest.fixture
@@ -67,7 +67,7 @@ def test_a_block_outlasts_the_membership_of_its_server(cluster):
 @pytest.mark.long
 def test_a_block_waits_for_a_busy_server(block, monkeypatch, trust):
     proxy, own, other = block
-    set_max_silence(monkeypatch, BOUND)
+    set_keepalive_timeout(monkeypatch, BOUND)
     monkeypatch.setattr("pyro_cluster._client._connection._TRUST_IDLE", trust)
     freeze(own, proxy)
     threading.Timer(1.3, own.proceed.set).start()
@@ -76,7 +76,7 @@ def test_a_block_waits_for_a_busy_server(block, monkeypatch, trust):
 
 def test_a_block_leaves_a_silent_server(block, monkeypatch, caplog):
     proxy, own, other = block
-    set_max_silence(monkeypatch, 0)
+    set_keepalive_timeout(monkeypatch, 0)
     freeze(own, proxy)
     assert proxy.change() == len(other.runs) == 1
     assert "has lost its connection" in caplog.text

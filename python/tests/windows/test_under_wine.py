@@ -44,7 +44,7 @@ def test_go_recognises_the_errors_of_winsock():
     wine.run([os.environ["WINE"], "sockerr-test.exe"])
 
 
-@pytest.mark.parametrize("test", ["TestRestartIsInvisible", "TestMuxServerRestarted", "TestSignOfLifeWhileIdle"])
+@pytest.mark.parametrize("test", ["TestRestartIsInvisible", "TestMuxServerRestarted", "TestKeepaliveWhileIdle"])
 def test_go_notices_what_happens_on_an_idle_connection(test):
     output = wine.run([os.environ["WINE"], "core-test.exe", "-test.v", f"-test.run=^{test}$"])
     assert f"--- PASS: {test}" in output

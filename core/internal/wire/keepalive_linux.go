@@ -11,10 +11,10 @@ import (
 // like Pyro's multiplex server, must not lose clients that send much.
 const minUserTimeout = 10 * time.Second
 
-// BoundSilence sets TCP_USER_TIMEOUT to limit, but at least 10 s.  The kernel then closes a
+// SetKeepaliveTimeout sets TCP_USER_TIMEOUT to limit, but at least 10 s.  The kernel then closes a
 // connection whose peer acknowledges or accepts nothing for that long, instead of after about 15
 // minutes.
-func BoundSilence(nc net.Conn, limit time.Duration) {
+func SetKeepaliveTimeout(nc net.Conn, limit time.Duration) {
 	t, ok := nc.(*net.TCPConn)
 	if !ok {
 		return

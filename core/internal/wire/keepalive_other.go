@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// BoundSilence does nothing where there is no TCP_USER_TIMEOUT.
-func BoundSilence(net.Conn, time.Duration) {}
+// SetKeepaliveTimeout does nothing where there is no TCP_USER_TIMEOUT.
+func SetKeepaliveTimeout(net.Conn, time.Duration) {}
 
 // Sending returns zeros where there is no TCP_INFO like Linux's.
 func Sending(net.Conn) (acknowledged uint64, left int) { return 0, 0 }
