@@ -131,9 +131,9 @@ func (p *Proxy) muxed(ctx context.Context) (*muxConn, error) {
 	if p.plain.Load() {
 		return nil, nil
 	}
-	timeout, patience := p.connectTimeout(ctx), p.handshakePatience()
-	if timeout > 0 && patience > 0 {
-		return p.muxedPatiently(ctx, timeout, patience)
+	timeout, extendedTimeout := p.connectTimeout(ctx), p.extendedHandshakeTimeout()
+	if timeout > 0 && extendedTimeout > 0 {
+		return p.muxedWithExtendedTimeout(ctx, timeout, extendedTimeout)
 	}
 	before := p.lastTimeout.Load()
 	if err := p.lockConnect(ctx); err != nil {

@@ -16,7 +16,7 @@ const (
 	connectPauseGrowth = 1.25
 	maxConnectPause    = 500 * time.Millisecond
 
-	maxHandshakePatience = 4 * time.Second
+	maxExtendedTimeout   = 4 * time.Second
 	connectFailureMemory = time.Minute
 )
 
@@ -34,10 +34,10 @@ type ConnectBackoff struct {
 }
 
 type connectFailure struct {
-	err       TransportError
-	pause     time.Duration
-	notBefore time.Time     // the earliest time of the next attempt
-	patience  time.Duration // timeout of the next handshake; 0 if the last did not time out
+	err             TransportError
+	pause           time.Duration
+	notBefore       time.Time     // the earliest time of the next attempt
+	extendedTimeout time.Duration // timeout of the next handshake; 0 if the last did not time out
 }
 
 func (f *connectFailure) beginPause() {
@@ -79,9 +79,9 @@ func (b *ConnectBackoff) record(address string, took time.Duration, err error) {
 	failure.err = *fault
 	failure.beginPause()
 	failure.pause = min(time.Duration(float64(failure.pause)*connectPauseGrowth), maxConnectPause)
-	failure.patience = 0
+	failure.extendedTimeout = 0
 	if timedOut {
-		failure.patience = min(2*took, maxHandshakePatience)
+		failure.extendedTimeout = min(2*took, maxExtendedTimeout)
 	}
 }
 
@@ -99,9 +99,9 @@ func (b *ConnectBackoff) failureLocked(address string) *connectFailure {
 	return b.failing[address]
 }
 
-// handshakePatience returns the extended timeout for the next handshake.  It is 0 unless the last
+// extendedHandshakeTimeout returns the extended timeout for the next handshake.  It is 0 unless the last
 // handshake with the proxy's server timed out.
-func (p *Proxy) handshakePatience() time.Duration {
+func (p *Proxy) extendedHandshakeTimeout() time.Duration {
 	b := p.opts.Backoff
 	if b == nil {
 		return 0
@@ -112,23 +112,23 @@ func (p *Proxy) handshakePatience() time.Duration {
 	if b.failing[address] == nil {
 		return 0
 	}
-	return b.failing[address].patience
+	return b.failing[address].extendedTimeout
 }
 
 // dialTimeoutKey is the context key of a timeout for the TCP connection alone.
 type dialTimeoutKey struct{}
 
-// muxedPatiently is like muxed, but the handshake continues in the background after the caller's
+// muxedWithExtendedTimeout is like muxed, but the handshake continues in the background after the caller's
 // timeout.  Aborting it would waste the work of an overloaded server, and waiting for it would keep
 // the caller from trying other servers.
-func (p *Proxy) muxedPatiently(ctx context.Context, timeout, patience time.Duration) (*muxConn, error) {
+func (p *Proxy) muxedWithExtendedTimeout(ctx context.Context, timeout, extendedTimeout time.Duration) (*muxConn, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errConnectTimeout)
 	defer cancel()
 	if err := p.lockConnect(ctx); err != nil {
 		return nil, err
 	}
 
-	detached := WithConnectTimeout(context.WithoutCancel(ctx), max(timeout, patience))
+	detached := WithConnectTimeout(context.WithoutCancel(ctx), max(timeout, extendedTimeout))
 	// The dial keeps the short timeout.  TCP retransmits a lost SYN with exponential backoff, so a
 	// longer dial would be slow to notice that the server is back.
 	detached = context.WithValue(detached, dialTimeoutKey{}, timeout)

@@ -11,9 +11,9 @@ import (
 // the connection, which clients of this project notice before their next call, and reads the calls
 // that are still in transit.
 
-// backlogPatience limits the total time that a draining daemon waits for oneway calls on a plain
+// backlogTimeoutFactor limits the total time that a draining daemon waits for oneway calls on a plain
 // connection, as a multiple of DrainTimeout.  Calls that have already arrived use none of that time.
-const backlogPatience = 4
+const backlogTimeoutFactor = 4
 
 // onewayBacklog is the state of a plain connection that has carried oneway calls.
 type onewayBacklog struct {
@@ -36,9 +36,9 @@ func (c *serverConn) awaitPlain() error {
 	if c.hasStreams() && !c.backlog.isHalfClosed {
 		return c.wait()
 	}
-	patience := backlogPatience * c.daemon.opts.DrainTimeout
+	backlogTimeout := backlogTimeoutFactor * c.daemon.opts.DrainTimeout
 	if !c.backlog.isHalfClosed {
-		if err := c.awaitBacklog(patience); !wire.IsTimeout(err) {
+		if err := c.awaitBacklog(backlogTimeout); !wire.IsTimeout(err) {
 			return err
 		}
 		c.closeWrite()

@@ -34,9 +34,9 @@ const freeDisconnects = 3
 // Without a limit, a call whose attempts all fail slowly would outlive its client for ever.
 const maxExtensions = 2
 
-// patienceWithUnknownMember limits the wait for a member's first handshake, when all other members
+// unknownMemberTimeout limits the wait for a member's first handshake, when all other members
 // lack the called method.
-const patienceWithUnknownMember = 5 * time.Second
+const unknownMemberTimeout = 5 * time.Second
 
 // call is the state of one call across its attempts.
 type call struct {
@@ -338,7 +338,7 @@ func (c *call) mayYetOffer(r *replica, err error) bool {
 	// because the method name may simply be misspelled.
 	waited := time.Duration(c.p.now() - c.begun)
 	hasHalfLeft := c.deadline.IsZero() || waited < time.Until(c.deadline)
-	return waited < patienceWithUnknownMember && hasHalfLeft
+	return waited < unknownMemberTimeout && hasHalfLeft
 }
 
 // countAttempt counts a new attempt.  Trying the next member after pushback does not count.

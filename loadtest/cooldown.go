@@ -10,34 +10,34 @@ import (
 )
 
 const (
-	restSamples  = 3                      // calls that measure the unloaded latency
-	restSlack    = 50 * time.Millisecond  // a call is prompt within twice the unloaded latency, plus this
-	restPause    = 100 * time.Millisecond // minimum pause after a slow or failed call
-	restPatience = 5 * time.Minute        // minimum timeout for the recovery
+	restSamples        = 3                      // calls that measure the unloaded latency
+	restSlack          = 50 * time.Millisecond  // a call is prompt within twice the unloaded latency, plus this
+	restPause          = 100 * time.Millisecond // minimum pause after a slow or failed call
+	minRecoveryTimeout = 5 * time.Minute        // minimum timeout for the recovery
 )
 
 // rest is the cooldown between trials, in which the target works off the calls that the previous
 // trial abandoned.
 type rest struct {
-	patience time.Duration
-	waiting  func()                 // called if the target is still busy
-	unloaded map[Work]time.Duration // latency before the first trial
-	members  int                    // number of members before the first trial
+	recoveryTimeout time.Duration
+	waiting         func()                 // called if the target is still busy
+	unloaded        map[Work]time.Duration // latency before the first trial
+	members         int                    // number of members before the first trial
 }
 
 func newRest(cfg *Config, progress Progress) *rest {
-	patience := max(restPatience, 10*(cfg.Warmup+cfg.Length()))
-	return &rest{patience: patience, unloaded: map[Work]time.Duration{}, waiting: func() {
-		progress.Stage(fmt.Sprintf("  waiting for the target to recover from the previous trial, for up to %v", patience))
+	recoveryTimeout := max(minRecoveryTimeout, 10*(cfg.Warmup+cfg.Length()))
+	return &rest{recoveryTimeout: recoveryTimeout, unloaded: map[Work]time.Duration{}, waiting: func() {
+		progress.Stage(fmt.Sprintf("  waiting for the target to recover from the previous trial, for up to %v", recoveryTimeout))
 	}}
 }
 
 // newFinalRest is for the checks after a single run.  They must not wait long, since a fault may have left
 // the target down for good.
 func newFinalRest(cfg *Config, progress Progress) *rest {
-	patience := max(startTimeout, 3*cfg.Timeout)
-	return &rest{patience: patience, unloaded: map[Work]time.Duration{}, waiting: func() {
-		progress.Stage(fmt.Sprintf("waiting for the target to recover from the load, for up to %v", patience))
+	recoveryTimeout := max(startTimeout, 3*cfg.Timeout)
+	return &rest{recoveryTimeout: recoveryTimeout, unloaded: map[Work]time.Duration{}, waiting: func() {
+		progress.Stage(fmt.Sprintf("waiting for the target to recover from the load, for up to %v", recoveryTimeout))
 	}}
 }
 
@@ -70,7 +70,7 @@ func (r *rest) await(ctx context.Context, w Work, call func(context.Context, led
 	if !known {
 		return nil
 	}
-	deadline := time.Now().Add(r.patience)
+	deadline := time.Now().Add(r.recoveryTimeout)
 	told := false
 	for prompt := 0; prompt <= min(r.members, restSamples); {
 		start := time.Now()
@@ -91,7 +91,7 @@ func (r *rest) await(ctx context.Context, w Work, call func(context.Context, led
 				err = fmt.Errorf("a call took %v, and %v without load", took.Round(time.Millisecond), unloaded.Round(time.Millisecond))
 			}
 			return fmt.Errorf("the target did not recover from the load within %v: %w; "+
-				"if it gets slower as its data grows, let --spawn start it afresh, or reset its data in @load.around", r.patience, err)
+				"if it gets slower as its data grows, let --spawn start it afresh, or reset its data in @load.around", r.recoveryTimeout, err)
 		}
 		if !told {
 			r.waiting()

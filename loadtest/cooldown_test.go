@@ -49,7 +49,7 @@ func TestRest(t *testing.T) {
 			err := r.await(t.Context(), w, call)
 			waited, left := time.Since(start), time.Until(s.free[0])
 			if test.recovers && (err != nil || left > 0 || waited > 2*test.backlog+2*service) ||
-				!test.recovers && (err == nil || !strings.Contains(err.Error(), "did not recover") || waited > restPatience+10*service) {
+				!test.recovers && (err == nil || !strings.Contains(err.Error(), "did not recover") || waited > minRecoveryTimeout+10*service) {
 				t.Errorf("%s: got %v after %v, with a backlog of %v", test.name, err, waited, left)
 			}
 		})

@@ -226,10 +226,10 @@ func (r *run) awaitQuiet(ctx context.Context) error {
 		}
 	}
 	r.tryLastVersion(ctx)
-	waiting, cancel := context.WithTimeout(ctx, s.rest.patience)
+	waiting, cancel := context.WithTimeout(ctx, s.rest.recoveryTimeout)
 	defer cancel()
 	if running := s.AwaitTasks(waiting); running > 0 {
-		return fmt.Errorf("%d tasks still ran %v after the load: give everything that they wait for a timeout", running, s.rest.patience)
+		return fmt.Errorf("%d tasks still ran %v after the load: give everything that they wait for a timeout", running, s.rest.recoveryTimeout)
 	}
 	return nil
 }

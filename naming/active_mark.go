@@ -42,9 +42,9 @@ func setActiveMark(ctx context.Context, ns *Client, group, uri string, drainTime
 	return m, nil
 }
 
-// patience returns the longest drain timeout of the members that were active before this one, and may
+// takeoverTimeout returns the longest drain timeout of the members that were active before this one, and may
 // still be running calls.  It returns zero if there is none.
-func (m *activeMark) patience(ctx context.Context) (time.Duration, error) {
+func (m *activeMark) takeoverTimeout(ctx context.Context) (time.Duration, error) {
 	marks, err := m.ns.Locks(ctx, protocol.ActiveMarks(m.group))
 	if err != nil {
 		return 0, err

@@ -239,18 +239,18 @@ func (r *activeRole) takeOver(ctx context.Context) error {
 	r.mark = mark
 	defer r.activate()
 
-	patience := handover.Silence // the timeout until the nodes have reported the predecessors' drain timeout
+	takeoverTimeout := handover.Silence // the timeout until the nodes have reported the predecessors' drain timeout
 	for {
-		asking, cancel := context.WithDeadline(ctx, began.Add(patience+settleTime))
-		needed, err := mark.patience(asking)
+		asking, cancel := context.WithDeadline(ctx, began.Add(takeoverTimeout+settleTime))
+		needed, err := mark.takeoverTimeout(asking)
 		cancel()
 		if err == nil && needed == 0 {
 			return nil
 		}
 		if err == nil {
-			patience = needed
+			takeoverTimeout = needed
 		}
-		if time.Since(began) >= patience+settleTime {
+		if time.Since(began) >= takeoverTimeout+settleTime {
 			r.logger.Warn("this member takes over, although the one before it may still be running calls")
 			return nil
 		}

@@ -26,9 +26,9 @@ const (
 	// leaderTimeout is how long a write waits for the leader before it is also sent to another
 	// node.  A leader that hangs is replaced after about this time.
 	leaderTimeout = 300 * time.Millisecond
-	// periodicPatience is the attempt timeout of periodic calls.  With a shorter one, a fleet of
+	// periodicTimeout is the attempt timeout of periodic calls.  With a shorter one, a fleet of
 	// clients would fail over from overloaded nodes, and add thousands of handshakes to the load.
-	periodicPatience = 2 * time.Second
+	periodicTimeout = 2 * time.Second
 )
 
 // ClientOptions configure a [Client].  The zero value is useful.
@@ -152,7 +152,7 @@ func NewClient(nodes []string, opts ClientOptions) (*Client, error) {
 // over as quickly as any other.
 func (c *Client) callPeriodic(ctx context.Context, method string, out any, args ...any) error {
 	end, hasDeadline := ctx.Deadline()
-	if hasDeadline && time.Until(end) < 2*periodicPatience {
+	if hasDeadline && time.Until(end) < 2*periodicTimeout {
 		return c.call(ctx, c.names, method, out, args...)
 	}
 	return c.call(ctx, c.periodic.ByKey(c.homeKey), method, out, args...)
@@ -191,8 +191,8 @@ func (o *ClientOptions) proxyOptions(contracts map[string]expose.Contract) failo
 
 func (o *ClientOptions) periodicOptions() failover.Options {
 	opts := o.proxyOptions(nameContracts)
-	opts.AttemptTimeout = periodicPatience
-	opts.ConnectTimeout = periodicPatience
+	opts.AttemptTimeout = periodicTimeout
+	opts.ConnectTimeout = periodicTimeout
 	opts.SilenceTimeout = defaultTimeout
 	opts.NoHedging = true
 	return opts

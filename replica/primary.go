@@ -27,12 +27,12 @@ type primary struct {
 	saveEvery time.Duration // interval between saves; zero saves after each change
 	// isChosen reports whether the name server directs callers to this replica.
 	isChosen func(context.Context) (bool, error)
-	// patienceWith returns how long to wait for the holder, given by its URI, to answer a request for
+	// timeoutForHolder returns how long to wait for the holder, given by its URI, to answer a request for
 	// the primary role.
-	patienceWith  func(ctx context.Context, holder string) time.Duration
-	finishTimeout time.Duration // time that accepted calls get to finish during a handover
-	rollCall      rollCall
-	uri           atomic.Pointer[python.URI] // nil until the replica has joined its group
+	timeoutForHolder func(ctx context.Context, holder string) time.Duration
+	finishTimeout    time.Duration // time that accepted calls get to finish during a handover
+	rollCall         rollCall
+	uri              atomic.Pointer[python.URI] // nil until the replica has joined its group
 
 	id          memberID
 	gate        *gate
@@ -83,7 +83,7 @@ func newPrimary(s *state, c config) *primary {
 	rand.Read(p.id[:])
 	s.tracksReplies = true
 	p.accepted, p.finishTimeout = newRWLock(), defaultShutdownTimeout
-	p.patienceWith = func(context.Context, string) time.Duration { return drainHeartbeatTimeout }
+	p.timeoutForHolder = func(context.Context, string) time.Duration { return drainHeartbeatTimeout }
 	p.rollCall = rollCall{topic: c.snapshots, logger: c.logger, registered: make(chan python.URI, 1)}
 	p.wantsWhole = make(chan struct{}, 1)
 	p.gate = newGate(s, p.isLogged)

@@ -30,12 +30,12 @@ func (p *primary) useGroup(ns *naming.Client, name string, opts *naming.ServeOpt
 		isOwn := func(m failover.Member) bool { return m.URI.String() == p.ownURI() && !m.Standby }
 		return err == nil && slices.ContainsFunc(g.Members, isOwn), err
 	}
-	p.patienceWith = func(ctx context.Context, holder string) time.Duration {
+	p.timeoutForHolder = func(ctx context.Context, holder string) time.Duration {
 		members, err := ns.Members(ctx, name)
 		if err != nil {
 			return drainHeartbeatTimeout
 		}
-		return patienceAmong(members, p.ownURI(), holder)
+		return holderTimeout(members, p.ownURI(), holder)
 	}
 }
 
@@ -47,10 +47,10 @@ func (p *primary) ownURI() string {
 	return ""
 }
 
-// patienceAmong returns how long to wait for the holder of the primary role to answer a request.
+// holderTimeout returns how long to wait for the holder of the primary role to answer a request.
 // holder is "" if the claim was purged or was written by an earlier release.  Any other member may
 // then be the holder.
-func patienceAmong(members []naming.MemberHealth, own, holder string) time.Duration {
+func holderTimeout(members []naming.MemberHealth, own, holder string) time.Duration {
 	if holder != "" && holder == own {
 		return 0 // this process has replaced the holder at the same URI
 	}

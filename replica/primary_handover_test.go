@@ -172,7 +172,7 @@ func TestStoppingPrimaryWithHungReadIsReplaced(t *testing.T) {
 	})
 }
 
-func TestPatienceWithHolder(t *testing.T) {
+func TestHolderTimeout(t *testing.T) {
 	t.Parallel()
 	own := naming.MemberHealth{URI: "own", Alive: true}
 	alive := naming.MemberHealth{URI: "alive", Alive: true}
@@ -183,11 +183,11 @@ func TestPatienceWithHolder(t *testing.T) {
 	for holder, want := range map[string]time.Duration{
 		"own": 0, "dead": 0, "gone": unlistedTimeout, "alive": drainHeartbeatTimeout, "drained": drainHeartbeatTimeout, "unready": drainHeartbeatTimeout, "": drainHeartbeatTimeout,
 	} {
-		if got := patienceAmong(all, "own", holder); got != want {
+		if got := holderTimeout(all, "own", holder); got != want {
 			t.Errorf("holder %q: got %v, want %v", holder, got, want)
 		}
 	}
-	if got := patienceAmong(all[:3], "own", ""); got != 0 {
+	if got := holderTimeout(all[:3], "own", ""); got != 0 {
 		t.Errorf("unknown holder after a crash: got %v, want no wait", got)
 	}
 }

@@ -125,8 +125,8 @@ func (p *primary) requestRole(ctx context.Context, chosen bool) (mayClaim bool, 
 		return true, nil
 	}
 
-	patience := p.patienceWith(ctx, holderURI)
-	isDue, isSilent := p.request.next(attempt{epoch, chosen}, patience)
+	timeout := p.timeoutForHolder(ctx, holderURI)
+	isDue, isSilent := p.request.next(attempt{epoch, chosen}, timeout)
 	if isSilent && chosen {
 		return true, nil
 	}
@@ -179,7 +179,7 @@ type roleRequest struct {
 }
 
 // next reports whether it is time for another request, and whether the holder has timed out.
-func (r *roleRequest) next(a attempt, patience time.Duration) (isDue, isSilent bool) {
+func (r *roleRequest) next(a attempt, timeout time.Duration) (isDue, isSilent bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if a != r.attempt {
@@ -190,7 +190,7 @@ func (r *roleRequest) next(a attempt, patience time.Duration) (isDue, isSilent b
 	if !isDue && ignored > 0 {
 		ignored -= drainHeartbeat // the answer to the last one may be on its way
 	}
-	return isDue, ignored >= patience && time.Since(r.heartbeat) >= drainHeartbeatTimeout
+	return isDue, ignored >= timeout && time.Since(r.heartbeat) >= drainHeartbeatTimeout
 }
 
 func (r *roleRequest) sent() {

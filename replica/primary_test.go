@@ -90,7 +90,7 @@ func TestReplacedReplicaIsFenced(t *testing.T) {
 		}
 		resume := log.pause()
 		p.chosen.Store("b")
-		p.b.engine.(*primary).patienceWith = func(context.Context, string) time.Duration { return 0 } // a is listed as dead
+		p.b.engine.(*primary).timeoutForHolder = func(context.Context, string) time.Duration { return 0 } // a is listed as dead
 		if _, err := p.b.call(t.Context(), "deposit", "irmen", 1); err != nil {
 			t.Fatal(err)
 		}

@@ -20,7 +20,7 @@ func TestNoPurgeDestroysAnObject(t *testing.T) {
 		"primary": func(s *state, c config) engine {
 			p := newPrimary(s, c)
 			p.isChosen = func(context.Context) (bool, error) { return true, nil }
-			p.patienceWith = func(context.Context, string) time.Duration { return 0 }
+			p.timeoutForHolder = func(context.Context, string) time.Duration { return 0 }
 			return p
 		},
 	}

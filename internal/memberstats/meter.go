@@ -89,11 +89,11 @@ func (c *Call) Abandon(took time.Duration) {
 		return
 	}
 	s.mu.Lock()
-	patience := slowCall
+	lateAfter := slowCall
 	if r := s.running[c.slot]; !r.deadline.IsZero() {
-		patience = time.Duration(timedOut * float64(r.deadline.Sub(r.start)))
+		lateAfter = time.Duration(timedOut * float64(r.deadline.Sub(r.start)))
 	}
-	if took >= patience {
+	if took >= lateAfter {
 		s.countLocked(took)
 		s.counts.Late++
 	}

@@ -24,8 +24,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/testutil/testport"
 )
 
-// patience bounds each step: far more than it takes on a busy machine.
-const patience = 2 * time.Minute
+// waitTimeout bounds each step: far more than it takes on a busy machine.
+const waitTimeout = 2 * time.Minute
 
 // script is what a user does with a running node.  The inventory gets the exit code of each line, and
 // the keys of its JSON output.  A line is part of the lists as it is written, so lines are only
@@ -173,7 +173,7 @@ func (s *session) command(ctx context.Context, args ...string) *exec.Cmd {
 func (s *session) startNode(args ...string) (uri python.URI, stop func()) {
 	s.t.Helper()
 	ctx, cancel := context.WithCancel(s.t.Context())
-	late := time.AfterFunc(patience, cancel)
+	late := time.AfterFunc(waitTimeout, cancel)
 	defer late.Stop()
 	cmd := s.command(ctx, append([]string{"server"}, args...)...)
 	var log bytes.Buffer
@@ -198,7 +198,7 @@ func (s *session) startNode(args ...string) (uri python.URI, stop func()) {
 // run returns the exit code and the output of a command.
 func (s *session) run(args ...string) (int, []byte) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := s.command(ctx, args...)
 	out, err := cmd.Output()
@@ -279,7 +279,7 @@ func (s *session) probe(base, route string) {
 
 func (s *session) status(method, url string) int {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, url, nil)
 	check(s.t, err)
@@ -292,7 +292,7 @@ func (s *session) status(method, url string) int {
 // listMethods adds the methods of one of the node's own objects, if this version has it.
 func (s *session) listMethods(uri python.URI) {
 	s.t.Helper()
-	p := core.NewProxy(uri, core.ProxyOptions{ConnectTimeout: patience})
+	p := core.NewProxy(uri, core.ProxyOptions{ConnectTimeout: waitTimeout})
 	defer p.Close()
 	meta, err := p.Metadata(s.t.Context())
 	if !strings.Contains(fmt.Sprint(err), "unknown") {

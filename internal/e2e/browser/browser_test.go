@@ -29,8 +29,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is for what is no matter of speed.
-const patience = 20 * time.Second
+// waitTimeout is for what is no matter of speed.
+const waitTimeout = 20 * time.Second
 
 // cluster starts nodes.
 func cluster(t *testing.T, size int) *spawn.Cluster {
@@ -151,7 +151,7 @@ func (x *tab) hear(event any) {
 // do runs steps, which must not fail.
 func (x *tab) do(what string, steps ...chromedp.Action[chromedp.Void]) {
 	x.t.Helper()
-	ctx, cancel := context.WithTimeout(x.ctx, patience)
+	ctx, cancel := context.WithTimeout(x.ctx, waitTimeout)
 	defer cancel()
 	if err := chromedp.Do(ctx, steps...); err != nil {
 		x.t.Fatalf("%s: %v", what, err)
@@ -194,7 +194,7 @@ func (x *tab) await(d time.Duration, selector, text string) {
 // not count how long the test takes to ask.
 func (x *tab) note(condition string) {
 	x.t.Helper()
-	for deadline := time.Now().Add(patience); eval[bool](x, condition); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); eval[bool](x, condition); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			x.t.Fatalf("%s holds already\nthe page has\n%s", condition, x.text("body"))
 		}
@@ -211,12 +211,12 @@ func (x *tab) note(condition string) {
 // noted returns when the condition of note became true.
 func (x *tab) noted() time.Time {
 	x.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
 		if at := eval[int64](x, "window.noted"); at > 0 {
 			return time.UnixMilli(at)
 		}
 		if time.Now().After(deadline) {
-			x.t.Fatalf("what should happen did not within %v\nthe page has\n%s", patience, x.text("body"))
+			x.t.Fatalf("what should happen did not within %v\nthe page has\n%s", waitTimeout, x.text("body"))
 		}
 	}
 }
@@ -224,7 +224,7 @@ func (x *tab) noted() time.Time {
 // eval returns the value of an expression.
 func eval[T any](x *tab, expression string) T {
 	x.t.Helper()
-	ctx, cancel := context.WithTimeout(x.ctx, patience)
+	ctx, cancel := context.WithTimeout(x.ctx, waitTimeout)
 	defer cancel()
 	v, err := chromedp.Run(ctx, chromedp.Evaluate[T](expression))
 	if err != nil {

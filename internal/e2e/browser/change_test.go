@@ -54,31 +54,31 @@ func TestChange(t *testing.T) {
 		}
 		x.visit("/change?do=remove-node&node=n3")
 		x.signIn("guess")
-		x.await(patience, "[role=alert]", "not the secret")
+		x.await(waitTimeout, "[role=alert]", "not the secret")
 		check("sign-in")
 		x.signIn("sesame")
-		x.await(patience, "h1", "Remove node3 from the cluster?")
-		x.await(patience, "p.danger", "One more failure stops writes.")
+		x.await(waitTimeout, "h1", "Remove node3 from the cluster?")
+		x.await(waitTimeout, "p.danger", "One more failure stops writes.")
 		check("change")
 		x.visit("/")
-		x.await(patience, "#nodes", "Make leader")
+		x.await(waitTimeout, "#nodes", "Make leader")
 		check("manage")
 		x.click("#person button")
-		x.await(patience, "#person", "Sign in")
+		x.await(waitTimeout, "#person", "Sign in")
 		x.clean("403")
 	}
 
 	x := open(t, browser, server.URL, desk)
 	x.visit("/sign-in?next=/name?name=clock")
 	x.signIn("sesame")
-	x.await(patience, "h1", "clock")
+	x.await(waitTimeout, "h1", "clock")
 	x.do("open the question", focusOn(`a[href^="/change"]`))
 	x.press(kb.Enter)
-	x.await(patience, "h1", "Unregister clock?")
+	x.await(waitTimeout, "h1", "Unregister clock?")
 	x.do("go to the reason", focusOn("#reason"))
 	x.press("broken", kb.Tab, kb.Enter)
-	x.await(patience, "#note", "clock is unregistered")
-	x.await(patience, "#history", "broken")
+	x.await(waitTimeout, "#note", "clock is unregistered")
+	x.await(waitTimeout, "#history", "broken")
 	if n.LocalView().Count() != 0 {
 		t.Error("the name is still there")
 	}
@@ -92,6 +92,6 @@ func TestChange(t *testing.T) {
 // when it draws the page, which may be after the page has loaded.
 func (x *tab) signIn(secret string) {
 	x.t.Helper()
-	x.await(patience, "input[autofocus]:focus", "")
+	x.await(waitTimeout, "input[autofocus]:focus", "")
 	x.press(secret, kb.Enter)
 }

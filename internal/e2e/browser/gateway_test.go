@@ -90,7 +90,7 @@ events.onerror = () => say(events.readyState == EventSource.CLOSED ? "closed" : 
 </script>`)
 	x := open(t, launch(t), address, desk)
 	x.visit("/page")
-	x.await(patience, "pre", "first;second;end;again;closed;")
+	x.await(waitTimeout, "pre", "first;second;end;again;closed;")
 	if n := b.calls.Load(); n != 1 {
 		t.Errorf("the method has run %d times, want once", n)
 	}
@@ -123,7 +123,7 @@ Promise.allSettled([
 	t.Cleanup(other.Close)
 	x := open(t, launch(t), other.URL, desk)
 	x.visit("/")
-	x.await(patience, "pre", "7 tried;")
+	x.await(waitTimeout, "pre", "7 tried;")
 	if n := b.calls.Load(); n != 0 {
 		t.Errorf("the method has run %d times, want that the gateway refuses all", n)
 	}

@@ -85,7 +85,7 @@ func (x *tab) signInByLink(c *spawn.Cluster) {
 	}
 	x.visit(regexp.MustCompile(`/sign-in\S+`).FindString(string(link)))
 	x.click("main form button")
-	x.await(patience, "#nodes", "Remove")
+	x.await(waitTimeout, "#nodes", "Remove")
 }
 
 // TestJobs follows a consumer group at all nodes, loses its workers, and requeues its dead letter.
@@ -97,16 +97,16 @@ func TestJobs(t *testing.T) {
 	operator.signInByLink(c)
 	workers := furnishJobs(t, c, topics, operator)
 	operator.click("#letters summary")
-	operator.await(patience, "#letters details[open] pre", "Traceback")
+	operator.await(waitTimeout, "#letters details[open] pre", "Traceback")
 	operator.shot("group-operator")
 
 	for i, name := range []string{"desk", "night", "phone"} { // at the leader and both followers
 		x := open(t, browser, pageOf(t, c.Addresses()[i]), []look{desk, night, phone}[i])
 		x.visit("/topic?name=reports")
 		x.click("#subscriptions a")
-		x.await(patience, "#workers", "worker-2, pid")
-		x.await(patience, "#running", "report-18")
-		x.await(patience, "#waiting", "due in 59 min")
+		x.await(waitTimeout, "#workers", "worker-2, pid")
+		x.await(waitTimeout, "#running", "report-18")
+		x.await(waitTimeout, "#waiting", "due in 59 min")
 		if wide := eval[int](x, "document.documentElement.scrollWidth - innerWidth"); wide > 0 {
 			t.Errorf("%s: the page is %d pixels wider than the window", name, wide)
 		}
@@ -125,12 +125,12 @@ func TestJobs(t *testing.T) {
 	x := open(t, browser, operator.base, desk)
 	x.visit(groupPath)
 	x.await(time.Minute, "#counts", "0 running, 3 ready, 1 delayed, 1 dead")
-	x.await(patience, "#workers", "None is connected")
+	x.await(waitTimeout, "#workers", "None is connected")
 	x.click(`#letters td.do a`)
-	x.await(patience, "h1", "Requeue a dead letter of builders?")
+	x.await(waitTimeout, "h1", "Requeue a dead letter of builders?")
 	x.shot("requeue")
 	x.click("main form button")
-	x.await(patience, "#note", "1 job was requeued")
-	x.await(patience, "#counts", "4 ready, 1 delayed, 0 dead")
+	x.await(waitTimeout, "#note", "1 job was requeued")
+	x.await(waitTimeout, "#counts", "4 ready, 1 delayed, 0 dead")
 	x.clean()
 }

@@ -51,7 +51,7 @@ func furnish(t *testing.T, c *spawn.Cluster) (*naming.Client, *events.Client) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { topics.Close() })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	var entries []naming.Entry
 	for _, name := range []string{"shop.orders", "shop.stock", "shop.prices.eur", "shop.prices.usd", "plant.north.press", "plant.north.oven", "plant.south.press", "clock"} {
@@ -171,7 +171,7 @@ func TestPages(t *testing.T) {
 			{"/name?name=nobody", "main", "Nothing is registered as nobody", ""},
 		} {
 			x.visit(p.path)
-			x.await(patience, p.selector, p.text)
+			x.await(waitTimeout, p.selector, p.text)
 			if name == "desk" {
 				t.Logf("%s was loaded after %.0f ms", p.path, eval[float64](x, "performance.getEntriesByType('navigation')[0].loadEventEnd"))
 			}
@@ -200,7 +200,7 @@ func TestKill(t *testing.T) {
 		// The verdict would not do here, since it also judges the disk of the machine that runs the test.
 		for _, node := range c.Addresses() {
 			host, _, _ := strings.Cut(node, ":")
-			tabs[i].await(patience, "#nodes tr:has([data-label=State] .ok)", host)
+			tabs[i].await(waitTimeout, "#nodes tr:has([data-label=State] .ok)", host)
 		}
 	}
 	for _, dead := range []int{4, 3} {
@@ -217,8 +217,8 @@ func TestKill(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		tabs[0].await(patience, "#verdict", "is unreachable")
-		tabs[dead].await(patience, "#lost", "Open another node")
+		tabs[0].await(waitTimeout, "#verdict", "is unreachable")
+		tabs[dead].await(waitTimeout, "#lost", "Open another node")
 	}
 	tabs[0].shot("trouble")
 	for _, x := range tabs[:3] {
@@ -228,13 +228,13 @@ func TestKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, x := range tabs[:2] {
-		x.await(patience, "#verdict", "No quorum: 2 of 5 nodes are reachable, and 3 are needed")
-		x.await(patience, "#alone", "may be stale")
+		x.await(waitTimeout, "#verdict", "No quorum: 2 of 5 nodes are reachable, and 3 are needed")
+		x.await(waitTimeout, "#alone", "may be stale")
 	}
 	if err := c.Launch(4); err != nil {
 		t.Fatal(err)
 	}
-	tabs[0].await(patience, "#lately", "is back")
+	tabs[0].await(waitTimeout, "#lately", "is back")
 }
 
 // killAndTime kills a node that all pages show as alive, and returns how long the slowest of them
@@ -281,38 +281,38 @@ func TestManyNames(t *testing.T) {
 	}
 	x := open(t, launch(t), pageOf(t, c.Addresses()[0]), desk)
 	x.visit("/names")
-	x.await(patience, "#found", "100,000 names")
+	x.await(waitTimeout, "#found", "100,000 names")
 	t.Logf("the page took %v ms", eval[float64](x, "performance.getEntriesByType('navigation')[0].responseEnd.toFixed(1) * 1"))
 	if n := eval[int](x, "document.querySelectorAll('.item').length"); n != 100 {
 		t.Errorf("the page has %d items, want 100", n)
 	}
 	x.click("a[rel=next]")
-	x.await(patience, "#found", "flat00100")
+	x.await(waitTimeout, "#found", "flat00100")
 
 	// All by keys: search, go to what was found, open a branch.
 	x.shortcut("/")
 	x.press("machine0777")
-	x.await(patience, "#found", "10 names with")
+	x.await(waitTimeout, "#found", "10 names with")
 	x.click("#found a[data-soft]") // "Show all"
-	x.await(patience, "#found", "100,000 names")
+	x.await(waitTimeout, "#found", "100,000 names")
 	if text := eval[string](x, "document.getElementById('q').value"); text != "" {
 		t.Errorf("the search still has %q", text)
 	}
 	x.shortcut("/")
 	x.press("machine0777")
-	x.await(patience, "#found", "10 names with")
+	x.await(waitTimeout, "#found", "10 names with")
 	x.press(kb.ArrowDown, kb.ArrowDown, kb.Enter)
-	x.await(patience, "h1", "machine07771")
+	x.await(waitTimeout, "h1", "machine07771")
 	x.visit("/names?under=site07.")
 	x.shortcut("/")
 	x.press(kb.ArrowDown, kb.ArrowRight)
-	x.await(patience, ".tree .tree", "machine")
+	x.await(waitTimeout, ".tree .tree", "machine")
 	x.press(kb.ArrowDown)
 	if name := eval[string](x, "document.activeElement.innerText"); !strings.HasPrefix(name, "machine") {
 		t.Errorf("the focus is on %q, want a name below the open branch", name)
 	}
 	x.press(kb.ArrowLeft, kb.ArrowLeft)
-	x.await(patience, "body:not(:has(.tree .tree)) .twist", "") // no branch is open
+	x.await(waitTimeout, "body:not(:has(.tree .tree)) .twist", "") // no branch is open
 	x.clean()
 }
 
@@ -324,8 +324,8 @@ func TestLive(t *testing.T) {
 	x := open(t, browser, base, desk)
 	for _, topic := range []string{"orders", "chat"} {
 		x.visit("/topic?name=" + topic)
-		x.await(patience, "#live .state.ok", "Live")
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		x.await(waitTimeout, "#live .state.ok", "Live")
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
 		for i := 0; !strings.Contains(x.text("#events"), "<b>hello</b>"); i++ { // until the node has subscribed
 			if err := topics.Publish(ctx, topic, fmt.Sprintf("<b>hello</b> %d", i)); err != nil {

@@ -39,20 +39,20 @@ func TestFailingServices(t *testing.T) {
 	for _, address := range c.Addresses() { // the leader and both followers
 		x = open(t, browser, pageOf(t, address), desk)
 		x.visit("/services")
-		x.await(patience, "#service-bank:has(.ok)", "replicated (Python)")
+		x.await(waitTimeout, "#service-bank:has(.ok)", "replicated (Python)")
 	}
 	x.click(`a[href="/services?health=failing"]`)
-	x.await(patience, "#services:not(:has(#service-bank))", "shop.till")
+	x.await(waitTimeout, "#services:not(:has(#service-bank))", "shop.till")
 	if err := bank.End(killed); err != nil {
 		t.Fatal(err)
 	}
-	x.await(patience, "#service-bank .bad", "down")
+	x.await(waitTimeout, "#service-bank .bad", "down")
 	x.shot("failing")
 	x.shortcut("/")
 	x.press("bank")
-	x.await(patience, ".choice [aria-current]", "Failing (1)")
+	x.await(waitTimeout, ".choice [aria-current]", "Failing (1)")
 	x.click("#service-bank a")
-	x.await(patience, "h1", "bank")
+	x.await(waitTimeout, "h1", "bank")
 	x.clean()
 }
 
@@ -81,7 +81,7 @@ func TestOutageAndWarning(t *testing.T) {
 	if err := c.Kill(2); err != nil {
 		t.Fatal(err)
 	}
-	x.await(patience, "#verdict.warn li.warn", "unreachable")
+	x.await(waitTimeout, "#verdict.warn li.warn", "unreachable")
 
 	// The warning becomes an outage once clients have asked for the ended group for a while.
 	var asking sync.WaitGroup
@@ -92,15 +92,15 @@ func TestOutageAndWarning(t *testing.T) {
 		}
 	})
 	x.await(time.Minute, "#verdict.bad li.bad", "shop.orders")
-	x.await(patience, "#verdict.bad li.warn", "unreachable")
+	x.await(waitTimeout, "#verdict.bad li.warn", "unreachable")
 	x.shot("outage")
 	x.visit("/services")
-	x.await(patience, "#services .bad", "down")
+	x.await(waitTimeout, "#services .bad", "down")
 	x.shot("outage-services")
 	x.click("#services a")
-	x.await(patience, "#service-verdict", "clients still ask")
+	x.await(waitTimeout, "#service-verdict", "clients still ask")
 	x.shot("outage-name")
 	x.visit("/calls")
-	x.await(patience, "#busiest", "Busiest")
+	x.await(waitTimeout, "#busiest", "Busiest")
 	x.shot("outage-calls")
 }

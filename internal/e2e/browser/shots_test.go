@@ -54,7 +54,7 @@ func TestShots(t *testing.T) {
 	// The bank has an outage, so that the history has something to show.
 	bank := startBank(t, c)
 	show(desk, "/services")
-	x.await(patience, "#service-bank", "1 of 1")
+	x.await(waitTimeout, "#service-bank", "1 of 1")
 	if err := bank.End(killed); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestShots(t *testing.T) {
 
 	time.Sleep(2 * time.Minute) // the charts need something to show
 	show(look{width: 1100, height: 820}, "/name?name=shop.till")
-	x.await(patience, "#charts", "Latency")
+	x.await(waitTimeout, "#charts", "Latency")
 	save("console-name")
 
 	show(look{width: 1100, height: 965}, "/")
@@ -85,13 +85,13 @@ func TestShots(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.click("#person button")
-	x.await(patience, "#person", "Sign in")
+	x.await(waitTimeout, "#person", "Sign in")
 	show(look{width: 1100, height: 860}, "/")
-	x.await(patience, "#verdict", "node3 is unreachable")
+	x.await(waitTimeout, "#verdict", "node3 is unreachable")
 	save("console-cluster")
 	time.Sleep(20 * time.Second)
 	show(look{width: 1100, height: 585, dark: true}, "/calls")
-	x.await(patience, "#marks", "node3 is unreachable")
+	x.await(waitTimeout, "#marks", "node3 is unreachable")
 	save("console-calls")
 
 	// These are for people who look at the design: the pages without a quorum.
@@ -100,7 +100,7 @@ func TestShots(t *testing.T) {
 	}
 	for name, path := range map[string]string{"cluster": "/", "group": groupPath, "name": "/name?name=shop.till", "topic": "/topic?name=reports"} {
 		show(look{width: 1100, height: 1200}, path)
-		x.await(patience, "#alone", "no quorum")
+		x.await(waitTimeout, "#alone", "no quorum")
 		x.shot("no-quorum-" + name)
 	}
 }

@@ -27,7 +27,7 @@ import (
 // well.
 type replicatedObject struct {
 	*spawn.Cluster
-	ctx     context.Context // ends with the patience of the test
+	ctx     context.Context // ends with the timeout of the test
 	script  string          // of the members
 	hosts   []string
 	port    string

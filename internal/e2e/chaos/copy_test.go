@@ -86,7 +86,7 @@ func (tr *trial) copyDisk(t *testing.T, node int, dir string, stopped bool) {
 func mustHaveEnded(t *testing.T, p *spawn.Process, dir string) {
 	t.Helper()
 	defer p.End(syscall.SIGKILL)
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	code, err := p.Exit(ctx)
 	if err != nil {

@@ -52,7 +52,7 @@ func startPython(b *testing.B, node string, programs, callbacks int) func(line s
 	var started []*spawn.Process
 	await := func(line string, times int) {
 		b.Helper()
-		ctx, cancel := context.WithTimeout(b.Context(), chaosPatience)
+		ctx, cancel := context.WithTimeout(b.Context(), chaosTimeout)
 		defer cancel()
 		for _, p := range started {
 			for range times {

@@ -261,7 +261,7 @@ func metricOf(t *testing.T, address, metric string) int {
 	}
 	transport := &http.Transport{DisableKeepAlives: true}
 	defer transport.CloseIdleConnections()
-	client := http.Client{Transport: transport, Timeout: chaosPatience}
+	client := http.Client{Transport: transport, Timeout: chaosTimeout}
 	reply, err := client.Get("http://" + net.JoinHostPort(host, strconv.Itoa(n+3)) + "/metrics")
 	if err != nil {
 		t.Fatal(err)

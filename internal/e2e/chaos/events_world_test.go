@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	chaosTopic    = "chaos.events"
-	chaosPatience = 30 * time.Second // for what takes a few seconds at most
-	publishPause  = 5 * time.Millisecond
+	chaosTopic   = "chaos.events"
+	chaosTimeout = 30 * time.Second // for what takes a few seconds at most
+	publishPause = 5 * time.Millisecond
 )
 
 // subscriberScript is a stock Python program with a callback.
@@ -148,7 +148,7 @@ func (w *eventWorld) await(t *testing.T) {
 // subscribers.
 func (w *eventWorld) awaitEach(t *testing.T, subscribers []*eventSubscriber, behind func(*eventSubscriber) string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		w.mu.Lock()
@@ -160,7 +160,7 @@ func (w *eventWorld) awaitEach(t *testing.T, subscribers []*eventSubscriber, beh
 	for _, s := range subscribers {
 		for behind(s) != "" {
 			if ctx.Err() != nil {
-				t.Fatalf("after %v %s %s", chaosPatience, s.name, behind(s)) // the deferred functions run
+				t.Fatalf("after %v %s %s", chaosTimeout, s.name, behind(s)) // the deferred functions run
 			}
 			w.more.Wait()
 		}
@@ -256,7 +256,7 @@ func (w *eventWorld) publishAs(ctx context.Context, t *testing.T, name string, f
 			case <-pace.C:
 			}
 			s := w.begin(from())
-			patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), chaosPatience)
+			patient, cancel := context.WithTimeout(context.WithoutCancel(ctx), chaosTimeout)
 			err := publish(patient, s)
 			cancel()
 			if err != nil {
@@ -355,7 +355,7 @@ func (w *eventWorld) startSubscriber(t *testing.T, s *eventSubscriber, cmd *exec
 			t.Logf("%s:\n%s", s.name, p.Tail())
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	if _, err := p.Line(ctx, "subscribed"); err != nil {
 		t.Fatal(err)

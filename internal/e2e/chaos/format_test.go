@@ -33,7 +33,7 @@ func TestPreviousFormat(t *testing.T) {
 		t.Fatalf("unpack %s: %v\n%s", archive, err, out)
 	}
 	start(t, c)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*chaosTimeout)
 	defer cancel()
 	ns := connect(t, c.Addresses())
 	defer ns.Close()

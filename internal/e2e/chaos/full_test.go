@@ -46,7 +46,7 @@ func testFullDisk(t *testing.T, store string) {
 	defer client.Close()
 	ns := connect(t, c.Addresses())
 	defer ns.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 8*chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*chaosTimeout)
 	defer cancel()
 	for _, topic := range []string{"large", "small"} {
 		if err := client.CreateTopic(ctx, topic, events.TopicOptions{}); err != nil {

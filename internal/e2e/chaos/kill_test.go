@@ -127,12 +127,12 @@ func leaderIndex(t *testing.T, c *spawn.Cluster, ns *naming.Client, not int) int
 // eventually waits until clients in the background have done what the test counts on.
 func eventually(t *testing.T, what string, isDone func() bool) {
 	t.Helper()
-	tick, late := time.Tick(5*time.Millisecond), time.After(chaosPatience)
+	tick, late := time.Tick(5*time.Millisecond), time.After(chaosTimeout)
 	for !isDone() {
 		select {
 		case <-tick:
 		case <-late:
-			t.Errorf("waited %v for %s", chaosPatience, what)
+			t.Errorf("waited %v for %s", chaosTimeout, what)
 			return
 		}
 	}
@@ -311,10 +311,10 @@ func callJokes(t *testing.T, ns *naming.Client) *workload.Gaps {
 		}
 	}()
 	t.Cleanup(func() { cancel(); <-done; p.Close() })
-	first, stop := context.WithTimeout(ctx, chaosPatience)
+	first, stop := context.WithTimeout(ctx, chaosTimeout)
 	defer stop()
 	if !g.AwaitUntil(first, 1) {
-		t.Fatalf("no joke for %v", chaosPatience)
+		t.Fatalf("no joke for %v", chaosTimeout)
 	}
 	return g
 }

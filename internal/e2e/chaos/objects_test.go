@@ -22,10 +22,10 @@ import (
 const promiseForgotten = true
 
 const (
-	objectCalls  = 20              // a second
-	lateCall     = time.Second     // a call that takes longer is late
-	callPatience = 5 * time.Second // the deadline of a call
-	longPause    = lateCall / 4    // of the test itself, for which a busy machine has no time: calls may be late then
+	objectCalls      = 20              // a second
+	lateCall         = time.Second     // a call that takes longer is late
+	chaosCallTimeout = 5 * time.Second // the deadline of a call
+	longPause        = lateCall / 4    // of the test itself, for which a busy machine has no time: calls may be late then
 )
 
 // counter is an object whose method must not be repeated.
@@ -109,7 +109,7 @@ func (o *objects) serve(t *testing.T) python.URI {
 }
 
 func (o *objects) call(p *failover.Proxy) {
-	ctx, cancel := context.WithTimeout(context.Background(), callPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), chaosCallTimeout)
 	defer cancel()
 	start := time.Now()
 	o.made.Add(1)

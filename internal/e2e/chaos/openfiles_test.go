@@ -25,7 +25,7 @@ func TestMoreClientsThanOpenFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := start(t, &spawn.Cluster{Program: limited, Dir: dir, Profile: "wan"})
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	var clients []*events.Client
 	for _, address := range c.Addresses() {
@@ -39,7 +39,7 @@ func TestMoreClientsThanOpenFiles(t *testing.T) {
 		}
 		clients = append(clients, client)
 	}
-	web := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: chaosPatience}
+	web := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: chaosTimeout}
 	for _, address := range c.Addresses() {
 		for range 2 * limit {
 			idle, err := net.Dial("tcp", address)

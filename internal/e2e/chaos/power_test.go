@@ -99,7 +99,7 @@ func (d *disk) cut(seed uint64, processes ...int) (lost string, err error) {
 	if _, err := io.WriteString(d.input, line+"\n"); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), chaosPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), chaosTimeout)
 	defer cancel()
 	return d.p.Line(ctx, "mounted")
 }

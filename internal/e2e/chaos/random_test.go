@@ -125,7 +125,7 @@ func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 		w.strike(t, k)
 	}
 	// Whether two samples meet is a matter of chance, so a world that was short gets more faults.
-	for end := time.Now().Add(2 * chaosPatience); !states.HasCompared() && time.Now().Before(end); {
+	for end := time.Now().Add(2 * chaosTimeout); !states.HasCompared() && time.Now().Before(end); {
 		w.strike(t, kinds[w.random.IntN(len(kinds))])
 	}
 	states.Check(t)
@@ -234,7 +234,7 @@ func (w *world) node() int { return w.random.IntN(w.Size()) }
 // id asks for the id of a node, until it has told the others where it is.
 func (w *world) id(t *testing.T, node int) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	for {
 		nodes, err := w.ns.Nodes(ctx)
@@ -253,11 +253,11 @@ func (w *world) id(t *testing.T, node int) string {
 func (w *world) goesOn(t *testing.T, n int) {
 	t.Helper()
 	for range n {
-		ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+		ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 		ok := w.ledger.AwaitUntil(ctx, 1)
 		cancel()
 		if !ok {
-			t.Fatalf("no write for %v", chaosPatience)
+			t.Fatalf("no write for %v", chaosTimeout)
 		}
 	}
 }
@@ -312,7 +312,7 @@ func (w *world) mustRefuse(t *testing.T, id string) {
 // as after an election.
 func (w *world) remove(t *testing.T, id string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	for {
 		err := w.ns.RemoveNode(ctx, id)
@@ -347,7 +347,7 @@ func eventsLost(t *testing.T, w *world) {
 	node := w.node()
 	c := connectEvents(t, w.Addresses()[node])
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	if _, err := c.Read(ctx, workload.Topic, 1); err != nil { // waits for the first event
 		t.Fatalf("first durable event: %v", err)

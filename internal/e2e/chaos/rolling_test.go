@@ -152,14 +152,14 @@ func TestRollingRestart(t *testing.T) {
 	defer ns.Close()
 	callers := startDepositors(t, ns)
 	clients := r.startClients(t)
-	patience, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // far more than it takes
+	waitCtx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // far more than it takes
 	defer cancel()
 	goOn := func() {
 		t.Helper()
-		callers.AwaitUntil(patience, 100)
+		callers.AwaitUntil(waitCtx, 100)
 		for _, c := range clients {
 			c.Skip()
-			if _, err := c.Line(patience, "goes on"); err != nil {
+			if _, err := c.Line(waitCtx, "goes on"); err != nil {
 				t.Fatal(err)
 			}
 		}

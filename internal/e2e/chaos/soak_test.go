@@ -186,7 +186,7 @@ func (c *churn) start(ctx context.Context, t *testing.T, running *sync.WaitGroup
 			pace := time.NewTicker(pause)
 			defer pace.Stop()
 			for ctx.Err() == nil {
-				call, cancel := context.WithTimeout(context.WithoutCancel(ctx), chaosPatience)
+				call, cancel := context.WithTimeout(context.WithoutCancel(ctx), chaosTimeout)
 				if err := do(call); err != nil {
 					t.Error(err)
 				}

@@ -95,7 +95,7 @@ func (l *eventLedger) isEnough() bool {
 // awaitNews returns when all subscriptions have got an event that is published from now on.
 func (l *eventLedger) awaitNews(t *testing.T, c *events.Client) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	n, err := c.Append(ctx, ackedTopic, events.NewEvent{Message: "mark"})
 	if err != nil {
@@ -116,7 +116,7 @@ func (l *eventLedger) awaitNews(t *testing.T, c *events.Client) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			t.Fatalf("%s has not got event %d within %v", behind, n, chaosPatience)
+			t.Fatalf("%s has not got event %d within %v", behind, n, chaosTimeout)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func (l *eventLedger) start(t *testing.T, who, name string, cmd *exec.Cmd) *spaw
 			t.Logf("%s:\n%s", who, p.Tail())
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	if _, err := p.Line(ctx, "subscribed"); err != nil {
 		t.Fatal(err)
@@ -247,7 +247,7 @@ func TestDurableSubscriptions(t *testing.T) {
 					continue
 				}
 				value := fmt.Sprint(name, i)
-				ctx, cancel := context.WithTimeout(context.WithoutCancel(publishing), chaosPatience)
+				ctx, cancel := context.WithTimeout(context.WithoutCancel(publishing), chaosTimeout)
 				l.publish(value, f(ctx, value))
 				cancel()
 				time.Sleep(4 * publishPause)
@@ -337,7 +337,7 @@ func TestDurableSubscriptions(t *testing.T) {
 // awaitAcked returns when nothing is left to deliver.
 func (l *eventLedger) awaitAcked(t *testing.T, c *events.Client) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), chaosPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
 	for {
 		s, err := c.TopicStatus(ctx, ackedTopic)

@@ -99,7 +99,7 @@ func startNodeGuarded(t testing.TB, opts core.DaemonOptions, client core.ProxyOp
 	})
 	services.Go(func() {
 		// Dead servers refuse the connection.  A live one is not suspected, however slow it is.
-		prober := nameserver.Prober{Store: raft, Leader: raft, Timeout: patience}
+		prober := nameserver.Prober{Store: raft, Leader: raft, Timeout: waitTimeout}
 		if err := prober.Run(ctx); err != nil && ctx.Err() == nil {
 			t.Errorf("probe: %v", err)
 		}

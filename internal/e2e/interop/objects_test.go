@@ -207,7 +207,7 @@ func (t *Thing) Notify(text string) string {
 
 // Notified reports whether Notify was called with text; it waits for that.
 func (t *Thing) Notified(ctx context.Context, text string) bool {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	select {
 	case <-t.signal(text):

@@ -19,8 +19,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience bounds every wait for another program: far more than anything takes on a busy machine.
-const patience = 60 * time.Second
+// waitTimeout bounds every wait for another program: far more than anything takes on a busy machine.
+const waitTimeout = 60 * time.Second
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -54,10 +54,10 @@ func run(t *testing.T, env []string, stdin string, args ...string) (stdout, stde
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("start %q: %v", args, err)
 	}
-	late := time.AfterFunc(patience, func() { cmd.Process.Kill() })
+	late := time.AfterFunc(waitTimeout, func() { cmd.Process.Kill() })
 	err := cmd.Wait()
 	if !late.Stop() {
-		t.Fatalf("%q did not end in %v: output:\n%s\n%s", args, patience, &out, &errs)
+		t.Fatalf("%q did not end in %v: output:\n%s\n%s", args, waitTimeout, &out, &errs)
 	}
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
 		t.Fatalf("run %q: %v", args, err)
@@ -169,11 +169,11 @@ func (p *process) Write(text []byte) (int, error) {
 // awaitEnd waits for a process that ends by itself.
 func (p *process) awaitEnd(t *testing.T) {
 	t.Helper()
-	late := time.AfterFunc(patience, func() { p.cmd.Process.Kill() })
+	late := time.AfterFunc(waitTimeout, func() { p.cmd.Process.Kill() })
 	for range p.lines { // until it has closed its output
 	}
 	if !late.Stop() {
-		t.Errorf("%q did not end in %v", p.args, patience)
+		t.Errorf("%q did not end in %v", p.args, waitTimeout)
 	}
 }
 
@@ -188,7 +188,7 @@ func (p *process) kill() {
 // expect waits for a line that begins with prefix, and returns the rest of it.
 func (p *process) expect(t testing.TB, prefix string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for {
 		select {
@@ -200,7 +200,7 @@ func (p *process) expect(t testing.TB, prefix string) string {
 				return strings.TrimSpace(rest)
 			}
 		case <-ctx.Done():
-			t.Fatalf("%q: no line %q in %v", p.args, prefix, patience)
+			t.Fatalf("%q: no line %q in %v", p.args, prefix, waitTimeout)
 		}
 	}
 }

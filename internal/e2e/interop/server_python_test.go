@@ -44,7 +44,7 @@ func newProxy(t testing.TB, uri python.URI, opts core.ProxyOptions) *core.Proxy 
 // patient bounds the calls of a test.
 func patient(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }

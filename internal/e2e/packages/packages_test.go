@@ -15,8 +15,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 )
 
-// patience bounds each job.
-const patience = 3 * time.Minute
+// waitTimeout bounds each job.
+const waitTimeout = 3 * time.Minute
 
 // TestPackages runs a job of each package with a node of its own.  The jobs use the packages as
 // their documentation tells, and print a line "result" with what came of it.
@@ -36,7 +36,7 @@ func TestPackages(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			dir := t.TempDir()
 			job := exec.CommandContext(ctx, python, "-W", "ignore", filepath.Join("testdata", "with_"+name+".py"), startNode(t, ctx, program))

@@ -168,7 +168,7 @@ func TestSuites(t *testing.T) {
 		t.Fatal(err)
 	}
 	program := e2e.Program(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	interpreter, plugin := e2e.Python(t), e2e.Path("internal/e2e/packages/testdata")
 	node := startNode(t, ctx, program)
@@ -185,7 +185,7 @@ func TestSuites(t *testing.T) {
 		{"suite4", "Pyro4/tests/PyroTests", routed, []string{"test_server.py"}},
 	} {
 		run := func() ([]byte, error) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			args := []string{"-W", "ignore", "-m", "pytest", "-q", "-p", suite.plugin, "-p", "no:cacheprovider", "--tb=short"}
 			// A suite without a configuration would find our pyproject.toml, which turns warnings into errors.

@@ -33,15 +33,15 @@ func main() {
 
 // options are those of the command line; paths are absolute.
 type options struct {
-	program  string
-	python   string
-	servers  string
-	cache    string
-	only     *regexp.Regexp
-	parallel int
-	patience time.Duration
-	verbose  bool
-	route    bool
+	program        string
+	python         string
+	servers        string
+	cache          string
+	only           *regexp.Regexp
+	parallel       int
+	exampleTimeout time.Duration
+	verbose        bool
+	route          bool
 }
 
 func parse(args []string) (options, error) {
@@ -53,7 +53,7 @@ func parse(args []string) (options, error) {
 	flags.StringVar(&o.cache, "cache", ".cache", "`folder` for the source package of Pyro5")
 	only := flags.String("run", "", "run only examples whose name matches this `pattern`")
 	flags.IntVar(&o.parallel, "parallel", 4, "how many run at the same time; most of them wait most of the time")
-	flags.DurationVar(&o.patience, "timeout", 4*time.Minute, "for each example")
+	flags.DurationVar(&o.exampleTimeout, "timeout", 4*time.Minute, "for each example")
 	flags.BoolVar(&o.verbose, "v", false, "show what the programs print")
 	flags.BoolVar(&o.route, "route", false, "let the nodes pass all calls on (server --route '')")
 	err := flags.Parse(args)

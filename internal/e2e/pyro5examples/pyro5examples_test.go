@@ -113,9 +113,9 @@ func TestTable(t *testing.T) {
 }
 
 // shellStage is a stage whose Python is sh.
-func shellStage(t *testing.T, patience time.Duration) *stage {
+func shellStage(t *testing.T, exampleTimeout time.Duration) *stage {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), exampleTimeout)
 	s := &stage{ctx: ctx, dir: t.TempDir(), env: os.Environ(), python: "sh"}
 	t.Cleanup(func() { s.end(); cancel() })
 	return s

@@ -211,7 +211,7 @@ func (t *theatre) playBoth(ctx context.Context, e *example) []result {
 
 // play plays an example once, and returns what its clients printed too.
 func (t *theatre) play(ctx context.Context, e *example, goServer string) (result, string) {
-	ctx, cancel := context.WithTimeout(ctx, t.patience)
+	ctx, cancel := context.WithTimeout(ctx, t.exampleTimeout)
 	defer cancel()
 	s := &stage{ctx: ctx, dir: filepath.Join(t.examples, e.folder()), env: t.environ(), python: t.python, goServer: goServer, names: t.names}
 	r := result{name: e.name, server: "Python"}

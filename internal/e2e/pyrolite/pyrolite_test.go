@@ -26,8 +26,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// patience bounds every wait for another program.
-const patience = 2 * time.Minute
+// waitTimeout bounds every wait for another program.
+const waitTimeout = 2 * time.Minute
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -200,7 +200,7 @@ func serve(t *testing.T, ctx context.Context, nodes []string) {
 // TestPyrolite runs Client.java, each of whose checks is a subtest.
 func TestPyrolite(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	program := e2e.Program(t)
 	nodes := &spawn.Cluster{Program: program, Dir: t.TempDir()}

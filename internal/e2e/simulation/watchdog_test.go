@@ -20,8 +20,8 @@ import (
 // But the simulation yields the cores to everything else, so on a busy machine a goroutine that can
 // run may get less than a second of them in a minute.
 const (
-	patienceWhileBlocked  = 60
-	patienceWhileRunnable = 600
+	timeoutWhileBlocked  = 60
+	timeoutWhileRunnable = 600
 )
 
 // watchdog ends the process with all stacks if the count of simulated seconds stands still.
@@ -31,12 +31,12 @@ func watchdog(ctx context.Context, seconds *atomic.Int64, dir string) {
 			seen, still = now, 0
 			continue
 		}
-		if still%patienceWhileBlocked != 0 {
+		if still%timeoutWhileBlocked != 0 {
 			continue
 		}
 		holders := holdersOfTime()
 		isDeadlock := len(holders) > 0 && !slices.ContainsFunc(holders, canRun)
-		if isDeadlock || still >= patienceWhileRunnable {
+		if isDeadlock || still >= timeoutWhileRunnable {
 			debug.SetTraceback("all")
 			panic(fmt.Sprintf("simulated time has stood still for %d s, see %s; these goroutines spin, or wait for a sync.Mutex:\n%s",
 				still, dir, strings.Join(holders, "\n")))

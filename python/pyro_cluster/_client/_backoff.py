@@ -52,10 +52,10 @@ class Backoff:
     def is_failing(self) -> bool:
         return self._error is not None
 
-    async def wait_for_turn(self, deadline: float, patience: float = math.inf) -> None:
+    async def wait_for_turn(self, deadline: float, max_pause: float = math.inf) -> None:
         """Return when the caller may dial, or raise the OSError of a dial that stands in for its own.
 
-        No dial stands in for longer than ``patience`` seconds after its start.
+        No dial stands in for longer than ``max_pause`` seconds after its start.
         """
         while True:
             error, now = self._error, time.monotonic()
@@ -63,7 +63,7 @@ class Backoff:
                 return
             dial = next(reversed(self._dials), None)
             pause = MAX_CONNECT_TIMEOUT if dial and dial.is_accepted else self._pause
-            turn_at = self._dialled_at + min(pause, patience)
+            turn_at = self._dialled_at + min(pause, max_pause)
             if now >= turn_at:
                 self._dialled_at = now
                 return

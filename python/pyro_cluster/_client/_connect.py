@@ -22,7 +22,7 @@ _MAX_PING_WAIT = 30.0
 
 # What other calls have found out about a server may cost a call this share of its timeout. So an urgent call, such as
 # the renewal of a short lease, still finds a node that is back.
-_PATIENCE = 1 / 3
+_DIAL_TIMEOUT_SHARE = 1 / 3
 
 
 async def from_pool(group: Group, call: Call, member: Member, idle: Connection | None) -> Connection:
@@ -74,12 +74,12 @@ def _learned_timeout(group: Group, call: Call, member: Member) -> float:
     has_alternative = any(other is not member and not other.backoff.is_failing for other in group.members)
     if member.backoff.is_failing and has_alternative:
         return 0.0
-    return min(member.backoff.timeout, _PATIENCE * call.timeout)
+    return min(member.backoff.timeout, _DIAL_TIMEOUT_SHARE * call.timeout)
 
 
 async def _open(group: Group, call: Call, member: Member) -> Connection:
     deadline = _connect_deadline(group, call, member)
-    await member.backoff.wait_for_turn(deadline, _PATIENCE * call.timeout)
+    await member.backoff.wait_for_turn(deadline, _DIAL_TIMEOUT_SHARE * call.timeout)
     if not member.backoff.is_failing:
         deadline = _connect_deadline(group, call, member)  # The wait for a dial that has succeeded does not count.
     connection = await member.connect(deadline)

@@ -128,7 +128,7 @@ class Nodes:
         member = Member.at(obj, node, self._dialer(serializer))
         deadline = time.monotonic() + timeout
         try:
-            await member.backoff.wait_for_turn(deadline, patience=timeout)
+            await member.backoff.wait_for_turn(deadline, max_pause=timeout)
             return Link(member, await member.connect(deadline))
         except Closed:
             raise

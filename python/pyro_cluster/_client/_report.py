@@ -11,7 +11,7 @@ from .._tally import Tally, class_name
 from ._call import Call
 
 _INTERVAL = 1.0  # seconds between two reports, at least
-_PATIENCE = 0.5  # seconds after which a cancelled call counts as late, as it does at a server
+_LATE_AFTER = 0.5  # seconds after which a cancelled call counts as late, as it does at a server
 _MAX_AGE = 30.0  # older failures would be mistaken for new ones
 
 
@@ -30,7 +30,7 @@ class Failures:
             name = class_name(error)
         elif call.errors:  # a cancellation after a failed attempt is probably the caller's own timeout
             name = NotExecuted.__name__
-        elif time.monotonic() - call.started >= _PATIENCE:  # so is a late one, and no server may have seen the call
+        elif time.monotonic() - call.started >= _LATE_AFTER:  # so is a late one, and no server may have seen the call
             name = TimeoutError.__name__
         else:
             return

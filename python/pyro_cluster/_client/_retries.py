@@ -26,7 +26,7 @@ _LEAST_WAIT = 0.01  # seconds; a member that has no estimate yet reports next to
 _JITTER = 1.25
 _OVERDUE_FACTOR = 3
 _SURPRISE_FACTOR = 4  # times the allowance for a handshake, which is twice the last one
-_MAX_PATIENCE = 0.3  # of the timeout
+_MAX_OVERDUE_SHARE = 0.3  # of the timeout
 _PRESUMED_DEAD = 3.0  # seconds without any sign of life, after which a member is no longer taken to be only busy
 
 
@@ -232,7 +232,7 @@ class Retries:
         """Report whether the call takes much longer than others of its method, or cannot afford to wait for that."""
         call = self._call
         longest = self._group.slots.admission.estimate(call.name, now).longest
-        return now - call.attempts[-1].sent >= min(_OVERDUE_FACTOR * longest, _MAX_PATIENCE * call.timeout)
+        return now - call.attempts[-1].sent >= min(_OVERDUE_FACTOR * longest, _MAX_OVERDUE_SHARE * call.timeout)
 
     def _all_are_silent(self, now: float) -> bool:
         """Probe the servers of overdue attempts, and report whether all are silent and the call may be repeated."""

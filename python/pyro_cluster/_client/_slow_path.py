@@ -31,7 +31,7 @@ from ._retries import Retries
 from ._route import Route, contract_for, is_offered
 from ._tracer import Ending
 
-_PATIENCE_WITH_UNKNOWN_MEMBER = 5.0  # seconds
+_UNKNOWN_MEMBER_TIMEOUT = 5.0  # seconds
 
 
 class SlowPath:
@@ -328,5 +328,5 @@ def _may_offer(call: Call, member: Member) -> bool:
         return True
     if member.metadata is not None:
         return is_offered(call.method, member.metadata)
-    # It has never answered a handshake. The method may as well be misspelt, so the patience is limited.
-    return time.monotonic() - call.started < min(call.timeout / 2, _PATIENCE_WITH_UNKNOWN_MEMBER)
+    # It has never answered a handshake. The method may as well be misspelt, so the wait is limited.
+    return time.monotonic() - call.started < min(call.timeout / 2, _UNKNOWN_MEMBER_TIMEOUT)

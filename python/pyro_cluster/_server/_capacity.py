@@ -190,11 +190,13 @@ class Capacity:
             self._shed(waiter, now)
             return now
 
-        patience = (waiter.call._deadline - waiter.arrived) * _STALLED_WAIT
-        may_be_stalled = waiter.retryable and self._finished == waiter.finished_before and patience >= _MIN_STALLED_WAIT
+        stall_timeout = (waiter.call._deadline - waiter.arrived) * _STALLED_WAIT
+        may_be_stalled = (
+            waiter.retryable and self._finished == waiter.finished_before and stall_timeout >= _MIN_STALLED_WAIT
+        )
         if not may_be_stalled:
             return latest_start
-        stalled_at = max(waiter.arrived + patience, self._latest_expected_end(now))
+        stalled_at = max(waiter.arrived + stall_timeout, self._latest_expected_end(now))
         if now >= stalled_at:
             waited = now - waiter.arrived
             self._refuse(waiter, Stalled(f"the server is at max_concurrency, and no call has ended for {waited:.3g} s"))

@@ -20,11 +20,11 @@ class Shutdown:
     A handler may interrupt any line here, so no lock is used. Each request starts a thread, and the first to run stops.
 
     The handler may also have interrupted a call of logging, whose lock then blocks every other thread that logs.
-    So the request logs the usual line itself, and waits no longer than ``patience`` seconds after the first one.
+    So the request logs the usual line itself, and waits no longer than ``stop_timeout`` seconds after the first one.
     """
 
-    def __init__(self, name: str, stop: Callable[[], object], patience: float) -> None:
-        self._name, self._stop, self._patience = name, stop, patience
+    def __init__(self, name: str, stop: Callable[[], object], stop_timeout: float) -> None:
+        self._name, self._stop, self._stop_timeout = name, stop, stop_timeout
         self._deadline: float | None = None  # set by the first request
         self._pid = os.getpid()
         self._stopper: dict[str, threading.Thread] = {}  # its setdefault is atomic
@@ -37,7 +37,7 @@ class Shutdown:
             return
         is_first = self._deadline is None
         if self._deadline is None:
-            self._deadline = time.monotonic() + self._patience
+            self._deadline = time.monotonic() + self._stop_timeout
         if not self._stopper:
             self._begin()
         if is_first:
@@ -48,7 +48,7 @@ class Shutdown:
         while not self._has_ended:
             if time.monotonic() >= self._deadline:
                 log.warning(
-                    "%s: has not stopped within %g s, and goes on in the background", self._name, self._patience
+                    "%s: has not stopped within %g s, and goes on in the background", self._name, self._stop_timeout
                 )
                 return
             time.sleep(_POLL_INTERVAL)

@@ -57,8 +57,8 @@ class Totals:
 
     def count_abandoned(self, seconds: float, timeout: float) -> None:
         """Count a call whose caller has hung up as late, if that was a timeout. Otherwise it was no longer needed."""
-        patience = SLOW if timeout == math.inf else _TIMED_OUT * timeout
-        if seconds >= patience:
+        late_after = SLOW if timeout == math.inf else _TIMED_OUT * timeout
+        if seconds >= late_after:
             self.count(OK, seconds, late=True)
 
     def report(self) -> dict[str, object]:

@@ -2,13 +2,13 @@
 
 import time
 
-PATIENCE = 120  # seconds
+WAIT_TIMEOUT = 120  # seconds
 
 
 def wait_until(condition):
     """Return the first true result of a function."""
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + WAIT_TIMEOUT
     while not (result := condition()):
-        assert time.monotonic() < deadline, f"the condition did not come true in {PATIENCE} seconds"
+        assert time.monotonic() < deadline, f"the condition did not come true in {WAIT_TIMEOUT} seconds"
         time.sleep(0.02)
     return result

@@ -93,14 +93,14 @@ func (c *callers) start() {
 }
 
 func (c *callers) call(ctx context.Context, proxy *failover.Proxy, method string, o order, cancels bool) {
-	patience := c.timeout
+	cancelAfter := c.timeout
 	if cancels {
-		patience, o.Hang = 50*time.Millisecond, true
+		cancelAfter, o.Hang = 50*time.Millisecond, true
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if c.stock || cancels {
-		defer time.AfterFunc(patience, cancel).Stop()
+		defer time.AfterFunc(cancelAfter, cancel).Stop()
 	}
 
 	var err error
