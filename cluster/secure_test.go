@@ -52,7 +52,7 @@ func (l *logged) count(part string) int {
 func TestOnlyNodesAreNodes(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		ours := newAuthority(t)
+		ours := newCA(t)
 		var log logged
 		const uri = "pyro-cluster:node:prod"
 		node := newCluster(t, 1, func(_ int, o *Options) {
@@ -124,12 +124,12 @@ func TestOnlyNodesAreNodes(t *testing.T) {
 // TestTLSOptional has nodes of each kind dial nodes of each kind.
 func TestTLSOptional(t *testing.T) {
 	t.Parallel()
-	ours, theirs := newAuthority(t), newAuthority(t)
+	ours, theirs := newCA(t), newCA(t)
 	kinds := map[string]func(o *Options){
 		"plain":    func(*Options) {},
 		"optional": func(o *Options) { o.TLS, o.TLSOptional = ours.config(t, o.Listen), true },
 		"required": func(o *Options) { o.TLS = ours.config(t, o.Listen) },
-		// of another authority
+		// of another CA
 		"stranger": func(o *Options) { o.TLS, o.TLSOptional = theirs.config(t, o.Listen), true },
 	}
 	for _, row := range []struct{ from, to, want string }{
@@ -207,7 +207,7 @@ func TestTLSOptional(t *testing.T) {
 func TestTLSOptions(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		ours := newAuthority(t)
+		ours := newCA(t)
 		for _, row := range []struct {
 			name   string
 			change func(*Options)

@@ -33,7 +33,7 @@ type pods struct {
 func newPods(t *testing.T, stale, service string) *pods {
 	p := &pods{t: t, stale: stale, names: []string{"a.test:9092", "b.test:9092", "c.test:9092"}, first: freeAddresses(t, 3)}
 	p.current = slices.Clone(p.first)
-	p.ca = newAuthority(t)
+	p.ca = newCA(t)
 	for i, address := range p.first {
 		o := testOptions(t, address, 3, p.names)
 		o.Advertise, o.PeerService = p.names[i], service

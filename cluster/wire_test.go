@@ -267,7 +267,7 @@ type testAuthority struct {
 	pool *x509.CertPool
 }
 
-func newAuthority(t testing.TB) *testAuthority {
+func newCA(t testing.TB) *testAuthority {
 	t.Helper()
 	a, err := authority.New("test", time.Now().Add(time.Hour))
 	if err != nil {
@@ -307,7 +307,7 @@ func (a *testAuthority) configUntil(t testing.TB, until time.Time, address strin
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		ours := newAuthority(t)
+		ours := newCA(t)
 		nodes := newCluster(t, 3, func(_ int, o *Options) { o.TLS = ours.config(t, o.Listen) }, patient)
 		register(t, nodes[0], "secret")
 		mustSee(t, nodes[2], "secret")
@@ -322,7 +322,7 @@ func TestTLS(t *testing.T) {
 		}
 		for name, config := range map[string]*tls.Config{
 			"without a certificate":       {RootCAs: ours.pool},
-			"with one of somebody else's": {RootCAs: ours.pool, Certificates: newAuthority(t).config(t, nodes[0].Address()).Certificates},
+			"with one of somebody else's": {RootCAs: ours.pool, Certificates: newCA(t).config(t, nodes[0].Address()).Certificates},
 			"with one that has ended":     {RootCAs: ours.pool, Certificates: ours.configUntil(t, time.Now().Add(-time.Minute), nodes[0].Address(), DefaultNodeURI).Certificates},
 		} {
 			config.ServerName, _, _ = net.SplitHostPort(nodes[0].Address())
@@ -342,7 +342,7 @@ func TestTLS(t *testing.T) {
 func TestTLSSource(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T) {
-		first, second := newAuthority(t), newAuthority(t)
+		first, second := newCA(t), newCA(t)
 		var current atomic.Pointer[testAuthority]
 		current.Store(first)
 		nodes := newCluster(t, 1, func(_ int, o *Options) {

@@ -63,7 +63,7 @@ func serveWho(t *testing.T, opts DaemonOptions) (*Daemon, python.URI) {
 // TestTLSPeers covers who may connect to whom, and what either side is told.
 func TestTLSPeers(t *testing.T) {
 	t.Parallel()
-	ours, theirs := testcert.New(t, "ca"), testcert.New(t, "ca") // a client shows no certificate of an authority of another name
+	ours, theirs := testcert.New(t, "ca"), testcert.New(t, "ca") // a client shows no certificate of a CA of another name
 	oneWay := tlsFiles(t, ours, nil, "server", "localhost", "127.0.0.1", "::1").Server()
 	mutual := tlsFiles(t, ours, ours, "server", "localhost", "127.0.0.1").Server()
 	commonName := tlsFiles(t, ours, nil, "localhost").Server()
@@ -219,7 +219,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// TestTLSFilesReload: a new certificate, and a new authority, hold from the next handshake on.
+// TestTLSFilesReload: a new certificate, and a new CA, hold from the next handshake on.
 func TestTLSFilesReload(t *testing.T) {
 	t.Parallel()
 	first, second := testcert.New(t, "ca"), testcert.New(t, "ca")

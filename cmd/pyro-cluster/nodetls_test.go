@@ -49,7 +49,7 @@ func greetNode(t *testing.T, c net.Conn) string {
 }
 
 // TestRecipe makes certificates by the commands in docs/security.md.  A node with that of a node
-// joins; the others, of the same authority, are kept out by the program that is given them, and by
+// joins; the others, of the same CA, are kept out by the program that is given them, and by
 // the cluster if another program shows them.
 func TestRecipe(t *testing.T) {
 	t.Parallel()

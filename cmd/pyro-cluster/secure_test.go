@@ -104,7 +104,7 @@ func TestSecureNode(t *testing.T) {
 	}
 
 	// One that serves without TLS is alive too, and callers pass over it.  One with a certificate of
-	// another authority is not.
+	// another CA is not.
 	other, otherKey := theirs.Issue(t, "member", "localhost", "127.0.0.1")
 	stranger := start(t, "loadtest", "serve", "--alone", "--tls-ca", theirs.File, "--tls-cert", other, "--tls-key", otherKey).line("serving ")
 	plain := start(t, "loadtest", "serve", "--alone").line("serving ")
@@ -144,7 +144,7 @@ func TestSecureNode(t *testing.T) {
 		t.Errorf("old secret after the change: exit %d, %q", r.code, r.lastLine())
 	}
 
-	// Another certificate of another authority: clients that trust it get in, those that do not are
+	// Another certificate of another CA: clients that trust it get in, those that do not are
 	// kept from giving their secret away.
 	renew(theirs)
 	if got := must(t, append(ask(ns, "ns", "lookup", "bank"), "--tls-ca", theirs.File, "--tls-cert", joe, "--tls-key", joeKey, "--secret-file", secret)...); got != "PYRO:bank@localhost:7000" {

@@ -189,7 +189,7 @@ func (f *serverFlags) configSecurity(cfg *server.Config) error {
 	return nil
 }
 
-func certificatesOf(files *certs.Files) (own, authorities []*x509.Certificate) {
+func certificatesOf(files *certs.Files) (own, caCerts []*x509.Certificate) {
 	if files == nil {
 		return nil, nil
 	}

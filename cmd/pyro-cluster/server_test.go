@@ -288,7 +288,7 @@ func TestServerRemoved(t *testing.T) {
 }
 
 // TestNodeTLS starts two nodes that authenticate each other, and keeps a third with a certificate
-// of another authority out.
+// of another CA out.
 func TestNodeTLS(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -52,7 +52,7 @@ type Files struct {
 	current *tls.Config
 	failed  string // text of the last failure, which is logged once
 
-	authorities []*x509.Certificate // the CA certificates of current
+	caCerts []*x509.Certificate // the CA certificates of current
 }
 
 // Open reads the files.
@@ -95,10 +95,10 @@ func (f *Files) Server() *tls.Config {
 
 // Certificates returns the certificates of the next handshake, for example to check when they
 // expire: this side's chain, and the CAs in [Options].CA. The caller must not modify them.
-func (f *Files) Certificates() (own, authorities []*x509.Certificate) {
+func (f *Files) Certificates() (own, caCerts []*x509.Certificate) {
 	config := f.Config()
 	f.mu.Lock()
-	authorities = f.authorities
+	caCerts = f.caCerts
 	f.mu.Unlock()
 	for _, pair := range config.Certificates {
 		for _, der := range pair.Certificate {
@@ -107,7 +107,7 @@ func (f *Files) Certificates() (own, authorities []*x509.Certificate) {
 			}
 		}
 	}
-	return own, authorities
+	return own, caCerts
 }
 
 func (f *Files) reloadLocked() {
@@ -137,12 +137,12 @@ func (f *Files) stat() ([]fs.FileInfo, error) {
 	if f.opts.Cert != "" {
 		files = append(files, f.opts.Cert, f.opts.Key)
 	}
-	authorities, err := authorityFiles(f.opts.CA)
+	caCerts, err := caFiles(f.opts.CA)
 	if err != nil {
 		return nil, err
 	}
-	infos := make([]fs.FileInfo, 0, len(files)+len(authorities))
-	for _, name := range append(files, authorities...) {
+	infos := make([]fs.FileInfo, 0, len(files)+len(caCerts))
+	for _, name := range append(files, caCerts...) {
 		info, err := os.Stat(name)
 		if err != nil {
 			return nil, fmt.Errorf("core: TLS: %w", err)
@@ -173,23 +173,23 @@ func (f *Files) readLocked() error {
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
-	var authorities []*x509.Certificate
+	var caCerts []*x509.Certificate
 	if f.opts.CA != "" {
-		if authorities, err = readAuthorities(f.opts.CA, f.opts.Logger); err != nil {
+		if caCerts, err = readCAs(f.opts.CA, f.opts.Logger); err != nil {
 			return err
 		}
 		pool := x509.NewCertPool()
-		for _, a := range authorities {
+		for _, a := range caCerts {
 			pool.AddCert(a)
 		}
 		c.RootCAs, c.ClientCAs, c.ClientAuth = pool, pool, tls.RequireAndVerifyClientCert
 	}
-	f.seen, f.current, f.authorities = seen, c, authorities
+	f.seen, f.current, f.caCerts = seen, c, caCerts
 	return nil
 }
 
-// authorityFiles returns path, or the files in it if it is a directory.
-func authorityFiles(path string) ([]string, error) {
+// caFiles returns path, or the files in it if it is a directory.
+func caFiles(path string) ([]string, error) {
 	if path == "" {
 		return nil, nil
 	}
@@ -214,10 +214,10 @@ func authorityFiles(path string) ([]string, error) {
 	return files, nil
 }
 
-// readAuthorities reads the CA certificates in a file or directory, and fails if there are none.
+// readCAs reads the CA certificates in a file or directory, and fails if there are none.
 // Like [x509.CertPool], it skips other content.  Damaged certificates are logged.
-func readAuthorities(path string, log *slog.Logger) ([]*x509.Certificate, error) {
-	files, err := authorityFiles(path)
+func readCAs(path string, log *slog.Logger) ([]*x509.Certificate, error) {
+	files, err := caFiles(path)
 	if err != nil {
 		return nil, err
 	}

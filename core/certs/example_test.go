@@ -74,7 +74,7 @@ func Example() {
 	// without TLS: true
 }
 
-// writeCertificates writes a certificate that is its own authority, and its key.
+// writeCertificates writes a certificate that is its own CA, and its key.
 func writeCertificates(dir string) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 
 const day = 24 * time.Hour
 
-// newDir makes an authority with a certificate of a server and one of a client, for a year.
+// newDir makes a CA with a certificate of a server and one of a client, for a year.
 func newDir(t *testing.T) (dir string, d *authority.Dir) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "pki")
@@ -167,7 +167,7 @@ func TestRenew(t *testing.T) {
 			t.Errorf("renew what is not there: got %v, want %v", err, authority.ErrUnknown)
 		}
 
-		// The authority outlives its certificates: a renewed one verifies those of before.
+		// The CA outlives its certificates: a renewed one verifies those of before.
 		time.Sleep(3380 * day)
 		if _, err := d.Issue(false, authority.Request{Name: "late", Until: time.Now().Add(365 * day)}); err != nil {
 			t.Fatal(err)

@@ -24,8 +24,8 @@ func (c *checker) checkNode(s cluster.Stats) {
 	}
 	if c.Certificates != nil {
 		for _, cert := range c.Certificates() {
-			isAuthority := !strings.HasSuffix(cert.Flag, "-cert")
-			v.Certificates = append(v.Certificates, diagnosis.Certificate{Flag: cert.Flag, Subject: cert.Subject, Expires: cert.Expires, Authority: isAuthority})
+			isCA := !strings.HasSuffix(cert.Flag, "-cert")
+			v.Certificates = append(v.Certificates, diagnosis.Certificate{Flag: cert.Flag, Subject: cert.Subject, Expires: cert.Expires, Authority: isCA})
 		}
 	}
 	c.report(v.Conditions(c.Name)...)

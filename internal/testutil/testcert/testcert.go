@@ -20,7 +20,7 @@ type Authority struct {
 	authority *authority.Authority
 }
 
-// New makes an authority in a directory of the test.
+// New makes a CA in a directory of the test.
 func New(t testing.TB, name string) *Authority {
 	t.Helper()
 	a, err := authority.New(name, time.Now().Add(time.Hour))
