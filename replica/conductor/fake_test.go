@@ -349,7 +349,7 @@ func (w *world) status() (s Status) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	w.Fatalf("members are not in step: %+v", s)
+	w.Fatalf("members are not in sync: %+v", s)
 	return s
 }
 

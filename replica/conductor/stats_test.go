@@ -30,7 +30,7 @@ func TestStats(t *testing.T) {
 		}
 		for i, m := range leading.Objects[0].Members {
 			if away := i == 0; m.InStep == away || (m.Behind > 0) != away {
-				t.Errorf("member %s: in step %v, %d calls behind; want only the first one away", m.URI, m.InStep, m.Behind)
+				t.Errorf("member %s: in sync %v, %d calls behind; want only the first one away", m.URI, m.InStep, m.Behind)
 			}
 		}
 	})

@@ -100,7 +100,7 @@ func TestNames(t *testing.T) {
 		question, wantAnswer, _ := strings.Cut(want, " -> ")
 		gotQuestion, gotAnswer, _ := strings.Cut(got, " -> ")
 		if question != gotQuestion {
-			t.Fatalf("answers are out of step:\nstock %s\n ours %s", want, got)
+			t.Fatalf("answers are out of sync:\nstock %s\n ours %s", want, got)
 		}
 		if wantAnswer == gotAnswer || isKnown(used, question, wantAnswer, gotAnswer) {
 			continue

@@ -95,7 +95,7 @@ func inBubble(t *testing.T, name string, run func(t *testing.T, dir string)) boo
 	return passed
 }
 
-// TestBugsApply keeps the patches of "make simulate-bugs" in step with the code.
+// TestBugsApply keeps the patches of "make simulate-bugs" in sync with the code.
 func TestBugsApply(t *testing.T) {
 	patches, _ := filepath.Glob(e2e.Path("internal/e2e/simulation/testdata/bugs/*.patch"))
 	if len(patches) == 0 {
