@@ -16,7 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/server/servertest"
 )
 
-// One interceptor serves all objects of naming.Serve, and each must be judged by its own rules.
+// One interceptor serves all objects of naming.Serve, and each must be evaluated by its own rules.
 func TestServeJudgesTheCalledObject(t *testing.T) {
 	t.Parallel()
 	guard := acl.NewGuard(newBook("rules: [{who: anyone, may: 'call:orders.*'}]").source, acl.GuardOptions{})

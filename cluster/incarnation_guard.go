@@ -83,7 +83,7 @@ func (a *incarnationGuard) process() process {
 // previous process still runs, which takes an election timeout if nothing answers there.
 func (a *incarnationGuard) recognize(p process) (transport.Status, string) {
 	if p.id == a.self.ID {
-		return a.judgeSelf(p)
+		return a.evaluateSelf(p)
 	}
 	view, latest := a.view(), p.history.Latest()
 	logged := view.Incarnation(p.id)
@@ -136,11 +136,11 @@ func (a *incarnationGuard) isRunning(p process, but uint64) bool {
 	return reply != nil && reply.ID == p.id && storage.History(reply.History).Latest() != but
 }
 
-// judgeSelf admits or rejects a process that claims to run this very node, so that exactly one of the
+// evaluateSelf admits or rejects a process that claims to run this very node, so that exactly one of the
 // two stays.  A running process rejects one that is starting.  If both are starting, the older one
 // rejects the other.  If both are running the log decides, since this one may have been partitioned
 // while the others admitted its successor.
-func (a *incarnationGuard) judgeSelf(p process) (transport.Status, string) {
+func (a *incarnationGuard) evaluateSelf(p process) (transport.Status, string) {
 	own := a.process()
 	theirs, ours := p.history.Latest(), own.history.Latest()
 	if theirs == ours || !p.starting || (own.starting && theirs < ours) {

@@ -78,7 +78,7 @@ func (t *txn) do(c *Command) (r Result) {
 		r.Count = t.leave(c.Name, c.Member.ID, false)
 	case KindHealth:
 		for i := range c.Verdicts {
-			r.Count += t.judge(&c.Verdicts[i])
+			r.Count += t.applyVerdict(&c.Verdicts[i])
 		}
 	case KindLeaveDead:
 		for i := range c.Verdicts {

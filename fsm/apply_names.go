@@ -254,8 +254,8 @@ func (t *txn) leaveAll(entry string, groups []string) {
 	}
 }
 
-// judge applies a verdict, and returns 1 if that changed something.
-func (t *txn) judge(v *Verdict) int {
+// applyVerdict applies a verdict, and returns 1 if that changed something.
+func (t *txn) applyVerdict(v *Verdict) int {
 	old, ok := t.groups.get(v.Group)
 	if !ok {
 		return 0

@@ -166,7 +166,7 @@ func (t *txn) drain(group, id string) Code {
 	}
 	t.sweepMarks()
 	t.mark(drainedMark(group, id), group)
-	t.judge(&Verdict{Group: group, Member: id, Joined: m.Joined, Health: m.Health, Reason: m.Reason})
+	t.applyVerdict(&Verdict{Group: group, Member: id, Joined: m.Joined, Health: m.Health, Reason: m.Reason})
 	return OK
 }
 
@@ -179,7 +179,7 @@ func (t *txn) resume(group, id string) Code {
 	}
 	t.documents = t.documents.remove(drainedMark(group, id))
 	if found && g.Members[i].IsDrained() {
-		t.judge(&Verdict{Group: group, Member: id, Joined: g.Members[i].Joined, Health: Alive})
+		t.applyVerdict(&Verdict{Group: group, Member: id, Joined: g.Members[i].Joined, Health: Alive})
 	}
 	return OK
 }

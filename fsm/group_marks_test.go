@@ -97,7 +97,7 @@ func TestDrainedMember(t *testing.T) {
 	order := func(kind Kind, id string) Code {
 		return m.do(Command{Kind: kind, Name: "shop", Member: Member{ID: id}}).Code
 	}
-	judge := func(h Health, reason string) {
+	applyVerdict := func(h Health, reason string) {
 		m.do(Command{Kind: KindHealth, Verdicts: []Verdict{{"shop", "a", a().Joined, h, reason}}})
 	}
 	m.join("shop", "a")
@@ -106,11 +106,11 @@ func TestDrainedMember(t *testing.T) {
 	if !slices.Equal(got, []Code{OK, OK, ConditionFailed, UnknownName}) {
 		t.Errorf("got the codes %v", got)
 	}
-	judge(Suspect, UnreadyPrefix+"x")
+	applyVerdict(Suspect, UnreadyPrefix+"x")
 	want("after a report", true)
-	judge(Suspect, "refused")
+	applyVerdict(Suspect, "refused")
 	want("when it is dead", false)
-	judge(Alive, "")
+	applyVerdict(Alive, "")
 	want("when it answers again", true)
 	m.now += 2 * markAge
 	m.expire("a")
@@ -123,6 +123,6 @@ func TestDrainedMember(t *testing.T) {
 	m.expire("a")
 	m.now += markAge
 	m.join("shop", "a")
-	judge(Alive, "")
+	applyVerdict(Alive, "")
 	want("after a day's absence", false)
 }

@@ -128,7 +128,7 @@ func (m mix) config(t *testing.T) Config {
 	return cfg
 }
 
-// run makes the load, and returns the judged report beside the truth.
+// run makes the load, and returns the evaluated report beside the truth.
 func (m mix) run(t *testing.T, cfg Config) (r *run, rep *report.Report, truth []taskRun) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now().Add(cfg.Warmup)
@@ -162,7 +162,7 @@ func (m mix) run(t *testing.T, cfg Config) (r *run, rep *report.Report, truth []
 		r.target = new(target)
 		r.faults = []report.Fault{{Spec: "pause:bank", At: mixFaultAt.Seconds(), Healed: mixHealedAt.Seconds()}}
 		rep = r.report(t.Context(), &measurement{record: rec.Record(), summary: summary}, nil)
-		r.judge(t.Context(), rep)
+		r.evaluate(t.Context(), rep)
 	})
 	return r, rep, truth
 }

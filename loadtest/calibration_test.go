@@ -104,7 +104,7 @@ func (m model) run(t *testing.T, cfg Config) (r *run, rep *report.Report) {
 			r.faults = []report.Fault{{At: m.outageAt.Seconds(), Healed: (m.outageAt + m.outage).Seconds()}}
 		}
 		rep = r.report(t.Context(), measured, nil)
-		r.judge(t.Context(), rep)
+		r.evaluate(t.Context(), rep)
 	})
 	return r, rep
 }

@@ -40,7 +40,7 @@ type launch struct {
 	at          time.Time
 	stopTimeout time.Duration
 	ending      atomic.Bool   // true once the run has asked the process to exit
-	judged      chan struct{} // closed when the process is gone and any failure is recorded
+	evaluated   chan struct{} // closed when the process is gone and any failure is recorded
 }
 
 // programEnv returns the variables that lead a program to the spawned nodes.  The empty ones override
@@ -103,13 +103,13 @@ func (w *world) launch(ctx context.Context, c *programCopy) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	// Python buffers output to a file, so a killed process would lose its last lines.
 	cmd.Env = slices.Concat(os.Environ(), w.programEnv(), []string{"PYTHONUNBUFFERED=1"})
-	l := &launch{at: time.Now(), stopTimeout: max(minStopTimeout, w.cfg.FaultTimeout), judged: make(chan struct{})}
+	l := &launch{at: time.Now(), stopTimeout: max(minStopTimeout, w.cfg.FaultTimeout), evaluated: make(chan struct{})}
 	if l.Tree, err = proctree.Start(cmd, l.stopTimeout); err != nil {
 		return errors.Join(fmt.Errorf("start %s: %w", c.name, err), log.Close())
 	}
 	c.latest.Store(l)
 	go func() {
-		defer close(l.judged)
+		defer close(l.evaluated)
 		defer log.Close()
 		w.watch(c, l)
 	}()
@@ -165,7 +165,7 @@ func (c *programCopy) end(ctx context.Context, sig syscall.Signal) error {
 		}
 	}
 	l.SignalAll(syscall.SIGKILL)
-	<-l.judged
+	<-l.evaluated
 	return err
 }
 

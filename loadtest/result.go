@@ -15,7 +15,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/traffic"
 )
 
-// report makes the report of what was measured; judge completes it.
+// report makes the report of what was measured; evaluate completes it.
 func (r *run) report(ctx context.Context, m *measurement, members []failover.Member) *report.Report {
 	c := r.cfg
 	rep := &report.Report{

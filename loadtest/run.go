@@ -133,7 +133,7 @@ func (r *run) execute(ctx context.Context) (_ *report.Report, err error) {
 	if r.script != nil {
 		r.concludeScript(ctx, m, rep)
 	}
-	r.judge(ctx, rep)
+	r.evaluate(ctx, rep)
 	return rep, nil
 }
 

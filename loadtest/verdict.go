@@ -9,12 +9,12 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// judge checks the callers' outcomes against the ledgers, and evaluates the SLO.
-func (r *run) judge(ctx context.Context, rep *report.Report) {
+// evaluate checks the callers' outcomes against the ledgers, and evaluates the SLO.
+func (r *run) evaluate(ctx context.Context, rep *report.Report) {
 	r.removeNames(ctx)
 	if r.journal != nil || r.counter != nil {
 		r.stage("reading the ledgers")
-		rep.Ledger = r.judgeLedger(ctx, rep)
+		rep.Ledger = r.evaluateLedger(ctx, rep)
 		r.checkGuarantees(rep.Ledger)
 	}
 	if err := r.removeTopic(ctx); err != nil {
@@ -56,8 +56,8 @@ func (r *run) checkGuarantees(l *report.Ledger) {
 	}
 }
 
-// judgeLedger returns the ledger's verdict.  For a topic it also sets rep.Delivery.
-func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledger {
+// evaluateLedger returns the ledger's verdict.  For a topic it also sets rep.Delivery.
+func (r *run) evaluateLedger(ctx context.Context, rep *report.Report) *report.Ledger {
 	if r.topic != nil {
 		received, delivery := r.topic.Drain(context.WithoutCancel(ctx))
 		rep.Delivery = delivery
@@ -70,7 +70,7 @@ func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledge
 		return &report.Ledger{Verdict: verdict, Complete: err == nil}
 	}
 	if r.counter != nil {
-		return r.judgeCounter(context.WithoutCancel(ctx))
+		return r.evaluateCounter(context.WithoutCancel(ctx))
 	}
 	if r.world != nil {
 		// Stop the servers first.  Calls that are still running, such as one-way calls, would
@@ -86,7 +86,7 @@ func (r *run) judgeLedger(ctx context.Context, rep *report.Report) *report.Ledge
 	return r.ledger(verdict, err)
 }
 
-func (r *run) judgeCounter(ctx context.Context) *report.Ledger {
+func (r *run) evaluateCounter(ctx context.Context) *report.Ledger {
 	verdict := r.ledger(r.counter.Judge(ctx))
 	if r.world != nil {
 		r.stopServers()

@@ -9,7 +9,7 @@ import (
 // Overloaded is a problem of a whole service, beside [Hung].
 const Overloaded = "overloaded"
 
-// Verdict is the judgement of a whole service.
+// Verdict is the evaluation of a whole service.
 type Verdict struct {
 	Object   string
 	Problem  string // Hung, Overloaded, or empty
@@ -39,7 +39,7 @@ type past struct {
 	reported time.Time
 }
 
-// Service judges a service by the reports of those members that get its calls.
+// Service evaluates a service by the reports of those members that get its calls.
 func (t *Table) Service(name string, uris []string) Verdict {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -55,12 +55,12 @@ func (t *Table) Service(name string, uris []string) Verdict {
 	}
 	verdict.IsPartlyCounted = 2*len(s.members) <= len(uris)
 	if !verdict.IsPartlyCounted && s.past != nil {
-		verdict.Problem, verdict.Evidence = s.judge()
+		verdict.Problem, verdict.Evidence = s.evaluate()
 	}
 	return verdict
 }
 
-func (s service) judge() (problem, evidence string) {
+func (s service) evaluate() (problem, evidence string) {
 	if evidence := s.hung(); evidence != "" {
 		return Hung, evidence
 	}

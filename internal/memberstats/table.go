@@ -174,6 +174,6 @@ func (t *Table) Group(name string, uris []string) (members []Member) {
 		}
 	}
 	t.mu.Unlock()
-	judge(members, evidence, allRaise(members, raisedInARow))
+	evaluate(members, evidence, allRaise(members, raisedInARow))
 	return members
 }

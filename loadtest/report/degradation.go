@@ -149,7 +149,7 @@ func (n normalService) hasExtremeCalls(v Interval) bool {
 }
 
 // hasExtremeGap reports whether an interval has a gap that is far longer than any normal one.  In a
-// closed loop a gap is usually just the latency of a call, which hasExtremeCalls judges.
+// closed loop a gap is usually just the latency of a call, which hasExtremeCalls evaluates.
 func (n normalService) hasExtremeGap(v Interval) bool {
 	isOneCall := n.load.asked(0) == nil && v.GapMS <= v.Latency.Max/1e3
 	return v.GapMS > n.gapLimit && !isOneCall

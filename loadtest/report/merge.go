@@ -22,7 +22,7 @@ import (
 // that contains its midpoint, by the time since recording began; if the generators started further
 // apart than an interval, that is noted as a problem.  Faults that several generators report are
 // kept once.  Environment, command, seed and start are those of the first report.  Baselines are
-// left out, as they ran on the generators one by one.  The conditions of the SLO are judged anew
+// left out, as they ran on the generators one by one.  The conditions of the SLO are evaluated anew
 // for the sum.  The sum is OK if they hold and no generator had a problem that failed its run; that
 // is assumed of any report that is not OK and has problems.
 func Merge(reports ...*Report) (*Report, error) {
@@ -58,7 +58,7 @@ func Merge(reports ...*Report) (*Report, error) {
 		return nil, fmt.Errorf("report: merge: %w", err)
 	}
 	m.sum.MeasureRecovery()
-	if err := m.judge(); err != nil {
+	if err := m.evaluateSLO(); err != nil {
 		return nil, fmt.Errorf("report: merge: %w", err)
 	}
 	return m.sum, nil
@@ -425,8 +425,8 @@ func sumLags(parts []Latency) Latency {
 	return worst
 }
 
-// judge evaluates the runs' SLO on the sum.
-func (m *merger) judge() error {
+// evaluateSLO evaluates the runs' SLO on the sum.
+func (m *merger) evaluateSLO() error {
 	ok := true
 	for _, r := range m.reports {
 		missed := slices.ContainsFunc(r.SLO, func(c Check) bool { return !c.OK })

@@ -45,7 +45,7 @@ func (r *Report) withPhasesOf(other *Report) (*Report, error) {
 	}
 	if len(c.SLO) == 0 {
 		for _, check := range other.SLO {
-			c.SLO = append(c.SLO, Check{Want: check.Want, OK: true}) // the sum is judged anew
+			c.SLO = append(c.SLO, Check{Want: check.Want, OK: true}) // the sum is evaluated anew
 		}
 	}
 	return c, nil

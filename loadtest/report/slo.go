@@ -268,13 +268,13 @@ func (s SLO) NeedsLedger() (name string, needs bool) {
 func (s SLO) Judge(r *Report) []Check {
 	checks := make([]Check, 0, len(s))
 	for _, c := range s {
-		got, ok := c.judge(r)
+		got, ok := c.evaluateSLO(r)
 		checks = append(checks, Check{Want: c.text, Got: got, OK: ok})
 	}
 	return checks
 }
 
-func (c Condition) judge(r *Report) (got string, ok bool) {
+func (c Condition) evaluateSLO(r *Report) (got string, ok bool) {
 	if c.work != "" {
 		whole := r
 		r = whole.ofWork(c.work)
@@ -287,7 +287,7 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 	}
 	switch {
 	case c.figure.ledger != nil:
-		return c.judgeLedger(r.Ledger)
+		return c.evaluateLedger(r.Ledger)
 	case c.figure.run != nil:
 		v, unknown := c.figure.run(r)
 		if unknown != "" {
@@ -295,7 +295,7 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 		}
 		return c.format(v), c.holds(v)
 	case c.all:
-		got, _, ok := c.judgePhase(r.Total)
+		got, _, ok := c.evaluatePhase(r.Total)
 		return got, ok
 	}
 	phases, err := c.phasesOf(r)
@@ -304,7 +304,7 @@ func (c Condition) judge(r *Report) (got string, ok bool) {
 	}
 	var worst float64
 	for _, p := range phases {
-		text, excess, holds := c.judgePhase(p)
+		text, excess, holds := c.evaluatePhase(p)
 		if got == "" || excess > worst {
 			got, worst, ok = text+" in "+p.Name, excess, holds
 		}
@@ -337,9 +337,9 @@ func phaseNames(r *Report) string {
 	return strings.Join(names, ", ")
 }
 
-// judgePhase evaluates the condition on one phase.  excess ranks phases: higher is worse, and it is
+// evaluatePhase evaluates the condition on one phase.  excess ranks phases: higher is worse, and it is
 // above 0 only if the condition fails.
-func (c Condition) judgePhase(p Phase) (got string, excess float64, ok bool) {
+func (c Condition) evaluatePhase(p Phase) (got string, excess float64, ok bool) {
 	v, known := c.figure.phase(p)
 	switch {
 	case !known && p.ended() == 0:
@@ -361,7 +361,7 @@ func (c Condition) judgePhase(p Phase) (got string, excess float64, ok bool) {
 	return c.format(v), excess, c.holds(v)
 }
 
-func (c Condition) judgeLedger(l *Ledger) (got string, ok bool) {
+func (c Condition) evaluateLedger(l *Ledger) (got string, ok bool) {
 	if l == nil {
 		return "no ledger", false
 	}

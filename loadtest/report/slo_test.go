@@ -10,9 +10,9 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/ledger"
 )
 
-// judged is a report with a value for each figure; those of "before" are better than those of
+// evaluated is a report with a value for each figure; those of "before" are better than those of
 // "during kill:leader".
-func judged() *Report {
+func evaluated() *Report {
 	phase := func(name string, factor float64, failed int64) Phase {
 		return Phase{Name: name, Rate: 5000 / factor, Counts: Counts{
 			Good: 10_000 - failed, Errors: map[string]int64{"timed out": failed}, GapMS: 1.005 * factor,
@@ -97,7 +97,7 @@ func TestJudge(t *testing.T) {
 			continue
 		}
 		want := []Check{{Want: strings.TrimSpace(c.slo), Got: c.got, OK: c.ok}}
-		if got := slo.Judge(judged()); !reflect.DeepEqual(got, want) {
+		if got := slo.Judge(evaluated()); !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: got %+v, want %+v", c.slo, got, want)
 		}
 	}
@@ -119,7 +119,7 @@ func TestJudgeShareAtItsLimit(t *testing.T) {
 func TestJudgeWhatIsNotKnown(t *testing.T) {
 	t.Parallel()
 	failing := Phase{Name: "run 2", Counts: Counts{Errors: map[string]int64{"timed out": 3}}}
-	good := judged().Phases[0]
+	good := evaluated().Phases[0]
 	good.Name = "run 1"
 	for _, c := range []struct {
 		name, slo, got string
@@ -251,7 +251,7 @@ func FuzzParseSLO(f *testing.F) {
 		if err != nil || !reflect.DeepEqual(again, slo) {
 			t.Fatalf("%q: parsed again: %v, %v, want %v", s, again, err, slo)
 		}
-		checks := slo.Judge(judged())
+		checks := slo.Judge(evaluated())
 		if len(checks) != len(slo) {
 			t.Fatalf("%q: got %d checks of %d conditions", s, len(checks), len(slo))
 		}

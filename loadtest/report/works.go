@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// ofWork returns the run as if it had only the workload with this name.  The result is for judging and
+// ofWork returns the run as if it had only the workload with this name.  The result is for evaluating and
 // comparing, and has no gaps, which are measured over all workloads together.  It is nil if the report
 // cannot tell the workload from the others.
 func (r *Report) ofWork(name string) *Report {

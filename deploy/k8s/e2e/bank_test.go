@@ -9,7 +9,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/e2e"
 )
 
-// TestBankVerdict gives a Python caller a bank with scripted replies, and judges what it reports.
+// TestBankVerdict gives a Python caller a bank with scripted replies, and evaluates what it reports.
 func TestBankVerdict(t *testing.T) {
 	t.Parallel()
 	const script = `
@@ -45,7 +45,7 @@ print(json.dumps([dataclasses.asdict(caller.audit()) for reply in replies if isi
 			r.add(audit)
 		}
 		res := result{BankSteps: []bankRow{r}}
-		if res.judge(nil); res.OK != tt.ok || r.Lost != tt.lost || r.Doubled != tt.doubled {
+		if res.evaluate(nil); res.OK != tt.ok || r.Lost != tt.lost || r.Doubled != tt.doubled {
 			t.Errorf("got %+v, ok %v, want %+v", r.tally, res.OK, tt)
 		}
 	}

@@ -172,7 +172,7 @@ func run(ctx context.Context, args []string, getenv func(string) string, stdout,
 	})
 	res := &result{Started: s.began.UTC(), Kubernetes: version, Rate: opts.rate, Names: opts.names, Doubts: []string{}}
 	report, err := s.play(ctx, res)
-	res.judge(err)
+	res.evaluate(err)
 	if !res.OK && s.installed {
 		s.sayDiagnosed(ctx)
 	}

@@ -105,8 +105,8 @@ func kinds(errors map[string]int64) string {
 	return strings.Join(texts, ", ")
 }
 
-// judge completes the result.  err is the error that aborted the test, or nil.
-func (r *result) judge(err error) {
+// evaluate completes the result.  err is the error that aborted the test, or nil.
+func (r *result) evaluate(err error) {
 	r.Schema, r.Ledger = Schema, ledgerOff
 	r.Missed = []string{}
 	for _, s := range r.Steps {

@@ -65,7 +65,7 @@ func TestJudge(t *testing.T) {
 		{"broken off before there was a load", []*row{{Step: "install"}}, errors.New("x"), false, ""},
 	} {
 		r := &result{Steps: test.steps}
-		r.judge(test.err)
+		r.evaluate(test.err)
 		line := ""
 		if err := r.err(); err != nil {
 			line = err.Error()
@@ -89,7 +89,7 @@ func someResult() *result {
 func TestTable(t *testing.T) {
 	t.Parallel()
 	r := someResult()
-	r.judge(nil)
+	r.evaluate(nil)
 	var b bytes.Buffer
 	if err := r.writeTable(&b); err != nil {
 		t.Fatal(err)
@@ -118,7 +118,7 @@ func TestMarkdown(t *testing.T) {
 		{"broken off", func(*result) error { return errors.New("x") }, "**The story did not come to its end.**"},
 	} {
 		r := someResult()
-		r.judge(test.change(r))
+		r.evaluate(test.change(r))
 		var b bytes.Buffer
 		if err := r.writeMarkdown(&b); err != nil {
 			t.Fatal(err)
@@ -134,7 +134,7 @@ func TestMarkdown(t *testing.T) {
 func TestJSON(t *testing.T) {
 	t.Parallel()
 	r := someResult()
-	r.judge(nil)
+	r.evaluate(nil)
 	var b bytes.Buffer
 	if err := r.writeJSON(&b); err != nil {
 		t.Fatal(err)

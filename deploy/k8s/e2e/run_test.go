@@ -66,7 +66,7 @@ func tellWith(t *testing.T, m *fakeMeter, names func(context.Context) (*stream, 
 	m.registry, m.began = s.registry, time.Now()
 	res := &result{}
 	err := s.tell(t.Context(), m, steps, res)
-	res.judge(err)
+	res.evaluate(err)
 	return res, err
 }
 

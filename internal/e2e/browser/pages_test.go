@@ -197,7 +197,7 @@ func TestKill(t *testing.T) {
 	for i, address := range c.Addresses() {
 		tabs[i] = open(t, browser, pageOf(t, address), desk)
 		tabs[i].visit("/")
-		// The verdict would not do here, since it also judges the disk of the machine that runs the test.
+		// The verdict would not do here, since it also evaluates the disk of the machine that runs the test.
 		for _, node := range c.Addresses() {
 			host, _, _ := strings.Cut(node, ":")
 			tabs[i].await(waitTimeout, "#nodes tr:has([data-label=State] .ok)", host)

@@ -52,7 +52,7 @@ func TestDiskCopied(t *testing.T) {
 		tr.ledger.Await(5)
 		tr.ledger.Next()
 	}
-	tr.judge(t)
+	tr.evaluate(t)
 }
 
 // copyDisk copies the disk of a node that is stopped and started again, or of one that runs: then

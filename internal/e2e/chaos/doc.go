@@ -1,4 +1,4 @@
-// Package chaos holds tests that kill, stop and pause real processes while clients work, and judge
+// Package chaos holds tests that kill, stop and pause real processes while clients work, and evaluate
 // what the clients saw:
 //
 //	go test -v -run TestLeaderKilled  ./internal/e2e/chaos
@@ -6,7 +6,7 @@
 //	go test -v -run TestEvents        ./internal/e2e/chaos
 //	go test -v -run TestDurable       ./internal/e2e/chaos
 //
-// print, besides judging, how long clients had to wait.
+// print, besides evaluating, how long clients had to wait.
 //
 //	make chaos DURATION=30m
 //

@@ -51,7 +51,7 @@ func (p *publications) fail(s stamp) {
 	p.all[s.From][s.N-1].failed = true
 }
 
-// verdict is what judging a subscriber's history found.
+// verdict is what evaluating a subscriber's history found.
 type verdict struct {
 	events   int
 	missing  int64 // events that were published, and did not come
@@ -73,11 +73,11 @@ type place struct {
 	notices int // that it had seen by then
 }
 
-// judge holds what a subscriber saw against what was published until a time; events after that may
+// evaluate holds what a subscriber saw against what was published until a time; events after that may
 // still be on their way.  It demands: the events of a publisher come in their order and never
 // twice; where some are missing, whose publication did not fail, there is a notice between the
 // event before and the one after.
-func (p *publications) judge(seen []sighting, until time.Time) (v verdict) {
+func (p *publications) evaluate(seen []sighting, until time.Time) (v verdict) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	places := map[string]place{}
@@ -107,7 +107,7 @@ func (p *publications) judge(seen []sighting, until time.Time) (v verdict) {
 	return v
 }
 
-// explain judges that the events of a publisher after a place are missing, up to number last, and
+// explain checks that the events of a publisher after a place are missing, up to number last, and
 // those published after until aside.
 func (p *publications) explain(v *verdict, from string, at place, last int64, until time.Time) {
 	missing := int64(0)
@@ -122,8 +122,8 @@ func (p *publications) explain(v *verdict, from string, at place, last int64, un
 	}
 }
 
-// TestEventsJudge holds the judge itself to histories that it must tell apart.
-func TestEventsJudge(t *testing.T) {
+// TestEventsChecker holds the checker itself to histories that it must tell apart.
+func TestEventsChecker(t *testing.T) {
 	t.Parallel()
 	start := time.Unix(1000, 0)
 	at := func(second int) time.Time { return start.Add(time.Duration(second) * time.Second) }
@@ -156,7 +156,7 @@ func TestEventsJudge(t *testing.T) {
 		{"never published", []sighting{ev("a", 1), ev("a", 2), ev("a", 4), ev("b", 1), ev("b", 3)}, 0, 1},
 		{"nothing", nil, 4, 2},
 	} {
-		if v := p.judge(row.seen, at(8)); v.missing != row.missing || len(v.problems) != row.problems {
+		if v := p.evaluate(row.seen, at(8)); v.missing != row.missing || len(v.problems) != row.problems {
 			t.Errorf("%s: got %+v, want %d missing and %d problems", row.name, v, row.missing, row.problems)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // TestEventsNodesFail has publishers and subscribers on all nodes while one node after the other
-// fails and comes back: what subscribers saw is judged, and how long they saw nothing is printed.
+// fails and comes back: what subscribers saw is evaluated, and how long they saw nothing is printed.
 func TestEventsNodesFail(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
@@ -80,7 +80,7 @@ func TestEventsNodesFail(t *testing.T) {
 			}
 			until := time.Now()
 			w.await(t)
-			w.judge(t, until)
+			w.evaluate(t, until)
 		})
 	}
 }
@@ -189,7 +189,7 @@ func TestEventsSubscriberPaused(t *testing.T) {
 	signal(syscall.SIGCONT)
 	after := phase(w.subscribers)
 	t.Logf("latency of the %d others: before %s; while 2 are paused %s; after that %s", others, before, during, after)
-	verdicts := w.judge(t, time.Now())
+	verdicts := w.evaluate(t, time.Now())
 	// On a busy machine a pause may last until its connection is given up, which is told without a
 	// number.  Few of the crowd may meet that as well.
 	givenUp := 0

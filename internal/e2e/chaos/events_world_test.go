@@ -167,9 +167,9 @@ func (w *eventWorld) awaitEach(t *testing.T, subscribers []*eventSubscriber, beh
 	}
 }
 
-// judge ends publishers and subscribers, and judges what these saw of the events published until a
+// evaluate ends publishers and subscribers, and evaluates what these saw of the events published until a
 // time.  It returns the verdicts by name.
-func (w *eventWorld) judge(t *testing.T, until time.Time) map[string]verdict {
+func (w *eventWorld) evaluate(t *testing.T, until time.Time) map[string]verdict {
 	t.Helper()
 	w.stop()
 	w.follow()
@@ -178,7 +178,7 @@ func (w *eventWorld) judge(t *testing.T, until time.Time) map[string]verdict {
 	defer w.mu.Unlock()
 	verdicts := map[string]verdict{}
 	for _, s := range w.subscribers {
-		v := w.publications.judge(s.seen, until)
+		v := w.publications.evaluate(s.seen, until)
 		verdicts[s.name] = v
 		if v.events < 20 {
 			t.Errorf("%s: %d events: that judges nothing", s.name, v.events)

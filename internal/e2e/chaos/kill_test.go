@@ -139,7 +139,7 @@ func eventually(t *testing.T, what string, isDone func() bool) {
 }
 
 // trial is a cluster with clients that register, look up, remove, lock, watch and publish, and a
-// judge of what they saw.
+// checker of what they saw.
 type trial struct {
 	*spawn.Cluster
 	ns      *naming.Client
@@ -183,9 +183,9 @@ func (tr *trial) restart(t *testing.T, nodes ...int) {
 	}
 }
 
-// judge ends the clients, after one more acknowledged write so that all went on after the last
-// fault, and judges.
-func (tr *trial) judge(t *testing.T) {
+// evaluate ends the clients, after one more acknowledged write so that all went on after the last
+// fault, and evaluates the result.
+func (tr *trial) evaluate(t *testing.T) {
 	t.Helper()
 	uri := python.URI{Protocol: "PYRO", Object: "last", Host: "localhost", Port: 1}
 	if err := tr.ns.Register(t.Context(), "last", uri, naming.RegisterOptions{}); err != nil {
@@ -220,7 +220,7 @@ func TestLeaderKilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	tr.restart(t, 0, 1, 2)
-	tr.judge(t)
+	tr.evaluate(t)
 }
 
 // TestLeaderPaused stops the leader with SIGSTOP until another leads, and lets it go on: it must
@@ -238,7 +238,7 @@ func TestLeaderPaused(t *testing.T) {
 		tr.ledger.Next()
 	}
 	t.Log("writes, SIGSTOP of the leader: ", tr.ledger.Gaps)
-	tr.judge(t)
+	tr.evaluate(t)
 }
 
 // TestReplicaKilled kills replicas of an object while a client calls.

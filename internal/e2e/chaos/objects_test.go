@@ -132,8 +132,8 @@ func (o *objects) forget(random *rand.Rand) {
 	o.forgotten++
 }
 
-// judge ends the calls and judges them.
-func (o *objects) judge(t *testing.T) {
+// evaluate ends the calls and evaluates them.
+func (o *objects) evaluate(t *testing.T) {
 	t.Helper()
 	o.stop()
 	made, failed, late, excused := o.made.Load(), o.failed.Load(), o.late.Load(), o.excused.Load()

@@ -70,7 +70,7 @@ var kinds = []kind{
 	{"connections to an object server are forgotten", func(_ *testing.T, w *world) { w.objects.forget(w.random) }},
 }
 
-// TestRandomFaults has clients work while faults of all kinds come in random order, and judges what
+// TestRandomFaults has clients work while faults of all kinds come in random order, and evaluates what
 // they saw: "make chaos" does so for long.
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
@@ -109,7 +109,7 @@ func strikeWorlds(t *testing.T, kinds []kind) {
 	}
 }
 
-// strikeWorld makes a world, strikes it with as many faults as there are kinds, and judges.  In a
+// strikeWorld makes a world, strikes it with as many faults as there are kinds, and evaluates the result.  In a
 // long run kinds come by chance, and connections may be forgotten while something else goes wrong.
 func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 	w := startWorld(t, program, seed)
@@ -129,12 +129,12 @@ func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 		w.strike(t, kinds[w.random.IntN(len(kinds))])
 	}
 	states.Check(t)
-	w.goesOn(t, 100) // enough to judge
-	w.objects.judge(t)
+	w.goesOn(t, 100) // enough to evaluate
+	w.objects.evaluate(t)
 	if w.archive != nil {
 		w.archive.stop()
 	}
-	w.judge(t)
+	w.evaluate(t)
 }
 
 func (w *world) strike(t *testing.T, k kind) {

@@ -71,12 +71,12 @@ func TestSoak(t *testing.T) {
 	if n := c.acked.Load(); n < c.published.Load()/2 {
 		t.Errorf("%d of %d events were acknowledged, want most", n, c.published.Load())
 	}
-	judgeSoak(t, seen, s.spare)
+	evaluateSoak(t, seen, s.spare)
 }
 
-// judgeSoak compares the most that a node needed in the last third of the time with the most that
+// evaluateSoak compares the most that a node needed in the last third of the time with the most that
 // one needed in the second.
-func judgeSoak(t *testing.T, seen []footprint, spare int64) {
+func evaluateSoak(t *testing.T, seen []footprint, spare int64) {
 	t.Helper()
 	most := func(looks []footprint) (m footprint) {
 		for _, f := range looks {

@@ -79,7 +79,7 @@ func (l *eventLedger) isBacklogged(head uint64) bool {
 	return slices.Min(slices.Collect(maps.Values(l.newest)))+maxBacklog < head
 }
 
-// isEnough reports whether there are enough acknowledged events to judge.
+// isEnough reports whether there are enough acknowledged events to evaluate.
 func (l *eventLedger) isEnough() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -331,7 +331,7 @@ func TestDurableSubscriptions(t *testing.T) {
 	l.awaitAcked(t, c)
 	w.follow()
 	w.running.Wait()
-	l.judge(t, c, faults)
+	l.evaluate(t, c, faults)
 }
 
 // awaitAcked returns when nothing is left to deliver.
@@ -355,8 +355,8 @@ func (l *eventLedger) awaitAcked(t *testing.T, c *events.Client) {
 	}
 }
 
-// judge compares what everybody saw with what the topic has.
-func (l *eventLedger) judge(t *testing.T, c *events.Client, faults int) {
+// evaluate compares what everybody saw with what the topic has.
+func (l *eventLedger) evaluate(t *testing.T, c *events.Client, faults int) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -390,7 +390,7 @@ func (l *eventLedger) judge(t *testing.T, c *events.Client, faults int) {
 		if got[subscription] == nil {
 			got[subscription] = map[uint64]bool{}
 		}
-		l.judgeOne(t, who, deliveries, topic, got[subscription], faults)
+		l.evaluateOne(t, who, deliveries, topic, got[subscription], faults)
 	}
 	for subscription, numbers := range got {
 		if len(numbers) != len(topic) {
@@ -399,8 +399,8 @@ func (l *eventLedger) judge(t *testing.T, c *events.Client, faults int) {
 	}
 }
 
-// judgeOne judges a subscriber, and adds the events it got.
-func (l *eventLedger) judgeOne(t *testing.T, who string, deliveries []delivery, topic map[uint64]string, got map[uint64]bool, faults int) {
+// evaluateOne evaluates a subscriber, and adds the events it got.
+func (l *eventLedger) evaluateOne(t *testing.T, who string, deliveries []delivery, topic map[uint64]string, got map[uint64]bool, faults int) {
 	acked, seen, newest, again := map[uint64]bool{}, map[uint64]bool{}, uint64(0), 0
 	for _, d := range deliveries {
 		switch {

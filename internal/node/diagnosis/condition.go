@@ -178,9 +178,9 @@ func (s *Status) addConditions(rows []Node) {
 	split := slices.ContainsFunc(s.Problems, func(p Problem) bool { return p.Condition == ForeignCluster })
 	for _, c := range all {
 		switch p := problemOf(c); {
-		case c.Kind == Forming: // judgeQuorum knows whether the cluster is still forming
+		case c.Kind == Forming: // evaluateQuorum knows whether the cluster is still forming
 		case c.Kind == GroupDown && (c.Object != "" || c.More > 0): // AddGroups reports the unredacted groups
-		case c.Kind == ForeignCluster && split: // judgeQuorum has listed the clusters
+		case c.Kind == ForeignCluster && split: // evaluateQuorum has listed the clusters
 		case c.Warning && c.Cause != "": // the problem that causes it says more
 		case c.Warning:
 			s.note("%s.  %s", c.What, c.Do)

@@ -160,7 +160,7 @@ type Problem struct {
 func Judge(rows []Node) *Status {
 	s := &Status{Problems: []Problem{}, Notes: []string{}}
 	rows = withTitles(rows)
-	s.judgeQuorum(rows)
+	s.evaluateQuorum(rows)
 	isReady := func(r Node) bool { return r.Ready }
 	if slices.ContainsFunc(rows, Node.IsDrained) && !slices.ContainsFunc(rows, isReady) && s.MayFail >= 0 {
 		s.addOutage("", "No node is ready, so load balancers and broadcast lookups find none", `Undrain one with "pyro-cluster cluster undrain NODE"`)
@@ -226,7 +226,7 @@ func (s *Status) addNode(r *Node, rows []Node) {
 	unreachedBy := strings.Join(s.witnesses(r, rows), ", ")
 	checkNetwork := "Check the network between them, port " + r.RaftAddress
 	switch {
-	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // judgeQuorum has reported these cases
+	case r.otherProtocol() != "", r.Alive && s.Voters == 0: // evaluateQuorum has reported these cases
 	case r.Reason == AwaitsQuorum:
 		s.add(name+" was told to stop, and waits until the other nodes have a quorum without it",
 			"If a node is down, bring it back before --quorum-wait ends.  One that has just got a new IP address counts after 35 s")

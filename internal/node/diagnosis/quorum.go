@@ -45,9 +45,9 @@ func (q quorum) mayFail() int {
 	return max(q.alive-q.needed(), -1)
 }
 
-// judgeQuorum checks that the nodes form one cluster that can commit.  Only one of its hints
+// evaluateQuorum checks that the nodes form one cluster that can commit.  Only one of its hints
 // suggests recover, which drops the changes that the surviving nodes lack.
-func (s *Status) judgeQuorum(rows []Node) {
+func (s *Status) evaluateQuorum(rows []Node) {
 	q := quorumOf(rows)
 	s.Leader, s.Voters, s.Alive, s.MayFail = q.leader, q.voters, q.alive, q.mayFail()
 	var incompatible []string

@@ -30,14 +30,14 @@ func (c *checker) checkOutcomes(v *fsm.View) {
 		t, _ := v.Topic(f.Topic)
 		if _, isConsumerGroup := t.Cursor(f.Subscription); isConsumerGroup {
 			c.report(failingGroup(f))
-		} else if f.Topic == "" && c.isJudgedByOutcomes(v, f.Object) {
+		} else if f.Topic == "" && c.isEvaluatedByOutcomes(v, f.Object) {
 			c.reportAfter(reportGrace, 0, failingService(v, f))
 		}
 	}
 }
 
-// isJudgedByOutcomes reports whether the record of a service is complete, and no outage explains its failures.
-func (c *checker) isJudgedByOutcomes(v *fsm.View, service string) bool {
+// isEvaluatedByOutcomes reports whether the record of a service is complete, and no outage explains its failures.
+func (c *checker) isEvaluatedByOutcomes(v *fsm.View, service string) bool {
 	hasOutage := slices.ContainsFunc(c.found, func(x naming.Condition) bool { return x.Object == service && diagnosis.IsOutage(x) })
 	return exists(v, service) && !hasOutage && !c.partlyCounted[service]
 }

@@ -30,7 +30,7 @@ type Usage struct {
 	PeakShare float64       // of one core, in the busiest window of any
 }
 
-// meter judges one process by the replies to its tasks.  The zero value ignores them until start is
+// meter evaluates one process by the replies to its tasks.  The zero value ignores them until start is
 // called.  It is safe for concurrent use.
 type meter struct {
 	mu        sync.Mutex // protects what follows

@@ -50,9 +50,9 @@ class RoundTrip:
         """Check a value that others have stored."""
         saved = copier.pickle(value)
         for cls, example in _unstable(saved, copier.load(saved.data), suspects, copier).items():
-            self.judge(cls, example, excused)
+            self.evaluate(cls, example, excused)
 
-    def judge(self, cls: type, example: str, excused: Collection[type]) -> None:
+    def evaluate(self, cls: type, example: str, excused: Collection[type]) -> None:
         """Raise UnstableRecord for a class that changes its stored records, unless it may always have done so."""
         if cls not in excused:
             raise UnstableRecord(cls, explain(cls, f" ({example})"))

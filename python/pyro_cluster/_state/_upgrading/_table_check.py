@@ -136,7 +136,7 @@ class EntryCheck:
         again = self._reader.decode(stored)
         if self._entries.pickle(again).data != upgraded and (difference := declared_difference(value, again)):
             for cls in schema.suspects:
-                self._round_trip.judge(cls, difference, self._excused[schema])
+                self._round_trip.evaluate(cls, difference, self._excused[schema])
 
     def _sample_suffices(self, prefix: bytes, schema: Schema) -> bool:
         """Report whether all entries of a schema load if some do. The application's code may fail for any one."""

@@ -122,7 +122,7 @@ class ClassUpgrader:
             with contextlib.closing(Trials(self._codec, tables)) as trials:
                 self._round_trip.adopt(obj, suspects, excused, trials)
                 if example := _change_of_tables(trials):
-                    self._round_trip.judge(self._codec.served, example, excused)
+                    self._round_trip.evaluate(self._codec.served, example, excused)
 
 
 def _change_of_tables(trials: Trials) -> str | None:

@@ -22,8 +22,8 @@ const (
 	maxSilent  = 60 // seconds of a call without a deadline
 )
 
-// judge sets the problems of a group's members.  What hits them all alike is left to [Table.Service].
-func judge(members []Member, evidence []counts, allRaise bool) {
+// evaluate sets the problems of a group's members.  What hits them all alike is left to [Table.Service].
+func evaluate(members []Member, evidence []counts, allRaise bool) {
 	mark := func(problem, verb string, bad func(counts) float64) {
 		// The peers are those with ordinary shares, so that several bad members do not excuse each other.
 		var all, peers share
