@@ -20,7 +20,7 @@ const jsonBody = "application/json"
 
 func TestCalls(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{MaxBodyBytes: 200})
+	w := newTestbed(t, Options{MaxBodyBytes: 200})
 	for _, tt := range []struct {
 		name, method, path, body, media string
 		status                          int
@@ -79,7 +79,7 @@ func TestCalls(t *testing.T) {
 // TestNoAnswer: the client is told whether the method may have run.
 func TestNoAnswer(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	status, body := w.get(t, "http.shop/wait", "X-Pyro-Timeout", "0.05")
 	if strings.Contains(body, `"not executed"`) { // on a busy machine the time was over before the call was sent
 		status, body = w.get(t, "http.shop/wait", "X-Pyro-Timeout", "3")
@@ -87,7 +87,7 @@ func TestNoAnswer(t *testing.T) {
 	if want := `"attributes": {"outcome": "unknown"}}`; status != http.StatusGatewayTimeout || !strings.HasSuffix(body, want) {
 		t.Errorf("a method that takes too long: got %d %s, want 504 and %s", status, body, want)
 	}
-	w = newWorld(t, Options{ReachTimeout: 200 * time.Millisecond})
+	w = newTestbed(t, Options{ReachTimeout: 200 * time.Millisecond})
 	uri := w.daemon.URI("shop")
 	uri.Port = 1 // where nobody listens
 	w.set("http.dead", uri)
@@ -101,7 +101,7 @@ func TestNoAnswer(t *testing.T) {
 // (https://www.w3.org/TR/trace-context/).
 func TestTrace(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	if _, body := w.get(t, "http.shop/trace", "traceparent", parent); body != `"`+parent+`"` {
 		t.Errorf("got %s, want %s", body, parent)
@@ -111,7 +111,7 @@ func TestTrace(t *testing.T) {
 // TestFailover: when a server dies, calls go to another one.
 func TestFailover(t *testing.T) {
 	t.Parallel()
-	w, other := newWorld(t, Options{}), newWorld(t, Options{})
+	w, other := newTestbed(t, Options{}), newTestbed(t, Options{})
 	w.also = map[string]python.URI{"http.shop": other.daemon.URI("shop")}
 	for i := range 20 {
 		if i == 10 {
@@ -126,7 +126,7 @@ func TestFailover(t *testing.T) {
 // TestRemovedName: an object whose name was removed cannot be called, although its server lives.
 func TestRemovedName(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	if status, body := w.get(t, "http.shop/items"); status != http.StatusOK {
 		t.Fatalf("got %d %s", status, body)
 	}
@@ -147,14 +147,14 @@ func TestClientGoes(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name string
-		stop func(w *world, cancel context.CancelFunc)
+		stop func(w *testbed, cancel context.CancelFunc)
 	}{
-		{"the client goes", func(_ *world, cancel context.CancelFunc) { cancel() }},
-		{"the gateway stops", func(w *world, _ context.CancelFunc) { w.gateway.Shutdown(context.Background()) }},
+		{"the client goes", func(_ *testbed, cancel context.CancelFunc) { cancel() }},
+		{"the gateway stops", func(w *testbed, _ context.CancelFunc) { w.gateway.Shutdown(context.Background()) }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			w := newWorld(t, Options{})
+			w := newTestbed(t, Options{})
 			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			resp := w.open(t, ctx, http.MethodGet, "http.shop/ticks", "", "Accept", "text/event-stream")
@@ -176,7 +176,7 @@ func TestClientGoes(t *testing.T) {
 // again.
 func TestReconnect(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	if status, body := w.get(t, "http.shop/count?to=1", "Accept", "text/event-stream", "Last-Event-ID", "end"); status != http.StatusNoContent || body != "" {
 		t.Errorf("got %d %s, want 204, after which a browser gives up", status, body)
 	}
@@ -184,7 +184,7 @@ func TestReconnect(t *testing.T) {
 
 func TestAuthorize(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{Authorize: func(ctx context.Context, object, method string) error {
+	w := newTestbed(t, Options{Authorize: func(ctx context.Context, object, method string) error {
 		if object != "http.shop" || !slices.Contains([]string{"count", "__getattr__", "$meta"}, method) {
 			return fmt.Errorf("nobody may call %s", method)
 		}
@@ -202,7 +202,7 @@ func TestAuthorize(t *testing.T) {
 
 func TestMaxRequests(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{MaxRequests: 1})
+	w := newTestbed(t, Options{MaxRequests: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	resp := w.open(t, ctx, http.MethodGet, "http.shop/ticks", "", "Accept", "text/event-stream")
@@ -221,7 +221,7 @@ func TestMaxRequests(t *testing.T) {
 // TestShutdown: a call under way ends well, and later ones are told to go elsewhere.
 func TestShutdown(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	answer := make(chan string, 1)
 	go func() {
 		_, body := w.get(t, "http.shop/wait")
@@ -339,7 +339,7 @@ func TestCorrelationID(t *testing.T) {
 func TestSignatureOfNewMethod(t *testing.T) {
 	t.Parallel()
 	for range 12 { // the first member is picked at random
-		w := newWorld(t, Options{})
+		w := newTestbed(t, Options{})
 		old, err := w.daemon.Register("old", new(notebook), expose.Options{})
 		if err != nil {
 			t.Fatal(err)

@@ -154,8 +154,8 @@ func (s *shop) Ticks(ctx context.Context) iter.Seq[int] {
 	}
 }
 
-// world is a gateway with an object behind it.
-type world struct {
+// testbed is a gateway with an object behind it.
+type testbed struct {
 	*names
 	shop    *shop
 	gateway *Gateway
@@ -163,9 +163,9 @@ type world struct {
 	daemon  *core.Daemon
 }
 
-func newWorld(t *testing.T, opts Options) *world {
+func newTestbed(t *testing.T, opts Options) *testbed {
 	t.Helper()
-	w := &world{names: new(names), shop: &shop{release: make(chan struct{}), ended: make(chan struct{}), Open: true}}
+	w := &testbed{names: new(names), shop: &shop{release: make(chan struct{}), ended: make(chan struct{}), Open: true}}
 	var err error
 	if w.daemon, err = core.Listen(testport.Address(t), core.DaemonOptions{}); err != nil {
 		t.Fatal(err)
@@ -201,7 +201,7 @@ func newWorld(t *testing.T, opts Options) *world {
 }
 
 // open sends a request; path is behind /pyro/.
-func (w *world) open(t *testing.T, ctx context.Context, method, path, body string, header ...string) *http.Response {
+func (w *testbed) open(t *testing.T, ctx context.Context, method, path, body string, header ...string) *http.Response {
 	t.Helper()
 	r, err := http.NewRequestWithContext(ctx, method, w.url+"/pyro/"+path, strings.NewReader(body))
 	if err != nil {
@@ -222,12 +222,12 @@ func (w *world) open(t *testing.T, ctx context.Context, method, path, body strin
 	return resp
 }
 
-func (w *world) get(t *testing.T, path string, header ...string) (status int, body string) {
+func (w *testbed) get(t *testing.T, path string, header ...string) (status int, body string) {
 	t.Helper()
 	return w.ask(t, http.MethodGet, path, "", header...)
 }
 
-func (w *world) ask(t *testing.T, method, path, body string, header ...string) (status int, text string) {
+func (w *testbed) ask(t *testing.T, method, path, body string, header ...string) (status int, text string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 // prefetches.
 func TestRequestsWithoutOrigin(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{Hosts: []string{"node1"}, Origins: []string{"https://bank.example"}})
+	w := newTestbed(t, Options{Hosts: []string{"node1"}, Origins: []string{"https://bank.example"}})
 	const (
 		chromium = "Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/156.0.0.0 Safari/537.36"
 		firefox  = "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0"

@@ -168,7 +168,7 @@ var update = flag.Bool("update", false, "write testdata/openapi.json")
 // openapi-spec-validator 0.9 has found valid.
 func TestOpenAPI(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{CheckKey: func(key string) bool { return key == "sesame" }})
+	w := newTestbed(t, Options{CheckKey: func(key string) bool { return key == "sesame" }})
 	status, body := w.get(t, "http.shop/$openapi", "X-Pyro-Gateway-Key", "sesame")
 	if status != http.StatusOK {
 		t.Fatalf("got %d %s", status, body)

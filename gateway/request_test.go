@@ -23,7 +23,7 @@ func inUTF16(text string) string {
 // its arguments.
 func TestBodies(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	const (
 		form  = "application/x-www-form-urlencoded"
 		order = `{"args": ["é=1&%", 1]}`
@@ -61,7 +61,7 @@ func TestBodies(t *testing.T) {
 // TestParameters: the expected values are those of Python's urllib.parse.parse_qs.
 func TestParameters(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	for text, want := range map[string]string{
 		"a;b": "a;b", "100%": "100%", "%zz%41%4": "%zzA%4", "%%41": "%A", "a+b%2B": "a b+", "a=b": "a=b", "%C3%a9": "é", "x&&flag": "x",
 	} {

@@ -39,7 +39,7 @@ func (n *notebook) Close() error {
 
 // addNotebooks registers http.notebook, and returns a channel with a value for each instance that
 // has ended.
-func (w *world) addNotebooks(t *testing.T, mode expose.InstanceMode) <-chan struct{} {
+func (w *testbed) addNotebooks(t *testing.T, mode expose.InstanceMode) <-chan struct{} {
 	t.Helper()
 	closed := make(chan struct{}, 100) // more than any test makes
 	uri, err := w.daemon.Register("notebook", &expose.Factory{
@@ -55,7 +55,7 @@ func (w *world) addNotebooks(t *testing.T, mode expose.InstanceMode) <-chan stru
 
 func TestEachRequestHasItsOwnSession(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	closed := w.addNotebooks(t, expose.InstanceSession)
 	for i, method := range []string{"write", "write", "stream", "write", "oneway", "write"} {
 		want, header := fmt.Sprintf(`["%d"]`, i), []string(nil)
@@ -78,7 +78,7 @@ func TestEachRequestHasItsOwnSession(t *testing.T) {
 func TestObjectsWithoutSessionsShareConnections(t *testing.T) {
 	t.Parallel()
 	var dials atomic.Int64
-	w := newWorld(t, Options{Proxy: core.ProxyOptions{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+	w := newTestbed(t, Options{Proxy: core.ProxyOptions{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 		dials.Add(1)
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}}})

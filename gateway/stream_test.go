@@ -9,7 +9,7 @@ import (
 )
 
 func TestStreamThatBreaksOffHasBegun(t *testing.T) {
-	w := newWorld(t, Options{})
+	w := newTestbed(t, Options{})
 	group, err := w.Group(t.Context(), "http.shop")
 	if err != nil {
 		t.Fatal(err)

@@ -16,16 +16,16 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-// worldInjector injects faults into the processes that the run has spawned.
-type worldInjector struct {
-	*world
+// testbedInjector injects faults into the processes that the run has spawned.
+type testbedInjector struct {
+	*testbed
 	loadEnded <-chan struct{}
 }
 
-var _ fault.Injector = worldInjector{}
+var _ fault.Injector = testbedInjector{}
 
 // Resolve implements [fault.Injector].
-func (w worldInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) ([]string, error) {
+func (w testbedInjector) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) ([]string, error) {
 	if s.Target == targetLeader || s.Target == targetFollower {
 		return w.byRole(ctx, s.Target, rng)
 	}
@@ -68,13 +68,13 @@ func someOf(names []string, none string) ([]string, error) {
 }
 
 // running returns the names of the processes that are neither down nor paused.
-func (w *world) running(names []string) []string {
+func (w *testbed) running(names []string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return w.down[n] || w.paused[n] })
 }
 
-func (w worldInjector) byRole(ctx context.Context, role string, rng *rand.Rand) ([]string, error) {
+func (w testbedInjector) byRole(ctx context.Context, role string, rng *rand.Rand) ([]string, error) {
 	nodes, err := w.names.Nodes(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("find the leader: %w", err)
@@ -90,7 +90,7 @@ func (w worldInjector) byRole(ctx context.Context, role string, rng *rand.Rand) 
 }
 
 // Inject implements [fault.Injector].
-func (w worldInjector) Inject(ctx context.Context, s fault.Spec, name string) (func(context.Context) error, error) {
+func (w testbedInjector) Inject(ctx context.Context, s fault.Spec, name string) (func(context.Context) error, error) {
 	switch s.Kind {
 	case fault.Kill:
 		return w.endAndStart(ctx, s, name, syscall.SIGKILL)
@@ -110,7 +110,7 @@ func (w worldInjector) Inject(ctx context.Context, s fault.Spec, name string) (f
 
 // endAndStart ends a process.  It returns a function that restarts the process, or nil if the fault
 // is permanent.
-func (w worldInjector) endAndStart(ctx context.Context, s fault.Spec, name string, sig syscall.Signal) (func(context.Context) error, error) {
+func (w testbedInjector) endAndStart(ctx context.Context, s fault.Spec, name string, sig syscall.Signal) (func(context.Context) error, error) {
 	w.mark(w.down, name, true)
 	if err := w.end(ctx, name, sig); err != nil {
 		return nil, err
@@ -130,7 +130,7 @@ func (w worldInjector) endAndStart(ctx context.Context, s fault.Spec, name strin
 	}, nil
 }
 
-func (w worldInjector) end(ctx context.Context, name string, sig syscall.Signal) error {
+func (w testbedInjector) end(ctx context.Context, name string, sig syscall.Signal) error {
 	if c := w.copyNamed(name); c != nil {
 		return c.end(ctx, sig)
 	}
@@ -140,7 +140,7 @@ func (w worldInjector) end(ctx context.Context, name string, sig syscall.Signal)
 	return w.server(name).process.End(sig)
 }
 
-func (w worldInjector) start(ctx context.Context, name string) error {
+func (w testbedInjector) start(ctx context.Context, name string) error {
 	if i, ok := numbered(name, prefixNode); ok {
 		if err := w.nodes.Launch(i - 1); err != nil {
 			return err
@@ -152,7 +152,7 @@ func (w worldInjector) start(ctx context.Context, name string) error {
 
 // awaitNode waits until a node is ready.  The timeout starts only at the end of the load, since
 // other faults may deny it a quorum until then.
-func (w worldInjector) awaitNode(ctx context.Context, i int) error {
+func (w testbedInjector) awaitNode(ctx context.Context, i int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
@@ -168,7 +168,7 @@ func (w worldInjector) awaitNode(ctx context.Context, i int) error {
 }
 
 // restart starts a copy of a program again, and waits until it serves.
-func (w worldInjector) restart(ctx context.Context, c *programCopy) error {
+func (w testbedInjector) restart(ctx context.Context, c *programCopy) error {
 	if w.programExit() != nil {
 		return nil // the exit has already failed the run
 	}
@@ -183,11 +183,11 @@ func (w worldInjector) restart(ctx context.Context, c *programCopy) error {
 	return err
 }
 
-func (w worldInjector) server(name string) *server {
+func (w testbedInjector) server(name string) *server {
 	return w.servers[slices.IndexFunc(w.servers, func(s *server) bool { return s.name == name })]
 }
 
-func (w worldInjector) signal(name string, sig syscall.Signal) error {
+func (w testbedInjector) signal(name string, sig syscall.Signal) error {
 	if c := w.copyNamed(name); c != nil {
 		c.latest.Load().SignalAll(sig)
 		return nil
@@ -198,7 +198,7 @@ func (w worldInjector) signal(name string, sig syscall.Signal) error {
 	return w.server(name).process.Signal(sig)
 }
 
-func (w worldInjector) pause(name string) (func(context.Context) error, error) {
+func (w testbedInjector) pause(name string) (func(context.Context) error, error) {
 	w.mark(w.paused, name, true)
 	if err := w.signal(name, spawn.Pause); err != nil {
 		return nil, err
@@ -210,7 +210,7 @@ func (w worldInjector) pause(name string) (func(context.Context) error, error) {
 }
 
 // linksOf returns the proxies in front of a process.  The proxy for its clients comes first.
-func (w worldInjector) linksOf(name string) []*link.Proxy {
+func (w testbedInjector) linksOf(name string) []*link.Proxy {
 	if i, ok := numbered(name, prefixNode); ok {
 		return []*link.Proxy{w.nodeLink[i-1].clients, w.nodeLink[i-1].nodes}
 	}
@@ -218,7 +218,7 @@ func (w worldInjector) linksOf(name string) []*link.Proxy {
 }
 
 // outgoing returns a function that partitions a node's outgoing connections to the other nodes.
-func (w worldInjector) outgoing(name string) func() []func() {
+func (w testbedInjector) outgoing(name string) func() []func() {
 	return func() (heals []func()) {
 		if _, ok := numbered(name, prefixNode); !ok {
 			return nil

@@ -45,7 +45,7 @@ type launch struct {
 
 // programEnv returns the variables that lead a program to the spawned nodes.  The empty ones override
 // the user's settings for another cluster, so they must come after the inherited variables.
-func (w *world) programEnv() []string {
+func (w *testbed) programEnv() []string {
 	addresses := w.nodes.Addresses()
 	// A stock Pyro5 program must use the advertised address too, or network faults would miss it.
 	host, port, _ := net.SplitHostPort(addresses[0])
@@ -59,7 +59,7 @@ func (w *world) programEnv() []string {
 
 // startPrograms starts the programs in the order of --spawn.  Each is ready before the next one
 // starts, which may depend on it.
-func (w *world) startPrograms(ctx context.Context) error {
+func (w *testbed) startPrograms(ctx context.Context) error {
 	for _, p := range w.cfg.programs {
 		for i := range p.copies {
 			c := &programCopy{program: p, number: i + 1, name: p.copyName(i + 1)}
@@ -84,7 +84,7 @@ func (w *world) startPrograms(ctx context.Context) error {
 }
 
 // launch starts a copy, and does not wait until it serves.
-func (w *world) launch(ctx context.Context, c *programCopy) error {
+func (w *testbed) launch(ctx context.Context, c *programCopy) error {
 	if url := c.readyURL(); url != "" && askURL(ctx, url) == nil {
 		return fmt.Errorf("%s answers although %s has not been started: stop what serves there, or choose another port in --command and --ready", url, c.name)
 	}
@@ -117,7 +117,7 @@ func (w *world) launch(ctx context.Context, c *programCopy) error {
 }
 
 // watch fails the run if a copy ends without having been asked to.  It returns when the copy is gone.
-func (w *world) watch(c *programCopy, l *launch) {
+func (w *testbed) watch(c *programCopy, l *launch) {
 	<-l.Ended()
 	if l.ending.Load() {
 		<-l.Gone()
@@ -136,7 +136,7 @@ func (w *world) watch(c *programCopy, l *launch) {
 }
 
 // programExit returns the error of the first program that has exited by itself, or nil.
-func (w *world) programExit() error {
+func (w *testbed) programExit() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.exited
@@ -170,7 +170,7 @@ func (c *programCopy) end(ctx context.Context, sig syscall.Signal) error {
 }
 
 // endPrograms ends the programs in the reverse order of their start.  Once ctx has ended it kills them.
-func (w *world) endPrograms(ctx context.Context, sig syscall.Signal) error {
+func (w *testbed) endPrograms(ctx context.Context, sig syscall.Signal) error {
 	var errs []error
 	for _, p := range slices.Backward(w.cfg.programs) {
 		copies := w.copiesOf(p)
@@ -189,10 +189,10 @@ func (w *world) endPrograms(ctx context.Context, sig syscall.Signal) error {
 // stopPrograms shuts the programs down at the end of a run.  The run fails if a program has exited
 // by itself.
 func (r *run) stopPrograms(ctx context.Context) {
-	if err := r.world.endPrograms(ctx, syscall.SIGTERM); err != nil {
+	if err := r.testbed.endPrograms(ctx, syscall.SIGTERM); err != nil {
 		r.problem(false, "%v", err)
 	}
-	exit := r.world.programExit()
+	exit := r.testbed.programExit()
 	if exit == nil {
 		return
 	}
@@ -202,12 +202,12 @@ func (r *run) stopPrograms(ctx context.Context) {
 	}
 }
 
-func (w *world) copiesOf(p *program) []*programCopy {
+func (w *testbed) copiesOf(p *program) []*programCopy {
 	return slices.DeleteFunc(slices.Clone(w.copies), func(c *programCopy) bool { return c.program != p })
 }
 
 // copyNamed returns nil if the name is that of a node or test server.
-func (w *world) copyNamed(name string) *programCopy {
+func (w *testbed) copyNamed(name string) *programCopy {
 	for _, c := range w.copies {
 		if c.name == name {
 			return c

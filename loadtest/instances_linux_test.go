@@ -88,9 +88,9 @@ func (u userPrograms) awaitStates(name, want string) {
 	}
 }
 
-func worldOf(t *testing.T, c *Config) *world {
+func testbedOf(t *testing.T, c *Config) *testbed {
 	t.Helper()
-	w, err := startWorld(t.Context(), c, func(err error) { t.Errorf("aborted: %v", err) })
+	w, err := startTestbed(t.Context(), c, func(err error) { t.Errorf("aborted: %v", err) })
 	t.Cleanup(func() {
 		if err := w.close(); err != nil {
 			t.Error(err)
@@ -106,11 +106,11 @@ func TestFaultsOfPrograms(t *testing.T) {
 	tier.Long(t)
 	t.Parallel()
 	u := newUserPrograms(t)
-	w := worldOf(t, config(t, func(s *Settings) {
+	w := testbedOf(t, config(t, func(s *Settings) {
 		s.Call, s.Spawn, s.Fault = "PYRONAME:bank pid", "nodes=1,bank=2,shop=2,worker=2", []string{"kill:primary@1s"}
 		s.Commands = []string{u.command("bank"), u.command("shop"), u.command("worker")}
 	}))
-	in := worldInjector{world: w}
+	in := testbedInjector{testbed: w}
 	inject := func(kind fault.Kind, name, states string) (heal func()) {
 		t.Helper()
 		undo, err := in.Inject(t.Context(), fault.Spec{Kind: kind, Duration: time.Second}, name)
@@ -179,7 +179,7 @@ func TestProgramIsReadyByURL(t *testing.T) {
 	}
 	defer claim.Close()
 	url := fmt.Sprintf("http://127.0.0.1:%d/", port)
-	w := worldOf(t, config(t, func(s *Settings) {
+	w := testbedOf(t, config(t, func(s *Settings) {
 		s.Call, s.Spawn, s.Ready = "PYRONAME:bank pid", "nodes=1,web=1", []string{"web=" + url}
 		s.Commands = []string{fmt.Sprintf("web=%s -m http.server -b 127.0.0.1 -d %s %d", e2e.Python(t), t.TempDir(), port)}
 	}))

@@ -28,7 +28,7 @@ const (
 )
 
 // awaitPrograms returns when every copy of a program serves, except those that a fault keeps down.
-func (w *world) awaitPrograms(ctx context.Context) error {
+func (w *testbed) awaitPrograms(ctx context.Context) error {
 	for _, p := range w.cfg.programs {
 		if err := w.awaitProgram(ctx, p); err != nil {
 			return err
@@ -37,12 +37,12 @@ func (w *world) awaitPrograms(ctx context.Context) error {
 	return nil
 }
 
-func (w *world) awaitProgram(ctx context.Context, p *program) error {
+func (w *testbed) awaitProgram(ctx context.Context, p *program) error {
 	return w.awaitReady(ctx, p, func() (*programCopy, error) { return w.checkCopies(ctx, p, w.runningCopies(p), nil) })
 }
 
 // awaitCopy returns when one copy serves.  The servers of the other copies need not be ready.
-func (w *world) awaitCopy(ctx context.Context, c *programCopy, others []python.URI) error {
+func (w *testbed) awaitCopy(ctx context.Context, c *programCopy, others []python.URI) error {
 	p := c.program
 	return w.awaitReady(ctx, p, func() (*programCopy, error) {
 		copies := []*programCopy{c}
@@ -54,12 +54,12 @@ func (w *world) awaitCopy(ctx context.Context, c *programCopy, others []python.U
 	})
 }
 
-func (w *world) runningCopies(p *program) []*programCopy {
+func (w *testbed) runningCopies(p *program) []*programCopy {
 	return slices.DeleteFunc(w.copiesOf(p), func(c *programCopy) bool { return len(w.running([]string{c.name})) == 0 })
 }
 
 // awaitReady repeats a check of a program until it passes.
-func (w *world) awaitReady(ctx context.Context, p *program, check func() (suspect *programCopy, err error)) error {
+func (w *testbed) awaitReady(ctx context.Context, p *program, check func() (suspect *programCopy, err error)) error {
 	began := time.Now()
 	for {
 		if err := w.programExit(); err != nil {
@@ -80,7 +80,7 @@ func (w *world) awaitReady(ctx context.Context, p *program, check func() (suspec
 
 // checkCopies returns an error unless all the copies serve, and with it the copy whose log may say why.
 // The excused servers count even if they are not ready.
-func (w *world) checkCopies(ctx context.Context, p *program, copies []*programCopy, excused []python.URI) (*programCopy, error) {
+func (w *testbed) checkCopies(ctx context.Context, p *program, copies []*programCopy, excused []python.URI) (*programCopy, error) {
 	if p.ready != "" || len(copies) == 0 {
 		for _, c := range copies {
 			if err := askURL(ctx, c.readyURL()); err != nil {
@@ -112,7 +112,7 @@ func (w *world) checkCopies(ctx context.Context, p *program, copies []*programCo
 
 // knownReasons returns the nodes' reasons why servers are not ready, formatted for an error
 // message.
-func (w *world) knownReasons(ctx context.Context, name string) string {
+func (w *testbed) knownReasons(ctx context.Context, name string) string {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var text strings.Builder
@@ -141,7 +141,7 @@ func (w *world) knownReasons(ctx context.Context, name string) string {
 
 // listeningServers returns the servers of a program whose processes exist, even if they are paused or
 // not ready.  It returns none if the nodes do not answer.
-func (w *world) listeningServers(ctx context.Context, p *program) []python.URI {
+func (w *testbed) listeningServers(ctx context.Context, p *program) []python.URI {
 	if p.ready != "" {
 		return nil
 	}
@@ -205,7 +205,7 @@ type service struct {
 }
 
 // service returns no members for an unknown name.
-func (w *world) service(ctx context.Context, name string) (service, error) {
+func (w *testbed) service(ctx context.Context, name string) (service, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	status, err := w.askReplicator(ctx, "status", name)
@@ -253,7 +253,7 @@ func countAnswering(ctx context.Context, members []failover.Member, excused []py
 
 // workers returns when each worker of a consumer group has joined it, the latest first.  Only the
 // leader knows them, so it asks every node, and returns the longest answer.
-func (w *world) workers(ctx context.Context, group string) []time.Time {
+func (w *testbed) workers(ctx context.Context, group string) []time.Time {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	addresses := w.nodes.Addresses()
@@ -294,7 +294,7 @@ func countWorking(copies []*programCopy, joined []time.Time) int {
 }
 
 // findReplicated finds the program that the target "primary" refers to.
-func (w *world) findReplicated(ctx context.Context) error {
+func (w *testbed) findReplicated(ctx context.Context) error {
 	var all, replicated []string
 	for _, p := range w.cfg.programs {
 		var s service
@@ -322,7 +322,7 @@ func (w *world) findReplicated(ctx context.Context) error {
 
 // primaryCopy returns the name of the copy that is the primary.  It waits while another member takes
 // over from one that a fault has hit.
-func (w *world) primaryCopy(ctx context.Context) (names []string, err error) {
+func (w *testbed) primaryCopy(ctx context.Context) (names []string, err error) {
 	err = poll(ctx, func(ctx context.Context) error {
 		s, err := w.service(ctx, w.replicated.name)
 		if err != nil {

@@ -78,7 +78,7 @@ const statusPoll = 20 * time.Millisecond
 
 // replicate combines the Python servers into one replicated object, and waits until all of them are
 // in sync.  Servers that use pyro_cluster define the object themselves.
-func (w *world) replicate(ctx context.Context) error {
+func (w *testbed) replicate(ctx context.Context) error {
 	if !w.cfg.spawn.Package {
 		d := conductor.Definition{Get: counter.GetState, Set: counter.SetState, Read: counter.ReadOnly(), Mode: conductor.Mode(w.cfg.spawn.Mode)}
 		for _, s := range w.servers {
@@ -111,7 +111,7 @@ func (w *world) replicate(ctx context.Context) error {
 
 // askReplicator calls a method of the replicator on any node.  The method must return the status of
 // an object.
-func (w *world) askReplicator(ctx context.Context, method string, args ...any) (*conductor.Status, error) {
+func (w *testbed) askReplicator(ctx context.Context, method string, args ...any) (*conductor.Status, error) {
 	return callReplicator(ctx, w.nodes.Addresses(), core.ProxyOptions{}, method, args...)
 }
 
@@ -197,7 +197,7 @@ func poll(ctx context.Context, try func(context.Context) error) (last error) {
 
 // primary returns the name of the server that runs the counter's calls.  It waits while another
 // member takes over from one that a fault has hit.
-func (w worldInjector) primary(ctx context.Context) (names []string, err error) {
+func (w testbedInjector) primary(ctx context.Context) (names []string, err error) {
 	err = poll(ctx, func(ctx context.Context) error {
 		uris, err := w.primaryURIs(ctx)
 		if err != nil {
@@ -217,7 +217,7 @@ func (w worldInjector) primary(ctx context.Context) (names []string, err error) 
 	return names, err
 }
 
-func (w worldInjector) primaryURIs(ctx context.Context) (uris []string, err error) {
+func (w testbedInjector) primaryURIs(ctx context.Context) (uris []string, err error) {
 	if w.cfg.spawn.Python == 0 {
 		g, err := w.names.Group(ctx, spawnedGroup)
 		for _, m := range g.Members {

@@ -16,7 +16,7 @@ import (
 // deployer adds rollouts and rollbacks to the faults of spawned processes.  It makes a replacement
 // and any other fault of the same process take turns, since both would stop and start it.
 type deployer struct {
-	worldInjector
+	testbedInjector
 	// onReplace is called before a process is stopped.  The function that it returns is called when
 	// the new process is ready.
 	onReplace func(s fault.Spec, name string) (onReady func())
@@ -27,8 +27,8 @@ type deployer struct {
 	abandoned map[string]bool // the processes that a fault keeps down for good
 }
 
-func newDeployer(w worldInjector, onReplace func(fault.Spec, string) func()) *deployer {
-	return &deployer{worldInjector: w, onReplace: onReplace, claims: map[string]int{}, abandoned: map[string]bool{}}
+func newDeployer(w testbedInjector, onReplace func(fault.Spec, string) func()) *deployer {
+	return &deployer{testbedInjector: w, onReplace: onReplace, claims: map[string]int{}, abandoned: map[string]bool{}}
 }
 
 // Resolve implements [fault.Injector].
@@ -37,7 +37,7 @@ func (d *deployer) Resolve(ctx context.Context, s fault.Spec, rng *rand.Rand) ([
 		names := slices.DeleteFunc(d.cfg.processesOf(s.Target), d.isAbandoned)
 		return someOf(names, "earlier faults have left no process of "+s.Target)
 	}
-	names, err := d.worldInjector.Resolve(ctx, s, rng)
+	names, err := d.testbedInjector.Resolve(ctx, s, rng)
 	if err != nil || s.Kind.OnLink() {
 		return names, err
 	}
@@ -66,7 +66,7 @@ func (d *deployer) Inject(ctx context.Context, s fault.Spec, name string) (func(
 	if isPermanent(s) {
 		d.abandon(name)
 	}
-	return d.worldInjector.Inject(ctx, s, name)
+	return d.testbedInjector.Inject(ctx, s, name)
 }
 
 // replaceInTurn replaces a process as soon as no other fault keeps it down or paused.
@@ -134,7 +134,7 @@ func (d *deployer) isAbandoned(name string) bool {
 }
 
 // replace stops a process gracefully, starts its successor, and waits until that is ready.
-func (w worldInjector) replace(ctx context.Context, kind fault.Kind, name string) error {
+func (w testbedInjector) replace(ctx context.Context, kind fault.Kind, name string) error {
 	if err := w.end(ctx, name, syscall.SIGTERM); err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (w worldInjector) replace(ctx context.Context, kind fault.Kind, name string
 }
 
 // deploy starts a stopped copy in the version that a rollout or rollback asks for.
-func (w *world) deploy(ctx context.Context, kind fault.Kind, c *programCopy) error {
+func (w *testbed) deploy(ctx context.Context, kind fault.Kind, c *programCopy) error {
 	// Old servers become unready once a new one has written records that they cannot read.  Only the
 	// rest of the rollout can mend that, so it must not wait for them.
 	others := w.listeningServers(ctx, c.program)
@@ -167,7 +167,7 @@ func (w *world) deploy(ctx context.Context, kind fault.Kind, c *programCopy) err
 }
 
 // awaitInSync waits until the nodes have given a Python test server the counter's state.
-func (w *world) awaitInSync(ctx context.Context, s *server) error {
+func (w *testbed) awaitInSync(ctx context.Context, s *server) error {
 	return poll(ctx, func(ctx context.Context) error {
 		status, err := w.askReplicator(ctx, "status", spawnedGroup)
 		if err != nil {

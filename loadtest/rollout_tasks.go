@@ -83,7 +83,7 @@ func (r *run) warnOfIdleCanaries(ctx context.Context, rep *report.Report) {
 		if !hasCanary {
 			continue
 		}
-		service, err := r.world.service(ctx, p.name)
+		service, err := r.testbed.service(ctx, p.name)
 		if err == nil && service.hasPrimary {
 			rep.Warnings = append(rep.Warnings, fmt.Sprintf("the next version of %s may have run no call, since a replaced copy comes back "+
 				"as a standby: replace all copies with --fault rollout:%[1]s@TIME", p.name))

@@ -71,7 +71,7 @@ func TestFaultAndReplacementTakeTurns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := bankConfig(t, "kill:nodes@1s+1s")
-		d := newDeployer(worldInjector{world: &world{cfg: c}}, nil)
+		d := newDeployer(testbedInjector{testbed: &testbed{cfg: c}}, nil)
 		d.takeTurn("node1")
 		time.AfterFunc(time.Second, d.endTurn)
 		began := time.Now()
@@ -156,12 +156,12 @@ func TestCopiesKeepTheirVersions(t *testing.T) {
 		s.Call, s.Spawn, s.Fault = "PYRONAME:bank add", "nodes=1,bank=3", []string{"rollout:bank@1s"}
 		s.Commands, s.Next, s.Timeout = []string{command + "1"}, []string{command + "2"}, time.Minute
 	})
-	w, err := startWorld(t.Context(), c, func(error) {})
+	w, err := startTestbed(t.Context(), c, func(error) {})
 	defer w.close()
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := newDeployer(worldInjector{world: w}, func(fault.Spec, string) func() { return func() {} })
+	d := newDeployer(testbedInjector{testbed: w}, func(fault.Spec, string) func() { return func() {} })
 	expectStarts := func(text, want string) {
 		t.Helper()
 		os.Remove(program + ".starts")

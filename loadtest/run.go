@@ -42,7 +42,7 @@ type run struct {
 	id       uint64                  // part of every call id
 	abort    context.CancelCauseFunc // cuts the run short
 
-	world   *world // the testbed; nil if the target is external
+	testbed *testbed // the testbed; nil if the target is external
 	target  *target
 	client  caller // makes the calls to target
 	pythons []*pyclient.Process
@@ -186,12 +186,12 @@ func (r *run) start(ctx context.Context) error {
 	var err error
 	if c.spawn != nil {
 		r.stage("starting %s", c.describeSpawn())
-		if r.world, err = startWorld(ctx, c, r.abort); err != nil {
+		if r.testbed, err = startTestbed(ctx, c, r.abort); err != nil {
 			return err
 		}
-		nodes = r.world.nodes.Addresses()
+		nodes = r.testbed.nodes.Addresses()
 		if c.hasTestServers() {
-			c.ref = r.world.reference()
+			c.ref = r.testbed.reference()
 		}
 	}
 	if r.target, err = c.open(c.ref, nodes); err != nil {
@@ -236,7 +236,7 @@ func (r *run) check(ctx context.Context) (endpoints, []failover.Member, error) {
 	if len(members) == 0 {
 		return on, nil, fmt.Errorf("%s: %w", t.name, failover.ErrNoMembers)
 	}
-	if r.world == nil {
+	if r.testbed == nil {
 		if _, err := newElsewhere(t).steps(ctx); err != nil {
 			return on, nil, err
 		}
@@ -276,7 +276,7 @@ func (r *run) checkLedger(ctx context.Context, members []failover.Member) error 
 		return nil
 	}
 	why := r.cfg.unledgered()
-	if why == "" && r.world == nil && r.topic == nil {
+	if why == "" && r.testbed == nil && r.topic == nil {
 		if err := r.target.hasLedger(ctx, members); err != nil {
 			why = err.Error()
 		} else {
@@ -419,8 +419,8 @@ func (r *run) close() error {
 	if r.target != nil {
 		r.target.close()
 	}
-	if r.world != nil {
-		return errors.Join(err, r.world.close())
+	if r.testbed != nil {
+		return errors.Join(err, r.testbed.close())
 	}
 	return err
 }

@@ -27,9 +27,9 @@ func (r *run) breakThings(ctx, load context.Context, rec *traffic.Recorder, canc
 		return nil
 	}
 	var in fault.Injector
-	if r.world != nil {
+	if r.testbed != nil {
 		onReplace := func(s fault.Spec, name string) func() { return r.onReplace(s, name, rec.Elapsed) }
-		in = newDeployer(worldInjector{world: r.world, loadEnded: load.Done()}, onReplace)
+		in = newDeployer(testbedInjector{testbed: r.testbed, loadEnded: load.Done()}, onReplace)
 	} else {
 		in = newElsewhere(r.target)
 	}

@@ -44,7 +44,7 @@ type scriptRun struct {
 // startScript imports the script, whose tasks become the works of the run.
 func (r *run) startScript(ctx context.Context) error {
 	c := r.cfg
-	if r.world == nil {
+	if r.testbed == nil {
 		r.target.kind, r.target.name = kindScript, c.Script
 	}
 	s := &scriptRun{expected: map[string]*atomic.Int64{}}
@@ -89,8 +89,8 @@ func openLog(dir, name string) (*os.File, error) {
 func (r *run) scriptEnv() ([]string, error) {
 	c := r.cfg
 	timeout := "PCLUSTER_TIMEOUT=" + c.Timeout.String()
-	if r.world != nil {
-		return append(r.world.programEnv(), timeout), nil
+	if r.testbed != nil {
+		return append(r.testbed.programEnv(), timeout), nil
 	}
 	env := append(slices.Clone(c.PythonEnv), timeout, "PCLUSTER_CONTEXT=", "PCLUSTER_NS="+strings.Join(c.NS, ","))
 	secret, _ := c.Nodes.Handshake.(string)
@@ -109,12 +109,12 @@ func (r *run) scriptEnv() ([]string, error) {
 // prepareScript begins the checks, and then tries each task.
 func (r *run) prepareScript(ctx context.Context) error {
 	c, s := r.cfg, r.script
-	if r.world == nil {
+	if r.testbed == nil {
 		if _, err := newElsewhere(r.target).steps(ctx); err != nil {
 			return err
 		}
 	}
-	if r.world == nil && c.Target != "" {
+	if r.testbed == nil && c.Target != "" {
 		var err error
 		if s.servers, err = r.target.countServers(ctx); err != nil {
 			return err
@@ -236,8 +236,8 @@ func (r *run) awaitQuiet(ctx context.Context) error {
 
 // awaitServers waits for the servers that faults have restarted.
 func (r *run) awaitServers(ctx context.Context) error {
-	if r.world != nil {
-		return r.world.awaitPrograms(ctx)
+	if r.testbed != nil {
+		return r.testbed.awaitPrograms(ctx)
 	}
 	if r.cfg.Target == "" || len(r.cfg.faults) == 0 || slices.ContainsFunc(r.cfg.faults, isPermanent) {
 		return nil

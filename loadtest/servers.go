@@ -34,7 +34,7 @@ func writeScripts(dir string) error {
 }
 
 // command returns the command that runs an object server.
-func (w *world) command(s *server) *exec.Cmd {
+func (w *testbed) command(s *server) *exec.Cmd {
 	c := w.cfg
 	nodes := strings.Join(w.nodes.Addresses(), ",")
 	padding := strconv.Itoa(c.spawn.StateBytes)

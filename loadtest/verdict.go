@@ -20,10 +20,10 @@ func (r *run) evaluate(ctx context.Context, rep *report.Report) {
 	if err := r.removeTopic(ctx); err != nil {
 		r.problem(false, "%v", err)
 	}
-	if r.world != nil {
+	if r.testbed != nil {
 		r.warnOfIdleCanaries(ctx, rep)
 		r.stopPrograms(ctx)
-		if err := r.world.stopNodes(); err != nil {
+		if err := r.testbed.stopNodes(); err != nil {
 			r.problem(true, "a node did not shut down gracefully: %v", err)
 		}
 	}
@@ -72,11 +72,11 @@ func (r *run) evaluateLedger(ctx context.Context, rep *report.Report) *report.Le
 	if r.counter != nil {
 		return r.evaluateCounter(context.WithoutCancel(ctx))
 	}
-	if r.world != nil {
+	if r.testbed != nil {
 		// Stop the servers first.  Calls that are still running, such as one-way calls, would
 		// otherwise be missing from the ledgers.
 		r.stopServers()
-		verdict, err := r.journal.Judge(r.world.ledgers()...)
+		verdict, err := r.journal.Judge(r.testbed.ledgers()...)
 		return r.ledger(verdict, err)
 	}
 	// Discover members that joined during the run, since they have ledgers too.  If the lookup
@@ -88,7 +88,7 @@ func (r *run) evaluateLedger(ctx context.Context, rep *report.Report) *report.Le
 
 func (r *run) evaluateCounter(ctx context.Context) *report.Ledger {
 	verdict := r.ledger(r.counter.Judge(ctx))
-	if r.world != nil {
+	if r.testbed != nil {
 		r.stopServers()
 	} else if err := r.counter.Forget(ctx); err != nil {
 		r.problem(false, "this run's ledger could not be removed from the counter's state: %v", err)
@@ -97,7 +97,7 @@ func (r *run) evaluateCounter(ctx context.Context) *report.Ledger {
 }
 
 func (r *run) stopServers() {
-	if err := r.world.stopServers(); err != nil {
+	if err := r.testbed.stopServers(); err != nil {
 		r.problem(true, "an object server did not shut down gracefully: %v", err)
 	}
 }

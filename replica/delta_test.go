@@ -27,14 +27,14 @@ const statementBytes = 5000
 
 // crew is replicas in primary mode, and their group at a name server.  The first member is chosen.
 type crew struct {
-	*world
+	*testbed
 
 	mu      sync.Mutex
 	group   failover.Group
 	changed notify.Broadcast
 }
 
-func newCrew(t *testing.T) *crew { return &crew{world: newWorld(t)} }
+func newCrew(t *testing.T) *crew { return &crew{testbed: newTestbed(t)} }
 
 func uriOf(host string) python.URI {
 	return python.URI{Protocol: "PYRO", Object: "bank", Host: host, Port: 1}
@@ -316,7 +316,7 @@ func TestActiveModeShipsNoReplies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrew(t)
-		c.visit(c.world.start(&bank{}), 100)
+		c.visit(c.testbed.start(&bank{}), 100)
 		c.log.set(func(l *fakeLog) {
 			if size := len(l.events[len(l.events)-1].data); size > 200 {
 				t.Errorf("the last write has %d bytes", size)

@@ -222,7 +222,7 @@ type site struct {
 	stop  func() error // returns why it has ended
 }
 
-type world struct {
+type testbed struct {
 	t              *testing.T
 	log, snapshots *fakeLog
 	marks          snapshotThresholds
@@ -230,25 +230,25 @@ type world struct {
 	options        expose.Options // of the replicas that start from now on
 }
 
-func newWorld(t *testing.T) *world {
-	return &world{t: t, options: bankOptions, log: newFakeLog(), snapshots: newFakeLog(), marks: snapshotThresholds{calls: 1 << 30, bytes: 1 << 30}}
+func newTestbed(t *testing.T) *testbed {
+	return &testbed{t: t, options: bankOptions, log: newFakeLog(), snapshots: newFakeLog(), marks: snapshotThresholds{calls: 1 << 30, bytes: 1 << 30}}
 }
 
-func (w *world) start(b *bank) *site {
+func (w *testbed) start(b *bank) *site {
 	w.t.Helper()
 	return w.startAt(w.log, b)
 }
 
-func (w *world) startAt(log eventLog, b *bank) *site {
+func (w *testbed) startAt(log eventLog, b *bank) *site {
 	w.t.Helper()
 	return w.serve(b, func(s *state) engine { return newMember(s, w.config(log)) })
 }
 
-func (w *world) config(log eventLog) config {
+func (w *testbed) config(log eventLog) config {
 	return config{log: log, snapshots: w.snapshots, marks: w.marks, maxAge: w.maxAge, logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))}
 }
 
-func (w *world) serve(b *bank, run func(*state) engine) *site {
+func (w *testbed) serve(b *bank, run func(*state) engine) *site {
 	w.t.Helper()
 	servant, err := describe(b, nil, w.options)
 	if err != nil {

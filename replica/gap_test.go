@@ -23,7 +23,7 @@ func TestEmptiedLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t)
+				w := newTestbed(t)
 				w.log.first = 8
 				b, c := &bank{}, w.config(w.log)
 				servant, err := describe(b, nil, bankOptions)

@@ -19,7 +19,7 @@ import (
 func inBothModes(t *testing.T, test func(t *testing.T, sites []*site)) {
 	t.Run("active", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newTestbed(t)
 			test(t, []*site{w.start(&bank{}), w.start(&bank{}), w.start(&bank{})})
 		})
 	})

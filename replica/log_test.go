@@ -92,7 +92,7 @@ func TestTopicLog(t *testing.T) {
 func TestReplicasOfATopic(t *testing.T) {
 	t.Parallel()
 	log, snapshots := openLogs(t)
-	w := newWorld(t)
+	w := newTestbed(t)
 	run := func(s *state) engine {
 		return newMember(s, config{log: log, snapshots: snapshots, marks: snapshotThresholds{calls: 10, bytes: 1 << 30}, logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	}

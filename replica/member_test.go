@@ -23,7 +23,7 @@ import (
 func TestReplicasRunTheSameCalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		a, b := w.start(&bank{}), w.start(&bank{})
 		for i, s := range []*site{a, b, a} {
 			got, err := s.call(t.Context(), "deposit", "irmen", 10)
@@ -46,7 +46,7 @@ func TestReplicasRunTheSameCalls(t *testing.T) {
 func TestReadsAreLinearizable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		log := &pausedLog{eventLog: w.log}
 		a, b := w.start(&bank{}), w.startAt(log, &bank{})
 		resume := log.pause()
@@ -75,7 +75,7 @@ func TestReadsAreLinearizable(t *testing.T) {
 func TestRepeatedCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		w.marks.calls = 3
 		a, b := w.start(&bank{}), w.start(&bank{})
 		var numbers failover.Numbers
@@ -113,7 +113,7 @@ func TestRepeatedCall(t *testing.T) {
 func TestErrorsAreResults(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		a, b := w.start(&bank{}), w.start(&bank{})
 		if _, err := a.call(t.Context(), "deposit", "irmen", -1); !errors.Is(err, python.ValueError) || !strings.Contains(err.Error(), "amount is -1") {
 			t.Errorf("got %v, want the ValueError of the method", err)
@@ -136,7 +136,7 @@ func TestErrorsAreResults(t *testing.T) {
 func TestWhatComesFromTheLog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		a, b := w.start(&bank{}), w.start(&bank{})
 		if got, err := a.call(t.Context(), "clock"); err != nil || !strings.HasSuffix(got.(string), " UTC") {
 			t.Errorf("got %v, %v, want the time in a zone that all replicas have", got, err)
@@ -167,7 +167,7 @@ func TestWhatComesFromTheLog(t *testing.T) {
 func TestCallsShareWork(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		a := w.start(&bank{})
 		all := func(method string, args ...any) {
 			var calls sync.WaitGroup
@@ -194,7 +194,7 @@ func TestCallsShareWork(t *testing.T) {
 func TestOlderAnswers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		w.maxAge = time.Second
 		a := w.start(&bank{})
 		read := func() int {
@@ -218,7 +218,7 @@ func TestOlderAnswers(t *testing.T) {
 func TestSnapshots(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		w.marks.calls = 10
 		sites := []*site{w.start(&bank{}), w.start(&bank{}), w.start(&bank{})}
 		for i := range 100 {
@@ -271,7 +271,7 @@ func TestLargeSnapshot(t *testing.T) {
 func TestOddReplicaLeaves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		w.marks.calls = 10
 		odd, a, b := w.start(&bank{Odd: 1}), w.start(&bank{}), w.start(&bank{})
 		for range 20 {
@@ -298,7 +298,7 @@ func TestOddReplicaLeaves(t *testing.T) {
 func TestNoMajority(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		w.marks.calls = 5
 		a, b := w.start(&bank{}), w.start(&bank{Odd: 1})
 		before := w.snapshots.count(&w.snapshots.wrote)
@@ -318,7 +318,7 @@ func TestNoMajority(t *testing.T) {
 func TestSnapshotsThatCannotBeCompared(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		w.marks.calls = 5
 		a, b, c := w.start(&bank{random: true, n: 10}), w.start(&bank{random: true, n: 20}), w.start(&bank{random: true, n: 30})
 		before := w.snapshots.count(&w.snapshots.wrote)
@@ -339,7 +339,7 @@ func TestSnapshotsThatCannotBeCompared(t *testing.T) {
 func TestReplicaFallsBehind(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		w.marks.calls = 10
 		log := &pausedLog{eventLog: w.log}
 		a, b := w.start(&bank{}), w.startAt(log, &bank{})
@@ -372,7 +372,7 @@ func TestReplicaFallsBehind(t *testing.T) {
 func TestCallsOfAReplicaThatStops(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		a := w.start(&bank{})
 		w.log.set(func(l *fakeLog) { l.delay = time.Hour })
 		var calls sync.WaitGroup
@@ -398,7 +398,7 @@ func TestCallsOfAReplicaThatStops(t *testing.T) {
 func TestGivenUpCallsDoNotPileUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		a := w.start(&bank{})
 		w.log.set(func(l *fakeLog) { l.delay = time.Hour })
 		for range 1000 {
@@ -418,7 +418,7 @@ func TestGivenUpCallsDoNotPileUp(t *testing.T) {
 func TestCallsThatDoNotRun(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		a := w.start(&bank{})
 		full := errors.Join(events.ErrDiskFull, python.ValueError.New("disk full"))
 		w.log.set(func(l *fakeLog) { l.refuse = full })

@@ -16,13 +16,13 @@ import (
 
 // pair is an object of which one replica works.
 type pair struct {
-	*world
+	*testbed
 	a, b   *site
 	chosen atomic.Value // whom the name server has chosen
 }
 
 func newPair(t *testing.T, saveEvery time.Duration) *pair {
-	p := &pair{world: newWorld(t)}
+	p := &pair{testbed: newTestbed(t)}
 	p.chosen.Store("a")
 	p.a, p.b = p.start("a", saveEvery), p.start("b", saveEvery)
 	return p
@@ -243,7 +243,7 @@ func TestMixedKinds(t *testing.T) {
 		if err := m.start(t.Context())(); err == nil || !strings.Contains(err.Error(), "Primary") {
 			t.Errorf("got %v, want that the option differs", err)
 		}
-		w := newWorld(t)
+		w := newTestbed(t)
 		if _, err := w.start(&bank{}).call(t.Context(), "deposit", "irmen", 1); err != nil {
 			t.Fatal(err)
 		}

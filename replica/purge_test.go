@@ -29,7 +29,7 @@ func TestNoPurgeDestroysAnObject(t *testing.T) {
 			t.Run(fmt.Sprint(mode, "/", operatorPurges), func(t *testing.T) {
 				t.Parallel()
 				log, snapshots := openLogs(t)
-				w := newWorld(t)
+				w := newTestbed(t)
 				run := func(s *state) engine {
 					logger := slog.New(slog.NewTextHandler(t.Output(), nil))
 					return newEngine(s, config{log: log, snapshots: snapshots, marks: snapshotThresholds{calls: 7, bytes: 500}, logger: logger})

@@ -25,7 +25,7 @@ func (b *mergingBank) Restore(state []byte) error { return json.Unmarshal(state,
 
 // startMerging starts a replica of a mergingBank that begins with these accounts.  Its site is nil
 // if it does not join.
-func (w *world) startMerging(accounts map[string]int, run func(*state) engine) (*site, error) {
+func (w *testbed) startMerging(accounts map[string]int, run func(*state) engine) (*site, error) {
 	w.t.Helper()
 	b, options := &mergingBank{bank{Accounts: accounts}}, w.options
 	options.Names = map[string]string{"Close": "close"}
@@ -55,7 +55,7 @@ func TestDivergedReplicaDoesNotJoin(t *testing.T) {
 	t.Parallel()
 	for _, isPrimary := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newTestbed(t)
 			run := func(s *state) engine {
 				if !isPrimary {
 					return newMember(s, w.config(w.log))
@@ -81,7 +81,7 @@ func TestDivergedReplicaDoesNotJoin(t *testing.T) {
 func TestDivergedPrimaryStopsAtFailback(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w, chosen := newWorld(t), 0
+		w, chosen := newTestbed(t), 0
 		var sites [2]*site
 		for i := range sites {
 			var err error

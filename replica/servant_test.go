@@ -79,7 +79,7 @@ func TestArguments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := newWorld(t)
+	w := newTestbed(t)
 	m := newMember(newState(b, mutatingMethods(s), w.config(nil).logger), w.config(w.log))
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	wait := m.start(ctx)

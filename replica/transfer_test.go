@@ -27,7 +27,7 @@ func TestNewVersionReplaysNothing(t *testing.T) {
 	t.Parallel()
 	for _, oldStopsFirst := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newTestbed(t)
 			old := w.start(&bank{})
 			old.deposit(t, "joe", 10)
 			if oldStopsFirst {
@@ -47,7 +47,7 @@ func TestJointStopReplaysNothing(t *testing.T) {
 	t.Parallel()
 	for _, dies := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newTestbed(t)
 			first := w.start(&bank{})
 			last := w.start(&bank{})
 			var stops sync.WaitGroup
@@ -77,7 +77,7 @@ func TestJointStopReplaysNothing(t *testing.T) {
 func TestOldestReplicaIsDonor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		old, canary := w.start(&bank{}), w.start(&bank{Odd: 1})
 		old.deposit(t, "joe", 10)
 		canary.leave(t.Context())
@@ -90,7 +90,7 @@ func TestOldestReplicaIsDonor(t *testing.T) {
 func TestReplicaWithoutLoggedMethodWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		crashed := w.start(&bank{})
 		crashed.deposit(t, "joe", 10)
 		crashed.stop()
@@ -119,7 +119,7 @@ func TestReplicaWithoutLoggedMethodWaits(t *testing.T) {
 func TestEachVersionLacksMethodOfOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		w.options = without("Draw")
 		a := w.start(&bank{})
 		w.options = without("Deposit")
@@ -162,7 +162,7 @@ func TestWrongModeWritesNothing(t *testing.T) {
 func TestInterceptorAtReplay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		released := call{sequence: 1, method: "deposit", serializer: python.Msgpack{}.ID()}
 		released.args, _ = python.Msgpack{}.AppendValue(nil, []any{"joe", 100})
 		w.log.append(t.Context(), 0, released.append((&callsHead{batch: 1}).append(nil)))
@@ -178,7 +178,7 @@ func TestInterceptorAtReplay(t *testing.T) {
 func TestNewVersionWaitsForBusyReplica(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		old := w.start(&bank{})
 		old.deposit(t, "joe", 10)
 		go old.deposit(t, "slow", 45_000)
@@ -190,7 +190,7 @@ func TestNewVersionWaitsForBusyReplica(t *testing.T) {
 func TestReplayIfNoReplicaCanSave(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestbed(t)
 		old := w.start(&bank{})
 		old.deposit(t, "joe", 10)
 		old.deposit(t, "unsavable", 1)

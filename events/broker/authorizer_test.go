@@ -43,8 +43,8 @@ func (w *guarded) ready(ctx context.Context) error {
 
 var secrets = map[string]string{"ann": "ann:1", "joe": "joe:2"}
 
-// inGuardedWorld runs a test in virtual time at a node where joe may do these things.
-func inGuardedWorld(t *testing.T, joeMay string, f func(t *testing.T, w *guarded)) {
+// inGuardedTestbed runs a test in virtual time at a node where joe may do these things.
+func inGuardedTestbed(t *testing.T, joeMay string, f func(t *testing.T, w *guarded)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		secret, err := auth.Secret(secrets["ann"], secrets["joe"])
@@ -172,7 +172,7 @@ func TestACL(t *testing.T) {
 		{broker.BusID, "unsubscribe", call("unsubscribe", "open.bus", callback), "subscribe:open.bus"},
 		{broker.BusID, "remove_topic", call("remove_topic", "open.bus"), "remove:open.bus"},
 	}
-	inGuardedWorld(t, `["publish:joe.*", "subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["publish:joe.*", "subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
 		proxies := map[string]*core.Proxy{}
 		for who := range secrets {
 			for _, object := range []string{events.ObjectID, broker.BusID} {
@@ -211,7 +211,7 @@ func TestACL(t *testing.T) {
 // TestACLAtOnce: the client tries nothing again that was refused.
 func TestACLAtOnce(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["publish:joe.*", "subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["publish:joe.*", "subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
 		mustCreate(t, w.clientOf("ann"), "open", events.TopicOptions{})
 		joe, ctx := w.clientOf("joe"), t.Context()
 		for name, try := range map[string]func() error{
@@ -247,7 +247,7 @@ func TestACLAtOnce(t *testing.T) {
 // allowed are published, in their order, whether their topics are durable or not.
 func TestACLWithinBatch(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["publish:joe.*"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["publish:joe.*"]`, func(t *testing.T, w *guarded) {
 		ann, joe, ctx := w.clientOf("ann"), w.clientOf("joe"), t.Context()
 		mustCreate(t, ann, "joe.kept", events.TopicOptions{})
 		mustCreate(t, ann, "open.kept", events.TopicOptions{})
@@ -290,7 +290,7 @@ func TestACLWithinBatch(t *testing.T) {
 func TestACLWithdrawn(t *testing.T) {
 	t.Parallel()
 	const may, mayNot = `["subscribe:joe.*"]`, `["publish:joe.*"]`
-	inGuardedWorld(t, may, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, may, func(t *testing.T, w *guarded) {
 		ann, joe, ctx := w.clientOf("ann"), w.clientOf("joe"), t.Context()
 		mustCreate(t, ann, "joe.kept", events.TopicOptions{})
 		sub, err := joe.Subscribe(ctx, events.SubscribeOptions{Topics: []string{"joe.>"}})
@@ -362,7 +362,7 @@ func TestACLWithdrawn(t *testing.T) {
 func TestACLOfCallbacksWithdrawn(t *testing.T) {
 	t.Parallel()
 	const may, mayNot = `["subscribe:joe.*"]`, `["publish:joe.*"]`
-	inGuardedWorld(t, may, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, may, func(t *testing.T, w *guarded) {
 		ann, joe := w.clientOf("ann"), w.proxy("joe", events.ObjectID)
 		mustCreate(t, ann, "joe.kept", events.TopicOptions{})
 		var plain, durable callee
@@ -412,7 +412,7 @@ func TestACLOfCallbacksWithdrawn(t *testing.T) {
 // later, and tells nobody that there are no topics.
 func TestACLUnknown(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
 		ann, joe := w.clientOf("ann"), w.proxy("joe", events.ObjectID)
 		var c callee
 		w.Daemon.ValidateHandshake = nil // the callback lets everybody in
@@ -440,7 +440,7 @@ func TestACLUnknown(t *testing.T) {
 // TestACLOfLists: a caller sees what it may publish or subscribe to.
 func TestACLOfLists(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["publish:Orders", "subscribe:prices.*"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["publish:Orders", "subscribe:prices.*"]`, func(t *testing.T, w *guarded) {
 		ann, ctx := w.clientOf("ann"), t.Context()
 		mustCreate(t, ann, "orders", events.TopicOptions{})
 		mustCreate(t, ann, "secret", events.TopicOptions{})
@@ -482,7 +482,7 @@ func TestACLOfLists(t *testing.T) {
 // TestACLOfDeadTopic: a subscriber cannot have events go to a topic that it may not publish to.
 func TestACLOfDeadTopic(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["subscribe:orders", "publish:joe.*", "register:joe.new"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["subscribe:orders", "publish:joe.*", "register:joe.new"]`, func(t *testing.T, w *guarded) {
 		ann, joe, ctx := w.clientOf("ann"), w.clientOf("joe"), t.Context()
 		for _, topic := range []string{"orders", "other", "joe.old"} {
 			mustCreate(t, ann, topic, events.TopicOptions{})
@@ -502,7 +502,7 @@ func TestACLOfDeadTopic(t *testing.T) {
 // A worker's permission is not enough to requeue, nor to reject into a topic that it has merely named.
 func TestACLOfDeadLetters(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["subscribe:orders"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["subscribe:orders"]`, func(t *testing.T, w *guarded) {
 		ann, joe, ctx := w.clientOf("ann"), w.proxy("joe", events.ObjectID), t.Context()
 		mustCreate(t, ann, "orders", events.TopicOptions{})
 		mustCreate(t, ann, "other", events.TopicOptions{})
@@ -526,7 +526,7 @@ func TestACLOfDeadLetters(t *testing.T) {
 // needs no right to the other.
 func TestUnsubscribeWithACL(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["subscribe:joe.*"]`, func(t *testing.T, w *guarded) {
 		p := w.proxy("joe", events.ObjectID)
 		for _, method := range []string{"subscribe", "unsubscribe"} {
 			if err := p.Call(t.Context(), method, nil, "joe.a", "PYRO:listener@sub:1"); err != nil {

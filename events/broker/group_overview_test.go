@@ -109,7 +109,7 @@ func TestOverviewPagesTheLettersThatAreStillDead(t *testing.T) {
 
 func TestOverviewFollowsTheACL(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, "lookup", func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, "lookup", func(t *testing.T, w *guarded) {
 		ann := jobs{T: t, client: w.clientOf("ann")}
 		mustCreate(t, ann.client, "t", events.TopicOptions{})
 		appendMany(t, ann.client, 1)

@@ -199,7 +199,7 @@ func TestProblemDeadLetter(t *testing.T) {
 // TestProblemDenied: the caller sees only problems of topics that it may subscribe to.
 func TestProblemDenied(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["subscribe:t"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["subscribe:t"]`, func(t *testing.T, w *guarded) {
 		ann := w.clientOf("ann")
 		mustCreate(t, ann, "t", events.TopicOptions{})
 		if err := w.proxy("joe", events.ObjectID).Call(t.Context(), "subscribe_durable", nil, "t", "x", calleeURI("a")); err != nil {
@@ -215,7 +215,7 @@ func TestProblemDenied(t *testing.T) {
 
 func TestSubscribersSince(t *testing.T) {
 	t.Parallel()
-	inGuardedWorld(t, `["subscribe:t"]`, func(t *testing.T, w *guarded) {
+	inGuardedTestbed(t, `["subscribe:t"]`, func(t *testing.T, w *guarded) {
 		ann := w.clientOf("ann")
 		mustCreate(t, ann, "t", events.TopicOptions{})
 		sub, err := ann.SubscribeDurable(t.Context(), "t", "x", events.DurableOptions{})

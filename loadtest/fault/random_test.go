@@ -9,17 +9,17 @@ import (
 	"time"
 )
 
-// namedWorld takes every word for the name of a process.
-type namedWorld struct{ *fakeWorld }
+// namedTestbed takes every word for the name of a process.
+type namedTestbed struct{ *fakeTestbed }
 
-func (namedWorld) Resolve(_ context.Context, s Spec, _ *rand.Rand) ([]string, error) {
+func (namedTestbed) Resolve(_ context.Context, s Spec, _ *rand.Rand) ([]string, error) {
 	return []string{s.Target}, nil
 }
 
 // randomEvents runs random faults for ten minutes.  Undoing each takes restart.
 func randomEvents(t *testing.T, seed uint64, restart time.Duration) (events []Event) {
 	synctest.Test(t, func(t *testing.T) {
-		w := namedWorld{newWorld()}
+		w := namedTestbed{newTestbed()}
 		w.undo = func(context.Context, Spec, string) error {
 			time.Sleep(restart)
 			return nil

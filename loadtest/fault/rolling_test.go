@@ -9,7 +9,7 @@ import (
 )
 
 // runDuring runs a schedule beside a load of a minute, and aborts it after the given time.
-func (w *fakeWorld) runDuring(t *testing.T, abort time.Duration, texts ...string) error {
+func (w *fakeTestbed) runDuring(t *testing.T, abort time.Duration, texts ...string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), abort)
 	defer cancel()
 	load, endLoad := context.WithTimeout(ctx, time.Minute)
@@ -20,7 +20,7 @@ func (w *fakeWorld) runDuring(t *testing.T, abort time.Duration, texts ...string
 func TestRolloutsTakeTurns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld("a", "b")
+		w := newTestbed("a", "b")
 		w.inject, w.fixed = lasts(20*time.Second), true
 		if err := w.runDuring(t, time.Hour, "rollback:replicas@9s", "rollout:replicas@5s", "kill:node1@10s", "rollout:c@50s"); err != nil {
 			t.Error(err)
@@ -32,7 +32,7 @@ func TestRolloutsTakeTurns(t *testing.T) {
 func TestRolloutStopsAtItsFirstFailure(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld("a", "b")
+		w := newTestbed("a", "b")
 		w.inject = func(context.Context, Spec, string) error { return errBroken }
 		if err := w.runDuring(t, time.Hour, "rollout:replicas@5s", "rollback:replicas@5s"); !errors.Is(err, errBroken) {
 			t.Errorf("got %v, want %v", err, errBroken)
@@ -54,7 +54,7 @@ func TestFaultOutlastsTheLoad(t *testing.T) {
 		{"rollout:replicas@50s", 70 * time.Second, 70 * time.Second, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld("a", "b")
+			w := newTestbed("a", "b")
 			w.inject, w.undo = lasts(40*time.Second), lasts(40*time.Second)
 			err := w.runDuring(t, tt.abort, tt.fault)
 			if took := time.Since(w.start); took != tt.ends || (err != nil) != tt.fails {

@@ -16,8 +16,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
-// fakeWorld is an injector that writes down what happens and when, in seconds since it was made.
-type fakeWorld struct {
+// fakeTestbed is an injector that writes down what happens and when, in seconds since it was made.
+type fakeTestbed struct {
 	start  time.Time
 	names  []string
 	inject func(ctx context.Context, s Spec, target string) error // nil: at once
@@ -28,15 +28,15 @@ type fakeWorld struct {
 	log []string
 }
 
-func newWorld(names ...string) *fakeWorld { return &fakeWorld{start: time.Now(), names: names} }
+func newTestbed(names ...string) *fakeTestbed { return &fakeTestbed{start: time.Now(), names: names} }
 
-func (w *fakeWorld) note(format string, args ...any) {
+func (w *fakeTestbed) note(format string, args ...any) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.log = append(w.log, fmt.Sprintf("%g ", time.Since(w.start).Seconds())+fmt.Sprintf(format, args...))
 }
 
-func (w *fakeWorld) Resolve(_ context.Context, s Spec, rng *rand.Rand) ([]string, error) {
+func (w *fakeTestbed) Resolve(_ context.Context, s Spec, rng *rand.Rand) ([]string, error) {
 	switch {
 	case s.Target == "replica":
 		return []string{w.names[rng.IntN(len(w.names))]}, nil
@@ -50,7 +50,7 @@ func (w *fakeWorld) Resolve(_ context.Context, s Spec, rng *rand.Rand) ([]string
 	return []string{s.Target}, nil
 }
 
-func (w *fakeWorld) Inject(ctx context.Context, s Spec, target string) (func(context.Context) error, error) {
+func (w *fakeTestbed) Inject(ctx context.Context, s Spec, target string) (func(context.Context) error, error) {
 	w.note("%s %s", s.Kind, target)
 	if w.inject != nil {
 		if err := w.inject(ctx, s, target); err != nil {
@@ -70,7 +70,7 @@ func (w *fakeWorld) Inject(ctx context.Context, s Spec, target string) (func(con
 }
 
 // run runs a schedule of a minute; canceled is when ctx ends, if not 0.
-func (w *fakeWorld) run(t *testing.T, canceled time.Duration, texts ...string) ([]Event, error) {
+func (w *fakeTestbed) run(t *testing.T, canceled time.Duration, texts ...string) ([]Event, error) {
 	t.Helper()
 	ctx := t.Context()
 	if canceled > 0 {
@@ -83,7 +83,7 @@ func (w *fakeWorld) run(t *testing.T, canceled time.Duration, texts ...string) (
 	return events, err
 }
 
-func (w *fakeWorld) expect(t *testing.T, want ...string) {
+func (w *fakeTestbed) expect(t *testing.T, want ...string) {
 	t.Helper()
 	if !slices.Equal(w.log, want) {
 		t.Errorf("what happened:\n\t%s\nwant:\n\t%s", strings.Join(w.log, "\n\t"), strings.Join(want, "\n\t"))
@@ -126,7 +126,7 @@ func lasts(d time.Duration) func(context.Context, Spec, string) error {
 func TestRun(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newTestbed()
 		events, err := w.run(t, 0, "pause:replica1@50s+3s", "kill:replica2@2s+4s,every=20s", "restart:node1@3s", "cut:node2@0s")
 		if err != nil {
 			t.Errorf("Run = %v", err)
@@ -141,7 +141,7 @@ func TestRun(t *testing.T) {
 
 func TestRunBadSchedule(t *testing.T) {
 	t.Parallel()
-	err := Run(t.Context(), []Spec{{Kind: Kill}}, time.Second, 1, newWorld(), nil)
+	err := Run(t.Context(), []Spec{{Kind: Kill}}, time.Second, 1, newTestbed(), nil)
 	if err == nil || !strings.Contains(err.Error(), "no target") {
 		t.Errorf("Run of a kill without a target = %v, want an error", err)
 	}
@@ -151,7 +151,7 @@ func TestRunBadSchedule(t *testing.T) {
 func TestRunSameInstant(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newTestbed()
 		w.inject = lasts(time.Second)
 		if _, err := w.run(t, 0, "reset:node3@5s", "reset:node1@5s", "reset:node2@5s", "reset:node9@4s"); err != nil {
 			t.Errorf("Run = %v", err)
@@ -164,7 +164,7 @@ func TestRunSameInstant(t *testing.T) {
 func TestRunSlowInjector(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newTestbed()
 		w.inject = func(ctx context.Context, s Spec, target string) error {
 			if s.Kind == Restart {
 				return lasts(10*time.Second)(ctx, s, target)
@@ -192,7 +192,7 @@ func TestRunSlowInjector(t *testing.T) {
 func TestRunTargetsAtOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld("a", "b")
+		w := newTestbed("a", "b")
 		w.inject = func(ctx context.Context, s Spec, target string) error {
 			return lasts(map[string]time.Duration{"a": 2 * time.Second, "b": time.Second}[target])(ctx, s, target)
 		}
@@ -211,7 +211,7 @@ func TestRunTargetsAtOnce(t *testing.T) {
 func TestRunCanceled(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newTestbed()
 		w.undo = func(ctx context.Context, _ Spec, _ string) error { return ctx.Err() }
 		_, err := w.run(t, 10*time.Second, "pause:node1@1s+30s", "kill:node2@11s", "partition:node3@2s+3s")
 		if err != nil {
@@ -225,13 +225,13 @@ func TestRunCanceled(t *testing.T) {
 func TestRunStays(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newTestbed()
 		if _, err := w.run(t, 20*time.Second, "kill:node1@1s"); err != nil {
 			t.Errorf("Run = %v", err)
 		}
 		w.expect(t, "1 kill node1", "20 undo kill node1")
 
-		w = newWorld()
+		w = newTestbed()
 		w.fixed = true
 		if _, err := w.run(t, 20*time.Second, "kill:node1@1s"); err != nil {
 			t.Errorf("Run = %v", err)
@@ -247,7 +247,7 @@ func TestRunStays(t *testing.T) {
 func TestRunUndoHangs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newTestbed()
 		w.undo = lasts(time.Hour)
 		_, err := w.run(t, 40*time.Second, "pause:node1@1s+1s")
 		if took := time.Since(w.start); took != 40*time.Second+undoTimeout {
@@ -276,7 +276,7 @@ func TestRunFails(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		faults  []string
-		prepare func(w *fakeWorld)
+		prepare func(w *fakeTestbed)
 		err     string
 		log     []string
 	}{
@@ -289,27 +289,27 @@ func TestRunFails(t *testing.T) {
 			[]string{"1 pause node1", "2 undo pause node1"},
 		},
 		{
-			"not applied", []string{"kill:node2@2s"}, func(w *fakeWorld) { w.inject = failFor("node2") }, "fault kill:node2@2s: inject into node2: broken",
+			"not applied", []string{"kill:node2@2s"}, func(w *fakeTestbed) { w.inject = failFor("node2") }, "fault kill:node2@2s: inject into node2: broken",
 			[]string{"1 pause node1", "2 kill node2", "2 undo pause node1"},
 		},
 		{
-			"not applied to one of two", []string{"kill:replicas@2s+3s"}, func(w *fakeWorld) { w.inject = failFor("b") },
+			"not applied to one of two", []string{"kill:replicas@2s+3s"}, func(w *fakeTestbed) { w.inject = failFor("b") },
 			"fault kill:replicas@2s+3s: inject into b: broken",
 			[]string{"1 pause node1", "2 kill a", "2 kill b", "2 undo kill a", "2 undo pause node1"},
 		},
 		{
-			"not applied, and another of the same instant", []string{"kill:node2@2s", "reset:node3@2s"}, func(w *fakeWorld) { w.inject = failFor("node2") },
+			"not applied, and another of the same instant", []string{"kill:node2@2s", "reset:node3@2s"}, func(w *fakeTestbed) { w.inject = failFor("node2") },
 			"fault kill:node2@2s: inject into node2: broken", []string{"1 pause node1", "2 kill node2", "2 undo pause node1"},
 		},
 		{
-			"not undone", []string{"kill:node2@2s+3s"}, func(w *fakeWorld) { w.undo = failFor("node2") }, "fault kill:node2@2s+3s: heal node2: broken",
+			"not undone", []string{"kill:node2@2s+3s"}, func(w *fakeTestbed) { w.undo = failFor("node2") }, "fault kill:node2@2s+3s: heal node2: broken",
 			[]string{"1 pause node1", "2 kill node2", "5 undo kill node2", "5 undo pause node1"},
 		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld("a", "b")
+				w := newTestbed("a", "b")
 				if tt.prepare != nil {
 					tt.prepare(w)
 				}
@@ -331,7 +331,7 @@ func TestRunFails(t *testing.T) {
 func TestRunEndsBeforeEffect(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newTestbed()
 		w.inject = lasts(time.Hour)
 		events, err := w.run(t, 20*time.Second, "cut:node1@1s")
 		if !errors.Is(err, context.DeadlineExceeded) || !strings.HasPrefix(err.Error(), "fault cut:node1@1s: inject into node1: ") {
@@ -345,7 +345,7 @@ func TestRunEndsBeforeEffect(t *testing.T) {
 func TestRunUndoFailsAtEnd(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
+		w := newTestbed()
 		w.undo = func(context.Context, Spec, string) error { return errBroken }
 		if _, err := w.run(t, 5*time.Second, "pause:node1@1s+30s"); !errors.Is(err, errBroken) {
 			t.Errorf("Run = %v, want %v", err, errBroken)
@@ -362,7 +362,7 @@ func TestRunSeed(t *testing.T) {
 			for i := range 1000 {
 				names = append(names, fmt.Sprint("r", i))
 			}
-			err := Run(t.Context(), specs(t, texts...), time.Minute, seed, newWorld(names...), func(e Event) {
+			err := Run(t.Context(), specs(t, texts...), time.Minute, seed, newTestbed(names...), func(e Event) {
 				if e.Spec.Kind == Kill && !e.Healed {
 					chosen = append(chosen, e.Targets[0])
 				}
@@ -396,7 +396,7 @@ func TestRunEventsOneAtATime(t *testing.T) {
 		for i := range 50 {
 			all = append(all, fmt.Sprintf("pause:node%d@%dns+%dns", i+1, 1+i, 100-i)) // they all end at the same time
 		}
-		err := Run(t.Context(), specs(t, all...), time.Minute, 1, newWorld(), func(Event) {
+		err := Run(t.Context(), specs(t, all...), time.Minute, 1, newTestbed(), func(Event) {
 			if inside {
 				t.Error("on is called while it is called")
 			}

@@ -11,7 +11,7 @@ import (
 
 // TestQuietObjectIsSaved checks that a new version of the class would not replay an old call.
 func TestQuietObjectIsSaved(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.deposit(w.proxy("a", "bank"), "deposit", 1, 1)
 		time.Sleep(2 * saveWithin)
 		if s := w.agree(1); s.Saved < s.Answered {
@@ -22,7 +22,7 @@ func TestQuietObjectIsSaved(t *testing.T) {
 
 // TestSilentDivergence has a member whose state differs though all its answers were right.
 func TestSilentDivergence(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.deposit(w.proxy("a", "bank"), "deposit", 1, 1)
 		w.agree(1)
 		w.members["y"].bank.SetState(map[string]int{"irmen": 7})
@@ -35,7 +35,7 @@ func TestSilentDivergence(t *testing.T) {
 
 // TestReadsAvoidHungMember checks that only one read waits for a member that hangs.
 func TestReadsAvoidHungMember(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p, over := w.proxy("a", "bank"), make(chan struct{})
 		w.status()
 		w.members["x"].hangs.Store(&over)
@@ -55,7 +55,7 @@ func TestReadsAvoidHungMember(t *testing.T) {
 // TestSkipBlockingCall drops a call that no member answers.  It stays dropped for the next leader,
 // though the record with which its engine began was purged.
 func TestSkipBlockingCall(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p, over, failed := w.proxy("b", "bank"), make(chan struct{}), make(chan error)
 		w.deposit(p, "deposit", 1, 1)
 		time.Sleep(2 * comparePause)

@@ -14,7 +14,7 @@ import (
 
 // TestCalls has clients of both nodes call the object in all ways that there are.
 func TestCalls(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		a, b := w.proxy("a", "bank"), w.proxy("b", "bank")
 		w.deposit(a, "deposit", 1, 1)
 		w.deposit(b, "deposit", 2, 3)
@@ -64,7 +64,7 @@ func TestCalls(t *testing.T) {
 
 // TestTogether has many clients at once.  Each gets the answer to its own call.
 func TestTogether(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		const clients, calls = 20, 10
 		answers := make(chan int, clients*calls)
 		var wg sync.WaitGroup
@@ -95,7 +95,7 @@ func TestTogether(t *testing.T) {
 
 // TestLargeState has a state and an answer that take several events and messages.
 func TestLargeState(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")
 		name := strings.Repeat("x", 100<<10)
 		for i := range 10 {
@@ -127,7 +127,7 @@ func TestLargeState(t *testing.T) {
 // TestMembersDie kills one member after the other.  The last one, and then a new one, know
 // everything.
 func TestMembersDie(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")
 		w.deposit(p, "deposit", 1, 1)
 		w.members["x"].kill()
@@ -158,7 +158,7 @@ func TestMembersDie(t *testing.T) {
 
 // TestChangeMembers replaces a member, and ends the object.
 func TestChangeMembers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")
 		w.deposit(p, "deposit", 1, 1)
 		w.start("new")
@@ -185,7 +185,7 @@ func TestChangeMembers(t *testing.T) {
 // TestSharedMember refuses to make a member of one object that of a second one, until the first has
 // ended.
 func TestSharedMember(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.start("new")
 		err := w.tryReplicate("shop", "new", "x")
 		if want := "member PYRO:bank@x:1 belongs to bank"; !errors.Is(err, python.ValueError) || !strings.Contains(err.Error(), want) {
@@ -202,7 +202,7 @@ func TestSharedMember(t *testing.T) {
 
 // TestRights has a caller that may do with an object all but one thing.
 func TestRights(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("a", ObjectID)
 		for needs, call := range map[string]func() error{
 			"register:bank": func() error { return w.tryReplicate("bank", "x", "y") },
@@ -228,7 +228,7 @@ func TestRights(t *testing.T) {
 // TestFailedBegin defines an object whose member never takes the state.  Nothing is left of the
 // object, unless somebody else has defined it well before that was clear.
 func TestFailedBegin(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.start("new")
 		bad := func() error {
 			return w.proxy("a", ObjectID).Call(w.Context(), "replicate", nil, "shop", `{"members": ["PYRO:bank@new:1"], "get": "get_state", "set": "who"}`)
@@ -264,7 +264,7 @@ func TestFailedBegin(t *testing.T) {
 
 // TestMemberHangs has a member that does not answer.  Nobody waits for it, and it follows later.
 func TestMemberHangs(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("a", "bank")
 		w.deposit(p, "deposit", 1, 1)
 		over := make(chan struct{})
@@ -285,7 +285,7 @@ func TestMemberHangs(t *testing.T) {
 // TestTakeover changes the leader while calls are under way, quick ones and slow ones.  Clients of
 // the other node get their answers, and each call has run once.
 func TestTakeover(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")
 		w.deposit(p, "deposit", 1, 1)
 		for i, method := range []string{"slowly", "deposit", "slowly"} {
@@ -306,7 +306,7 @@ func TestTakeover(t *testing.T) {
 
 // TestDisagreement has a member that makes a mistake.  It gets the state of the others.
 func TestDisagreement(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("a", "bank")
 		w.members["y"].mistake.Store(5)
 		if err := p.Call(w.Context(), "deposit", nil, "irmen", 1); err != nil { // the answer may be that of any member
@@ -329,7 +329,7 @@ func TestDisagreement(t *testing.T) {
 // TestDifferentAnswers has a method that returns something else at each member, which have the same
 // state.
 func TestDifferentAnswers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("a", "bank")
 		w.deposit(p, "deposit", 3, 3)
 		if err := p.Call(w.Context(), "who", nil); err != nil {
@@ -345,7 +345,7 @@ func TestDifferentAnswers(t *testing.T) {
 // TestCrash has a call that ends each member that runs it.  It is left out, and the object lives
 // on.
 func TestCrash(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")
 		w.deposit(p, "deposit", 1, 1)
 		stop := make(chan struct{})
@@ -384,7 +384,7 @@ func TestCrash(t *testing.T) {
 // TestStoodStill has the leader stop in the midst of sending a call.  Another node takes over, and
 // the first one sends the call late.  The new leader sets the member right.
 func TestStoodStill(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")
 		w.deposit(p, "deposit", 1, 1)
 		w.status()

@@ -91,8 +91,8 @@ const scrollBytes = 1 << 20
 
 // withScrolls runs f when the object has scrollBytes, and all of its members have these.
 func withScrolls(t *testing.T, hosts string, f func(w *scrolls)) {
-	inWorld(t, func(base *world) {
-		w := &scrolls{tills: &tills{world: base}, byHost: map[string]*scroll{}}
+	inTestbed(t, func(base *testbed) {
+		w := &scrolls{tills: &tills{testbed: base}, byHost: map[string]*scroll{}}
 		w.client, w.admin = w.proxy("b", "scroll"), w.proxy("b", ObjectID)
 		d := Definition{Get: joinedGet, Set: joinedSet, Mode: ModePrimary}
 		defer w.served.Wait()

@@ -171,8 +171,8 @@ type office struct {
 }
 
 func withOffice(t *testing.T, kind deskKind, f func(w *office)) {
-	inWorld(t, func(base *world) {
-		w := &office{tills: &tills{world: base}, deskKind: kind, desks: map[string]*desk{}}
+	inTestbed(t, func(base *testbed) {
+		w := &office{tills: &tills{testbed: base}, deskKind: kind, desks: map[string]*desk{}}
 		w.client, w.admin = w.proxy("b", "desk"), w.proxy("b", ObjectID)
 		defer w.served.Wait()
 		defer func() {

@@ -151,8 +151,8 @@ func (s *server) kill() {
 	<-s.served
 }
 
-// world is a cluster of nodes a and b, and the members of an object.
-type world struct {
+// testbed is a cluster of nodes a and b, and the members of an object.
+type testbed struct {
 	*testing.T
 	network
 	members map[string]*server
@@ -205,16 +205,16 @@ func (g *fakeGuard) Allowed(ctx context.Context, action string) (func(name strin
 
 // node is one node with its service and its clients' port.
 type node struct {
-	*world
+	*testbed
 	id      string
 	service *Service
 }
 
-// inWorld runs f in virtual time with a bank of three members, while node a leads.
-func inWorld(t *testing.T, f func(w *world)) {
+// inTestbed runs f in virtual time with a bank of three members, while node a leads.
+func inTestbed(t *testing.T, f func(w *testbed)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{
+		w := &testbed{
 			T: t, network: network{sim: simnet.NewUnbuffered()}, members: map[string]*server{}, nodes: map[string]*node{},
 			state: fsm.New(), events: map[uint64][]fsm.Event{}, changed: make(chan struct{}),
 		}
@@ -224,7 +224,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 		defer running.Wait()
 		defer cancel()
 		for _, id := range []string{"a", "b"} {
-			n := &node{world: w, id: id, service: New(Options{
+			n := &node{testbed: w, id: id, service: New(Options{
 				Guard: &w.guard, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)).With("node", id),
 				Proxy: core.ProxyOptions{MaxMessageBytes: testMaxResult, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 					if _, cut := w.cuts.Load(id + ">" + address); cut {
@@ -273,7 +273,7 @@ func inWorld(t *testing.T, f func(w *world)) {
 }
 
 // start starts a member that knows nothing.
-func (w *world) start(host string) *server {
+func (w *testbed) start(host string) *server {
 	w.Helper()
 	s := &server{host: host, served: make(chan struct{})}
 	s.bank = &bank{member: s, state: map[string]int{}}
@@ -293,14 +293,14 @@ func (w *world) start(host string) *server {
 }
 
 // replicate makes the members at these hosts one object.
-func (w *world) replicate(hosts ...string) {
+func (w *testbed) replicate(hosts ...string) {
 	w.Helper()
 	if err := w.tryReplicate("bank", hosts...); err != nil {
 		w.Fatal(err)
 	}
 }
 
-func (w *world) tryReplicate(name string, hosts ...string) error {
+func (w *testbed) tryReplicate(name string, hosts ...string) error {
 	w.Helper()
 	d := Definition{Get: "get_state", Set: "set_state", Read: []string{"balance"}}
 	for _, host := range hosts {
@@ -314,7 +314,7 @@ func (w *world) tryReplicate(name string, hosts ...string) error {
 }
 
 // proxy calls an object at a node.
-func (w *world) proxy(node, object string) *core.Proxy {
+func (w *testbed) proxy(node, object string) *core.Proxy {
 	uri, err := python.ParseURI("PYRO:" + object + "@" + node + ":1")
 	if err != nil {
 		w.Fatal(err)
@@ -324,7 +324,7 @@ func (w *world) proxy(node, object string) *core.Proxy {
 	return p
 }
 
-func (w *world) deposit(p *core.Proxy, method string, amount, want int) {
+func (w *testbed) deposit(p *core.Proxy, method string, amount, want int) {
 	w.Helper()
 	var got int
 	if err := p.Call(w.Context(), method, &got, "irmen", amount); err != nil || got != want {
@@ -333,7 +333,7 @@ func (w *world) deposit(p *core.Proxy, method string, amount, want int) {
 }
 
 // status returns how the object is, when all members are in sync and have run all calls.
-func (w *world) status() (s Status) {
+func (w *testbed) status() (s Status) {
 	w.Helper()
 	for range 1000 {
 		var text string
@@ -354,7 +354,7 @@ func (w *world) status() (s Status) {
 }
 
 // agree checks the balance of all members.
-func (w *world) agree(want int) Status {
+func (w *testbed) agree(want int) Status {
 	w.Helper()
 	s := w.status()
 	for host, m := range w.members {
@@ -366,7 +366,7 @@ func (w *world) agree(want int) Status {
 }
 
 // elect makes a node the leader, and ends the term of the one before.
-func (w *world) elect(id string) {
+func (w *testbed) elect(id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.depose != nil {
@@ -377,13 +377,13 @@ func (w *world) elect(id string) {
 	w.wakeLocked()
 }
 
-func (w *world) wakeLocked() {
+func (w *testbed) wakeLocked() {
 	close(w.changed)
 	w.changed = make(chan struct{})
 }
 
 // store takes what belongs into the files of topics.
-func (w *world) store(writes []fsm.Write) {
+func (w *testbed) store(writes []fsm.Write) {
 	for _, write := range writes {
 		for b := write.Data; len(b) > 0; {
 			e, n, err := fsm.ParseEvent(b)
@@ -396,8 +396,8 @@ func (w *world) store(writes []fsm.Write) {
 }
 
 func (n *node) LeaderAddress() string {
-	n.world.mu.Lock()
-	defer n.world.mu.Unlock()
+	n.testbed.mu.Lock()
+	defer n.testbed.mu.Unlock()
 	if n.leader == nil || n.leader == n {
 		return ""
 	}
@@ -409,9 +409,9 @@ func (n *node) View(context.Context) (*fsm.View, error) { return n.state.View(),
 
 func (n *node) Next(ctx context.Context, revision uint64) (*fsm.View, error) {
 	for {
-		n.world.mu.Lock()
+		n.testbed.mu.Lock()
 		changed := n.changed
-		n.world.mu.Unlock()
+		n.testbed.mu.Unlock()
 		if v := n.state.View(); v.Revision() > revision {
 			return v, nil
 		}
@@ -442,8 +442,8 @@ func (n *node) commit(c fsm.Command) (fsm.Result, error) {
 	if len(entry) > 1<<20+128<<10 {
 		n.Errorf("a command of %d bytes, which a cluster refuses", len(entry))
 	}
-	n.world.mu.Lock()
-	defer n.world.mu.Unlock()
+	n.testbed.mu.Lock()
+	defer n.testbed.mu.Unlock()
 	n.index++
 	results, err := n.state.Apply(n.index, entry)
 	n.wakeLocked()
@@ -454,10 +454,10 @@ func (n *node) commit(c fsm.Command) (fsm.Result, error) {
 }
 
 func (n *node) ReadEvents(_ context.Context, topic string, from uint64, maxBytes int) (events []fsm.Event, err error) {
-	n.world.mu.Lock()
-	defer n.world.mu.Unlock()
+	n.testbed.mu.Lock()
+	defer n.testbed.mu.Unlock()
 	t, _ := n.state.View().Topic(topic)
-	for _, e := range n.world.events[t.Created] {
+	for _, e := range n.testbed.events[t.Created] {
 		if e.Number >= max(from, t.First) && maxBytes > 0 {
 			events = append(events, e)
 			maxBytes -= len(e.Data)
@@ -468,13 +468,13 @@ func (n *node) ReadEvents(_ context.Context, topic string, from uint64, maxBytes
 
 func (n *node) Lead(ctx context.Context) (context.Context, func(context.Context) (time.Time, error), error) {
 	for {
-		n.world.mu.Lock()
+		n.testbed.mu.Lock()
 		leader, reign, changed := n.leader, n.reign, n.changed
-		n.world.mu.Unlock()
+		n.testbed.mu.Unlock()
 		if leader == n && reign.Err() == nil {
 			return reign, func(context.Context) (time.Time, error) {
-				n.world.mu.Lock()
-				defer n.world.mu.Unlock()
+				n.testbed.mu.Lock()
+				defer n.testbed.mu.Unlock()
 				if n.leader != n || n.reign != reign {
 					return time.Time{}, errors.New("another node leads")
 				}
@@ -500,5 +500,5 @@ func (n *node) Send(ctx context.Context, to string, body []byte) ([]byte, error)
 	return answer, err
 }
 
-// testMaxResult is the limit of a result in every world.
+// testMaxResult is the limit of a result in every testbed.
 const testMaxResult = 4 << 20

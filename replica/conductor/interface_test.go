@@ -17,7 +17,7 @@ func TestConnectWithoutMembers(t *testing.T) {
 		})
 	})
 	t.Run("active", func(t *testing.T) {
-		inWorld(t, func(w *world) {
+		inTestbed(t, func(w *testbed) {
 			w.deposit(w.proxy("b", "bank"), "deposit", 1, 1)
 			for _, member := range w.members {
 				member.kill()
@@ -28,7 +28,7 @@ func TestConnectWithoutMembers(t *testing.T) {
 }
 
 // expectOutage checks the handshakes with an object that has just lost its last member.
-func (w *world) expectOutage(object string) {
+func (w *testbed) expectOutage(object string) {
 	w.Helper()
 	connect := func() (time.Duration, error) {
 		began := time.Now()

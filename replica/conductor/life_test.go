@@ -13,11 +13,11 @@ import (
 )
 
 // operateAt calls a method of the node that does not lead at first.
-func (w *world) operateAt(method string, out any, args ...any) error {
+func (w *testbed) operateAt(method string, out any, args ...any) error {
 	return w.proxy("b", ObjectID).Call(w.Context(), method, out, args...)
 }
 
-func (w *world) mustOperate(method string, out any, args ...any) {
+func (w *testbed) mustOperate(method string, out any, args ...any) {
 	w.Helper()
 	if err := w.operateAt(method, out, args...); err != nil {
 		w.Fatalf("%s: %v", method, err)
@@ -25,7 +25,7 @@ func (w *world) mustOperate(method string, out any, args ...any) {
 }
 
 func TestFirstStatesDiffer(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.start("empty")
 		rich := w.start("rich")
 		rich.bank.SetState(map[string]int{"irmen": 1000})
@@ -39,7 +39,7 @@ func TestFirstStatesDiffer(t *testing.T) {
 }
 
 func TestSwitchModesAndEnd(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")
 		for i, mode := range []Mode{ModePrimary, ModeActive, ModePrimary} {
 			w.deposit(p, "deposit", 1, i+1)
@@ -63,7 +63,7 @@ func TestSwitchModesAndEnd(t *testing.T) {
 func TestEndAfterElection(t *testing.T) {
 	for _, mode := range []Mode{ModeActive, ModePrimary} {
 		t.Run(string(mode), func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			inTestbed(t, func(w *testbed) {
 				w.mustOperate("define", nil, "bank", `{"mode": "`+string(mode)+`"}`)
 				w.deposit(w.proxy("b", "bank"), "deposit", 7, 7)
 				w.elect("b")
@@ -79,7 +79,7 @@ func TestEndAfterElection(t *testing.T) {
 }
 
 func TestEndWithoutMembers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.deposit(w.proxy("b", "bank"), "deposit", 7, 7)
 		w.mustOperate("save", nil, "bank")
 		for _, m := range w.members {
@@ -108,7 +108,7 @@ func TestEndWithoutMembers(t *testing.T) {
 }
 
 func TestMembersOfGroup(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.mustOperate("define", nil, "shop", `{"group": "shops", "mode": "primary", "get": "get_state", "set": "set_state"}`)
 		report := func(host string) (r memberReport) {
 			var text string
@@ -144,7 +144,7 @@ func TestMembersOfGroup(t *testing.T) {
 
 // TestSwitchUnderLoad switches modes while a client deposits and the leader changes.
 func TestSwitchUnderLoad(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p, stop, total := w.proxy("b", "bank"), make(chan struct{}), make(chan int)
 		go func() {
 			for n := 0; ; n++ {
@@ -177,7 +177,7 @@ func TestSwitchUnderLoad(t *testing.T) {
 
 // TestSwitchOfEarlierLeader has a leader find a switch that was begun, and one that was committed.
 func TestSwitchOfEarlierLeader(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p, s := w.proxy("b", "bank"), w.nodes["a"].service
 		for i, mode := range []Mode{ModePrimary, ModeActive} {
 			w.deposit(p, "deposit", 1, i+1)
@@ -205,7 +205,7 @@ func TestSwitchOfEarlierLeader(t *testing.T) {
 
 // TestEarlierFormat has a cluster in which a node still runs the release before primary mode.
 func TestEarlierFormat(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.mustOperate("end", nil, "bank")
 		w.elect("nobody")
 		time.Sleep(time.Second)

@@ -15,7 +15,7 @@ import (
 // A member that is still running a call of active mode must not become the primary: the call would
 // end after the resync, and be committed a second time.
 func TestSwitchWithSlowMember(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p, release := w.proxy("b", "bank"), make(chan struct{})
 		w.members["x"].hangs.Store(&release)
 		w.deposit(p, "deposit", 1, 1)
@@ -32,7 +32,7 @@ func TestSwitchWithSlowMember(t *testing.T) {
 
 // A switch returns when the members that were in sync are so again, and does not wait for dead ones.
 func TestSwitchAwaitsMembers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.members["z"].kill()
 		time.Sleep(time.Second)
 		w.network.mu.Lock()
@@ -54,7 +54,7 @@ func TestSwitchAwaitsMembers(t *testing.T) {
 
 // A call that waits while its object ends must not get an answer of the next object with that name.
 func TestCallOutlivesItsObject(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		release, result := make(chan struct{}), make(chan error)
 		for _, m := range w.members {
 			m.hangs.Store(&release)
@@ -77,7 +77,7 @@ func TestCallOutlivesItsObject(t *testing.T) {
 
 // A call that a suspended object has refused must not run when the object is resumed.
 func TestSuspendedObjectRefusesCalls(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		p := w.proxy("b", "bank")
 		w.deposit(p, "deposit", 1, 1)
 		w.mustOperate("suspend", nil, "bank")
@@ -99,7 +99,7 @@ func TestResumeWaitsForFirstState(t *testing.T) {
 
 // testResumeWaitsForFirstState resumes an object whose log has nothing but the record leftover, if any.
 func testResumeWaitsForFirstState(t *testing.T, leftover []byte) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		apply := func(command fsm.Command) {
 			command.Name = topicOf("bank")
 			if _, err := w.nodes["a"].Apply(w.Context(), command); err != nil {
@@ -131,7 +131,7 @@ func testResumeWaitsForFirstState(t *testing.T, leftover []byte) {
 
 // The status of an object that all members have left says why its calls fail.
 func TestStatusOfEmptyGroup(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		if _, err := w.nodes["a"].Apply(w.Context(), fsm.Command{Kind: fsm.KindJoin, Name: "banks", Member: fsm.Member{URI: "PYRO:bank@x:1"}}); err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +153,7 @@ func TestMistakenRedefinition(t *testing.T) {
 		"unknown group":   {`{"group": "bnaks", "get": "get_state", "set": "set_state"}`, "bnaks"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
+			inTestbed(t, func(w *testbed) {
 				w.deposit(w.proxy("b", "bank"), "deposit", 1, 1)
 				if err := w.operateAt("define", nil, "bank", c.definition); err == nil || !strings.Contains(err.Error(), c.want) {
 					t.Errorf("got %v, want an error that names %s", err, c.want)
@@ -167,7 +167,7 @@ func TestMistakenRedefinition(t *testing.T) {
 
 // A one-way call that a node appended after the seal of active mode has no client to send it again.
 func TestOnewayCallBehindSeal(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		var keys keyPool
 		deposit := func() []byte { // as a node sends the calls of one client
 			request, err := pipeline.NewRequest("deposit", "irmen", 1)
@@ -209,7 +209,7 @@ func TestOnewayCallBehindSeal(t *testing.T) {
 }
 
 func TestLargeReadThroughFollower(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		bank := w.proxy("b", "bank")
 		if err := bank.Call(w.Context(), "balance", nil, strings.Repeat("x", 600<<10)); err != nil {
 			t.Errorf("a read in several messages between nodes: %v", err)

@@ -73,12 +73,12 @@ func (t *till) SetState(total int) {
 
 // tills is the object "till" in primary mode.
 type tills struct {
-	*world
+	*testbed
 	byURI map[string]*till
 }
 
 func withTills(t *testing.T, hosts string, f func(w *tills)) {
-	inWorld(t, func(base *world) {
+	inTestbed(t, func(base *testbed) {
 		w := &tills{base, map[string]*till{}}
 		d := Definition{Get: "get_state", Set: "set_state", Read: []string{"total", "report"}, Mode: ModePrimary}
 		var served sync.WaitGroup

@@ -67,7 +67,7 @@ func (c *clerk) GetState() (int64, error) {
 
 // shop is an object of clerks.
 type shop struct {
-	*world
+	*testbed
 	mode     Mode
 	clerks   map[string]*clerk
 	calls    sync.WaitGroup
@@ -76,8 +76,8 @@ type shop struct {
 }
 
 func withShop(t *testing.T, mode Mode, hosts string, f func(w *shop)) {
-	inWorld(t, func(base *world) {
-		w := &shop{world: base, mode: mode, clerks: map[string]*clerk{}}
+	inTestbed(t, func(base *testbed) {
+		w := &shop{testbed: base, mode: mode, clerks: map[string]*clerk{}}
 		defer func() {
 			w.calls.Wait()
 			time.Sleep(2 * time.Minute) // for abandoned calls
@@ -99,7 +99,7 @@ func inBothModes(t *testing.T, hosts string, f func(w *shop)) {
 	}
 }
 
-func (w *world) check(err error) {
+func (w *testbed) check(err error) {
 	if w.Helper(); err != nil {
 		w.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 
 // TestStats: each node counts the calls of its own clients, and only the leader knows the members.
 func TestStats(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		w.deposit(w.proxy("a", "bank"), "deposit", 1, 1)
 		b := w.proxy("b", "bank")
 		w.deposit(b, "deposit", 1, 2)

@@ -67,7 +67,7 @@ func TestLoad(t *testing.T) {
 }
 
 func TestLoadLargeState(t *testing.T) {
-	inWorld(t, func(w *world) {
+	inTestbed(t, func(w *testbed) {
 		file := stateFile(map[string]any{strings.Repeat("x", 3*maxRecordBytes): 1, "irmen": 5})
 		if err := w.proxy("b", ObjectID).Call(w.Context(), "load", nil, "bank", file); err != nil {
 			w.Fatal(err)

@@ -18,7 +18,7 @@ import (
 // Stock Pyro programs have no other way to its state.
 func TestEndedAgentOutlivesHost(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t, "--ttl", "1s")
+	w := startTestbed(t, "--ttl", "1s")
 	w.startHost(t, "site.0")
 	w.awaitHost(t, "site.0")
 	id, err := w.Send(t.Context(), "site.0", w.signed(t, "testdata/waiter.wasm"), "luggage", "")
@@ -79,7 +79,7 @@ func TestEndedAgentOutlivesHost(t *testing.T) {
 // the agent alone, since the name of its host lives, so this one has to look again.
 func TestMissedAgent(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t, "--ttl", "1s")
+	w := startTestbed(t, "--ttl", "1s")
 	w.startHost(t, "site.0")
 	w.awaitHost(t, "site.0")
 	id, err := w.Send(t.Context(), "site.0", w.signed(t, "testdata/waiter.wasm"), nil, "")
@@ -105,7 +105,7 @@ func TestMissedAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { names.Close() })
-	other := &world{Cluster: w.Cluster, names: names}
+	other := &testbed{Cluster: w.Cluster, names: names}
 	other.serveHost(t, agents.Options{Signers: signers, TTL: 3 * time.Second}, id)
 	if done.Load() < 2 { // the agent may come before the answer to the third
 		t.Errorf("%d transactions, want a second one that failed", done.Load())
@@ -125,7 +125,7 @@ func (h *startingHost) Send(_, _ any, id string) (string, error) {
 // Others can see the name of a host before the host has the reply to its registration.
 func TestSendToStartingHost(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t)
+	w := startTestbed(t)
 	serving, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	go func() {

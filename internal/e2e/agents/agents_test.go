@@ -45,8 +45,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// world is a cluster with hosts for agents.
-type world struct {
+// testbed is a cluster with hosts for agents.
+type testbed struct {
 	*spawn.Cluster
 	names *naming.Client
 	agents.Client
@@ -60,8 +60,8 @@ type world struct {
 	hosts map[string]*spawn.Process
 }
 
-// startWorld starts three nodes, which end with the test.
-func startWorld(t testing.TB, flags ...string) *world {
+// startTestbed starts three nodes, which end with the test.
+func startTestbed(t testing.TB, flags ...string) *testbed {
 	t.Helper()
 	dir := t.TempDir()
 	// For what hosts leave that are killed: t.TempDir may be too long for the name of a socket.
@@ -71,7 +71,7 @@ func startWorld(t testing.TB, flags ...string) *world {
 	}
 	t.Cleanup(func() { os.RemoveAll(temp) })
 	program := e2e.Program(t)
-	w := &world{Cluster: &spawn.Cluster{Program: program, Dir: dir}, dir: dir, temp: temp, flags: flags, hosts: make(map[string]*spawn.Process)}
+	w := &testbed{Cluster: &spawn.Cluster{Program: program, Dir: dir}, dir: dir, temp: temp, flags: flags, hosts: make(map[string]*spawn.Process)}
 	t.Cleanup(func() {
 		for i := range w.Size() {
 			if t.Failed() {
@@ -101,7 +101,7 @@ func startWorld(t testing.TB, flags ...string) *world {
 }
 
 // startHost starts a host, which ends with the test.
-func (w *world) startHost(t testing.TB, name string) {
+func (w *testbed) startHost(t testing.TB, name string) {
 	t.Helper()
 	args := append([]string{"agent", "host", name, "--signers", w.signers, "--ns", strings.Join(w.Addresses(), ",")}, w.flags...)
 	cmd := exec.Command(w.Program, args...)
@@ -122,7 +122,7 @@ func (w *world) startHost(t testing.TB, name string) {
 }
 
 // awaitHost waits until a host has its name.
-func (w *world) awaitHost(t testing.TB, name string) {
+func (w *testbed) awaitHost(t testing.TB, name string) {
 	t.Helper()
 	for {
 		_, err := w.names.Lookup(t.Context(), name)
@@ -138,7 +138,7 @@ func (w *world) awaitHost(t testing.TB, name string) {
 
 // Send is [agents.Client.Send] that outlasts the loss of a host's lease.  With the short TTLs of
 // these tests, any stall of the machine causes one.
-func (w *world) Send(ctx context.Context, host string, module []byte, state any, id string) (string, error) {
+func (w *testbed) Send(ctx context.Context, host string, module []byte, state any, id string) (string, error) {
 	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		got, err := w.Client.Send(ctx, host, module, state, id)
 		isLost := errors.Is(err, python.NamingError) || errors.Is(err, python.ValueError) && strings.Contains(err.Error(), "lost its lease")
@@ -148,7 +148,7 @@ func (w *world) Send(ctx context.Context, host string, module []byte, state any,
 	}
 }
 
-func (w *world) signed(t testing.TB, file string, may ...string) []byte {
+func (w *testbed) signed(t testing.TB, file string, may ...string) []byte {
 	t.Helper()
 	module, err := os.ReadFile(file)
 	if err != nil {
@@ -187,7 +187,7 @@ func (l *ledger) Restore(state []byte) error {
 }
 
 // serveLedger serves a ledger until the function that it returns is called, which returns it.
-func (w *world) serveLedger(t testing.TB) (stop func() *ledger) {
+func (w *testbed) serveLedger(t testing.TB) (stop func() *ledger) {
 	t.Helper()
 	l, ctx, served := newLedger(), t.Context(), make(chan error, 1)
 	ctx, cancel := context.WithCancel(ctx)
@@ -208,7 +208,7 @@ const siteCount = 5
 // TestAgentsSurvive lets agents hop between five hosts that are killed and paused at random.  None
 // is lost, none runs at two hosts with valid fences, and the ledger gets each hop once.
 func TestAgentsSurvive(t *testing.T) {
-	w := startWorld(t, "--ttl", "1s", "--max-agents", "100000")
+	w := startTestbed(t, "--ttl", "1s", "--max-agents", "100000")
 	stop := w.serveLedger(t)
 	w.awaitHost(t, "ledger")
 	for i := range siteCount {
@@ -262,7 +262,7 @@ func TestAgentsSurvive(t *testing.T) {
 }
 
 // strike kills and pauses hosts until ctx ends, and returns how often.
-func (w *world) strike(ctx context.Context, t *testing.T) map[string]int {
+func (w *testbed) strike(ctx context.Context, t *testing.T) map[string]int {
 	if *seed == 0 {
 		*seed = rand.Uint64()
 	}
@@ -316,7 +316,7 @@ func (w *world) strike(ctx context.Context, t *testing.T) map[string]int {
 }
 
 // awaitEnd waits until all agents have ended, and fails if one has failed.
-func (w *world) awaitEnd(t *testing.T) {
+func (w *testbed) awaitEnd(t *testing.T) {
 	t.Helper()
 	last, since := -1, time.Now()
 	for {
@@ -361,7 +361,7 @@ func (w *world) awaitEnd(t *testing.T) {
 // TestReasons sends agents that do what they may not, and reads why they were stopped.
 func TestReasons(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t, "--max-time", "300ms", "--max-memory", "1", "--may", "call:ledger.*")
+	w := startTestbed(t, "--max-time", "300ms", "--max-memory", "1", "--may", "call:ledger.*")
 	w.startHost(t, "site.0")
 	w.awaitHost(t, "site.0")
 	hopper, err := os.ReadFile("testdata/hopper.wasm")
@@ -419,7 +419,7 @@ func TestReasons(t *testing.T) {
 
 // checkTaken takes the entry of an agent away from its host, as another host does that takes the
 // agent.  The host must not write its own view over that when the visit ends.
-func (w *world) checkTaken(t *testing.T) {
+func (w *testbed) checkTaken(t *testing.T) {
 	t.Helper()
 	module, err := agents.Sign([]byte(busy), w.key)
 	if err != nil {
@@ -462,7 +462,7 @@ func (w *world) checkTaken(t *testing.T) {
 }
 
 // checkTakenBack ends an agent that computes, and asks for its state again.
-func (w *world) checkTakenBack(t *testing.T) {
+func (w *testbed) checkTakenBack(t *testing.T) {
 	t.Helper()
 	module, err := agents.Sign([]byte(busy), w.key)
 	if err != nil {
@@ -539,7 +539,7 @@ func (r *recorder) await(t *testing.T, n int) {
 // call more, but the one that it was about to send.
 func TestPausedHost(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t, "--ttl", "1s", "--max-calls", "60000", "--max-time", "1h")
+	w := startTestbed(t, "--ttl", "1s", "--max-calls", "60000", "--max-time", "1h")
 	r := recorder{late: map[uint64]int{}}
 	serving, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
@@ -600,7 +600,7 @@ func (shelf) Take() string { return "a thing" }
 // TestCommands does with the command line what docs/agents.md says.
 func TestCommands(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t)
+	w := startTestbed(t)
 	serving, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	go func() {
@@ -673,7 +673,7 @@ func TestCommands(t *testing.T) {
 // them.  A host whose name is taken away gives its agents back.
 func TestAllHostsDie(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t, "--ttl", "1s", "--max-time", "1h")
+	w := startTestbed(t, "--ttl", "1s", "--max-time", "1h")
 	w.startHost(t, "site.0")
 	w.awaitHost(t, "site.0")
 	module, err := agents.Sign([]byte(busy), w.key)

@@ -81,7 +81,7 @@ func startEcho(t testing.TB) *core.Proxy {
 // They take turns.  The agent changes little of its state at each host, or all of it.
 func BenchmarkHop(b *testing.B) {
 	const all, hops = 1 << 20, 200
-	w := startWorld(b, "--max-visits", "100000")
+	w := startTestbed(b, "--max-visits", "100000")
 	for i := range 2 {
 		w.startHost(b, fmt.Sprint("site.", i))
 		w.awaitHost(b, fmt.Sprint("site.", i))
@@ -130,7 +130,7 @@ func shuttleState(size int, changes string) string {
 }
 
 // shuttle has an agent make some hops, and returns how long one took.
-func (w *world) shuttle(b *testing.B, module []byte, state string, hops int) time.Duration {
+func (w *testbed) shuttle(b *testing.B, module []byte, state string, hops int) time.Duration {
 	b.Helper()
 	id, err := w.Send(b.Context(), "site.0", module, fmt.Sprintf("%08d", hops)+state, "")
 	if err != nil {
@@ -146,7 +146,7 @@ func (w *world) shuttle(b *testing.B, module []byte, state string, hops int) tim
 }
 
 // await waits until an agent has made so many steps.
-func (w *world) await(b testing.TB, id string, steps uint64) agents.Agent {
+func (w *testbed) await(b testing.TB, id string, steps uint64) agents.Agent {
 	b.Helper()
 	for {
 		a, err := w.Find(b.Context(), id)
@@ -194,7 +194,7 @@ const busy = "\x00asm\x01\x00\x00\x00" + // magic, version
 // with those that it answers alone.  They take turns.
 func BenchmarkOtherWork(b *testing.B) {
 	const callers, turn = 16, 150 * time.Millisecond
-	w := startWorld(b, "--max-time", "1h")
+	w := startTestbed(b, "--max-time", "1h")
 	w.startHost(b, "site.0")
 	w.awaitHost(b, "site.0")
 	module, err := agents.Sign([]byte(busy), w.key)

@@ -14,7 +14,7 @@ import (
 // An agent whose process ends at each visit fails in the end, instead of being run for ever.
 func TestProcessEndsEachTime(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t)
+	w := startTestbed(t)
 	signers, err := agents.ParseSigners(w.key.Line())
 	if err != nil {
 		t.Fatal(err)

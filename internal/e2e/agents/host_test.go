@@ -26,7 +26,7 @@ type localHost struct {
 
 // serveHost returns a host that takes agents, when it has those with the ids.  It ends with the
 // test.
-func (w *world) serveHost(t *testing.T, opts agents.Options, ids ...string) localHost {
+func (w *testbed) serveHost(t *testing.T, opts agents.Options, ids ...string) localHost {
 	t.Helper()
 	topics, err := events.NewClient(w.Addresses(), events.ClientOptions{})
 	if err != nil {
@@ -93,7 +93,7 @@ func (h localHost) awaitAgents(t *testing.T, ids ...string) {
 // sender of an agent speak for it.
 func TestQuotaAndOwner(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t)
+	w := startTestbed(t)
 	ann, err := agents.NewKey("ann")
 	if err != nil {
 		t.Fatal(err)

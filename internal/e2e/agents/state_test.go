@@ -15,7 +15,7 @@ import (
 func TestLargeStates(t *testing.T) {
 	t.Parallel()
 	const hops = 150
-	w := startWorld(t, "--ttl", "1s")
+	w := startTestbed(t, "--ttl", "1s")
 	for _, site := range []string{"site.0", "site.1"} {
 		w.startHost(t, site)
 		w.awaitHost(t, site)

@@ -12,7 +12,7 @@ import (
 // long keeps its module and its state, and does not keep those of others.
 func TestSweep(t *testing.T) {
 	t.Parallel()
-	w := startWorld(t)
+	w := startTestbed(t)
 	signers, err := agents.ParseSigners(w.key.Line())
 	if err != nil {
 		t.Fatal(err)

@@ -27,23 +27,23 @@ func TestEventsNodesFail(t *testing.T) {
 	for _, row := range []struct {
 		name   string
 		rounds int
-		fail   func(t *testing.T, w *eventWorld, node int)
+		fail   func(t *testing.T, w *eventTestbed, node int)
 	}{
-		{"killed", 6, func(t *testing.T, w *eventWorld, node int) {
+		{"killed", 6, func(t *testing.T, w *eventTestbed, node int) {
 			if err := w.Kill(node); err != nil {
 				t.Fatal(err)
 			}
 			w.await(t)
 			w.restart(t, node)
 		}},
-		{"stopped", 6, func(t *testing.T, w *eventWorld, node int) {
+		{"stopped", 6, func(t *testing.T, w *eventTestbed, node int) {
 			if err := w.End(node, syscall.SIGTERM); err != nil {
 				t.Fatal(err)
 			}
 			w.await(t)
 			w.restart(t, node)
 		}},
-		{"paused", 3, func(t *testing.T, w *eventWorld, node int) {
+		{"paused", 3, func(t *testing.T, w *eventTestbed, node int) {
 			if err := w.Signal(node, syscall.SIGSTOP); err != nil {
 				t.Fatal(err)
 			}
@@ -55,7 +55,7 @@ func TestEventsNodesFail(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			w, publishing, following := startEventWorld(t)
+			w, publishing, following := startEventTestbed(t)
 			for node := range w.Size() {
 				s := w.newSubscriber(fmt.Sprintf("stream %d", node+1))
 				w.subscribeWithClient(following, t, s, w.client(t, w.Addresses()...), events.SubscribeOptions{})
@@ -86,7 +86,7 @@ func TestEventsNodesFail(t *testing.T) {
 }
 
 // restart starts a node that is down, and waits until it is ready.
-func (w *eventWorld) restart(t *testing.T, node int) {
+func (w *eventTestbed) restart(t *testing.T, node int) {
 	t.Helper()
 	if err := w.Launch(node); err != nil {
 		t.Fatal(err)
@@ -150,7 +150,7 @@ func TestEventsSubscriberPaused(t *testing.T) {
 		others = 99
 		queue  = 50 // of those that are paused
 	)
-	w, publishing, following := startEventWorld(t)
+	w, publishing, following := startEventTestbed(t)
 	client := w.client(t, w.Addresses()[0])
 	for i := range others {
 		w.subscribeWithClient(following, t, w.newSubscriber(fmt.Sprintf("#%d", i)), client, events.SubscribeOptions{})
@@ -206,7 +206,7 @@ func TestEventsSubscriberPaused(t *testing.T) {
 
 // publishBursts publishes some events at once again and again, and returns the number of the last
 // one.
-func (w *eventWorld) publishBursts(ctx context.Context, t *testing.T, c *events.Client) (last int64) {
+func (w *eventTestbed) publishBursts(ctx context.Context, t *testing.T, c *events.Client) (last int64) {
 	t.Helper()
 	pace := time.NewTicker(50 * time.Millisecond)
 	defer pace.Stop()
@@ -227,7 +227,7 @@ func (w *eventWorld) publishBursts(ctx context.Context, t *testing.T, c *events.
 }
 
 // latencies tells how long events took to subscribers, and begins anew.
-func (w *eventWorld) latencies(subscribers []*eventSubscriber) string {
+func (w *eventTestbed) latencies(subscribers []*eventSubscriber) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var all []time.Duration

@@ -19,7 +19,7 @@ import (
 var connectMachines = sync.OnceValue(func() error { return machines.Connect(addresses...) })
 
 // useMachines gives each node a machine of its own, and a disk of its own.
-func (w *world) useMachines(t *testing.T, c *spawn.Cluster, powercut string) {
+func (w *testbed) useMachines(t *testing.T, c *spawn.Cluster, powercut string) {
 	t.Helper()
 	if err := connectMachines(); err != nil {
 		t.Fatal(err)
@@ -57,33 +57,33 @@ var addresses = []string{"10.77.0.1", "10.77.0.2", "10.77.0.3", "10.77.0.4"}
 
 // partitions are the kinds that need machines.
 var partitions = []kind{
-	{"a node does not reach the others, nor they it", func(t *testing.T, w *world) {
+	{"a node does not reach the others, nor they it", func(t *testing.T, w *testbed) {
 		a, b, c := w.shuffled()
 		w.whileLost(t, path{a, b}, path{b, a}, path{a, c}, path{c, a})
 	}},
-	{"two nodes reach each other only by way of the third", func(t *testing.T, w *world) {
+	{"two nodes reach each other only by way of the third", func(t *testing.T, w *testbed) {
 		a, b, _ := w.shuffled()
 		w.whileLost(t, path{a, b}, path{b, a})
 	}},
-	{"what a node sends to the others is lost", func(t *testing.T, w *world) {
+	{"what a node sends to the others is lost", func(t *testing.T, w *testbed) {
 		a, b, c := w.shuffled()
 		w.whileLost(t, path{a, b}, path{a, c})
 	}},
-	{"what the others send to a node is lost", func(t *testing.T, w *world) {
+	{"what the others send to a node is lost", func(t *testing.T, w *testbed) {
 		a, b, c := w.shuffled()
 		w.whileLost(t, path{b, a}, path{c, a})
 	}},
-	{"what a node sends to one other is lost", func(t *testing.T, w *world) {
+	{"what a node sends to one other is lost", func(t *testing.T, w *testbed) {
 		a, b, _ := w.shuffled()
 		w.whileLost(t, path{a, b})
 	}},
-	{"no node reaches another", func(t *testing.T, w *world) {
+	{"no node reaches another", func(t *testing.T, w *testbed) {
 		a, b, c := w.shuffled()
 		heal := w.lose(t, path{a, b}, path{b, a}, path{a, c}, path{c, a}, path{b, c}, path{c, b})
 		time.Sleep(time.Duration(w.random.IntN(2000)) * time.Millisecond) // the fault itself
 		heal()
 	}},
-	{"a node is killed while another one is cut off", func(t *testing.T, w *world) {
+	{"a node is killed while another one is cut off", func(t *testing.T, w *testbed) {
 		a, b, c := w.shuffled()
 		heal := w.lose(t, path{a, b}, path{b, a}, path{a, c}, path{c, a})
 		w.goesOn(t, 5)
@@ -97,7 +97,7 @@ var partitions = []kind{
 }
 
 // shuffled returns the three nodes in random order.
-func (w *world) shuffled() (a, b, c int) {
+func (w *testbed) shuffled() (a, b, c int) {
 	p := w.random.Perm(w.Size())
 	return p[0], p[1], p[2]
 }
@@ -106,7 +106,7 @@ func (w *world) shuffled() (a, b, c int) {
 type path struct{ from, to int }
 
 // lose makes packets vanish on some paths until heal is called.
-func (w *world) lose(t *testing.T, paths ...path) (heal func()) {
+func (w *testbed) lose(t *testing.T, paths ...path) (heal func()) {
 	t.Helper()
 	var heals []func() error
 	for _, p := range paths {
@@ -127,7 +127,7 @@ func (w *world) lose(t *testing.T, paths ...path) (heal func()) {
 }
 
 // whileLost partitions the network, has the cluster go on for a while, and heals the network.
-func (w *world) whileLost(t *testing.T, paths ...path) {
+func (w *testbed) whileLost(t *testing.T, paths ...path) {
 	t.Helper()
 	heal := w.lose(t, paths...)
 	w.goesOn(t, 5)

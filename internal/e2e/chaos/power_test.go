@@ -24,13 +24,13 @@ import (
 // powerCuts are the kinds in which machines lose their power, and with it what they have not
 // synced.
 var powerCuts = []kind{
-	{"the power of a node is cut", func(t *testing.T, w *world) {
+	{"the power of a node is cut", func(t *testing.T, w *testbed) {
 		node := w.node()
 		w.cutPower(t, node)
 		w.goesOn(t, 5)
 		w.restart(t, node)
 	}},
-	{"the power of all nodes is cut", func(t *testing.T, w *world) {
+	{"the power of all nodes is cut", func(t *testing.T, w *testbed) {
 		w.cutPower(t, 0, 1, 2)
 		if _, err := w.archive.disk.cut(w.random.Uint64()); err != nil {
 			t.Fatal(err)
@@ -54,7 +54,7 @@ func TestPowerCut(t *testing.T) {
 	if !*randomMachines {
 		t.Skip("make test-power runs this test, which needs namespaces and FUSE")
 	}
-	strikeWorlds(t, slices.Repeat(powerCuts, 3))
+	strikeTestbeds(t, slices.Repeat(powerCuts, 3))
 }
 
 // disk is one of internal/testutil/powercut.
@@ -105,7 +105,7 @@ func (d *disk) cut(seed uint64, processes ...int) (lost string, err error) {
 }
 
 // cutPower cuts the power of nodes.
-func (w *world) cutPower(t *testing.T, nodes ...int) {
+func (w *testbed) cutPower(t *testing.T, nodes ...int) {
 	t.Helper()
 	lost, errs := make([]string, len(nodes)), make([]error, len(nodes))
 	var wg sync.WaitGroup

@@ -33,24 +33,24 @@ var (
 // undoes it.
 type kind struct {
 	name   string
-	strike func(*testing.T, *world)
+	strike func(*testing.T, *testbed)
 }
 
 // kinds are the faults of processes, members and connections that TestRandomFaults draws from.
 var kinds = []kind{
-	{"a node is killed", func(t *testing.T, w *world) { w.whileDown(t, w.node(), syscall.SIGKILL, func(string) {}) }},
-	{"a node is stopped", func(t *testing.T, w *world) { w.whileDown(t, w.node(), syscall.SIGTERM, func(string) {}) }},
-	{"a node hangs", func(t *testing.T, w *world) { w.whileHanging(t, w.node(), func(string) {}) }},
+	{"a node is killed", func(t *testing.T, w *testbed) { w.whileDown(t, w.node(), syscall.SIGKILL, func(string) {}) }},
+	{"a node is stopped", func(t *testing.T, w *testbed) { w.whileDown(t, w.node(), syscall.SIGTERM, func(string) {}) }},
+	{"a node hangs", func(t *testing.T, w *testbed) { w.whileHanging(t, w.node(), func(string) {}) }},
 	{"all nodes are killed", allKilled},
-	{"leadership is handed over", func(t *testing.T, w *world) { w.transfer(t, w.id(t, w.node())) }},
-	{"transfer to a node that is dead", func(t *testing.T, w *world) {
+	{"leadership is handed over", func(t *testing.T, w *testbed) { w.transfer(t, w.id(t, w.node())) }},
+	{"transfer to a node that is dead", func(t *testing.T, w *testbed) {
 		w.whileDown(t, w.node(), syscall.SIGKILL, func(id string) { w.mustRefuse(t, id) })
 	}},
-	{"transfer to a node that hangs", func(t *testing.T, w *world) {
+	{"transfer to a node that hangs", func(t *testing.T, w *testbed) {
 		w.whileHanging(t, w.node(), func(id string) { w.transfer(t, id) })
 	}},
 	{"transfer to a node that hangs in the midst of it", hangsInTransfer},
-	{"removal of a node that is dead", func(t *testing.T, w *world) {
+	{"removal of a node that is dead", func(t *testing.T, w *testbed) {
 		node := w.node()
 		w.whileDown(t, node, syscall.SIGKILL, func(id string) {
 			w.remove(t, id)
@@ -60,14 +60,14 @@ var kinds = []kind{
 	{"removal of a node that hangs", removedWhileHanging},
 	{"a process runs on a copy of a node's disk", diskCopied},
 	{"a node loses files of events", eventsLost},
-	{"connections of clients to a node are forgotten", func(_ *testing.T, w *world) { forget(w.clients[w.node()]) }},
-	{"connections of nodes to a node are forgotten", func(_ *testing.T, w *world) { forget(w.nodes[w.node()]) }},
-	{"all connections of clients and nodes are forgotten", func(_ *testing.T, w *world) {
+	{"connections of clients to a node are forgotten", func(_ *testing.T, w *testbed) { forget(w.clients[w.node()]) }},
+	{"connections of nodes to a node are forgotten", func(_ *testing.T, w *testbed) { forget(w.nodes[w.node()]) }},
+	{"all connections of clients and nodes are forgotten", func(_ *testing.T, w *testbed) {
 		for _, l := range slices.Concat(w.clients, w.nodes) {
 			forget(l)
 		}
 	}},
-	{"connections to an object server are forgotten", func(_ *testing.T, w *world) { w.objects.forget(w.random) }},
+	{"connections to an object server are forgotten", func(_ *testing.T, w *testbed) { w.objects.forget(w.random) }},
 }
 
 // TestRandomFaults has clients work while faults of all kinds come in random order, and evaluates what
@@ -78,11 +78,11 @@ func TestRandomFaults(t *testing.T) {
 	if *randomMachines {
 		all = slices.Concat(all, partitions, powerCuts)
 	}
-	strikeWorlds(t, all)
+	strikeTestbeds(t, all)
 }
 
-// strikeWorlds makes one world after the other, for as long as the flags say.
-func strikeWorlds(t *testing.T, kinds []kind) {
+// strikeTestbeds makes one testbed after the other, for as long as the flags say.
+func strikeTestbeds(t *testing.T, kinds []kind) {
 	t.Helper()
 	selected, err := regexp.Compile(*randomKinds)
 	if err != nil {
@@ -98,7 +98,7 @@ func strikeWorlds(t *testing.T, kinds []kind) {
 	program := e2e.Program(t)
 	end := time.Now().Add(*randomDuration)
 	for {
-		if !t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { strikeWorld(t, program, seed, kinds) }) {
+		if !t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { strikeTestbed(t, program, seed, kinds) }) {
 			t.Logf("a promise is broken: -chaos.seed %d begins with the same faults", seed)
 			return
 		}
@@ -109,10 +109,10 @@ func strikeWorlds(t *testing.T, kinds []kind) {
 	}
 }
 
-// strikeWorld makes a world, strikes it with as many faults as there are kinds, and evaluates the result.  In a
+// strikeTestbed makes a testbed, strikes it with as many faults as there are kinds, and evaluates the result.  In a
 // long run kinds come by chance, and connections may be forgotten while something else goes wrong.
-func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
-	w := startWorld(t, program, seed)
+func strikeTestbed(t *testing.T, program string, seed uint64, kinds []kind) {
+	w := startTestbed(t, program, seed)
 	states := workload.SampleStates(t, at(w.Addresses()...))
 	for _, i := range w.random.Perm(len(kinds)) {
 		k := kinds[i]
@@ -124,7 +124,7 @@ func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 		}
 		w.strike(t, k)
 	}
-	// Whether two samples meet is a matter of chance, so a world that was short gets more faults.
+	// Whether two samples meet is a matter of chance, so a testbed that was short gets more faults.
 	for end := time.Now().Add(2 * chaosTimeout); !states.HasCompared() && time.Now().Before(end); {
 		w.strike(t, kinds[w.random.IntN(len(kinds))])
 	}
@@ -137,7 +137,7 @@ func strikeWorld(t *testing.T, program string, seed uint64, kinds []kind) {
 	w.evaluate(t)
 }
 
-func (w *world) strike(t *testing.T, k kind) {
+func (w *testbed) strike(t *testing.T, k kind) {
 	t.Helper()
 	injected.add(k.name, 1)
 	start := time.Now()
@@ -149,9 +149,9 @@ func (w *world) strike(t *testing.T, k kind) {
 	w.goesOn(t, 5)
 }
 
-// world is a cluster with links in front of everything, clients that register and look up, and an
+// testbed is a cluster with links in front of everything, clients that register and look up, and an
 // object that others call.
-type world struct {
+type testbed struct {
 	*trial
 	random         *rand.Rand
 	clients, nodes []*link.Proxy // in front of each node: for its clients, and for the other nodes
@@ -160,9 +160,9 @@ type world struct {
 	archive        *archive // likewise
 }
 
-func startWorld(t *testing.T, program string, seed uint64) *world {
+func startTestbed(t *testing.T, program string, seed uint64) *testbed {
 	t.Helper()
-	w := &world{random: rand.New(rand.NewPCG(seed, 0))}
+	w := &testbed{random: rand.New(rand.NewPCG(seed, 0))}
 	t.Cleanup(func() {
 		for _, l := range slices.Concat(w.clients, w.nodes) {
 			l.Close()
@@ -188,7 +188,7 @@ func startWorld(t *testing.T, program string, seed uint64) *world {
 }
 
 // front puts links in front of a node.
-func (w *world) front(_ int, clients, nodes string) (frontClients, frontNodes string, err error) {
+func (w *testbed) front(_ int, clients, nodes string) (frontClients, frontNodes string, err error) {
 	var addresses []string
 	for _, f := range []struct {
 		backend string
@@ -223,16 +223,16 @@ func (w *world) front(_ int, clients, nodes string) (frontClients, frontNodes st
 func forget(l *link.Proxy) { _, _ = l.HalfOpen() }
 
 // forgetAny makes one link forget its connections.
-func (w *world) forgetAny() {
+func (w *testbed) forgetAny() {
 	links := slices.Concat(w.clients, w.nodes)
 	forget(links[w.random.IntN(len(links))])
 }
 
 // node chooses one.
-func (w *world) node() int { return w.random.IntN(w.Size()) }
+func (w *testbed) node() int { return w.random.IntN(w.Size()) }
 
 // id asks for the id of a node, until it has told the others where it is.
-func (w *world) id(t *testing.T, node int) string {
+func (w *testbed) id(t *testing.T, node int) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
@@ -250,7 +250,7 @@ func (w *world) id(t *testing.T, node int) string {
 }
 
 // goesOn returns when n more writes were acknowledged, however slow the machine is.
-func (w *world) goesOn(t *testing.T, n int) {
+func (w *testbed) goesOn(t *testing.T, n int) {
 	t.Helper()
 	for range n {
 		ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
@@ -263,7 +263,7 @@ func (w *world) goesOn(t *testing.T, n int) {
 }
 
 // whileDown ends a node with a signal, calls f with its id, and starts it again.
-func (w *world) whileDown(t *testing.T, node int, s syscall.Signal, f func(id string)) {
+func (w *testbed) whileDown(t *testing.T, node int, s syscall.Signal, f func(id string)) {
 	t.Helper()
 	id := w.id(t, node)
 	if err := w.End(node, s); err != nil {
@@ -275,7 +275,7 @@ func (w *world) whileDown(t *testing.T, node int, s syscall.Signal, f func(id st
 }
 
 // whileHanging stops a node, calls f with its id, and lets it go on.
-func (w *world) whileHanging(t *testing.T, node int, f func(id string)) {
+func (w *testbed) whileHanging(t *testing.T, node int, f func(id string)) {
 	t.Helper()
 	id := w.id(t, node)
 	w.signal(t, node, syscall.SIGSTOP)
@@ -284,7 +284,7 @@ func (w *world) whileHanging(t *testing.T, node int, f func(id string)) {
 	w.signal(t, node, syscall.SIGCONT)
 }
 
-func (w *world) signal(t *testing.T, node int, s syscall.Signal) {
+func (w *testbed) signal(t *testing.T, node int, s syscall.Signal) {
 	t.Helper()
 	if err := w.Signal(node, s); err != nil {
 		t.Fatal(err)
@@ -294,14 +294,14 @@ func (w *world) signal(t *testing.T, node int, s syscall.Signal) {
 // transfer hands leadership to a node.  That may fail; what counts is that writes go on.  To one
 // that was told to hang it may succeed: the kernel stops the threads of a process one after the
 // other, on a busy machine some milliseconds later, and it may have led already.
-func (w *world) transfer(t *testing.T, id string) {
+func (w *testbed) transfer(t *testing.T, id string) {
 	if err := w.ns.TransferLeadership(t.Context(), id); err != nil {
 		t.Logf("transfer to %s: %v", id, err)
 	}
 }
 
 // mustRefuse asks for a transfer to a node that is dead.
-func (w *world) mustRefuse(t *testing.T, id string) {
+func (w *testbed) mustRefuse(t *testing.T, id string) {
 	t.Helper()
 	if err := w.ns.TransferLeadership(t.Context(), id); err == nil {
 		t.Errorf("transfer to %s, which is dead: got nil, want a refusal", id)
@@ -310,7 +310,7 @@ func (w *world) mustRefuse(t *testing.T, id string) {
 
 // remove takes a node out of the cluster.  A removal is refused while too few of the others answer,
 // as after an election.
-func (w *world) remove(t *testing.T, id string) {
+func (w *testbed) remove(t *testing.T, id string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
@@ -328,7 +328,7 @@ func (w *world) remove(t *testing.T, id string) {
 	}
 }
 
-func (w *world) emptyDisk(t *testing.T, node int) {
+func (w *testbed) emptyDisk(t *testing.T, node int) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(w.Dir, fmt.Sprintf("node%d", node+1), "*"))
 	if err != nil {
@@ -343,7 +343,7 @@ func (w *world) emptyDisk(t *testing.T, node int) {
 
 // eventsLost deletes some files of a node while it is down, and returns when the node has got the
 // events from the others.
-func eventsLost(t *testing.T, w *world) {
+func eventsLost(t *testing.T, w *testbed) {
 	node := w.node()
 	c := connectEvents(t, w.Addresses()[node])
 	defer c.Close()
@@ -366,7 +366,7 @@ func eventsLost(t *testing.T, w *world) {
 	workload.ReadTopic(t, at(w.Addresses()[node]), workload.Topic)
 }
 
-func diskCopied(t *testing.T, w *world) {
+func diskCopied(t *testing.T, w *testbed) {
 	dir := filepath.Join(t.TempDir(), "copy")
 	w.copyDisk(t, w.node(), dir, w.random.IntN(2) == 0)
 	twin, err := w.LaunchCopy(dir)
@@ -377,7 +377,7 @@ func diskCopied(t *testing.T, w *world) {
 	mustHaveEnded(t, twin, dir)
 }
 
-func allKilled(t *testing.T, w *world) {
+func allKilled(t *testing.T, w *testbed) {
 	if err := w.Stop(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -385,7 +385,7 @@ func allKilled(t *testing.T, w *world) {
 }
 
 // hangsInTransfer stops a node at some moment of a transfer to it.
-func hangsInTransfer(t *testing.T, w *world) {
+func hangsInTransfer(t *testing.T, w *testbed) {
 	node := w.node()
 	id := w.id(t, node)
 	done := make(chan struct{})
@@ -402,7 +402,7 @@ func hangsInTransfer(t *testing.T, w *world) {
 
 // removedWhileHanging removes a node that hangs: it ends by itself when it goes on, and comes back
 // with an empty disk.
-func removedWhileHanging(t *testing.T, w *world) {
+func removedWhileHanging(t *testing.T, w *testbed) {
 	node := w.node()
 	w.whileHanging(t, node, func(id string) { w.remove(t, id) })
 	const none = syscall.Signal(0)

@@ -18,8 +18,8 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/link"
 )
 
-// replicaWorld is a cluster and the replicas of an object.
-type replicaWorld struct {
+// replicaTestbed is a cluster and the replicas of an object.
+type replicaTestbed struct {
 	*spawn.Cluster
 	t        *testing.T
 	opts     sharedOptions
@@ -30,7 +30,7 @@ type replicaWorld struct {
 	links    []*link.Proxy // in front of each node, for the replicas
 }
 
-func (w *replicaWorld) launch(i int) {
+func (w *replicaTestbed) launch(i int) {
 	w.started++
 	var nodes []string
 	for _, l := range w.links {
@@ -40,7 +40,7 @@ func (w *replicaWorld) launch(i int) {
 }
 
 // end ends some replicas with a signal, and starts others in their place after a moment.
-func (w *replicaWorld) end(s syscall.Signal, which ...int) {
+func (w *replicaTestbed) end(s syscall.Signal, which ...int) {
 	for _, i := range which {
 		if err := w.replicas[i].End(s); err != nil {
 			w.t.Error(err)
@@ -56,7 +56,7 @@ func (w *replicaWorld) end(s syscall.Signal, which ...int) {
 }
 
 // pause stops a process for up to three seconds.
-func (w *replicaWorld) pause(p interface{ Signal(syscall.Signal) error }) {
+func (w *replicaTestbed) pause(p interface{ Signal(syscall.Signal) error }) {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		w.t.Error(err)
 	}
@@ -76,21 +76,21 @@ func (n node) Signal(s syscall.Signal) error { return n.Cluster.Signal(n.i, s) }
 
 var replicaFaults = []struct {
 	name   string
-	strike func(w *replicaWorld)
+	strike func(w *replicaTestbed)
 }{
-	{"a replica is killed", func(w *replicaWorld) { w.end(syscall.SIGKILL, w.random.IntN(3)) }},
-	{"a replica is stopped", func(w *replicaWorld) { w.end(syscall.SIGTERM, w.random.IntN(3)) }},
-	{"a replica hangs", func(w *replicaWorld) { w.pause(w.replicas[w.random.IntN(3)]) }},
-	{"two replicas are killed", func(w *replicaWorld) { w.end(syscall.SIGKILL, w.random.Perm(3)[:2]...) }},
-	{"all replicas are killed", func(w *replicaWorld) { w.end(syscall.SIGKILL, 0, 1, 2) }},
-	{"a node hangs", func(w *replicaWorld) { w.pause(node{w.Cluster, w.random.IntN(3)}) }},
-	{"connections of replicas to a node are forgotten", func(w *replicaWorld) { forget(w.links[w.random.IntN(3)]) }},
-	{"all connections of replicas to nodes are forgotten", func(w *replicaWorld) {
+	{"a replica is killed", func(w *replicaTestbed) { w.end(syscall.SIGKILL, w.random.IntN(3)) }},
+	{"a replica is stopped", func(w *replicaTestbed) { w.end(syscall.SIGTERM, w.random.IntN(3)) }},
+	{"a replica hangs", func(w *replicaTestbed) { w.pause(w.replicas[w.random.IntN(3)]) }},
+	{"two replicas are killed", func(w *replicaTestbed) { w.end(syscall.SIGKILL, w.random.Perm(3)[:2]...) }},
+	{"all replicas are killed", func(w *replicaTestbed) { w.end(syscall.SIGKILL, 0, 1, 2) }},
+	{"a node hangs", func(w *replicaTestbed) { w.pause(node{w.Cluster, w.random.IntN(3)}) }},
+	{"connections of replicas to a node are forgotten", func(w *replicaTestbed) { forget(w.links[w.random.IntN(3)]) }},
+	{"all connections of replicas to nodes are forgotten", func(w *replicaTestbed) {
 		for _, l := range w.links {
 			forget(l)
 		}
 	}},
-	{"a node is killed", func(w *replicaWorld) {
+	{"a node is killed", func(w *replicaTestbed) {
 		i := w.random.IntN(3)
 		if err := errors.Join(w.Kill(i), w.Launch(i)); err != nil {
 			w.t.Error(err)
@@ -120,7 +120,7 @@ func TestReplicas(t *testing.T) {
 }
 
 func strikeReplicas(t *testing.T, program string, seed uint64, opts sharedOptions) {
-	w := &replicaWorld{Cluster: start(t, chooseStores(t, &spawn.Cluster{Program: program, Dir: t.TempDir(), Profile: *randomProfile}, seed)), t: t, opts: opts,
+	w := &replicaTestbed{Cluster: start(t, chooseStores(t, &spawn.Cluster{Program: program, Dir: t.TempDir(), Profile: *randomProfile}, seed)), t: t, opts: opts,
 		random: rand.New(rand.NewPCG(seed, 0)), replicas: make([]*spawn.Process, 3), uris: make([]python.URI, 3)}
 	for _, address := range w.Addresses() {
 		l, err := link.Listen(link.Options{Listen: "127.0.0.1:0", Backend: address})

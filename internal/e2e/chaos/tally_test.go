@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// injected counts the faults of all worlds.  TestMain prints it, so that it ends the output.
+// injected counts the faults of all testbeds.  TestMain prints it, so that it ends the output.
 var injected tally
 
 // tally counts faults by the name of their kind.

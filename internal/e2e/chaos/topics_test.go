@@ -227,7 +227,7 @@ func (l *eventLedger) start(t *testing.T, who, name string, cmd *exec.Cmd) *spaw
 // see one order, and nothing that was acknowledged comes again.
 func TestDurableSubscriptions(t *testing.T) {
 	t.Parallel()
-	w, publishing, following := startEventWorld(t)
+	w, publishing, following := startEventTestbed(t)
 	c := w.client(t, w.Addresses()...)
 	ns := connect(t, w.Addresses())
 	defer ns.Close()

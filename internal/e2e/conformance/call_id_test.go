@@ -10,7 +10,7 @@ import (
 )
 
 // wantOwnCallIDs checks that all executions of a call saw one call id, which no other call had.
-func wantOwnCallIDs(t *testing.T, worlds ...*world) {
+func wantOwnCallIDs(t *testing.T, worlds ...*testbed) {
 	t.Helper()
 	ids, calls := make(map[string]string), make(map[string]string)
 	for _, w := range worlds {
@@ -36,8 +36,8 @@ func wantOwnCallIDs(t *testing.T, worlds ...*world) {
 var callIDPattern = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
 // crashInCalls kills the member that runs a call of each client, so that another one runs it too.
-func crashInCalls(method string) func(t *testing.T, w *world) {
-	return func(t *testing.T, w *world) {
+func crashInCalls(method string) func(t *testing.T, w *testbed) {
+	return func(t *testing.T, w *testbed) {
 		for _, c := range w.clients {
 			hang, open := w.gate(t)
 			id, wait := c.begin(generous, method, hang)
@@ -58,7 +58,7 @@ func crashInCalls(method string) func(t *testing.T, w *world) {
 var _ = rows(
 	row{rule: 6, name: "call id of a retried read", servers: allServers &^ stockServers, members: 2, run: crashInCalls("read")},
 	row{rule: 6, name: "call id of a retried write", servers: replicated &^ stockServers, members: 2, run: crashInCalls("write")},
-	row{rule: 6, name: "call id after the nodes crash", servers: pythonReplicated, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 6, name: "call id after the nodes crash", servers: pythonReplicated, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		for i, c := range w.clients {
 			hang, open := w.gate(t)
 			id, wait := c.begin(generous, []string{"write", "read"}[i%2], hang)
@@ -77,8 +77,8 @@ var _ = rows(
 		}
 		wantOwnCallIDs(t, w)
 	}},
-	row{rule: 6, name: "call id of nested and one-way calls", servers: groups | primaryMode, members: 1, run: func(t *testing.T, w *world) {
-		inner := newWorld(t, w.nodes, goGroup, 1, 0)
+	row{rule: 6, name: "call id of nested and one-way calls", servers: groups | primaryMode, members: 1, run: func(t *testing.T, w *testbed) {
+		inner := newTestbed(t, w.nodes, goGroup, 1, 0)
 		w.each(t, func(t *testing.T, c *client) {
 			c.do("read", callTwice(inner)).want(t, succeeded)
 			c.do("write", callTwice(inner)).want(t, succeeded)

@@ -32,10 +32,10 @@ func sleep(d time.Duration) action { return action{"sleep", d.Milliseconds()} }
 func holdGIL(d time.Duration) action { return action{"hold", d.Milliseconds()} }
 
 // callTwice writes ID.1 and ID.2 to another object.  Python does that with a stock proxy.
-func callTwice(other *world) action { return action{"call", other.name} }
+func callTwice(other *testbed) action { return action{"call", other.name} }
 
 // gate returns an action that blocks until open is called.
-func (w *world) gate(t *testing.T) (wait action, open func()) {
+func (w *testbed) gate(t *testing.T) (wait action, open func()) {
 	name := newID("gate")
 	return action{"gate", name}, func() { must(t, os.WriteFile(filepath.Join(w.dir, name), nil, 0o600)) }
 }
@@ -73,7 +73,7 @@ func (r reply) want(t *testing.T, outcomes ...string) reply {
 }
 
 // journal returns the members that have recorded an event, "start" or "end", by the id of the call.
-func (w *world) journal(t *testing.T, event string) map[string][]int {
+func (w *testbed) journal(t *testing.T, event string) map[string][]int {
 	text, err := os.ReadFile(filepath.Join(w.dir, "journal"))
 	must(t, err)
 	members := make(map[string][]int)
@@ -88,7 +88,7 @@ func (w *world) journal(t *testing.T, event string) map[string][]int {
 }
 
 // awaitStart waits until a call runs, and returns the member that began first.
-func (w *world) awaitStart(t *testing.T, id string) int {
+func (w *testbed) awaitStart(t *testing.T, id string) int {
 	t.Helper()
 	eventually(t, id+" runs", func() bool { return len(w.journal(t, "start")[id]) > 0 })
 	return w.journal(t, "start")[id][0]
@@ -96,7 +96,7 @@ func (w *world) awaitStart(t *testing.T, id string) int {
 
 // wantKept compares the replies to writes with the state of a replicated object: it has each
 // acknowledged write once, none twice, and none that failed.
-func (w *world) wantKept(t *testing.T, writes ...reply) {
+func (w *testbed) wantKept(t *testing.T, writes ...reply) {
 	t.Helper()
 	if !w.kind.in(replicated) {
 		return
@@ -115,7 +115,7 @@ func (w *world) wantKept(t *testing.T, writes ...reply) {
 
 // wantOnce is wantKept, and also checks the journal: no write ran twice, and none ran that was
 // reported as not executed.  In active mode all members run a write, and again at each replay.
-func (w *world) wantOnce(t *testing.T, writes ...reply) {
+func (w *testbed) wantOnce(t *testing.T, writes ...reply) {
 	t.Helper()
 	w.wantKept(t, writes...)
 	starts := w.journal(t, "start")
@@ -127,7 +127,7 @@ func (w *world) wantOnce(t *testing.T, writes ...reply) {
 }
 
 // underWrites calls change while each client makes one write after the other, and returns the replies.
-func (w *world) underWrites(a action, change func()) (replies []reply) {
+func (w *testbed) underWrites(a action, change func()) (replies []reply) {
 	var (
 		mu      sync.Mutex
 		writers sync.WaitGroup

@@ -88,7 +88,7 @@ func toJSON(value any) []byte {
 	return text
 }
 
-func (w *world) connect(t *testing.T, set clientKind) {
+func (w *testbed) connect(t *testing.T, set clientKind) {
 	var python *pythonClients
 	for _, kind := range kinds(set) {
 		c := &client{kind: kind}
@@ -109,7 +109,7 @@ func (w *world) connect(t *testing.T, set clientKind) {
 	}
 }
 
-func (w *world) groupProxy(t *testing.T) invoker {
+func (w *testbed) groupProxy(t *testing.T) invoker {
 	ns, err := naming.NewClient(w.nodes.Addresses(), w.nodes.clientOptions())
 	must(t, err)
 	p := failover.New(w.name, ns, failover.Options{Proxy: w.nodes.clientOptions().Proxy})
@@ -128,7 +128,7 @@ func (w *world) groupProxy(t *testing.T) invoker {
 	}
 }
 
-func (w *world) callByCommand(timeout time.Duration, method string, args ...any) reply {
+func (w *testbed) callByCommand(timeout time.Duration, method string, args ...any) reply {
 	words := []string{"call", "-o", "json", "--timeout", timeout.String(), "--", "PYRONAME:" + w.name, method}
 	for _, arg := range args {
 		words = append(words, string(toJSON(arg)))
@@ -152,7 +152,7 @@ func (w *world) callByCommand(timeout time.Duration, method string, args ...any)
 	return r
 }
 
-func (w *world) callByHTTP(timeout time.Duration, method string, args ...any) reply {
+func (w *testbed) callByHTTP(timeout time.Duration, method string, args ...any) reply {
 	scheme, web := "http", &http.Client{Timeout: timeout + generous}
 	if w.nodes.tls != nil {
 		scheme, web.Transport = "https", &http.Transport{TLSClientConfig: w.nodes.tls, DisableKeepAlives: true}
@@ -186,7 +186,7 @@ type pythonClients struct {
 	waiting sync.Map // serial → chan reply
 }
 
-func (w *world) startPythonClients(t *testing.T) *pythonClients {
+func (w *testbed) startPythonClients(t *testing.T) *pythonClients {
 	cmd := w.nodes.command(e2e.Python(t), "testdata/clients.py", w.name)
 	calls, err := cmd.StdinPipe()
 	must(t, err)

@@ -11,7 +11,7 @@ import (
 const packageClients = blockingClient | asyncioClient
 
 var _ = rows(
-	row{rule: 2, name: "more callers than connections", servers: stockGroup, clients: packageClients, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 2, name: "more callers than connections", servers: stockGroup, clients: packageClients, members: 1, run: func(t *testing.T, w *testbed) {
 		w.each(t, func(t *testing.T, c *client) {
 			writes := make([]reply, 100) // the server has 80 threads
 			var callers sync.WaitGroup
@@ -29,7 +29,7 @@ var _ = rows(
 		})
 	}},
 	// The package signs in within a with block.  A stock or Go proxy is one user for as long as it lives.
-	row{rule: 6, name: "two users in one process", servers: stockGroup, clients: packageClients | gatewayClient, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 6, name: "two users in one process", servers: stockGroup, clients: packageClients | gatewayClient, members: 1, run: func(t *testing.T, w *testbed) {
 		w.each(t, func(t *testing.T, c *client) {
 			for _, user := range []string{"ann", "joe"} {
 				if r := c.invoke(generous, "sign_in", user).want(t, succeeded); r.Value != user {

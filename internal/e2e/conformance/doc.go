@@ -8,7 +8,7 @@
 //	make test-gray
 //
 // A row is a situation, written once, that names its rule and the kinds to which it applies.  It gets
-// a world: servers of one kind under a name of their own, and one client of each kind.  Worlds mostly
+// a testbed: servers of one kind under a name of their own, and one client of each kind.  Testbeds mostly
 // wait, so they run side by side, on one shared cluster unless they disturb the nodes.
 //
 // The servers run the test service, which exists in Go (service) and in Python (testdata/service.py).

@@ -13,7 +13,7 @@ import (
 func raiseOn(member int) action { return action{"raise on", member} }
 
 var _ = rows(
-	row{rule: 1, name: "slow read", run: func(t *testing.T, w *world) {
+	row{rule: 1, name: "slow read", run: func(t *testing.T, w *testbed) {
 		hang, open := w.gate(t)
 		var waits []func() reply
 		for _, c := range w.clients {
@@ -30,11 +30,11 @@ var _ = rows(
 			wantOncePerMember(t, wait().want(t, succeeded), running)
 		}
 	}},
-	row{rule: 1, name: "read holds the GIL", servers: pythonGroup | stockGroup, clients: libraries, perClient: true, run: func(t *testing.T, w *world) {
+	row{rule: 1, name: "read holds the GIL", servers: pythonGroup | stockGroup, clients: libraries, perClient: true, run: func(t *testing.T, w *testbed) {
 		r := w.clients[0].do("read", holdGIL(3*time.Second)).want(t, succeeded)
 		wantOncePerMember(t, r, w.journal(t, "start"))
 	}},
-	row{rule: 1, name: "member freezes in a read", servers: groups &^ goSerial, clients: allClients &^ stockClient, run: func(t *testing.T, w *world) {
+	row{rule: 1, name: "member freezes in a read", servers: groups &^ goSerial, clients: allClients &^ stockClient, run: func(t *testing.T, w *testbed) {
 		for _, c := range w.clients {
 			hang, open := w.gate(t)
 			id, wait := c.begin(generous, "read", hang)
@@ -45,7 +45,7 @@ var _ = rows(
 			must(t, frozen.Signal(syscall.SIGCONT))
 		}
 	}},
-	row{rule: 1, name: "burst of one-way calls", clients: allClients &^ commandLine, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 1, name: "burst of one-way calls", clients: allClients &^ commandLine, members: 1, run: func(t *testing.T, w *testbed) {
 		w.each(t, func(t *testing.T, c *client) {
 			sent := make([]string, 40)
 			for i := range sent {
@@ -58,7 +58,7 @@ var _ = rows(
 		})
 	}},
 	// A stock server cannot drain.
-	row{rule: 3, name: "SIGTERM in a long call", servers: groups &^ (stockGroup | goSerial), members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "SIGTERM in a long call", servers: groups &^ (stockGroup | goSerial), members: 1, run: func(t *testing.T, w *testbed) {
 		hang, open := w.gate(t)
 		var waits []func() reply
 		for _, c := range w.clients {
@@ -73,7 +73,7 @@ var _ = rows(
 		}
 	}},
 	// A stock client stays with its member, and the command line remembers nothing.
-	row{rule: 5, name: "one member fails fast", servers: groups, clients: libraries | gatewayClient, run: func(t *testing.T, w *world) {
+	row{rule: 5, name: "one member fails fast", servers: groups, clients: libraries | gatewayClient, run: func(t *testing.T, w *testbed) {
 		w.each(t, func(t *testing.T, c *client) {
 			eventually(t, "few calls go to the failing member", func() bool {
 				failed := 0
@@ -89,7 +89,7 @@ var _ = rows(
 			})
 		})
 	}},
-	row{rule: 4, name: "idle client meets a new contract", servers: allServers &^ stockActive, run: func(t *testing.T, w *world) {
+	row{rule: 4, name: "idle client meets a new contract", servers: allServers &^ stockActive, run: func(t *testing.T, w *testbed) {
 		w.upgradeWhileIdle(t)
 		w.each(t, func(t *testing.T, c *client) {
 			if c.kind == stockClient {
@@ -99,7 +99,7 @@ var _ = rows(
 		})
 	}},
 	// A stock proxy never renews its list of methods.
-	row{rule: 4, name: "idle client calls a new method", servers: allServers &^ stockActive, clients: libraries | gatewayClient, run: func(t *testing.T, w *world) {
+	row{rule: 4, name: "idle client calls a new method", servers: allServers &^ stockActive, clients: libraries | gatewayClient, run: func(t *testing.T, w *testbed) {
 		w.upgradeWhileIdle(t)
 		w.each(t, func(t *testing.T, c *client) { w.wantOnce(t, c.do("added", nothing).want(t, succeeded)) })
 	}},
@@ -115,7 +115,7 @@ func wantOncePerMember(t *testing.T, r reply, starts map[string][]int) {
 }
 
 // upgradeWhileIdle lets the clients learn version 1 from all members, and then deploys version 2.
-func (w *world) upgradeWhileIdle(t *testing.T) {
+func (w *testbed) upgradeWhileIdle(t *testing.T) {
 	w.each(t, func(t *testing.T, c *client) {
 		for i := 0; i < 20 && c.kind != commandLine; i++ {
 			c.do("changed", nothing).want(t, succeeded)

@@ -35,22 +35,22 @@ const (
 // grayFaults leave a node half alive, until the test ends.
 var grayFaults = []struct {
 	name   string
-	inject func(t *testing.T, w *world, sick int)
+	inject func(t *testing.T, w *testbed, sick int)
 }{
 	{"hung-disk", hangDisk},
-	{"frozen", func(t *testing.T, w *world, sick int) { must(t, w.nodes.Signal(sick, syscall.SIGSTOP)) }},
+	{"frozen", func(t *testing.T, w *testbed, sick int) { must(t, w.nodes.Signal(sick, syscall.SIGSTOP)) }},
 	{"cut-off", cutOff},
 	{"moved", move},
 }
 
-func hangDisk(t *testing.T, w *world, sick int) {
+func hangDisk(t *testing.T, w *testbed, sick int) {
 	const syncs = "fsync,fdatasync"
 	strace := w.spawn(t, "strace", exec.Command("strace", "-f", "-o", os.DevNull, "-e", "trace="+syncs,
 		"-e", "inject="+syncs+":delay_enter=600s", "-p", strconv.Itoa(w.nodes.PID(sick))))
 	eventually(t, "strace has attached", func() bool { return strings.Contains(strace.Tail(), "attached") })
 }
 
-func cutOff(t *testing.T, w *world, sick int) {
+func cutOff(t *testing.T, w *testbed, sick int) {
 	all := w.nodes.Machines
 	for _, other := range without(all, sick) {
 		lose(t, all[sick], other)
@@ -59,7 +59,7 @@ func cutOff(t *testing.T, w *world, sick int) {
 }
 
 // move restarts the node on the spare machine.  What it advertises leads to the old one, where nobody answers.
-func move(t *testing.T, w *world, sick int) {
+func move(t *testing.T, w *testbed, sick int) {
 	n := w.nodes
 	cutOff(t, w, sick)
 	lose(t, n.Machines[sick], ownAddress)
@@ -98,7 +98,7 @@ func TestGrayFailures(t *testing.T) {
 				if role == "follower" {
 					sick = (sick + 1) % n.Size()
 				}
-				checkGrayFailure(t, newWorld(t, n, pythonReplicated, 1, 0), sick, f.inject)
+				checkGrayFailure(t, newTestbed(t, n, pythonReplicated, 1, 0), sick, f.inject)
 			})
 		}
 	}
@@ -113,7 +113,7 @@ func startNodesOn(t *testing.T, addresses []string) *nodes {
 	return n
 }
 
-func checkGrayFailure(t *testing.T, w *world, sick int, inject func(*testing.T, *world, int)) {
+func checkGrayFailure(t *testing.T, w *testbed, sick int, inject func(*testing.T, *testbed, int)) {
 	healthy := without(w.nodes.Addresses(), sick)
 	waits := workload.Waits{
 		Busy: w.operations(t, "busy"), Idle: w.operations(t, "idle"),
@@ -133,7 +133,7 @@ func checkGrayFailure(t *testing.T, w *world, sick int, inject func(*testing.T, 
 }
 
 // operations crosses the libraries with the services of the nodes, and with reads and writes of the object.
-func (w *world) operations(t *testing.T, id string) map[string]workload.Operation {
+func (w *testbed) operations(t *testing.T, id string) map[string]workload.Operation {
 	all := workload.Config{Nodes: w.nodes.Addresses()}.NodeOperations(t, "go-"+id)
 	for _, method := range []string{"read", "write"} {
 		all[method+"/go-"+id] = operationOf(w.groupProxy(t), method, id, nothing.name, nothing.arg)

@@ -14,7 +14,7 @@ import (
 )
 
 var _ = rows(
-	row{rule: 8, name: "the ACL denies writes", servers: goServers | replicated | pythonGroup, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 8, name: "the ACL denies writes", servers: goServers | replicated | pythonGroup, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		if w.kind.in(pythonGroup | pythonReplicated) {
 			must(t, os.WriteFile(filepath.Join(w.dir, "acl"), nil, 0o600))
 			w.stop(t, 0, syscall.SIGTERM)
@@ -33,14 +33,14 @@ var _ = rows(
 			w.wantOnce(t, c.do("removed", nothing).want(t, succeeded))
 		})
 	}},
-	row{rule: 8, name: "register is enough to serve", servers: goGroup | pythonGroup | pythonReplicated, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 8, name: "register is enough to serve", servers: goGroup | pythonGroup | pythonReplicated, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		rules := filepath.Join(w.dir, "rules.yaml")
 		must(t, os.WriteFile(rules, fmt.Appendf(nil, `rules: [{who: anyone, may: [admin, "register:%s"]}]`, w.name), 0o600))
 		w.nodes.admin(t, "acl", "set", rules)
 		w.stop(t, 0, syscall.SIGTERM)
 		w.start(t, 0, 1) // fails unless it becomes ready
 	}},
-	row{rule: 8, name: "no setting turns mTLS off", servers: pythonGroup | pythonReplicated, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 8, name: "no setting turns mTLS off", servers: pythonGroup | pythonReplicated, members: 1, run: func(t *testing.T, w *testbed) {
 		pki := filepath.Join(w.dir, "pki")
 		must(t, w.nodes.command(w.nodes.Program, "tls", "init", pki).Run())
 		must(t, w.nodes.command(w.nodes.Program, "tls", "issue", pki, "vault", "--for", "server", "--host", "127.0.0.1").Run())

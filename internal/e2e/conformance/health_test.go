@@ -14,7 +14,7 @@ import (
 
 // setHealth makes the health check of member i "fail", "panic", "hang" or "pass", and waits until the
 // nodes know.
-func (w *world) setHealth(t *testing.T, i int, how string) {
+func (w *testbed) setHealth(t *testing.T, i int, how string) {
 	t.Helper()
 	must(t, os.WriteFile(filepath.Join(w.dir, fmt.Sprint("health-", i)), []byte(how), 0o600))
 	eventually(t, fmt.Sprintf("member %d is listed with a check that does %s", i, how), func() bool {
@@ -26,7 +26,7 @@ func (w *world) setHealth(t *testing.T, i int, how string) {
 
 // awaitOnly waits until the calls of each client, and lookups, go to member i alone.  No call may fail
 // meanwhile.
-func (w *world) awaitOnly(t *testing.T, i int) {
+func (w *testbed) awaitOnly(t *testing.T, i int) {
 	t.Helper()
 	w.each(t, func(t *testing.T, c *client) {
 		inRow := 0
@@ -47,14 +47,14 @@ func (w *world) awaitOnly(t *testing.T, i int) {
 const withHealth = goGroup | goActive | goPrimary | pythonGroup
 
 var _ = rows(
-	row{rule: 10, name: "health check", servers: withHealth, members: 2, run: func(t *testing.T, w *world) {
+	row{rule: 10, name: "health check", servers: withHealth, members: 2, run: func(t *testing.T, w *testbed) {
 		for i, how := range []string{"fail", "panic", "hang"} {
 			w.setHealth(t, i%2, how)
 			w.awaitOnly(t, 1-i%2)
 			w.setHealth(t, i%2, "pass")
 		}
 	}},
-	row{rule: 10, name: "health checks of all members fail", servers: withHealth &^ goActive, ownNodes: true, members: 2, run: func(t *testing.T, w *world) {
+	row{rule: 10, name: "health checks of all members fail", servers: withHealth &^ goActive, ownNodes: true, members: 2, run: func(t *testing.T, w *testbed) {
 		w.setHealth(t, 0, "fail")
 		w.setHealth(t, 1, "fail")
 		w.each(t, func(t *testing.T, c *client) { w.wantOnce(t, c.do("write", nothing).want(t, succeeded)) })

@@ -17,7 +17,7 @@ import (
 
 var _ = rows(
 	// The other clients know only the addresses that they are given.
-	row{rule: 3, name: "all nodes are replaced", servers: goGroup | stockGroup | goActive | goPrimary | stockPrimary | pythonGroup | pythonReplicated, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "all nodes are replaced", servers: goGroup | stockGroup | goActive | goPrimary | stockPrimary | pythonGroup | pythonReplicated, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		ns := w.nodes.client(t)
 		lock, err := ns.Lock(bounded(t), "lock", naming.LockOptions{})
 		must(t, err)
@@ -35,7 +35,7 @@ var _ = rows(
 			t.Errorf("the membership is lost: %v", err)
 		}
 	}},
-	row{rule: 3, name: "a server stops while the nodes hang", servers: goGroup | pythonGroup, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "a server stops while the nodes hang", servers: goGroup | pythonGroup, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		hang, open := w.gate(t)
 		var replies []func() reply
 		for _, c := range w.clients {
@@ -50,7 +50,7 @@ var _ = rows(
 			w.wantOnce(t, wait().want(t, succeeded))
 		}
 	}},
-	row{rule: 3, name: "a node stops with one-way calls unread", servers: pythonReplicated | stockActive, clients: stockClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "a node stops with one-way calls unread", servers: pythonReplicated | stockActive, clients: stockClient, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		var sent []reply
 		for range 20 {
 			sent = append(sent, w.clients[0].do("notify", sleep(100*time.Millisecond)).want(t, succeeded))
@@ -60,7 +60,7 @@ var _ = rows(
 			w.awaitStart(t, r.ID)
 		}
 	}},
-	row{rule: 7, name: "the nodes hang", servers: replicated, clients: allClients &^ gatewayClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 7, name: "the nodes hang", servers: replicated, clients: allClients &^ gatewayClient, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		w.each(t, func(t *testing.T, c *client) { c.do("write", nothing).want(t, succeeded) })
 		w.nodes.signalAll(t, spawn.Pause)
 		w.each(t, func(t *testing.T, c *client) {
@@ -70,7 +70,7 @@ var _ = rows(
 		w.nodes.signalAll(t, spawn.Resume)
 		w.each(t, func(t *testing.T, c *client) { w.wantKept(t, c.do("write", nothing).want(t, succeeded)) })
 	}},
-	row{rule: 3, name: "a job outlasts the leader", servers: goGroup, clients: goClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "a job outlasts the leader", servers: goGroup, clients: goClient, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		var workers [2]*events.DurableSubscription
 		w.nodes.admin(t, "events", "create", "jobs")
 		for i := range workers {
@@ -116,7 +116,7 @@ func (n *nodes) signalAll(t *testing.T, s syscall.Signal) {
 }
 
 // replaceAll replaces the nodes one by one with others at new addresses, as docs/operating.md says.
-func (n *nodes) replaceAll(t *testing.T, w *world, ns *naming.Client) {
+func (n *nodes) replaceAll(t *testing.T, w *testbed, ns *naming.Client) {
 	old, err := ns.Nodes(bounded(t))
 	must(t, err)
 	for _, leaving := range old {

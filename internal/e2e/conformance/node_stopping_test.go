@@ -20,12 +20,12 @@ func nodeStoppingRows() (all []row) {
 		name   string
 		leader int
 	}{{"leader", 0}, {"follower", 1}} {
-		add := func(what string, servers serverKind, work func(t *testing.T, w *world) (wait func() []reply)) {
+		add := func(what string, servers serverKind, work func(t *testing.T, w *testbed) (wait func() []reply)) {
 			all = append(all, row{
 				rule: 3, name: "stop by SIGTERM of a " + role.name + " with " + what,
 				servers: servers, clients: stockClient, members: 1, ownNodes: true,
 				fullOnly: servers &^ (pythonReplicated | pythonGroup),
-				run: func(t *testing.T, w *world) {
+				run: func(t *testing.T, w *testbed) {
 					w.nodes.makeLeader(t, role.leader)
 					wait := work(t, w)
 					must(t, w.nodes.End(0, syscall.SIGTERM))
@@ -39,7 +39,7 @@ func nodeStoppingRows() (all []row) {
 	return all
 }
 
-func beginLongBacklog(t *testing.T, w *world) (wait func() []reply) {
+func beginLongBacklog(t *testing.T, w *testbed) (wait func() []reply) {
 	var sent []reply
 	for range longWork / time.Second {
 		sent = append(sent, w.clients[0].do("notify", sleep(time.Second)))
@@ -47,7 +47,7 @@ func beginLongBacklog(t *testing.T, w *world) (wait func() []reply) {
 	return func() []reply { return sent }
 }
 
-func beginLongCall(t *testing.T, w *world) (wait func() []reply) {
+func beginLongCall(t *testing.T, w *testbed) (wait func() []reply) {
 	id, write := w.clients[0].begin(generous, "write", sleep(longWork))
 	w.awaitStart(t, id)
 	return func() []reply { return []reply{write()} }

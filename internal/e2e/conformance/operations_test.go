@@ -13,7 +13,7 @@ import (
 )
 
 var _ = rows(
-	row{rule: 10, name: "all members have expired", servers: goGroup | pythonGroup, clients: goClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 10, name: "all members have expired", servers: goGroup | pythonGroup, clients: goClient, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		w.stop(t, 0, syscall.SIGKILL)
 		eventually(t, "the status names the expired member", func() bool {
 			text, well := w.nodes.status()
@@ -22,7 +22,7 @@ var _ = rows(
 		w.nodes.admin(t, "ns", "remove", w.name)
 		eventually(t, "all is well", func() bool { _, well := w.nodes.status(); return well })
 	}},
-	row{rule: 10, name: "one member fails", servers: goGroup | pythonGroup, clients: blockingClient, members: 2, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 10, name: "one member fails", servers: goGroup | pythonGroup, clients: blockingClient, members: 2, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		eventually(t, "the status names the member", func() bool {
 			for range 30 {
 				w.clients[0].do("write", raiseOn(0)).want(t, succeeded, raised)
@@ -36,7 +36,7 @@ var _ = rows(
 			})
 		}
 	}},
-	row{rule: 10, name: "one member is slow", servers: goGroup | pythonGroup, clients: blockingClient, members: 2, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 10, name: "one member is slow", servers: goGroup | pythonGroup, clients: blockingClient, members: 2, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		direct := directProxy(t, w, core.ProxyOptions{})
 		eventually(t, "the status names the member", func() bool {
 			var calls sync.WaitGroup
@@ -48,7 +48,7 @@ var _ = rows(
 			return w.statusSays(0, "slow")
 		})
 	}},
-	row{rule: 10, name: "the only member hangs", servers: goGroup | pythonGroup | goPrimary, clients: goClient, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 10, name: "the only member hangs", servers: goGroup | pythonGroup | goPrimary, clients: goClient, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		hang, open := w.gate(t)
 		defer open()
 		eventually(t, "the status names the member", func() bool {
@@ -58,7 +58,7 @@ var _ = rows(
 			return !well && strings.Contains(text, w.name+" answers nobody") && strings.Contains(text, w.uri(0))
 		})
 	}},
-	row{rule: 3, name: "a member is drained", servers: groups | goPrimary, clients: allClients &^ stockClient, members: 2, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "a member is drained", servers: groups | goPrimary, clients: allClients &^ stockClient, members: 2, run: func(t *testing.T, w *testbed) {
 		for drained := range 2 {
 			w.nodes.admin(t, "ns", "drain", w.name, w.uri(drained), "--reason", "incident 7")
 			if history := w.nodes.admin(t, "ns", "history", w.name); !strings.Contains(history, "incident 7") {
@@ -80,7 +80,7 @@ var _ = rows(
 )
 
 // statusSays reports whether the status has a problem of member i.
-func (w *world) statusSays(i int, problem string) bool {
+func (w *testbed) statusSays(i int, problem string) bool {
 	text, well := w.nodes.status()
 	return !well && strings.Contains(text, w.uri(i)+" of "+w.name+" is "+problem)
 }

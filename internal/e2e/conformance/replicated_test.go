@@ -14,11 +14,11 @@ var (
 )
 
 var _ = rows(
-	row{rule: 1, name: "write holds the GIL beyond the lease", servers: pythonReplicated, clients: blockingClient, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 1, name: "write holds the GIL beyond the lease", servers: pythonReplicated, clients: blockingClient, members: 1, run: func(t *testing.T, w *testbed) {
 		c := w.clients[0]
 		w.wantOnce(t, c.do("write", holdGIL(12*time.Second)).want(t, succeeded), c.do("write", nothing).want(t, succeeded))
 	}},
-	row{rule: 1, name: "silent primary is replaced", servers: pythonReplicated | stockPrimary, clients: blockingClient, members: 2, run: func(t *testing.T, w *world) {
+	row{rule: 1, name: "silent primary is replaced", servers: pythonReplicated | stockPrimary, clients: blockingClient, members: 2, run: func(t *testing.T, w *testbed) {
 		c := w.clients[0]
 		c.do("write", nothing).want(t, succeeded)
 		id, wait := c.begin(3*time.Second, "write", holdGIL(5*time.Minute))
@@ -26,12 +26,12 @@ var _ = rows(
 		w.wantOnce(t, wait().want(t, unknown), c.do("write", nothing).want(t, succeeded))
 	}},
 	row{rule: 2, name: "burst at a serial object", servers: replicated | goSerial, clients: libraries | gatewayClient, members: 1, run: burstIsShed},
-	row{rule: 3, name: "SIGTERM in a long write", servers: replicated, clients: blockingClient, members: 2, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "SIGTERM in a long write", servers: replicated, clients: blockingClient, members: 2, run: func(t *testing.T, w *testbed) {
 		id, wait := w.clients[0].begin(generous, "write", sleep(6*time.Second))
 		w.stop(t, w.awaitStart(t, id), syscall.SIGTERM)
 		w.wantOnce(t, wait().want(t, succeeded))
 	}},
-	row{rule: 3, name: "the leader changes as planned", servers: replicated, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
+	row{rule: 3, name: "the leader changes as planned", servers: replicated, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
 		writes := w.underWrites(sleep(200*time.Millisecond), func() {
 			for range 3 {
 				w.clients[0].do("write", nothing).want(t, succeeded)
@@ -43,8 +43,8 @@ var _ = rows(
 		}
 		w.wantOnce(t, writes...)
 	}},
-	row{rule: 3, name: "the leader changes during nested calls", servers: primaryMode, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *world) {
-		inner := newWorld(t, w.nodes, pythonReplicated, 1, 0)
+	row{rule: 3, name: "the leader changes during nested calls", servers: primaryMode, clients: libraries, members: 1, ownNodes: true, run: func(t *testing.T, w *testbed) {
+		inner := newTestbed(t, w.nodes, pythonReplicated, 1, 0)
 		writes := w.underWrites(callTwice(inner), func() {
 			for range 3 {
 				w.clients[0].do("write", nothing).want(t, succeeded)
@@ -58,7 +58,7 @@ var _ = rows(
 	}},
 	row{rule: 4, name: "running clients of a replicated object", servers: replicated, members: 2, run: clientsFollowUpgrade},
 	row{rule: 5, name: "unsavable value", servers: primaryMode, clients: libraries | stockClient, members: 1, run: unsavableFailsAlone},
-	row{rule: 5, name: "method exits", servers: pythonGroup | replicated&^stockServers, clients: libraries, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 5, name: "method exits", servers: pythonGroup | replicated&^stockServers, clients: libraries, members: 1, run: func(t *testing.T, w *testbed) {
 		w.each(t, func(t *testing.T, c *client) {
 			w.wantOnce(t, c.do("write", exit).want(t, raised), c.do("write", nothing).want(t, succeeded))
 		})
@@ -67,7 +67,7 @@ var _ = rows(
 
 // burstIsShed offers three times what fits into the deadline.  It compares the calls that were answered
 // with those that ran, which does not depend on the speed of the machine.
-func burstIsShed(t *testing.T, w *world) {
+func burstIsShed(t *testing.T, w *testbed) {
 	w.each(t, func(t *testing.T, c *client) { c.do("read", nothing).want(t, succeeded) })
 	var waits []func() reply
 	for i := range 48 {
@@ -90,7 +90,7 @@ func burstIsShed(t *testing.T, w *world) {
 	}
 }
 
-func clientsFollowUpgrade(t *testing.T, w *world) {
+func clientsFollowUpgrade(t *testing.T, w *testbed) {
 	w.each(t, func(t *testing.T, c *client) { c.do("changed", nothing).want(t, succeeded) })
 	w.roll(t, 2)
 	var writes []reply
@@ -107,7 +107,7 @@ func clientsFollowUpgrade(t *testing.T, w *world) {
 }
 
 // unsavableFailsAlone queues good writes and a bad one behind a call of another method.
-func unsavableFailsAlone(t *testing.T, w *world) {
+func unsavableFailsAlone(t *testing.T, w *testbed) {
 	w.each(t, func(t *testing.T, c *client) { c.do("write", nothing).want(t, succeeded) })
 	id, first := w.clients[0].begin(generous, "removed", sleep(time.Second))
 	w.awaitStart(t, id)

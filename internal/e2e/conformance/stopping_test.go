@@ -20,7 +20,7 @@ type way struct {
 	servers  serverKind // those that can be stopped in this way
 	switches []string
 	// stop returns when the member has lost its role.
-	stop func(w *world, t *testing.T, member int)
+	stop func(w *testbed, t *testing.T, member int)
 }
 
 const (
@@ -30,15 +30,15 @@ const (
 )
 
 var ways = []way{
-	{name: "SIGTERM", servers: drainingServers, switches: []string{"pc.serve"}, stop: (*world).terminate},
-	{name: "drain", servers: groups | goActive | goPrimary, stop: func(w *world, t *testing.T, i int) {
+	{name: "SIGTERM", servers: drainingServers, switches: []string{"pc.serve"}, stop: (*testbed).terminate},
+	{name: "drain", servers: groups | goActive | goPrimary, stop: func(w *testbed, t *testing.T, i int) {
 		w.nodes.admin(t, "ns", "drain", w.name, w.uri(i))
 	}},
-	{name: "failed health check", servers: withHealth | goSerial, stop: func(w *world, t *testing.T, i int) {
+	{name: "failed health check", servers: withHealth | goSerial, stop: func(w *testbed, t *testing.T, i int) {
 		w.setHealth(t, i, "fail")
 	}},
-	{name: "close", servers: packageServers, stop: (*world).endServer},
-	{name: "cancellation", servers: goServers | packageServers, switches: []string{"asyncio"}, stop: (*world).endServer},
+	{name: "close", servers: packageServers, stop: (*testbed).endServer},
+	{name: "cancellation", servers: goServers | packageServers, switches: []string{"asyncio"}, stop: (*testbed).endServer},
 }
 
 var _ = rows(stoppingRows()...)
@@ -71,7 +71,7 @@ func stoppingRows() (all []row) {
 }
 
 // terminate sends SIGTERM twice, as a launcher that forwards the signal and systemd do together.
-func (w *world) terminate(t *testing.T, i int) {
+func (w *testbed) terminate(t *testing.T, i int) {
 	m := w.members[i]
 	first := m.server
 	if m.sidecar != nil {
@@ -88,7 +88,7 @@ func (w *world) terminate(t *testing.T, i int) {
 }
 
 // endServer makes the program of member i close or cancel its server, and live on.
-func (w *world) endServer(t *testing.T, i int) {
+func (w *testbed) endServer(t *testing.T, i int) {
 	must(t, w.members[i].server.Signal(syscall.SIGHUP))
 	_, err := w.members[i].server.Line(bounded(t), "stopped")
 	must(t, err)
@@ -102,7 +102,7 @@ type backlog struct {
 	oneways func() []reply
 }
 
-func (w *world) buildBacklog(t *testing.T) backlog {
+func (w *testbed) buildBacklog(t *testing.T) backlog {
 	w.each(t, func(t *testing.T, c *client) { c.do("write", nothing).want(t, succeeded) })
 	hang, open := w.gate(t)
 	id, write := w.clients[0].begin(generous, "write", hang)
@@ -125,7 +125,7 @@ func (w *world) buildBacklog(t *testing.T) backlog {
 const holdTime = 2500 * time.Millisecond
 
 // oneMemberStops stops a member that has a backlog, while all clients go on with calls of both kinds.
-func (how way) oneMemberStops(t *testing.T, w *world) {
+func (how way) oneMemberStops(t *testing.T, w *testbed) {
 	b := w.buildBacklog(t)
 	defer time.AfterFunc(holdTime, b.release).Stop()
 	var done atomic.Bool
@@ -143,7 +143,7 @@ func (how way) oneMemberStops(t *testing.T, w *world) {
 }
 
 // allMembersStop stops all members while they have a backlog, and starts the next version.
-func allMembersStop(t *testing.T, w *world) {
+func allMembersStop(t *testing.T, w *testbed) {
 	b := w.buildBacklog(t)
 	defer time.AfterFunc(holdTime, b.release).Stop()
 	var stops sync.WaitGroup
@@ -155,7 +155,7 @@ func allMembersStop(t *testing.T, w *world) {
 }
 
 // stopsOverlap stops the last member after a write, while the first one still saves.
-func stopsOverlap(t *testing.T, w *world) {
+func stopsOverlap(t *testing.T, w *testbed) {
 	c := w.clients[0]
 	early := c.do("write", nothing)
 	must(t, os.WriteFile(filepath.Join(w.dir, "slow-snapshot-0"), nil, 0o600))
@@ -171,7 +171,7 @@ func stopsOverlap(t *testing.T, w *world) {
 
 // wantNoReplay starts the next version after all members have stopped, calls check, and verifies that
 // no earlier call has run again.
-func (w *world) wantNoReplay(t *testing.T, check func()) {
+func (w *testbed) wantNoReplay(t *testing.T, check func()) {
 	before := w.journal(t, "start")
 	w.start(t, 0, 2)
 	check()
@@ -187,7 +187,7 @@ func (w *world) wantNoReplay(t *testing.T, check func()) {
 }
 
 // sendOneways has each client make one-way calls while more says so.  wait returns their replies.
-func (w *world) sendOneways(more func(sent int) bool) (wait func() []reply) {
+func (w *testbed) sendOneways(more func(sent int) bool) (wait func() []reply) {
 	var senders sync.WaitGroup
 	sent := make([][]reply, len(w.clients))
 	for i, c := range w.clients {
@@ -204,7 +204,7 @@ func (w *world) sendOneways(more func(sent int) bool) (wait func() []reply) {
 }
 
 // wantAllOnce checks that all calls have succeeded, and have run once.  It waits for the one-way ones.
-func (w *world) wantAllOnce(t *testing.T, calls []reply) {
+func (w *testbed) wantAllOnce(t *testing.T, calls []reply) {
 	t.Helper()
 	for _, r := range calls {
 		r.want(t, succeeded)

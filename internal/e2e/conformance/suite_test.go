@@ -30,15 +30,15 @@ type row struct {
 	fullOnly serverKind
 	// members is the number of servers; zero means three.
 	members int
-	// perClient gives each kind of client a world of its own.
+	// perClient gives each kind of client a testbed of its own.
 	perClient bool
-	// ownNodes gives each world its own cluster, which the row may disturb.
+	// ownNodes gives each testbed its own cluster, which the row may disturb.
 	ownNodes bool
 	// mTLS makes the nodes and the servers require certificates.
 	mTLS bool
-	// switches are files that the servers find in the world's directory when they start.
+	// switches are files that the servers find in the testbed's directory when they start.
 	switches []string
-	run      func(t *testing.T, w *world)
+	run      func(t *testing.T, w *testbed)
 }
 
 var table []row
@@ -77,7 +77,7 @@ func TestConformance(t *testing.T) {
 						if r.ownNodes {
 							nodes = startNodes(t, r.mTLS || *allMTLS)
 						}
-						r.run(t, newWorld(t, nodes, server, cmp.Or(r.members, 3), client, r.switches...))
+						r.run(t, newTestbed(t, nodes, server, cmp.Or(r.members, 3), client, r.switches...))
 					})
 				})
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 var _ = rows(
-	row{rule: 9, name: "typed arguments", servers: pythonGroup | pythonReplicated, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 9, name: "typed arguments", servers: pythonGroup | pythonReplicated, members: 1, run: func(t *testing.T, w *testbed) {
 		makeTyped(t, w)
 		w.each(t, func(t *testing.T, c *client) {
 			describe := func(price string) reply {
@@ -36,7 +36,7 @@ var _ = rows(
 			}
 		})
 	}},
-	row{rule: 9, name: "typed structs", servers: pythonGroup, clients: goClient, members: 1, run: func(t *testing.T, w *world) {
+	row{rule: 9, name: "typed structs", servers: pythonGroup, clients: goClient, members: 1, run: func(t *testing.T, w *testbed) {
 		makeTyped(t, w)
 		type order struct {
 			Price string
@@ -56,7 +56,7 @@ var _ = rows(
 )
 
 // makeTyped restarts the only member with @pc.typed on its class.
-func makeTyped(t *testing.T, w *world) {
+func makeTyped(t *testing.T, w *testbed) {
 	must(t, os.WriteFile(filepath.Join(w.dir, "typed"), nil, 0o600)) // service.py looks for it when it starts
 	w.stop(t, 0, syscall.SIGTERM)
 	w.start(t, 0, 1)

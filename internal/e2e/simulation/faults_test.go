@@ -20,7 +20,7 @@ type fault struct {
 
 // target is what a fault hits.
 type target struct {
-	*world
+	*testbed
 	m *machine
 	dice
 }

@@ -70,7 +70,7 @@ func TestGrayFailures(t *testing.T) {
 				continue
 			}
 			inBubble(t, name, func(t *testing.T, dir string) {
-				startWorld(t, newDice(seed), dir, 3).checkGrayFailure(f, role == "leader")
+				startTestbed(t, newDice(seed), dir, 3).checkGrayFailure(f, role == "leader")
 			})
 		}
 	}
@@ -79,7 +79,7 @@ func TestGrayFailures(t *testing.T) {
 // noticeTime is how long a node takes to notice that it cannot serve: the timeout of a request, from the next write on.
 const noticeTime = 4 * time.Second
 
-func (w *world) checkGrayFailure(f fault, hitsLeader bool) {
+func (w *testbed) checkGrayFailure(f fault, hitsLeader bool) {
 	sick := w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.leads() == hitsLeader })]
 	// Some clients stay with their first node.
 	nodes := slices.Clone(w.config.Nodes)
@@ -105,7 +105,7 @@ func (w *world) checkGrayFailure(f fault, hitsLeader bool) {
 	var heal func()
 	waits.Check(w.t, func() {
 		w.log.Info("fault", "name", f.name, "target", sick.name)
-		heal = f.inject(target{world: w, m: sick})
+		heal = f.inject(target{testbed: w, m: sick})
 		injected.Add(1)
 		time.Sleep(noticeTime)
 		w.eventually("nobody takes over", func(context.Context) error {
@@ -120,7 +120,7 @@ func (w *world) checkGrayFailure(f fault, hitsLeader bool) {
 }
 
 // operations returns those of the nodes, and a read and a write of each kind of replicated object.
-func (w *world) operations(id string) map[string]workload.Operation {
+func (w *testbed) operations(id string) map[string]workload.Operation {
 	all := w.config.NodeOperations(w.t, id)
 	for _, object := range []string{"primary", "active", "replicas", "replicas-primary"} {
 		reader, writer := w.groupProxy(object), w.groupProxy(object)
@@ -130,7 +130,7 @@ func (w *world) operations(id string) map[string]workload.Operation {
 	return all
 }
 
-func (w *world) groupProxy(name string) *failover.Proxy {
+func (w *testbed) groupProxy(name string) *failover.Proxy {
 	p := failover.New(name, w.namesAt(clientHost), failover.Options{Proxy: w.config.Proxy})
 	w.t.Cleanup(func() { p.Close() })
 	return p

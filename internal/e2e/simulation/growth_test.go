@@ -65,7 +65,7 @@ func TestGrowth(t *testing.T) {
 // Handshakes are the most expensive thing that a fleet can ask of nodes that are slow already.
 func TestSlowNodesGetFewNewConnections(t *testing.T) {
 	inBubble(t, "slow", func(t *testing.T, dir string) {
-		f := &fleet{world: startWorld(t, newDice(1), dir, 3), size: 10}
+		f := &fleet{testbed: startTestbed(t, newDice(1), dir, 3), size: 10}
 		var replies []simnet.Path
 		for i := range f.size {
 			host := fmt.Sprint("server-", i)
@@ -94,7 +94,7 @@ func TestSlowNodesGetFewNewConnections(t *testing.T) {
 func costsOfFleet(t *testing.T, size int) costs {
 	counted := costs{}
 	passed := inBubble(t, fmt.Sprint("fleet=", size), func(t *testing.T, dir string) {
-		f := &fleet{world: startWorld(t, newDice(1), dir, 3), size: size, costs: counted}
+		f := &fleet{testbed: startTestbed(t, newDice(1), dir, 3), size: size, costs: counted}
 		for i := range size {
 			f.startServer(fmt.Sprint("server-", i))
 		}
@@ -114,7 +114,7 @@ func costsOfFleet(t *testing.T, size int) costs {
 
 // fleet is a group of servers and its clients.  Each program has a host that is named after its role.
 type fleet struct {
-	*world
+	*testbed
 	size  int
 	costs costs
 }

@@ -54,7 +54,7 @@ func (l *workLog) note(name string, change int) {
 
 // pair is an active/standby group under load.
 type pair struct {
-	*world
+	*testbed
 	work      workLog
 	old, next *groupServer
 	isUnready atomic.Bool // the old member fails its health check
@@ -63,7 +63,7 @@ type pair struct {
 }
 
 func startPair(t *testing.T, dir string) *pair {
-	p := &pair{world: startWorld(t, newDice(1), dir, 1)}
+	p := &pair{testbed: startTestbed(t, newDice(1), dir, 1)}
 	p.work.running, p.work.began = map[string]int{}, map[string]time.Time{}
 	opts := naming.ServeOptions{Group: &naming.JoinOptions{Primary: true}, ShutdownTimeout: handoverTimeout}
 	checked := opts

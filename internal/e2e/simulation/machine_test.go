@@ -30,7 +30,7 @@ const (
 
 // machine runs one node, and restarts it as a service manager would.
 type machine struct {
-	w        *world
+	w        *testbed
 	name, ip string
 	id       string // of the node, as of the latest call of ready
 	dir      string // has a data directory for each process
@@ -39,7 +39,7 @@ type machine struct {
 	removed  atomic.Bool             // the node may exit because it was removed
 	process  atomic.Pointer[process] // nil while the node is down
 
-	// world.control guards what follows.
+	// testbed.control guards what follows.
 	store     cluster.LogStore
 	snapshots host.Simulated // only its settings of snapshots
 	movedTo   string         // where the node runs if that is not ip, which it still advertises
@@ -68,7 +68,7 @@ func (p *process) Write(b []byte) (int, error) {
 
 var logStores = []cluster.LogStore{cluster.LogStoreBoltDB, cluster.LogStoreWAL}
 
-func newMachine(w *world, number int, d dice) *machine {
+func newMachine(w *testbed, number int, d dice) *machine {
 	return &machine{
 		w: w, name: fmt.Sprint("node", number), ip: fmt.Sprint("127.0.1.", number), dir: w.t.TempDir(),
 		disk:  simdisk.New(w.t, d.Uint64(), d.between(200*time.Microsecond, 10*time.Millisecond)),

@@ -107,17 +107,17 @@ func (o *withTables) PcSetState(args ...any) (any, error) {
 
 // member is the server of an object.  It restarts with the initial state.
 type member struct {
-	w      *world
+	w      *testbed
 	uri    python.URI
 	object string // name of its replicated object, if any
 
-	// world.control guards what follows.
+	// testbed.control guards what follows.
 	stop  func() // nil while it is down
 	holds int    // faults that keep it down
 }
 
 // startMembers starts three servers.
-func (w *world) startMembers(object string) []*member {
+func (w *testbed) startMembers(object string) []*member {
 	for range 3 {
 		m := &member{w: w, object: object, uri: python.URI{Protocol: "PYRO", Object: "object", Host: fmt.Sprint("127.0.3.", len(w.members)+1), Port: pyroPort}}
 		w.members = append(w.members, m)
@@ -167,7 +167,7 @@ func (m *member) kill() (restart func()) {
 	}
 }
 
-func (w *world) startGroups() {
+func (w *testbed) startGroups() {
 	for _, m := range w.startMembers("") {
 		_, err := w.admin.Join(w.t.Context(), "service", m.uri, naming.JoinOptions{})
 		w.must("join", err)
@@ -177,13 +177,13 @@ func (w *world) startGroups() {
 }
 
 // startReplicated starts a replicated object and its callers.  A plain one is named after its first mode.
-func (w *world) startReplicated(name string, mode conductor.Mode) {
+func (w *testbed) startReplicated(name string, mode conductor.Mode) {
 	w.defineReplicated(name, mode)
 	w.clients.StartCalls(name, 3)
 }
 
 // defineReplicated starts a replicated object without callers.
-func (w *world) defineReplicated(name string, mode conductor.Mode) {
+func (w *testbed) defineReplicated(name string, mode conductor.Mode) {
 	w.startMembers(name)
 	d := w.definition(name, nil)
 	d.Mode = mode
@@ -203,7 +203,7 @@ func saveTables(t target) func() {
 }
 
 // definition lists the members of an object, except one that may be nil.
-func (w *world) definition(object string, without *member) conductor.Definition {
+func (w *testbed) definition(object string, without *member) conductor.Definition {
 	d := conductor.Definition{Get: "state", Set: "set_state", Read: []string{"count", "read", "balances"}}
 	if object == tablesObject {
 		d.Get, d.Set = "pc_get_state", "pc_set_state"
@@ -217,7 +217,7 @@ func (w *world) definition(object string, without *member) conductor.Definition 
 }
 
 // replicate creates or changes a replicated object through a node.
-func (w *world) replicate(ctx context.Context, m *machine, name string, d conductor.Definition) error {
+func (w *testbed) replicate(ctx context.Context, m *machine, name string, d conductor.Definition) error {
 	definition, err := json.Marshal(d)
 	if err != nil {
 		return err
@@ -229,7 +229,7 @@ func (w *world) replicate(ctx context.Context, m *machine, name string, d conduc
 
 // callThrough reads all replicated objects through one node, as a stock client does.  Clients that
 // fail over would hide a node that is ready but cannot serve them.
-func (w *world) callThrough(ctx context.Context, m *machine) (err error) {
+func (w *testbed) callThrough(ctx context.Context, m *machine) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	for _, name := range w.replicated {

@@ -29,16 +29,16 @@ const (
 type outage struct {
 	name        string
 	nodesWorkOn bool // so leases expire meanwhile
-	begin       func(w *world, hosts []string) (end func())
+	begin       func(w *testbed, hosts []string) (end func())
 }
 
 var outages = []outage{
-	{"all-nodes-stopped", false, func(w *world, _ []string) func() { return each(w.machines, (*machine).kill) }},
-	{"quorum-lost", false, func(w *world, _ []string) func() {
+	{"all-nodes-stopped", false, func(w *testbed, _ []string) func() { return each(w.machines, (*machine).kill) }},
+	{"quorum-lost", false, func(w *testbed, _ []string) func() {
 		followers := slices.DeleteFunc(slices.Clone(w.machines), (*machine).leads)
 		return each(followers, (*machine).kill)
 	}},
-	{"programs-cut-off", true, func(w *world, hosts []string) func() {
+	{"programs-cut-off", true, func(w *testbed, hosts []string) func() {
 		var paths []simnet.Path
 		for _, m := range w.machines {
 			for _, ip := range hosts {
@@ -56,7 +56,7 @@ func TestOutages(t *testing.T) {
 		for _, length := range []time.Duration{outageTTL / 3, 2 * outageTTL, 10 * outageTTL} {
 			seed++
 			inBubble(t, fmt.Sprint(o.name, "-for-", length), func(t *testing.T, dir string) {
-				startWorld(t, newDice(seed), dir, 3).checkOutage(o, length)
+				startTestbed(t, newDice(seed), dir, 3).checkOutage(o, length)
 			})
 		}
 	}
@@ -65,7 +65,7 @@ func TestOutages(t *testing.T) {
 // groupSizes are the groups of TestOutages.
 var groupSizes = map[string]int{"balanced": 1, "standby": 2, "sidecar": 1, "replicas": 3, "replicas-primary": 3}
 
-func (w *world) checkOutage(o outage, length time.Duration) {
+func (w *testbed) checkOutage(o outage, length time.Duration) {
 	ctx := w.t.Context()
 	w.config.Think = 3 * time.Second // calls cost most of the real time, and a few are enough
 	w.clients = workload.New(w.t, w.config)
@@ -153,7 +153,7 @@ func (w *world) checkOutage(o outage, length time.Duration) {
 
 // startLongJob has one of two workers begin a job.  finish acknowledges it in the background, and check
 // fails unless the job has run once, and is done.
-func (w *world) startLongJob() (finish, check func()) {
+func (w *testbed) startLongJob() (finish, check func()) {
 	const topic, group = "long", "workers"
 	ctx, client := w.t.Context(), w.config.Events(w.t)
 	w.t.Cleanup(func() { client.Close() })
@@ -194,7 +194,7 @@ type counter struct{}
 func (counter) Count() int { return 0 }
 
 // startAllServers starts each kind of server, and clients of the replicated objects.
-func (w *world) startAllServers() (hosts []string, isSidecarReady func() error) {
+func (w *testbed) startAllServers() (hosts []string, isSidecarReady func() error) {
 	hosts = []string{"127.0.5.1", "127.0.5.2", "127.0.5.3"}
 	w.serve(hosts[0], "balanced", counter{}, naming.ServeOptions{TTL: outageTTL, Group: &naming.JoinOptions{}})
 	for _, ip := range hosts[1:] {
@@ -221,7 +221,7 @@ func (w *world) startAllServers() (hosts []string, isSidecarReady func() error) 
 	return hosts, s.Ready
 }
 
-func (w *world) checkGroupSizes(ctx context.Context) error {
+func (w *testbed) checkGroupSizes(ctx context.Context) error {
 	groups, err := w.admin.Groups(ctx, "")
 	if err != nil {
 		return err
@@ -247,7 +247,7 @@ func (h *lockHolder) check(context.Context) error {
 }
 
 // startLockHolders starts a holder for each kind of lock.
-func (w *world) startLockHolders(ns *naming.Client) map[string]*lockHolder {
+func (w *testbed) startLockHolders(ns *naming.Client) map[string]*lockHolder {
 	holders := map[string]*lockHolder{"lock": {}, "election": {}, "kept-lock": {}}
 	for name, value := range map[string]string{"lock": "", "election": "candidate"} {
 		w.background(func(ctx context.Context) {

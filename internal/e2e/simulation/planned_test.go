@@ -11,7 +11,7 @@ import (
 
 // checkPlannedChanges transfers leadership, and stops nodes and members gracefully, one at a time and
 // without faults.  No write of an object in primary mode may start twice.
-func (w *world) checkPlannedChanges(d dice) {
+func (w *testbed) checkPlannedChanges(d dice) {
 	if !slices.Contains(w.replicated, string(conductor.ModePrimary)) {
 		return
 	}

@@ -20,7 +20,7 @@ type groupServer struct {
 }
 
 // serve returns a server that has joined its group, and that stops with the test.
-func (w *world) serve(ip, name string, object any, opts naming.ServeOptions) *groupServer {
+func (w *testbed) serve(ip, name string, object any, opts naming.ServeOptions) *groupServer {
 	s := &groupServer{sockets: w.net.Start(ip)}
 	ready := make(chan python.URI, 1)
 	opts.Address, opts.Nodes = ip+":0", w.config.Nodes
@@ -48,7 +48,7 @@ func (w *world) serve(ip, name string, object any, opts naming.ServeOptions) *gr
 }
 
 // namesAt returns a client of the name server for a program on a host.
-func (w *world) namesAt(ip string) *naming.Client {
+func (w *testbed) namesAt(ip string) *naming.Client {
 	ns, err := naming.NewClient(w.config.Nodes, naming.ClientOptions{Proxy: core.ProxyOptions{Dial: w.net.Start(ip).Dial}})
 	w.must("new client", err)
 	w.t.Cleanup(func() { ns.Close() })
@@ -56,7 +56,7 @@ func (w *world) namesAt(ip string) *naming.Client {
 }
 
 // background runs a program until stop is called, or the test ends.
-func (w *world) background(run func(ctx context.Context)) (stop func()) {
+func (w *testbed) background(run func(ctx context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { run(ctx) })
@@ -69,7 +69,7 @@ func (w *world) background(run func(ctx context.Context)) (stop func()) {
 }
 
 // eventually ends the test unless f succeeds within recoveryTimeout.
-func (w *world) eventually(what string, f func(ctx context.Context) error) {
+func (w *testbed) eventually(what string, f func(ctx context.Context) error) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), recoveryTimeout)
 	defer cancel()

@@ -28,7 +28,7 @@ func (s slowShared) Add(id string, n int) int {
 
 // goReplica is a program with replica.Serve.
 type goReplica struct {
-	w        *world
+	w        *testbed
 	name, ip string
 	opts     replica.Options
 
@@ -38,13 +38,13 @@ type goReplica struct {
 }
 
 // startGoReplicas starts three replicas of an object, and its callers.
-func (w *world) startGoReplicas(name string, opts replica.Options) {
+func (w *testbed) startGoReplicas(name string, opts replica.Options) {
 	w.serveGoReplicas(name, opts)
 	w.clients.StartCalls(name, 3)
 }
 
 // serveGoReplicas starts the replicas alone.
-func (w *world) serveGoReplicas(name string, opts replica.Options) {
+func (w *testbed) serveGoReplicas(name string, opts replica.Options) {
 	for range 3 {
 		r := &goReplica{w: w, name: name, ip: fmt.Sprint("127.0.4.", len(w.replicas)+1), opts: opts}
 		w.replicas = append(w.replicas, r)

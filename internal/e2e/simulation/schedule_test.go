@@ -46,29 +46,29 @@ func some[T any](d dice, low, high int, from []T) (chosen []T) {
 	return chosen
 }
 
-var workloads = []func(*world){
-	func(w *world) { w.clients.StartNames() },
-	func(w *world) { w.clients.StartLedger() },
-	func(w *world) { w.clients.StartLeases() },
-	func(w *world) { w.clients.StartLocks() },
-	func(w *world) { w.clients.StartTopic() },
-	func(w *world) { w.clients.StartNewTopics() },
-	func(w *world) {
+var workloads = []func(*testbed){
+	func(w *testbed) { w.clients.StartNames() },
+	func(w *testbed) { w.clients.StartLedger() },
+	func(w *testbed) { w.clients.StartLeases() },
+	func(w *testbed) { w.clients.StartLocks() },
+	func(w *testbed) { w.clients.StartTopic() },
+	func(w *testbed) { w.clients.StartNewTopics() },
+	func(w *testbed) {
 		w.clients.StartConsumers()
 		w.clients.StartJobs()
 		w.clients.StartDelayedJobs()
 	},
-	(*world).startGroups,
-	func(w *world) { w.startReplicated("active", conductor.ModeActive) },
-	func(w *world) { w.startReplicated("primary", conductor.ModePrimary) },
-	func(w *world) { w.startReplicated(tablesObject, conductor.ModePrimary) },
-	func(w *world) { w.startGoReplicas("go-active", replica.Options{SnapshotCalls: 50}) },
-	func(w *world) { w.startGoReplicas("go-primary", replica.Options{Primary: true}) },
+	(*testbed).startGroups,
+	func(w *testbed) { w.startReplicated("active", conductor.ModeActive) },
+	func(w *testbed) { w.startReplicated("primary", conductor.ModePrimary) },
+	func(w *testbed) { w.startReplicated(tablesObject, conductor.ModePrimary) },
+	func(w *testbed) { w.startGoReplicas("go-active", replica.Options{SnapshotCalls: 50}) },
+	func(w *testbed) { w.startGoReplicas("go-primary", replica.Options{Primary: true}) },
 }
 
 func runSchedule(t *testing.T, seed uint64, dir string) {
 	d := newDice(seed)
-	w := startWorld(t, d.split(), dir, 1, 1, 3, 3, 3, 3, 3, 5)
+	w := startTestbed(t, d.split(), dir, 1, 1, 3, 3, 3, 3, 3, 5)
 	faults, load := slices.Concat(machineFaults, clusterFaults), 2
 	if len(w.machines) == 1 {
 		faults, load = machineFaults, 4
@@ -100,7 +100,7 @@ func runSchedule(t *testing.T, seed uint64, dir string) {
 }
 
 // burst injects faults that overlap, and returns when all have been healed.
-func (w *world) burst(d dice, mix []fault) {
+func (w *testbed) burst(d dice, mix []fault) {
 	var active sync.WaitGroup
 	pace := d.between(500*time.Millisecond, 8*time.Second)
 	for range faultsPerRound {
@@ -116,7 +116,7 @@ func (w *world) burst(d dice, mix []fault) {
 
 // checkQuorumServes checks that clients recover from a burst although one node stays faulty.  Healing
 // everything would hide a cluster that waits for that node.
-func (w *world) checkQuorumServes(d dice, faults []fault) {
+func (w *testbed) checkQuorumServes(d dice, faults []fault) {
 	f := pick(d, slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !f.tolerated })...)
 	if d.oneIn(2) || w.replacing.Load() { // until the new node votes, the cluster tolerates no fault
 		w.awaitReady()
@@ -131,7 +131,7 @@ func (w *world) checkQuorumServes(d dice, faults []fault) {
 }
 
 // inject applies a fault, half of the time to the leader.
-func (w *world) inject(f fault, d dice) (heal func()) {
+func (w *testbed) inject(f fault, d dice) (heal func()) {
 	m := pick(d, w.machines...)
 	if i := slices.IndexFunc(w.machines, (*machine).leads); d.oneIn(2) && i >= 0 {
 		m = w.machines[i]

@@ -27,8 +27,8 @@ const (
 	year     = 365 * 24 * time.Hour
 )
 
-// world is a cluster on a simulated network.  None of its addresses gets a socket.
-type world struct {
+// testbed is a cluster on a simulated network.  None of its addresses gets a socket.
+type testbed struct {
 	t      *testing.T
 	dice   *rand.Rand
 	net    *simnet.Network
@@ -39,9 +39,9 @@ type world struct {
 	ca     *authority.Authority
 }
 
-// startWorld returns a cluster that is ready, and that stops with the test.
-func startWorld(t *testing.T, dice *rand.Rand) *world {
-	w := &world{t: t, dice: dice, net: simnet.New(dice.Uint64(), time.Millisecond)}
+// startTestbed returns a cluster that is ready, and that stops with the test.
+func startTestbed(t *testing.T, dice *rand.Rand) *testbed {
+	w := &testbed{t: t, dice: dice, net: simnet.New(dice.Uint64(), time.Millisecond)}
 	w.proxy = core.ProxyOptions{Dial: w.net.Start("127.0.2.1").Dial}
 	var err error
 	w.ca, err = authority.New("the CA", time.Now().Add(2*year))
@@ -63,7 +63,7 @@ func startWorld(t *testing.T, dice *rand.Rand) *world {
 
 func nodeHost(i int) string { return fmt.Sprint("127.0.1.", i+1) }
 
-func (w *world) startNode(i, size int) {
+func (w *testbed) startNode(i, size int) {
 	dir := filepath.Join(w.t.TempDir(), "data")
 	sockets := w.net.Start(nodeHost(i))
 	disk := simdisk.New(w.t, w.dice.Uint64(), time.Millisecond)
@@ -94,7 +94,7 @@ func (w *world) startNode(i, size int) {
 }
 
 // tlsConfig returns the configuration of a server or a client whose certificate has that much time left.
-func (w *world) tlsConfig(name string, left time.Duration) *tls.Config {
+func (w *testbed) tlsConfig(name string, left time.Duration) *tls.Config {
 	certificate, key, err := w.ca.Issue(authority.Request{Name: name, Hosts: []string{name}, Until: time.Now().Add(left)})
 	w.must(err)
 	trusted := x509.NewCertPool()
@@ -106,7 +106,7 @@ func (w *world) tlsConfig(name string, left time.Duration) *tls.Config {
 }
 
 // setACL installs rules that allow everything but one permission, if that is not empty.
-func (w *world) setACL(denied string) {
+func (w *testbed) setACL(denied string) {
 	text := "rules:\n  - who: anyone\n    may: all\n"
 	if denied != "" {
 		text += fmt.Sprintf("    may not: %q\n", denied)
@@ -117,7 +117,7 @@ func (w *world) setACL(denied string) {
 }
 
 // tryStatus does what "pyro-cluster status" does.
-func (w *world) tryStatus() (*diagnosis.Status, error) {
+func (w *testbed) tryStatus() (*diagnosis.Status, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	views, err := w.client.Views(ctx)
@@ -135,14 +135,14 @@ func (w *world) tryStatus() (*diagnosis.Status, error) {
 	return s, nil
 }
 
-func (w *world) must(err error) {
+func (w *testbed) must(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *world) await(what string, done func() bool) {
+func (w *testbed) await(what string, done func() bool) {
 	w.t.Helper()
 	for limit := time.Now().Add(time.Minute); !done(); time.Sleep(200 * time.Millisecond) {
 		if time.Now().After(limit) {

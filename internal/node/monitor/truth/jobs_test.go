@@ -33,7 +33,7 @@ type jobLoad struct {
 
 // workers are a consumer group, with the program that publishes its jobs.
 type workers struct {
-	*world
+	*testbed
 	size    int
 	options events.DurableOptions
 	load    atomic.Pointer[jobLoad]
@@ -234,8 +234,8 @@ func TestStatusTellsTheTruthAboutJobs(t *testing.T) {
 	}
 }
 
-func (f jobFault) run(w *world) {
-	g := &workers{world: w, size: pick(w.dice, 1, 2)}
+func (f jobFault) run(w *testbed) {
+	g := &workers{testbed: w, size: pick(w.dice, 1, 2)}
 	g.load.Store(&jobLoad{rate: pick(w.dice, 1.0, 2), takes: pick(w.dice, 0, 20*time.Millisecond)})
 	if f.prepare != nil {
 		f.prepare(g)

@@ -89,7 +89,7 @@ func (*shop) SetState(string)           {}
 
 // service is an object with its members.
 type service struct {
-	*world
+	*testbed
 	name string
 	kind kind
 	size int
@@ -109,8 +109,8 @@ type service struct {
 	stop     func() // shuts all members down gracefully
 }
 
-func (w *world) newService(name string, k kind) *service {
-	s := &service{world: w, name: name, kind: k, size: pick(w.dice, 1, 2, 3)}
+func (w *testbed) newService(name string, k kind) *service {
+	s := &service{testbed: w, name: name, kind: k, size: pick(w.dice, 1, 2, 3)}
 	s.restartDelay = time.Second
 	s.repaired, s.repair = context.WithCancel(context.Background())
 	s.heedsContext = k == group && pick(w.dice, true, false)

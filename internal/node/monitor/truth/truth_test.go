@@ -265,18 +265,18 @@ func TestStatusTellsTheTruth(t *testing.T) {
 	}
 }
 
-// simulate runs a subtest in a world of its own.
-func simulate(t *testing.T, seed int, name string, run func(*world)) {
+// simulate runs a subtest in a testbed of its own.
+func simulate(t *testing.T, seed int, name string, run func(*testbed)) {
 	t.Run(fmt.Sprint(seed, " ", name), func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
 			t.Cleanup(func() { time.Sleep(10 * time.Minute) }) // synctest wants all timeouts to have passed
-			run(startWorld(t, rand.New(rand.NewPCG(uint64(seed), 0))))
+			run(startTestbed(t, rand.New(rand.NewPCG(uint64(seed), 0))))
 		})
 	})
 }
 
-func (s scenario) run(w *world) {
+func (s scenario) run(w *testbed) {
 	c := &callers{
 		service: w.newService("shop", s.kind),
 		timeout: pick(w.dice, 1500*time.Millisecond, 5*time.Second),
@@ -317,7 +317,7 @@ func (s scenario) run(w *world) {
 }
 
 // compare checks the statuses during a fault against what the callers have experienced.
-func (s scenario) compare(w *world, statuses []*diagnosis.Status, before, during experience) {
+func (s scenario) compare(w *testbed, statuses []*diagnosis.Status, before, during experience) {
 	t, last := w.t, statuses[len(statuses)-1]
 	t.Logf("during the fault, %v; the status: %+v", during, *last)
 
@@ -373,7 +373,7 @@ func hasNote(s *diagnosis.Status, words ...string) bool {
 }
 
 // wantNote checks that a note appears in time and stays, and that the exit code would be 0.
-func (w *world) wantNote(statuses []*diagnosis.Status, words []string) {
+func (w *testbed) wantNote(statuses []*diagnosis.Status, words []string) {
 	w.t.Helper()
 	for i, s := range statuses {
 		elapsed := time.Duration(i+1) * pollEvery
@@ -385,7 +385,7 @@ func (w *world) wantNote(statuses []*diagnosis.Status, words []string) {
 }
 
 // watch returns the statuses of a period.
-func (w *world) watch(period time.Duration) (all []*diagnosis.Status) {
+func (w *testbed) watch(period time.Duration) (all []*diagnosis.Status) {
 	for range period / pollEvery {
 		time.Sleep(pollEvery)
 		s, err := w.tryStatus()
@@ -395,14 +395,14 @@ func (w *world) watch(period time.Duration) (all []*diagnosis.Status) {
 	return all
 }
 
-func (w *world) wantWell(when string, s *diagnosis.Status) {
+func (w *testbed) wantWell(when string, s *diagnosis.Status) {
 	w.t.Helper()
 	if !isWell(s) {
 		w.t.Fatalf("%s: %+v", when, *s)
 	}
 }
 
-func (w *world) awaitWell() {
+func (w *testbed) awaitWell() {
 	var s *diagnosis.Status
 	for range clearWithin / pollEvery {
 		s = w.watch(pollEvery)[0]

@@ -25,9 +25,9 @@ import (
 // spawnedGroup is the object group of a spawned target.
 const spawnedGroup = "loadtest"
 
-// world is the testbed that a run spawns: nodes, and test servers or the user's programs, as child
+// testbed is what a run spawns: nodes, and test servers or the user's programs, as child
 // processes.  Their data is in a temporary directory.
-type world struct {
+type testbed struct {
 	cfg   *Config
 	dir   *spawn.Dir
 	nodes *spawn.Cluster
@@ -68,10 +68,10 @@ func (s *server) address() string {
 // nodeLinks are the proxies in front of a node's two ports.
 type nodeLinks struct{ clients, nodes *link.Proxy }
 
-// startWorld starts everything.  The caller calls close, also after an error.  abort is called when
+// startTestbed starts everything.  The caller calls close, also after an error.  abort is called when
 // a program exits by itself.
-func startWorld(ctx context.Context, cfg *Config, abort func(error)) (*world, error) {
-	w := &world{cfg: cfg, abort: abort, readyTimeout: readyTimeout, down: map[string]bool{}, paused: map[string]bool{}}
+func startTestbed(ctx context.Context, cfg *Config, abort func(error)) (*testbed, error) {
+	w := &testbed{cfg: cfg, abort: abort, readyTimeout: readyTimeout, down: map[string]bool{}, paused: map[string]bool{}}
 	var err error
 	if w.dir, err = spawn.TempDir("pyro-cluster-loadtest-"); err != nil {
 		return w, err
@@ -111,7 +111,7 @@ func startWorld(ctx context.Context, cfg *Config, abort func(error)) (*world, er
 	return w, w.replicate(ctx)
 }
 
-func (w *world) startServers(ctx context.Context) error {
+func (w *testbed) startServers(ctx context.Context) error {
 	errs := make([]error, len(w.servers))
 	var wg sync.WaitGroup
 	for i, s := range w.servers {
@@ -124,9 +124,9 @@ func (w *world) startServers(ctx context.Context) error {
 // startTimeout bounds how long a process may take until it serves.
 const startTimeout = 30 * time.Second
 
-func (w *world) ledgerPath(name string) string { return filepath.Join(w.dir.Path, name+".ledger") }
+func (w *testbed) ledgerPath(name string) string { return filepath.Join(w.dir.Path, name+".ledger") }
 
-func (w *world) ledgerPaths() (paths []string) {
+func (w *testbed) ledgerPaths() (paths []string) {
 	for _, s := range w.servers {
 		if !s.python {
 			paths = append(paths, w.ledgerPath(s.name))
@@ -136,7 +136,7 @@ func (w *world) ledgerPaths() (paths []string) {
 }
 
 // frontNode puts proxies in front of a node.
-func (w *world) frontNode(i int, clients, nodes string) (frontClients, frontNodes string, err error) {
+func (w *testbed) frontNode(i int, clients, nodes string) (frontClients, frontNodes string, err error) {
 	host, _, _ := net.SplitHostPort(clients)
 	var l nodeLinks
 	if l.clients, err = link.Listen(link.Options{Listen: net.JoinHostPort(host, "0"), Backend: clients, Frames: true}); err != nil {
@@ -152,7 +152,7 @@ func (w *world) frontNode(i int, clients, nodes string) (frontClients, frontNode
 }
 
 // dialler identifies the dialing node by the advertised address in a connection's first bytes.
-func (w *world) dialler(first []byte) string {
+func (w *testbed) dialler(first []byte) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, l := range w.nodeLink {
@@ -166,7 +166,7 @@ func (w *world) dialler(first []byte) string {
 func nodeName(i int) string { return prefixNode + strconv.Itoa(i+1) }
 
 // startServer starts an object server and waits until it serves.
-func (w *world) startServer(ctx context.Context, s *server) error {
+func (w *testbed) startServer(ctx context.Context, s *server) error {
 	if s.port == 0 {
 		var err error
 		if s.port, s.claim, err = spawn.ClaimPort(); err != nil {
@@ -201,12 +201,12 @@ func (w *world) startServer(ctx context.Context, s *server) error {
 }
 
 // reference is the address of the group.
-func (w *world) reference() python.Reference {
+func (w *testbed) reference() python.Reference {
 	return python.Reference{Protocol: "PYRONAME", Object: spawnedGroup}
 }
 
 // ledgers returns the ledgers of all object servers.  The servers must have stopped.
-func (w *world) ledgers() []iter.Seq2[ledger.ID, error] {
+func (w *testbed) ledgers() []iter.Seq2[ledger.ID, error] {
 	var all []iter.Seq2[ledger.ID, error]
 	for _, s := range w.servers {
 		all = append(all, ledger.ReadFile(w.ledgerPath(s.name)))
@@ -215,7 +215,7 @@ func (w *world) ledgers() []iter.Seq2[ledger.ID, error] {
 }
 
 // stopServers shuts the object servers down gracefully, so that they finish their running calls.
-func (w *world) stopServers() error {
+func (w *testbed) stopServers() error {
 	var ps []*spawn.Process
 	for _, s := range w.servers {
 		if !w.isDown(s.name) {
@@ -227,10 +227,10 @@ func (w *world) stopServers() error {
 }
 
 // stopNodes shuts the nodes down gracefully.
-func (w *world) stopNodes() error { return w.nodes.Stop(syscall.SIGTERM) }
+func (w *testbed) stopNodes() error { return w.nodes.Stop(syscall.SIGTERM) }
 
 // close kills all remaining processes, and removes the temporary directory.
-func (w *world) close() error {
+func (w *testbed) close() error {
 	var ps []*spawn.Process
 	for _, s := range w.servers {
 		if s.process != nil {
@@ -264,13 +264,13 @@ func (w *world) close() error {
 	return errors.Join(errs...)
 }
 
-func (w *world) isDown(name string) bool {
+func (w *testbed) isDown(name string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.down[name]
 }
 
-func (w *world) mark(set map[string]bool, name string, is bool) {
+func (w *testbed) mark(set map[string]bool, name string, is bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	set[name] = is

@@ -27,8 +27,8 @@ import (
 // addresses because nodes then need neither certificates nor an ACL.
 const clientHost = "127.0.2.1"
 
-// world is everything in one schedule.
-type world struct {
+// testbed is everything in one schedule.
+type testbed struct {
 	t       *testing.T
 	log     *slog.Logger
 	logFile io.Writer
@@ -55,14 +55,14 @@ type world struct {
 	repeated   atomic.Pointer[string] // one of them that has started twice
 }
 
-// startWorld returns a cluster that is ready, and stops with the test.  Its size is one of sizes.
-func startWorld(t *testing.T, d dice, dir string, sizes ...int) *world {
+// startTestbed returns a cluster that is ready, and stops with the test.  Its size is one of sizes.
+func startTestbed(t *testing.T, d dice, dir string, sizes ...int) *testbed {
 	logFile, err := os.Create(filepath.Join(dir, "log.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { logFile.Close() })
-	w := &world{
+	w := &testbed{
 		t: t, logFile: logFile, log: slog.New(slog.NewTextHandler(logFile, nil)),
 		net:     simnet.New(d.Uint64(), d.between(100*time.Microsecond, 5*time.Millisecond)),
 		profile: pick(d, cluster.ProfileLAN, cluster.ProfileDefault),
@@ -88,14 +88,14 @@ func startWorld(t *testing.T, d dice, dir string, sizes ...int) *world {
 
 // clockError is what docs/clocks.md allows: a leader goes by a clock that is up to 10 s off, both when a
 // job is published and when it is due.
-func (w *world) clockError() time.Duration {
+func (w *testbed) clockError() time.Duration {
 	if w.clockJumped.Load() {
 		return 20 * time.Second
 	}
 	return 0
 }
 
-func (w *world) stop() {
+func (w *testbed) stop() {
 	w.admin.Close()
 	for _, m := range w.machines {
 		m.kill()
@@ -111,7 +111,7 @@ func (w *world) stop() {
 }
 
 // must ends the schedule after an error, and keeps the stacks, which show who waits for what.
-func (w *world) must(what string, err error) {
+func (w *testbed) must(what string, err error) {
 	w.t.Helper()
 	if err != nil {
 		w.log.Error("VIOLATION", "what", what, "err", err)
@@ -122,7 +122,7 @@ func (w *world) must(what string, err error) {
 }
 
 // awaitReady returns when all nodes are ready voters, and serve.
-func (w *world) awaitReady() {
+func (w *testbed) awaitReady() {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), recoveryTimeout)
 	defer cancel()

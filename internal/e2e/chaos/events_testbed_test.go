@@ -31,8 +31,8 @@ const (
 // subscriberScript is a stock Python program with a callback.
 var subscriberScript = filepath.Join("testdata", "events_subscriber.py")
 
-// eventWorld is a cluster with publishers and subscribers.
-type eventWorld struct {
+// eventTestbed is a cluster with publishers and subscribers.
+type eventTestbed struct {
 	*spawn.Cluster
 	publications
 	subscribers []*eventSubscriber // those that are held to account
@@ -45,10 +45,10 @@ type eventWorld struct {
 	more sync.Cond
 }
 
-// startEventWorld starts a cluster; all that is started in the world ends with the test.
-func startEventWorld(t *testing.T) (w *eventWorld, publishing, following context.Context) {
+// startEventTestbed starts a cluster; all that is started in the testbed ends with the test.
+func startEventTestbed(t *testing.T) (w *eventTestbed, publishing, following context.Context) {
 	t.Helper()
-	w = &eventWorld{Cluster: startCluster(t)}
+	w = &eventTestbed{Cluster: startCluster(t)}
 	w.more.L = &w.mu
 	publishing, w.stop = context.WithCancel(t.Context())
 	following, w.follow = context.WithCancel(t.Context())
@@ -61,7 +61,7 @@ func startEventWorld(t *testing.T) (w *eventWorld, publishing, following context
 }
 
 // client connects to some nodes, of which it chooses one.
-func (w *eventWorld) client(t *testing.T, addresses ...string) *events.Client {
+func (w *eventTestbed) client(t *testing.T, addresses ...string) *events.Client {
 	t.Helper()
 	c, err := events.NewClient(addresses, events.ClientOptions{})
 	if err != nil {
@@ -76,7 +76,7 @@ func (w *eventWorld) client(t *testing.T, addresses ...string) *events.Client {
 	return c
 }
 
-// eventSubscriber notes what a subscriber sees; guarded by eventWorld.mu.
+// eventSubscriber notes what a subscriber sees; guarded by eventTestbed.mu.
 type eventSubscriber struct {
 	name    string
 	seen    []sighting
@@ -88,14 +88,14 @@ type eventSubscriber struct {
 	took    []time.Duration      // from publishing to the subscriber, of this round
 }
 
-func (w *eventWorld) newSubscriber(name string) *eventSubscriber {
+func (w *eventTestbed) newSubscriber(name string) *eventSubscriber {
 	s := &eventSubscriber{name: name, latest: map[string]time.Time{}}
 	w.subscribers = append(w.subscribers, s)
 	return s
 }
 
 // note notes what a subscriber saw.
-func (w *eventWorld) note(s *eventSubscriber, what sighting) {
+func (w *eventTestbed) note(s *eventSubscriber, what sighting) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,7 +116,7 @@ func (w *eventWorld) note(s *eventSubscriber, what sighting) {
 
 // next ends a round and adds the longest pauses in it to those of its kind: of streams and
 // callbacks that were told of a loss, and of the others.
-func (w *eventWorld) next(pauses map[string][]time.Duration) {
+func (w *eventTestbed) next(pauses map[string][]time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range w.subscribers {
@@ -131,7 +131,7 @@ func (w *eventWorld) next(pauses map[string][]time.Duration) {
 
 // await returns when all subscribers have seen, of each publisher, an event that was published
 // after now.
-func (w *eventWorld) await(t *testing.T) {
+func (w *eventTestbed) await(t *testing.T) {
 	t.Helper()
 	since := time.Now()
 	w.awaitEach(t, w.subscribers, func(s *eventSubscriber) (behind string) {
@@ -146,7 +146,7 @@ func (w *eventWorld) await(t *testing.T) {
 
 // awaitEach returns when behind, which is called with w.mu held, returns nothing for each of the
 // subscribers.
-func (w *eventWorld) awaitEach(t *testing.T, subscribers []*eventSubscriber, behind func(*eventSubscriber) string) {
+func (w *eventTestbed) awaitEach(t *testing.T, subscribers []*eventSubscriber, behind func(*eventSubscriber) string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), chaosTimeout)
 	defer cancel()
@@ -169,7 +169,7 @@ func (w *eventWorld) awaitEach(t *testing.T, subscribers []*eventSubscriber, beh
 
 // evaluate ends publishers and subscribers, and evaluates what these saw of the events published until a
 // time.  It returns the verdicts by name.
-func (w *eventWorld) evaluate(t *testing.T, until time.Time) map[string]verdict {
+func (w *eventTestbed) evaluate(t *testing.T, until time.Time) map[string]verdict {
 	t.Helper()
 	w.stop()
 	w.follow()
@@ -197,7 +197,7 @@ func (w *eventWorld) evaluate(t *testing.T, until time.Time) map[string]verdict 
 func (s stamp) message() map[string]any { return map[string]any{"from": s.From, "n": s.N, "at": s.At} }
 
 // publishWithClient publishes with an events.Client, which goes on with another node by itself.
-func (w *eventWorld) publishWithClient(ctx context.Context, t *testing.T, name string) {
+func (w *eventTestbed) publishWithClient(ctx context.Context, t *testing.T, name string) {
 	t.Helper()
 	c := w.client(t, w.Addresses()...)
 	w.publish(ctx, t, name, func(ctx context.Context, s stamp) error { return c.Publish(ctx, chaosTopic, s.message()) })
@@ -205,7 +205,7 @@ func (w *eventWorld) publishWithClient(ctx context.Context, t *testing.T, name s
 
 // publishWithProxy publishes as any Pyro program does: it calls a node, and another one when that
 // fails.  It begins a new name then, since the nodes cannot know that it is the same program.
-func (w *eventWorld) publishWithProxy(ctx context.Context, t *testing.T, name string) {
+func (w *eventTestbed) publishWithProxy(ctx context.Context, t *testing.T, name string) {
 	t.Helper()
 	addresses := w.Addresses()
 	session := 0
@@ -236,12 +236,12 @@ func mustParse(t *testing.T, address string) python.URI {
 	return uri
 }
 
-func (w *eventWorld) publish(ctx context.Context, t *testing.T, name string, publish func(context.Context, stamp) error) {
+func (w *eventTestbed) publish(ctx context.Context, t *testing.T, name string, publish func(context.Context, stamp) error) {
 	w.publishAs(ctx, t, name, func() string { return name }, publish, func() {})
 }
 
 // publishAs publishes an event after the other until ctx ends.
-func (w *eventWorld) publishAs(ctx context.Context, t *testing.T, name string, from func() string, publish func(context.Context, stamp) error, end func()) {
+func (w *eventTestbed) publishAs(ctx context.Context, t *testing.T, name string, from func() string, publish func(context.Context, stamp) error, end func()) {
 	w.publishers = append(w.publishers, name)
 	w.running.Go(func() {
 		defer end()
@@ -268,7 +268,7 @@ func (w *eventWorld) publishAs(ctx context.Context, t *testing.T, name string, f
 }
 
 // subscribeWithClient subscribes with an events.Client.
-func (w *eventWorld) subscribeWithClient(ctx context.Context, t *testing.T, s *eventSubscriber, c *events.Client, opts events.SubscribeOptions) {
+func (w *eventTestbed) subscribeWithClient(ctx context.Context, t *testing.T, s *eventSubscriber, c *events.Client, opts events.SubscribeOptions) {
 	t.Helper()
 	opts.Topics = []string{chaosTopic}
 	sub, err := c.Subscribe(ctx, opts)
@@ -304,7 +304,7 @@ func sightingOf(e events.Event, err error) (s sighting, _ error) {
 }
 
 // subscribeWithPython starts a stock Python program that subscribes at a node.
-func (w *eventWorld) subscribeWithPython(t *testing.T, s *eventSubscriber, node int, queue int) *spawn.Process {
+func (w *eventTestbed) subscribeWithPython(t *testing.T, s *eventSubscriber, node int, queue int) *spawn.Process {
 	t.Helper()
 	return w.startSubscriber(t, s, pythonCommand(t, subscriberScript, w.Addresses()[node], chaosTopic, "drop-oldest", strconv.Itoa(queue)))
 }
@@ -328,7 +328,7 @@ func pythonCommand(t testing.TB, args ...string) *exec.Cmd {
 
 // startSubscriber starts a program that prints "subscribed" and then writes what it sees to file
 // descriptor 3, a JSON object a line.
-func (w *eventWorld) startSubscriber(t *testing.T, s *eventSubscriber, cmd *exec.Cmd) *spawn.Process {
+func (w *eventTestbed) startSubscriber(t *testing.T, s *eventSubscriber, cmd *exec.Cmd) *spawn.Process {
 	t.Helper()
 	lines, out, err := os.Pipe()
 	if err != nil {
@@ -364,7 +364,7 @@ func (w *eventWorld) startSubscriber(t *testing.T, s *eventSubscriber, cmd *exec
 }
 
 // noteLine notes an event that a program told of.
-func (w *eventWorld) noteLine(t *testing.T, s *eventSubscriber, line []byte) {
+func (w *eventTestbed) noteLine(t *testing.T, s *eventSubscriber, line []byte) {
 	var told struct {
 		Lost int64
 		stamp

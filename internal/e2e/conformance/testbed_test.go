@@ -50,8 +50,8 @@ func (k serverKind) String() string {
 
 func (k serverKind) in(set serverKind) bool { return k&set != 0 }
 
-// world is one object with its servers and clients.
-type world struct {
+// testbed is one object with its servers and clients.
+type testbed struct {
 	nodes   *nodes
 	kind    serverKind
 	name    string
@@ -69,8 +69,8 @@ type member struct {
 
 var objects atomic.Int64
 
-func newWorld(t *testing.T, n *nodes, kind serverKind, members int, clients clientKind, switches ...string) *world {
-	w := &world{nodes: n, kind: kind, name: fmt.Sprintf("object%d", objects.Add(1)), dir: t.TempDir(), owner: t}
+func newTestbed(t *testing.T, n *nodes, kind serverKind, members int, clients clientKind, switches ...string) *testbed {
+	w := &testbed{nodes: n, kind: kind, name: fmt.Sprintf("object%d", objects.Add(1)), dir: t.TempDir(), owner: t}
 	for _, file := range append([]string{"journal"}, switches...) {
 		must(t, os.WriteFile(filepath.Join(w.dir, file), nil, 0o600))
 	}
@@ -95,12 +95,12 @@ func reservePort(t *testing.T) int {
 	return port
 }
 
-func (w *world) uri(i int) string {
+func (w *testbed) uri(i int) string {
 	return fmt.Sprintf("PYRO:%s@127.0.0.1:%d", w.name, w.members[i].port)
 }
 
-// spawn starts a process that ends with the world.
-func (w *world) spawn(t *testing.T, name string, cmd *exec.Cmd) *spawn.Process {
+// spawn starts a process that ends with the testbed.
+func (w *testbed) spawn(t *testing.T, name string, cmd *exec.Cmd) *spawn.Process {
 	p, err := spawn.Start(name, cmd)
 	must(t, err)
 	w.owner.Cleanup(func() {
@@ -113,7 +113,7 @@ func (w *world) spawn(t *testing.T, name string, cmd *exec.Cmd) *spawn.Process {
 }
 
 // launch starts member i in a version of the service, and does not wait.
-func (w *world) launch(t *testing.T, i, version int) {
+func (w *testbed) launch(t *testing.T, i, version int) {
 	m := w.members[i]
 	args := []string{e2e.Python(t), "testdata/service.py"}
 	if w.kind.in(goServers) {
@@ -128,7 +128,7 @@ func (w *world) launch(t *testing.T, i, version int) {
 }
 
 // start starts member i in a version of the service, and waits until it is ready.
-func (w *world) start(t *testing.T, i, version int) {
+func (w *testbed) start(t *testing.T, i, version int) {
 	t.Helper()
 	w.launch(t, i, version)
 	m := w.members[i]
@@ -152,7 +152,7 @@ func (w *world) start(t *testing.T, i, version int) {
 }
 
 // stop sends a signal to member i, first to its sidecar, and waits for its end.
-func (w *world) stop(t *testing.T, i int, s syscall.Signal) {
+func (w *testbed) stop(t *testing.T, i int, s syscall.Signal) {
 	t.Helper()
 	m := w.members[i]
 	if err := errors.Join(spawn.EndAll(s, m.sidecar), m.server.End(s)); err != nil {
@@ -161,7 +161,7 @@ func (w *world) stop(t *testing.T, i int, s syscall.Signal) {
 }
 
 // roll restarts the members gracefully, one at a time, in a version of the service.
-func (w *world) roll(t *testing.T, version int) {
+func (w *testbed) roll(t *testing.T, version int) {
 	t.Helper()
 	for i := range w.members {
 		w.stop(t, i, syscall.SIGTERM)
@@ -170,7 +170,7 @@ func (w *world) roll(t *testing.T, version int) {
 }
 
 // each runs a subtest for each client, side by side, and waits for them.
-func (w *world) each(t *testing.T, test func(t *testing.T, c *client)) {
+func (w *testbed) each(t *testing.T, test func(t *testing.T, c *client)) {
 	var all sync.WaitGroup
 	for _, c := range w.clients {
 		all.Go(func() { t.Run(c.kind.String(), func(t *testing.T) { test(t, c) }) })
