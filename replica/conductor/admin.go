@@ -62,10 +62,10 @@ func (s *Service) callState(ctx context.Context, args []any) (any, error) {
 		return nil, err
 	}
 	d := newReader(answer)
-	through, trouble := d.Uint(), string(d.Bytes())
+	through, lastError := d.Uint(), string(d.Bytes())
 	data := d.Rest()
 	if len(data) > 0 && recordKind(data[0]) == recordChainState { // no Pyro message begins with this byte
-		return s.describeChain(name, data[1:], trouble, python.Truth(args[1]))
+		return s.describeChain(name, data[1:], lastError, python.Truth(args[1]))
 	}
 	reply, err := pipeline.ParseReply(data)
 	if err = errors.Join(d.Err(), err); err != nil {
@@ -73,7 +73,7 @@ func (s *Service) callState(ctx context.Context, args []any) (any, error) {
 	}
 	state, _ := reply.Payload()
 	calls := []any{}
-	if trouble != "" {
+	if lastError != "" {
 		for e, err := range s.eventsOf(ctx, name, through+1) {
 			if err != nil {
 				return nil, asException(err)
@@ -83,5 +83,5 @@ func (s *Service) callState(ctx context.Context, args []any) (any, error) {
 			}
 		}
 	}
-	return map[string]any{"state": state, "calls": calls, "trouble": trouble}, nil
+	return map[string]any{"state": state, "calls": calls, "trouble": lastError}, nil
 }

@@ -228,26 +228,26 @@ func TestSnapshotsBoundTheLog(t *testing.T) {
 
 // A deployment interrupts a snapshot or two, which the leader takes again by itself.
 func TestOnlyLastingFailuresOfSnapshotsAreTrouble(t *testing.T) {
-	for failures, wantTrouble := range map[int]bool{2: false, 100: true} {
+	for failures, wantLastError := range map[int]bool{2: false, 100: true} {
 		t.Run(fmt.Sprint(failures), func(t *testing.T) {
 			withScrolls(t, "p", func(w *scrolls) {
 				member := w.byHost["p"]
 				unlock := member.lock()
 				member.failingSnapshots = failures
 				unlock()
-				sawTrouble := false
+				sawLastError := false
 				for range 100 {
 					if err := w.client.Call(w.Context(), "rewrite", nil, scrollBytes/4); err != nil {
 						t.Fatal(err)
 					}
 					var status string
 					w.must("status", &status, "scroll")
-					sawTrouble = sawTrouble || strings.Contains(status, "no snapshot")
+					sawLastError = sawLastError || strings.Contains(status, "no snapshot")
 					time.Sleep(300 * time.Millisecond)
 				}
 				defer member.lock()()
-				if member.failingSnapshots > failures-2 || sawTrouble != wantTrouble {
-					t.Errorf("%d snapshots have failed, and the status has trouble: %t", failures-member.failingSnapshots, sawTrouble)
+				if member.failingSnapshots > failures-2 || sawLastError != wantLastError {
+					t.Errorf("%d snapshots have failed, and the status has trouble: %t", failures-member.failingSnapshots, sawLastError)
 				}
 			})
 		})

@@ -17,7 +17,7 @@ import (
 // in parts, which any node takes from its own copy of the log, or appends to it.
 
 // describeChain is the result of [Service.callState] for a state with tables.
-func (s *Service) describeChain(name string, encoded []byte, trouble string, inParts bool) (any, error) {
+func (s *Service) describeChain(name string, encoded []byte, lastError string, inParts bool) (any, error) {
 	if !inParts { // an older client would mistake the result for an empty state
 		return nil, python.ValueError.New("the state of %s has tables, and is read in parts: upgrade this client", name)
 	}
@@ -27,7 +27,7 @@ func (s *Service) describeChain(name string, encoded []byte, trouble string, inP
 	}
 	t, _ := s.cluster.LocalView().Topic(topicOf(name))
 	r := c.cursor()
-	return map[string]any{"cursor": r.encode(t.Created), "calls": []any{}, "trouble": trouble}, nil
+	return map[string]any{"cursor": r.encode(t.Created), "calls": []any{}, "trouble": lastError}, nil
 }
 
 // callReadPart returns the next part of a state with tables and the cursor after it, which is empty at the

@@ -122,8 +122,8 @@ func (n *fakeNode) pendingEvent() {
 }
 
 // bank gives the node a replicated Python object, whose answers go on by step in each round.
-func (n *fakeNode) bank(trouble string, step uint64, members ...conductor.MemberStatus) {
-	s := conductor.Status{Object: "bank", Trouble: trouble, Members: members}
+func (n *fakeNode) bank(lastError string, step uint64, members ...conductor.MemberStatus) {
+	s := conductor.Status{Object: "bank", Trouble: lastError, Members: members}
 	n.opts.Replicated = func() conductor.Stats {
 		s.Answered += step
 		return conductor.Stats{Objects: []conductor.Status{s}}
