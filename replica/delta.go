@@ -13,7 +13,7 @@ import (
 // cache, which then evicts the same entries as the primary's did.
 
 // deltaFormat begins a delta.  Releases up to 0.4 read past one, but refuse to take over from it,
-// because they would lack replies and run retried calls again.  See [rollCall] for how they get a
+// because they would lack replies and run retried calls again.  See [negotiation] for how they get a
 // whole state.
 const deltaFormat = objectlog.DeltaFormat
 

@@ -77,8 +77,8 @@ func (c *crew) start(host string) *site {
 			defer c.mu.Unlock()
 			return len(c.group.Members) > 0 && c.group.Members[0].URI == uriOf(host), nil
 		}
-		p.rollCall.groupAfter = c.groupAfter
-		p.rollCall.registered <- uriOf(host)
+		p.negotiation.groupAfter = c.groupAfter
+		p.negotiation.registered <- uriOf(host)
 		return p
 	})
 }
@@ -175,7 +175,7 @@ func TestWriteShipsOnlyNewReplies(t *testing.T) {
 		c.list("c")
 		c.wantDeduplicated(fresh, visits)
 		if n := c.snapshots.count(nil); n > 2 {
-			t.Errorf("%d answers are stored, want those of one roll call", n)
+			t.Errorf("%d answers are stored, want those of one negotiation", n)
 		}
 	})
 }
@@ -233,7 +233,7 @@ func TestIdleSuccessorSavesWholeState(t *testing.T) {
 }
 
 // An answer after a heartbeat would end the successor's wait.
-func TestRollCallWaitsForHandover(t *testing.T) {
+func TestNegotiationWaitsForHandover(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCrew(t)

@@ -31,7 +31,7 @@ type primary struct {
 	// the primary role.
 	timeoutForHolder func(ctx context.Context, holder string) time.Duration
 	finishTimeout    time.Duration // time that accepted calls get to finish during a handover
-	rollCall         rollCall
+	negotiation      negotiation
 	uri              atomic.Pointer[python.URI] // nil until the replica has joined its group
 
 	id          memberID
@@ -50,7 +50,7 @@ type primary struct {
 	hasBorrowed atomic.Bool   // the name server had not chosen this replica at its last claim
 	lastHeard   atomic.Uint64 // number of the last request or heartbeat; zero once that is purged
 
-	allReadDeltas atomic.Bool   // the last verdict of rollCall
+	allReadDeltas atomic.Bool   // the last verdict of the negotiation
 	wantsWhole    chan struct{} // size 1; signaled when some replica may be unable to read deltas
 
 	lock  chan struct{} // semaphore of size 1 that guards what follows; unlike a mutex, its wait can be canceled
@@ -84,7 +84,7 @@ func newPrimary(s *state, c config) *primary {
 	s.tracksReplies = true
 	p.accepted, p.finishTimeout = newRWLock(), defaultShutdownTimeout
 	p.timeoutForHolder = func(context.Context, string) time.Duration { return drainHeartbeatTimeout }
-	p.rollCall = rollCall{topic: c.snapshots, logger: c.logger, registered: make(chan python.URI, 1)}
+	p.negotiation = negotiation{topic: c.snapshots, logger: c.logger, registered: make(chan python.URI, 1)}
 	p.wantsWhole = make(chan struct{}, 1)
 	p.gate = newGate(s, p.isLogged)
 	p.queue.wake = make(chan struct{}, 1)
@@ -94,7 +94,7 @@ func newPrimary(s *state, c config) *primary {
 }
 
 func (p *primary) start(ctx context.Context) (wait func() error) {
-	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followRollCall, p.followHandovers)
+	return p.run(ctx, &p.readIndexer, func() { p.queue.stop(errStopping) }, p.follow, p.work, p.followNegotiation, p.followHandovers)
 }
 
 // join waits until the replica has read the log.  It fails if the replica could not take over.

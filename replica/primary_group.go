@@ -17,12 +17,12 @@ func (p *primary) useGroup(ns *naming.Client, name string, opts *naming.ServeOpt
 	ready := opts.Ready
 	opts.Ready = func(uris map[string]python.URI) {
 		p.uri.Store(new(uris[name]))
-		p.rollCall.registered <- uris[name]
+		p.negotiation.registered <- uris[name]
 		if ready != nil {
 			ready(uris)
 		}
 	}
-	p.rollCall.groupAfter = func(ctx context.Context, version uint64) (failover.Group, error) {
+	p.negotiation.groupAfter = func(ctx context.Context, version uint64) (failover.Group, error) {
 		return ns.GroupAfter(ctx, name, version)
 	}
 	p.isChosen = func(ctx context.Context) (bool, error) {

@@ -110,10 +110,10 @@ func (p *primary) endsWithDelta() bool {
 	return p.observed.state.merged != nil
 }
 
-// followRollCall requests a save of the whole state as soon as a replica of an earlier release may
+// followNegotiation requests a save of the whole state as soon as a replica of an earlier release may
 // need it, without waiting for a call.
-func (p *primary) followRollCall(ctx context.Context) error {
-	return p.rollCall.run(ctx, func(allReadDeltas bool) {
+func (p *primary) followNegotiation(ctx context.Context) error {
+	return p.negotiation.run(ctx, func(allReadDeltas bool) {
 		p.allReadDeltas.Store(allReadDeltas)
 		if !allReadDeltas {
 			select {

@@ -18,8 +18,8 @@ const (
 	// case an earlier release replaces it.  A replica of 0.4 reads the last state before it joins the
 	// group, and fails if that is a delta.  So the primary cannot wait until such a replica appears.
 	vacancyTimeout = 2 * time.Minute
-	// rollCallTimeout bounds the requests of one round, and is the pause after a failed poll.
-	rollCallTimeout = 3 * time.Second
+	// negotiationTimeout bounds the requests of one round, and is the pause after a failed poll.
+	negotiationTimeout = 3 * time.Second
 	// minPollInterval prevents a busy loop against a node that is shutting down, and so ends long
 	// polls at once.
 	minPollInterval = 50 * time.Millisecond
@@ -29,14 +29,14 @@ const (
 // heartbeat: it looks like a part of a snapshot whose beginning was purged.
 var answerPrefix = varint.AppendUint(nil, 0, 3, 0)
 
-// rollCall is the capability negotiation of primary mode: it finds out whether all replicas can read
+// negotiation is the capability negotiation of primary mode: it finds out whether all replicas can read
 // deltas.
 //
 // Each replica that can read deltas appends an answer to the snapshot topic, with its URI and the
 // version of the group.  An answer counts only for that version, since an earlier release may come
 // back at the same URI.  Safety does not depend on the verdict: no replica takes over from a state
 // that it cannot read.
-type rollCall struct {
+type negotiation struct {
 	topic  eventLog
 	logger *slog.Logger
 	// groupAfter is a long poll of the object's group, which returns within some seconds.
@@ -53,7 +53,7 @@ type rollCall struct {
 }
 
 // run reports its verdict after each poll of the group, until ctx ends.
-func (c *rollCall) run(ctx context.Context, report func(allReadDeltas bool)) error {
+func (c *negotiation) run(ctx context.Context, report func(allReadDeltas bool)) error {
 	var own python.URI
 	select {
 	case own = <-c.registered:
@@ -65,7 +65,7 @@ func (c *rollCall) run(ctx context.Context, report func(allReadDeltas bool)) err
 		group, err := c.groupAfter(ctx, version)
 		if err != nil {
 			// The last verdict stays, so that a change of the leader does not make writes large.
-			deadline.Sleep(ctx, rollCallTimeout)
+			deadline.Sleep(ctx, negotiationTimeout)
 			continue
 		}
 		isChanged := group.Version != version
@@ -85,7 +85,7 @@ func (c *rollCall) run(ctx context.Context, report func(allReadDeltas bool)) err
 }
 
 // round answers for this replica, and reports whether all others have answered.
-func (c *rollCall) round(ctx context.Context, own python.URI, group failover.Group) (bool, error) {
+func (c *negotiation) round(ctx context.Context, own python.URI, group failover.Group) (bool, error) {
 	isMember := slices.ContainsFunc(group.Members, func(m failover.Member) bool { return m.URI == own })
 	c.countLiveMembers(group)
 	if c.hasVacancy() || !isMember {
@@ -94,7 +94,7 @@ func (c *rollCall) round(ctx context.Context, own python.URI, group failover.Gro
 	if len(group.Members) == 1 {
 		return true, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, rollCallTimeout)
+	ctx, cancel := context.WithTimeout(ctx, negotiationTimeout)
 	defer cancel()
 	for {
 		heard, err := c.listen(ctx, group.Version)
@@ -111,7 +111,7 @@ func (c *rollCall) round(ctx context.Context, own python.URI, group failover.Gro
 
 // countLiveMembers notes the size of the group.  A smaller size replaces the usual one only when its
 // vacancy has timed out.
-func (c *rollCall) countLiveMembers(group failover.Group) {
+func (c *negotiation) countLiveMembers(group failover.Group) {
 	c.alive = 0
 	for _, m := range group.Members {
 		if m.Alive {
@@ -124,7 +124,7 @@ func (c *rollCall) countLiveMembers(group failover.Group) {
 }
 
 // hasVacancy reports whether the group has lost a live member lately, and nobody has replaced it.
-func (c *rollCall) hasVacancy() bool {
+func (c *negotiation) hasVacancy() bool {
 	return c.alive < c.places && time.Since(c.filled) < vacancyTimeout
 }
 
@@ -136,7 +136,7 @@ type answers struct {
 	draining bool            // the last event is the heartbeat of a handover
 }
 
-func (c *rollCall) listen(ctx context.Context, version uint64) (answers, error) {
+func (c *negotiation) listen(ctx context.Context, version uint64) (answers, error) {
 	first, last, err := c.topic.bounds(ctx)
 	heard := answers{answered: map[string]bool{}, current: last + 1, next: last + 1}
 	if err != nil || first > last {
@@ -160,7 +160,7 @@ func (c *rollCall) listen(ctx context.Context, version uint64) (answers, error) 
 }
 
 // answer appends this replica's answer, and purges those for earlier versions.
-func (c *rollCall) answer(ctx context.Context, own python.URI, version uint64, heard answers) error {
+func (c *negotiation) answer(ctx context.Context, own python.URI, version uint64, heard answers) error {
 	// A successor treats any other event after a heartbeat as the end of the handover.  So the answer
 	// waits for a later round, and its append is conditional.
 	if heard.draining && c.isFresh(heard.next-1) {
@@ -175,7 +175,7 @@ func (c *rollCall) answer(ctx context.Context, own python.URI, version uint64, h
 
 // isFresh reports whether a heartbeat may come from a live primary.  A primary that crashes during
 // its handover leaves its last heartbeat behind.
-func (c *rollCall) isFresh(heartbeat uint64) bool {
+func (c *negotiation) isFresh(heartbeat uint64) bool {
 	if heartbeat != c.heartbeat {
 		c.heartbeat, c.heartbeatSeen = heartbeat, time.Now()
 	}
