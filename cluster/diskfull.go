@@ -54,7 +54,7 @@ func (n *Node) confirming(hasEvents func() bool) func(context.Context, *transpor
 func (n *Node) storesEvents() bool {
 	// The order matters: a node lists its skipped events as missing before it leaves disk-full mode.
 	// Checked the other way round, both checks could pass while events are missing.
-	if n.disk.Events.IsSparing() {
+	if n.disk.Events.InDiskFullMode() {
 		return false
 	}
 	wanted, _ := n.repairer.Missing()

@@ -45,7 +45,7 @@ func (c *diskCluster) setFull(n *Node, full bool) {
 	c.t.Helper()
 	c.full[n.opts.DataDir].Store(full)
 	eventually(c.t, "the report of the disk", func() error {
-		if n.disk.Events.IsSparing() != full {
+		if n.disk.Events.InDiskFullMode() != full {
 			return errors.New("not yet")
 		}
 		return nil

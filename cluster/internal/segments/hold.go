@@ -130,7 +130,7 @@ func (r *Repairer) readAll(ctx context.Context, topic string, id ID, s *fsm.Segm
 			return true, nil
 		case errors.Is(failed, ErrLost):
 			return full, failed
-		case isGone(r.View(), topic, id) && r.Files.IsSparing():
+		case isGone(r.View(), topic, id) && r.Files.InDiskFullMode():
 			return full, fmt.Errorf("%w before this node had fetched them: its disk is full, so save the backup at another node", ErrRemoved)
 		case isGone(r.View(), topic, id):
 			return full, fmt.Errorf("%w before this node had fetched them", ErrRemoved)

@@ -104,7 +104,7 @@ func (r *Repairer) Sweep(ctx context.Context) {
 // repairAll fetches missing segments from peers, and returns how many remain missing.
 func (r *Repairer) repairAll(ctx context.Context) int {
 	missing := r.needed()
-	if len(missing) == 0 || r.Files.IsSparing() { // Run is woken when there is room
+	if len(missing) == 0 || r.Files.InDiskFullMode() { // Run is woken when there is room
 		return 0
 	}
 	r.Log.Info("cluster: files of events are incomplete or unverified on this node; what they lack comes from the others", "segments", len(missing))
@@ -113,7 +113,7 @@ func (r *Repairer) repairAll(ctx context.Context) int {
 	var failed error
 	for i, m := range missing {
 		room <- struct{}{}
-		if ctx.Err() != nil || r.Files.IsSparing() {
+		if ctx.Err() != nil || r.Files.InDiskFullMode() {
 			break
 		}
 		repairs.Go(func() {
@@ -225,7 +225,7 @@ func (r *Repairer) fetch(ctx context.Context, topic string, id ID) error {
 			}
 			last = fmt.Errorf("node %s: wrong checksum", node)
 			// In disk-full mode the mismatch may be due only to events that have arrived meanwhile.
-			if now, _ := segmentOf(r.View(), topic, id); now.Bytes > before.Bytes && r.Files.IsSparing() {
+			if now, _ := segmentOf(r.View(), topic, id); now.Bytes > before.Bytes && r.Files.InDiskFullMode() {
 				lost = false
 			}
 		}

@@ -51,7 +51,7 @@ func (r *Repairer) verify(ctx context.Context, topic string, id ID, s *fsm.Segme
 	if ok || isGone(r.View(), topic, id) {
 		return
 	}
-	if r.Files.IsSparing() {
+	if r.Files.InDiskFullMode() {
 		// The file may only lack events that were kept off the disk.  It is repaired when there is room.
 		_, _ = r.check(topic, id)
 		return

@@ -39,11 +39,11 @@ type Files struct {
 	// has got so far.  It must be set before Spare is called.
 	StoredElsewhere func() bool
 
-	written   atomic.Int64
-	filled    atomic.Int64   // bytes that Fill has written
-	sparing   atomic.Bool    // disk-full mode, see spare.go; changed with writing held
-	postponed chan struct{}  // has a token when there is something to do for Settle
-	settling  chanlock.Mutex // held by Settle; lock after syncing and before writing
+	written      atomic.Int64
+	filled       atomic.Int64   // bytes that Fill has written
+	diskFullMode atomic.Bool    // disk-full mode, see diskfull.go; changed with writing held
+	postponed    chan struct{}  // has a token when there is something to do for Settle
+	settling     chanlock.Mutex // held by Settle; lock after syncing and before writing
 
 	syncing chanlock.Mutex // held while files are synced; lock before writing; guards cached
 	cached  map[ID]int64   // segments that were synced, with Written at that time; see spareCache
@@ -131,7 +131,7 @@ func (f *Files) Write(writes []fsm.Write) error {
 			err = f.remove(id)
 		case f.suspended:
 			f.miss(id, Span{w.Offset, w.Offset + uint64(len(w.Data))})
-		case f.sparing.Load():
+		case f.diskFullMode.Load():
 			f.count(&f.written, len(w.Data))
 			err = f.postpone(*w)
 		default:

@@ -11,7 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
 )
 
-// In disk-full mode ("sparing"), Write keeps new events in memory, as pending writes.  Settle then
+// In disk-full mode, Write keeps new events in memory, as pending writes.  Settle then
 // asks whether a quorum of the other nodes stores them.  If so, they are only listed as missing, to
 // be fetched when there is room.  If not, this node's copy is needed, and goes to the disk after all.
 //
@@ -35,7 +35,7 @@ func (p *pendingWrite) id() ID { return ID{p.Topic, p.Segment} }
 
 // Spare enters or leaves disk-full mode.  The state machine's goroutine calls it.
 func (f *Files) Spare(spare bool) error {
-	if f.sparing.Load() == spare {
+	if f.diskFullMode.Load() == spare {
 		return nil
 	}
 	f.writing.Lock()
@@ -45,13 +45,13 @@ func (f *Files) Spare(spare bool) error {
 	if err := f.endPending(f.lastPending, false); err != nil {
 		return fmt.Errorf("segments: %w", err)
 	}
-	f.sparing.Store(spare)
+	f.diskFullMode.Store(spare)
 	wakeUp(f.Compared)
 	return nil
 }
 
-// IsSparing reports whether new events are kept off the disk.
-func (f *Files) IsSparing() bool { return f.sparing.Load() }
+// InDiskFullMode reports whether new events are kept off the disk.
+func (f *Files) InDiskFullMode() bool { return f.diskFullMode.Load() }
 
 // postpone makes a write pending.  The caller holds f.writing.
 func (f *Files) postpone(w fsm.Write) error {
@@ -69,7 +69,7 @@ func (f *Files) postpone(w fsm.Write) error {
 // Settle resolves the pending writes: it performs them, or lists them as missing if a quorum stores
 // them.  It may wait for the other nodes.
 func (f *Files) Settle() error {
-	if !f.sparing.Load() {
+	if !f.diskFullMode.Load() {
 		return nil
 	}
 	f.settling.Lock()
@@ -141,7 +141,7 @@ func (f *Files) KeepSettling(ctx context.Context) error {
 // If every node lacks something, only a repair can combine their copies, and Borrow runs one.  It also
 // does so on a node that has room.  The caller then reads its own files again.
 func (r *Repairer) Borrow(ctx context.Context, topic string, id ID, get func(node string) error) (borrowed bool, err error) {
-	if !r.Files.IsSparing() {
+	if !r.Files.InDiskFullMode() {
 		return false, r.Repair(ctx, topic, id)
 	}
 	var failed error
