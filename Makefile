@@ -146,17 +146,18 @@ first-day-on-macos: demo
 	$(PYTEST) -o faulthandler_timeout=0 python/tests/guides/first_day_on_macos.py
 
 # These tests move gigabytes, fill limits of the state machine or simulate many runs, which takes the race detector minutes.
-BULKY = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|Calibrate.*Mixes.*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
+LARGE_TESTS = ^Test(OverloadSparesRegistry|HistoryIsBounded|SessionsBounded|EventIDsAreBounded|CalibrateOutage|Calibrate(Recovery|Compare).*|Calibrate.*Mixes.*|RecoveryAmidSlowCalls|SearchWithFaultsStaysBelowCapacity)$$
 
-.PHONY: test-long long-bulky long-unraced long-python
-test-long: cc venv long-bulky long-python ## the tests that "make test" shortens or leaves out, at their full size
-	$(RACE) scripts/test-long.sh Long $(RACEFLAGS) -skip '$(BULKY)'
+.PHONY: test-long long-large long-bulky long-unraced long-python
+test-long: cc venv long-large long-python ## the tests that "make test" shortens or leaves out, at their full size
+	$(RACE) scripts/test-long.sh Long $(RACEFLAGS) -skip '$(LARGE_TESTS)'
 	GOGC=400 scripts/test-long.sh Samples $(TESTFLAGS) # "make test-race" has a tenth of them under the race detector
 	$(GO) test $(TESTFLAGS) -run TestIdleConnections ./core # whose memory bound does not apply under the race detector
-long-bulky: venv
-	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(BULKY)' ./cluster ./fsm ./loadtest ./loadtest/report
+long-bulky: long-large # the deprecated name of release 0.6
+long-large: venv
+	scripts/in-memory.sh env $(GO) test $(TESTFLAGS) -run '$(LARGE_TESTS)' ./cluster ./fsm ./loadtest ./loadtest/report
 long-unraced: venv
-	GOGC=400 scripts/in-memory.sh scripts/test-long.sh Long $(TESTFLAGS) -timeout 20m -skip '$(BULKY)'
+	GOGC=400 scripts/in-memory.sh scripts/test-long.sh Long $(TESTFLAGS) -timeout 20m -skip '$(LARGE_TESTS)'
 long-python: build venv
 	scripts/in-memory.sh $(PYTEST) -n 3 -m '$(PLAIN) and long'
 
