@@ -221,8 +221,8 @@ func (m *method) run(call *servedCall, args []any, kwargs map[string]any) (any, 
 	if err != nil {
 		return nil, err
 	}
-	if number, ok := call.info.Annotations[once.Annotation]; ok && m.numbered != nil {
-		return m.numbered.Run(call, number, func(ctx context.Context) (any, error) { return m.Run(ctx, values) })
+	if number, ok := call.info.Annotations[once.Annotation]; ok && m.resultsByKey != nil {
+		return m.resultsByKey.Run(call, number, func(ctx context.Context) (any, error) { return m.Run(ctx, values) })
 	}
 	return m.Run(call, values)
 }

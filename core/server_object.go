@@ -42,10 +42,10 @@ type object struct {
 // method is a method of an object, and what the daemon knows about it.
 type method struct {
 	expose.Method
-	object   string       // id that the object is registered under
-	observer CallObserver // nil if nobody observes
-	speed    *methodSpeed
-	numbered *once.Memory // results by idempotency key; nil unless the contract is [expose.Once]
+	object       string       // id that the object is registered under
+	observer     CallObserver // nil if nobody observes
+	speed        *methodSpeed
+	resultsByKey *once.Memory // results by idempotency key; nil unless the contract is [expose.Once]
 
 	closesStream bool // the method is Pyro.Daemon's close_stream, which is exempt from limits
 }
@@ -74,7 +74,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 		writing:    opts.Lock,
 		outcome:    opts.Outcome,
 	}
-	var numbered once.Memory
+	var resultsByKey once.Memory
 	for _, m := range servant.Methods {
 		known := &method{Method: m, speed: newMethodSpeed(m.Waits)}
 		o.methods[m.Name] = known
@@ -86,7 +86,7 @@ func newServant(servant *expose.Servant, opts expose.Options) *object {
 		}
 		if m.Contract.Repeat() == expose.Once && !m.Oneway {
 			o.cachesReplies = true
-			known.numbered = &numbered
+			known.resultsByKey = &resultsByKey
 		}
 	}
 	for _, a := range servant.Attributes {

@@ -502,8 +502,8 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 	contract := s.contract(c.req.name)
 	c.within(contract.Deadline())
 	c.oneway = req.IsOneway()
-	numbered := contract.Repeat() == expose.Numbered && !c.oneway
-	if numbered && !s.hasOwnKey(ctx) && c.setNumber(ctx) {
+	needsKey := contract.Repeat() == expose.Numbered && !c.oneway
+	if needsKey && !s.hasOwnKey(ctx) && c.setNumber(ctx) {
 		if err := req.Annotate(NumberAnnotation, c.number.annotation()); err != nil {
 			return class{}, expose.Plain, &core.LocalError{Err: err}
 		}
@@ -525,7 +525,7 @@ func (c *call) forward(ctx context.Context, r *replica) (class, expose.Contract,
 		c.extensions++
 		c.deadline = c.deadline.Add(time.Since(start))
 	}
-	if numbered {
+	if needsKey {
 		return result, expose.Numbered, err
 	}
 	if core.CallIDOf(err) != "" {

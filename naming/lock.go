@@ -172,7 +172,7 @@ func (c *Coordinator) claim(ctx context.Context, l *Lock, opts LockOptions, dead
 
 // number gives an idempotency key to a request for the lock.  A lock with a lease of its own needs no
 // order among its requests, because one that arrives after the release finds the lease revoked.
-func (l *Lock) number(ctx context.Context) (numbered context.Context, end func()) {
+func (l *Lock) number(ctx context.Context) (keyed context.Context, end func()) {
 	if l.owned {
 		return l.lease.client.session.Number(ctx)
 	}

@@ -81,7 +81,7 @@ func (c *Client) leaderAmong(members []failover.Member) int {
 }
 
 // Number returns a context whose call has an idempotency key.  Call end after the last retry.
-func (c *Client) Number(ctx context.Context) (numbered context.Context, end func()) {
+func (c *Client) Number(ctx context.Context) (keyed context.Context, end func()) {
 	number, end := c.numbers.Next()
 	return number.Context(ctx), end
 }

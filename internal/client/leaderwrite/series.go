@@ -16,7 +16,7 @@ type Series struct {
 }
 
 // Number returns a context whose call has an idempotency key.  Call end before the next call.
-func (s *Series) Number(ctx context.Context) (numbered context.Context, end func()) {
+func (s *Series) Number(ctx context.Context) (keyed context.Context, end func()) {
 	number, end := s.numbers.Next()
 	return number.Context(ctx), end
 }
