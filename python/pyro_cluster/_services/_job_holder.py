@@ -14,7 +14,7 @@ import os
 import socket
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import Protocol, TypeVar, cast
 
 from Pyro5.errors import CommunicationError
 
@@ -28,10 +28,15 @@ from ._outcome import Outcome, Owed
 from ._publish import create_on_first_use
 from ._subscriber import REPLY_TIMEOUT, Subscriber
 
-if TYPE_CHECKING:
-    from ._subscribe import BaseEvent
 
-V = TypeVar("V", bound="BaseEvent[Any]")
+class HasJob(Protocol):
+    """What a worker needs of an event."""
+
+    @property
+    def _job(self) -> Job | None: ...
+
+
+V = TypeVar("V", bound=HasJob)
 
 _CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
 _CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
@@ -43,7 +48,7 @@ _LEADER_TIMEOUT = 0.6
 _KEEP_BUFFERED = 0.75  # for the next get(), after the one that asked for the event has left
 
 
-def job_of(event: BaseEvent[Any]) -> Job:
+def job_of(event: HasJob) -> Job:
     return cast(Job, event._job)
 
 

@@ -11,7 +11,7 @@ import contextlib
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TypeVar
 
 from Pyro5.errors import CommunicationError
 
@@ -23,14 +23,11 @@ from .._io._hosts import check_main_guard
 from .._io._process import notice_fork
 from .._io._runtime import log
 from ._job import End, Job, check_retry_delay
-from ._job_holder import JobHolder, job_of
+from ._job_holder import HasJob, JobHolder, job_of
 from ._outcome import Outcome
 from ._subscriber import REPLY_TIMEOUT
 
-if TYPE_CHECKING:
-    from ._subscribe import BaseEvent
-
-V = TypeVar("V", bound="BaseEvent[Any]")
+V = TypeVar("V", bound=HasJob)
 
 
 def _current_taker() -> int:
