@@ -19,8 +19,7 @@ from typing import Any
 
 from Pyro5 import client, core
 
-from . import _pydantic
-from ._shapes._plain import BYTES, TEXTS, is_record_class, is_subclass
+from ._shapes._plain import BYTES, TEXTS, is_model_class, is_record_class, is_subclass
 from ._subclasses import is_registered
 
 _VALUES = (
@@ -53,7 +52,7 @@ def has_foreign_objects(value: object) -> bool:
 
 def has_models(value: object) -> bool:
     """Report whether a value has a pydantic model that is not registered with Pyro."""
-    return any(_pydantic.is_model_class(type(item)) for item in _walk(value))
+    return any(is_model_class(type(item)) for item in _walk(value))
 
 
 def _walk(value: object) -> Iterator[object]:
@@ -85,7 +84,7 @@ def _contents(value: Any) -> Iterable[object] | None:
         return list(vars(value).values())
     if isinstance(value, BaseException):
         return None if hides_parameters(value) else [*value.args, *vars(value).values()]
-    if _pydantic.is_model_class(cls):  # its dump has only its fields, and fails if one is foreign
+    if is_model_class(cls):  # its dump has only its fields, and fails if one is foreign
         return ()
     if is_subclass(cls, "numpy", "ndarray") or is_subclass(cls, "numpy", "generic"):
         return ()

@@ -38,10 +38,10 @@ class Hint:
     def __init__(self, hint: Any, name: str, default: object = None, for_http: bool = False) -> None:
         self._name, self._for_http = name, for_http
         try:
-            shape, self.is_left_to_pydantic = shape_of(hint, for_http)
+            shape, self.is_left_to_pydantic = shape_of(hint, _pydantic, for_http)
         except TypeError as error:
             raise TypeError(f"{name} has an unsupported type hint: {error}") from error.__cause__
-        self.marked = None if default is None else Marked(shape, default)
+        self.marked = None if default is None else Marked(shape, default, _pydantic.with_constraints)
         self._shape = shape = self.marked.inner if self.marked else shape
         self.scalar = shape.scalar if isinstance(shape, Leaf) else None
         """The type of the values that need no conversion, if there is one."""
@@ -70,13 +70,15 @@ class Hint:
             return value
         paths = WindowsPaths() if self._shape.has_paths else None
         try:
-            data = self._one_pass.dump(value, is_result) if self._one_pass else None
+            data = self._one_pass.dump(value, is_result, _pydantic.DUMPER) if self._one_pass else None
             if data is None:
                 data = self._dump_by_shape(value, serializer_id, is_result, paths)
             data = self._for_serializer(data, serializer_id)
             reads_back = self._read_back is not None and self._read_back.wants_next()
             if reads_back or self._may_arrive_as_another_class(data, serializer_id):
-                reading = Reading(is_argument=is_argument, is_result=is_result, is_trial=True)
+                reading = Reading(
+                    is_argument=is_argument, is_result=is_result, coerce=_pydantic.converted, is_trial=True
+                )
                 self._validate_on_trial(value, data, serializer_id, reading, subject + self._name if reads_back else "")
             if paths:  # The trial comes first, since it would take the slashes for a change of the value.
                 data = paths.with_slashes(self._shape, data)
@@ -89,12 +91,14 @@ class Hint:
     def _dump_by_shape(self, value: object, serializer_id: int, is_result: bool, paths: WindowsPaths | None) -> Any:
         # A validator may expect the text of a Decimal, which it has always got.
         converts_numbers = is_result and not self._shape.has_code
-        writing = Writing(for_json=serializer_id == JSON, cuts=is_result, converts_numbers=converts_numbers)
-        token = _pydantic.FOR_HTTP.set(self._for_http)
+        writing = Writing(
+            _pydantic.DUMPER, for_json=serializer_id == JSON, cuts=is_result, converts_numbers=converts_numbers
+        )
+        token = _plain.FOR_HTTP.set(self._for_http)
         try:
             return paths.dump(self._shape, value, writing) if paths else self._shape.dump(value, writing)
         finally:
-            _pydantic.FOR_HTTP.reset(token)
+            _plain.FOR_HTTP.reset(token)
 
     def _may_arrive_as_another_class(self, data: object, serializer_id: int) -> bool:
         if self._for_http or not self._shape.needs_trial_validation:  # an HTTP caller makes no classes
@@ -145,7 +149,7 @@ class Hint:
             if value is not msgspec.NODEFAULT:
                 return value
             data = expand(data)
-        reading = Reading(notes or Notes(), is_argument, is_result)
+        reading = Reading(notes or Notes(), is_argument, is_result, _pydantic.converted)
         try:
             if reading.notes.has_digits:
                 data = _http.with_digits(self._shape, data, reading.notes)

@@ -12,7 +12,7 @@ import sys
 import types
 from typing import Any
 
-from . import _pydantic
+from ._shapes._markers import is_field
 
 
 class SignatureWithMarkers(inspect.Signature):
@@ -83,7 +83,7 @@ def _signature_of(function: types.FunctionType) -> inspect.Signature:
 
 
 def _has_plain_default(default: Any) -> bool:
-    return _pydantic.is_field(default) and not default.is_required() and default.default_factory is None
+    return is_field(default) and not default.is_required() and default.default_factory is None
 
 
 def _plain(default: Any) -> Any:

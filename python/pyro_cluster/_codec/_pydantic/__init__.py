@@ -1,4 +1,4 @@
-"""All that typed calls know about pydantic. Other modules use only the names below.
+"""Adds pydantic to the shapes. Other modules use only the names below, which make this module a ``ModelResolver``.
 
 pydantic is imported only for a hint that needs it. These attributes are not part of its stable interface, so they are
 the first to check when a new version breaks a test:
@@ -10,48 +10,31 @@ the first to check when a new version breaks a test:
     of an instance  __pydantic_extra__, __pydantic_fields_set__, and in the state of a secret _secret_value
     of SQLModel     __sqlmodel_relationships__, _sa_instance_state
 
-Marks, such as ``PlainSerializer``, are known by the names of their classes.
+Marks, such as ``PlainSerializer``, are known by the names of their classes. ``_shapes/_generics.py`` reads
+``__pydantic_generic_metadata__`` too.
 """
 
 from ._arrival import changed_paths, check_arrival, may_arrive_as_another_class
-from ._instances import (
-    SECRET,
-    fields_in_state,
-    is_field,
-    is_model_class,
-    is_root_model,
-    type_variables,
-    validates_calls,
-)
-from ._masks import FOR_HTTP
-from ._own_dumps import has_serializer
+from ._instances import SECRET, fields_in_state, validates_calls
 from ._resolve import shape_of_marked, shape_of_type, shape_of_unknown, shape_of_whole, with_constraints
-from ._serializing import dump_model, own_dump, root_of
+from ._serializing import DUMPER
 from ._unset import mark_unset, note_unset, unset_fields
 from ._validated import converted
 
 __all__ = [
-    "FOR_HTTP",
+    "DUMPER",
     "SECRET",
     "changed_paths",
     "check_arrival",
     "converted",
-    "dump_model",
     "fields_in_state",
-    "has_serializer",
-    "is_field",
-    "is_model_class",
-    "is_root_model",
     "mark_unset",
     "may_arrive_as_another_class",
     "note_unset",
-    "own_dump",
-    "root_of",
     "shape_of_marked",
     "shape_of_type",
     "shape_of_unknown",
     "shape_of_whole",
-    "type_variables",
     "unset_fields",
     "validates_calls",
     "with_constraints",

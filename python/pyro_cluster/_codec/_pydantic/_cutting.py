@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from .._shapes._plain import FLAT
+from .._shapes._plain import FLAT, is_model_class
 from .._shapes._records import Record, is_dict
 from .._shapes._shape import Shape
-from ._instances import is_model_class
 
 
 def _field_names(cls: type) -> set[str]:

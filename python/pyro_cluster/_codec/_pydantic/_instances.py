@@ -7,19 +7,10 @@ import sys
 from collections.abc import Container, Iterable, Iterator
 from typing import Any
 
-from .._shapes._plain import SCALARS, is_subclass
+from .._shapes._plain import SCALARS, is_model_class
 
 SECRET = "_secret_value"
 """The only key in the state of a SecretStr, as a sender without hints writes it."""
-
-
-def is_model_class(cls: Any) -> bool:
-    return is_subclass(cls, "pydantic", "BaseModel")
-
-
-def is_field(default: object) -> bool:
-    """Report whether something is a ``Field``, or of a subclass, as FastAPI's ``Query`` is."""
-    return is_subclass(type(default), "pydantic.fields", "FieldInfo")
 
 
 def validates_calls(function: object) -> bool:
@@ -29,11 +20,6 @@ def validates_calls(function: object) -> bool:
 
 def is_root_model(cls: Any) -> bool:
     return bool(getattr(cls, "__pydantic_root_model__", False))
-
-
-def type_variables(cls: type) -> tuple[Any, ...]:
-    """Return the variables of a generic model that have no arguments yet."""
-    return tuple(getattr(cls, "__pydantic_generic_metadata__", {}).get("parameters", ()))
 
 
 def fields_in_state(state: dict[Any, Any]) -> tuple[dict[Any, Any], set[str]] | None:

@@ -8,16 +8,12 @@ from __future__ import annotations
 
 import collections
 import contextlib
-import contextvars
 import functools
 import sys
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from ._instances import records_within
-
-FOR_HTTP = contextvars.ContextVar("pyro_cluster.for_http", default=False)
-"""Whether a result for the gateway is being written. No argument could say so to the hooks of msgspec."""
 
 
 def has_json_serializer(schema: Any) -> bool:

@@ -11,17 +11,16 @@ from collections.abc import Collection, Iterator
 from typing import Any, get_origin
 
 from .._shapes._paths import dump_with_slashes
-from .._shapes._plain import SCALARS, is_record_class
+from .._shapes._plain import FOR_HTTP, SCALARS, is_model_class, is_record_class
 from .._shapes._records import MISSING, Field, Record, is_dict, log, may_have_fields, row_as_dict
 from .._shapes._shape import MAX_FAULTS, Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing
 from ._cutting import copied, fields_as_dict, is_flat, unhinted_names, without_keys
 from ._defaults import Conversion
-from ._instances import is_model_class, is_root_model, load_expired_rows
-from ._masks import FOR_HTTP
+from ._instances import is_root_model, load_expired_rows
 from ._own_dumps import dumps_as_a_whole, has_serializer, masked_names, overrides_dump
-from ._serializing import serialize, serialized
+from ._serializing import DUMPER, serialize, serialized
 
-_SERIALIZED = Writing(cuts=True, is_serialized=True)
+_SERIALIZED = Writing(DUMPER, cuts=True, is_serialized=True)
 _STABLE_FACTORIES = (list, dict, set, frozenset, tuple, str, bytes, int, float, bool)
 
 
@@ -64,7 +63,7 @@ class ModelField(Field):
     def _default_data(self) -> Any:
         default = self._stable_default
         try:
-            return default if default is MISSING else self.shape.dump(default, Writing())
+            return default if default is MISSING else self.shape.dump(default, Writing(DUMPER))
         except Mismatch:
             return MISSING
 
@@ -73,7 +72,7 @@ class ModelField(Field):
         """The data that stands for the default. Releases up to 0.6 send a Windows path with its backslashes."""
         if self._default_data is MISSING or not self.shape.has_paths:
             return [self._default_data]
-        return [self._default_data, dump_with_slashes(self.shape, self._stable_default, Writing())]
+        return [self._default_data, dump_with_slashes(self.shape, self._stable_default, Writing(DUMPER))]
 
     def has_default_in(self, model: object) -> bool:
         with contextlib.suppress(ValueError):  # numpy's arrays have no plain equality
@@ -264,7 +263,7 @@ class Model(Record):
         if given is not None:  # a validator expects a dict, and may change it
             properties = () if is_dict(value) else self.by_key.keys() - given.keys()
             given |= {name: getattr(value, name) for name in properties if hasattr(value, name)}
-            dumped, hidden = self._own_dump(value)
+            dumped, hidden = self._own_dump(value, DUMPER)
             value = copied({name: item for name, item in (given | dumped).items() if name not in hidden})
         try:
             return self.cls.__pydantic_validator__.validate_python(value, **options), dumped

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Annotated, Any, get_args, get_origin
 
 from .._shapes._generics import alias_value, is_alias
-from ._instances import is_model_class
+from .._shapes._plain import is_model_class
 
 # These pydantic marks have a schema of their own, but do not change what a value is written as.
 KEEP_THE_FORM = frozenset({"AfterValidator", "BeforeValidator", "WrapValidator", "Discriminator", "Tag"})

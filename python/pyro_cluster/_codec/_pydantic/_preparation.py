@@ -23,6 +23,7 @@ from .._shapes._shape import Instance, Mismatch, Reading, Shape, Step, Wrapper, 
 from .._shapes._unions import Union, leaves_of_union, narrowed
 from ._fields import reads_whole_input
 from ._models import Model, ModelField, Root
+from ._serializing import DUMPER
 from ._unset import AS_DEFAULT
 
 
@@ -364,4 +365,4 @@ def _likeness(field: Field, data: object) -> str:
 
 def _dump_of(field: Field, record: object) -> Any:
     value = getattr(record, field.name, None)
-    return None if value is None else field.shape.dump(value, Writing())
+    return None if value is None else field.shape.dump(value, Writing(DUMPER))

@@ -9,23 +9,23 @@ import importlib
 import sys
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, get_args, get_origin
+from typing import Any, get_args, get_origin
 
 from .._shapes._containers import Entries
 from .._shapes._fields import empty_record
 from .._shapes._generics import annotated, is_alias
+from .._shapes._markers import is_field
+from .._shapes._plain import is_model_class
 from .._shapes._records import log
+from .._shapes._resolve import Resolver
 from .._shapes._shape import Instance, Shape
 from .._shapes._unions import Union
 from . import _fields
-from ._instances import is_field, is_model_class, is_root_model
+from ._instances import is_root_model
 from ._masks import has_json_serializer
 from ._models import AnyModel, Model, Root
 from ._own_dumps import KEEP_THE_FORM
 from ._validated import Checked, Validated, checked_adapter
-
-if TYPE_CHECKING:
-    from .._shapes._resolve import Resolver
 
 _SERIALIZERS = frozenset({"PlainSerializer", "WrapSerializer", "EncodedBytes", "EncodedStr", "Json"})
 

@@ -11,11 +11,28 @@ from typing import Any
 
 import msgspec
 
-from .._shapes._plain import KEPT, SCALARS, convert_unknown, path_of_unsendable, record_classes
-from .._shapes._shape import Mismatch, Shape, Writing
-from ._instances import load_expired_rows
-from ._masks import FOR_HTTP, has_masking_model, is_unmasked, overlaid
-from ._own_dumps import computed_fields, dumps_as_a_whole, masked_names, names_with_own_types, overrides_dump
+from .._shapes._plain import (
+    FOR_HTTP,
+    KEPT,
+    SCALARS,
+    convert_unknown,
+    in_lists_and_seconds,
+    is_model_class,
+    mark_bytes,
+    path_of_unsendable,
+    record_classes,
+)
+from .._shapes._shape import Mismatch, ModelDumper, Shape, Writing
+from ._instances import is_root_model, load_expired_rows
+from ._masks import has_masking_model, is_unmasked, overlaid
+from ._own_dumps import (
+    computed_fields,
+    dumps_as_a_whole,
+    has_serializer,
+    masked_names,
+    names_with_own_types,
+    overrides_dump,
+)
 
 _OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True, "warnings": False}
 
@@ -74,6 +91,17 @@ def dump_model(model: Any) -> Any:
     return _plain_dump(type(model).model_dump, model)
 
 
+def _convert(value: Any) -> Any:
+    if is_model_class(type(value)):
+        return in_lists_and_seconds(dump_model(value))
+    return convert_unknown(value)
+
+
+def _convert_for_json(value: Any) -> Any:
+    data = _convert(value)
+    return mark_bytes(data) if is_model_class(type(value)) else data
+
+
 def plain_of_pydantic(dumped: object) -> Any:
     """Convert what a serializer of pydantic has returned."""
     return msgspec.to_builtins(dumped, builtin_types=KEPT, enc_hook=_convert_unknown)
@@ -85,7 +113,7 @@ def _convert_unknown(value: Any) -> Any:
         is_empty = secret in ("", b"")
         return ("" if is_empty else "**********") if FOR_HTTP.get() else secret
     try:
-        return convert_unknown(value)
+        return _convert(value)
     except TypeError:
         if isinstance(value, datetime.date):
             raise
@@ -97,7 +125,7 @@ def root_of(model: Any, is_read_by_serializer: bool) -> tuple[Any, bool]:
     cls: Any = type(model)
     has_own_types = names_with_own_types(cls) and not is_read_by_serializer
     if dumps_as_a_whole(cls) or masked_names(cls) or has_own_types:
-        return Shape().dump(model, Writing()), True
+        return Shape().dump(model, Writing(DUMPER)), True
     return model.root, False
 
 
@@ -142,3 +170,15 @@ def _needs_own_dump(model: Any, name: str, shape: Shape) -> bool:
     item = getattr(model, name, None)
     is_plain = type(item) in SCALARS or (shape.holds(item) and not shape.has_any)
     return not is_plain and (shape.has_any or not record_classes(item))
+
+
+class _Dumper:
+    convert = staticmethod(_convert)
+    convert_for_json = staticmethod(_convert_for_json)
+    is_root_model = staticmethod(is_root_model)
+    root_of = staticmethod(root_of)
+    has_serializer = staticmethod(has_serializer)
+    own_dump = staticmethod(own_dump)
+
+
+DUMPER: ModelDumper = _Dumper()

@@ -10,12 +10,12 @@ from typing import Any
 
 from .._shapes._containers import Entries, Items, Row, is_sequence
 from .._shapes._leaves import Leaf
-from .._shapes._plain import SCALARS
+from .._shapes._plain import SCALARS, is_model_class
 from .._shapes._records import Record, is_dict
 from .._shapes._shape import Mismatch, Part, Shape, unwrapped
 from .._shapes._unions import Union, narrowed
 from ._cutting import fields_as_dict
-from ._instances import is_model_class, is_root_model
+from ._instances import is_root_model
 from ._models import Model
 
 _NOTHING: Any = [[], {}]

@@ -12,16 +12,15 @@ from typing import Any
 from .._shapes._containers import Entries, Items
 from .._shapes._generics import annotated
 from .._shapes._leaves import Leaf, is_duration
-from .._shapes._plain import SCALARS, in_lists_and_seconds, mark_bytes
+from .._shapes._plain import FOR_HTTP, SCALARS, in_lists_and_seconds, is_model_class, mark_bytes
 from .._shapes._records import Record
 from .._shapes._shape import Fits, Mismatch, Reading, Shape, Wrapper, Writing
 from .._shapes._unions import Union
 from ._fields import check_version
-from ._instances import is_model_class
-from ._masks import FOR_HTTP, has_json_serializer
+from ._masks import has_json_serializer
 from ._models import Model, ModelField, details, explained
 from ._preparation import Preparation
-from ._serializing import serialize
+from ._serializing import DUMPER, serialize
 
 # pydantic's names for the errors by which a strict field refuses plain data of another type.
 _STRICT_REFUSALS = frozenset({"bool_type", "bytes_type", "float_type", "int_type", "string_type"})
@@ -62,7 +61,8 @@ class Validated(Wrapper):
         may_mask = FOR_HTTP.get() and self.masks_for_json
         if is_raw and may_mask and value is not None and not writing.is_serialized:
             # A text for a SecretStr is masked only as that, and so is a column of a row for any other secret.
-            value = self.load(self.inner.dump(value, Writing(cuts=True)), Reading(is_argument=False, is_result=True))
+            data = self.inner.dump(value, Writing(DUMPER, cuts=True))
+            value = self.load(data, Reading(is_argument=False, is_result=True, coerce=converted))
         elif writing.is_serialized or (is_raw and type(value) in (*SCALARS, dict, list)):
             return Shape.dump(self, value, writing)
         return self._in_wire_forms(serialize(self.adapter.dump_python, value, may_mask), writing)

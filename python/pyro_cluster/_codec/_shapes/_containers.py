@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from .. import _pydantic
 from ._generics import annotated
 from ._plain import BYTES, FLAT, is_record_class, serpent_form
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Wrapper, Writing, gather, unexpected
@@ -165,7 +164,7 @@ class Entries(Shape):
         return self.key, self.item
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        if is_record_class(type(value)) and not _pydantic.is_root_model(type(value)):
+        if is_record_class(type(value)) and not writing.models.is_root_model(type(value)):
             # A dict has no fields to cut the record down to, but its items may have.
             value, writing = Shape.dump(self, value, writing), dataclasses.replace(writing, is_serialized=True)
         if not isinstance(value, abc.Mapping):

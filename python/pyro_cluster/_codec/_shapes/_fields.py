@@ -12,7 +12,7 @@ from typing import Annotated, Any, get_origin
 import msgspec
 
 from ._generics import bindings_by_base, substitute
-from ._markers import Marked, is_marker
+from ._markers import Constrain, Marked, is_marker
 from ._record_kinds import ArrayStruct, AttrsClass, Dataclass, Positional, Struct, TypedDict
 from ._records import MISSING, Field, Record
 from ._shape import Shape
@@ -35,11 +35,11 @@ def empty_record(cls: Any) -> Record | None:
     return None
 
 
-def of_record(hint: Any, record: Record, resolve: Resolve) -> list[Field]:
+def of_record(hint: Any, record: Record, resolve: Resolve, constrain: Constrain) -> list[Field]:
     fields = _declared_fields(hint, record, resolve)
     for field in fields:
         if is_marker(field.default):
-            field.shape = marked = Marked(field.shape, field.default)
+            field.shape = marked = Marked(field.shape, field.default, constrain)
             field.is_required = marked.is_required and field.is_in_init
     return fields
 

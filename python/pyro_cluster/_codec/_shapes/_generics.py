@@ -9,8 +9,6 @@ import typing
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Any, get_args, get_origin
 
-from .. import _pydantic
-
 Bindings = Mapping[Any, Any]
 """What each type variable stands for."""
 
@@ -20,6 +18,11 @@ def annotated(hint: Any, marks: Sequence[object]) -> Any:
     return operator.getitem(typing.cast(Any, Annotated), arguments) if marks else hint
 
 
+def _type_variables(cls: type) -> tuple[Any, ...]:
+    """Return the variables of a generic model that have no arguments yet."""
+    return tuple(getattr(cls, "__pydantic_generic_metadata__", {}).get("parameters", ()))
+
+
 def substitute(hint: Any, bound: Bindings) -> Any:
     """Replace the type variables in a hint. ``typing`` itself overlooks those of a pydantic model within it."""
     if not bound:
@@ -27,7 +30,7 @@ def substitute(hint: Any, bound: Bindings) -> Any:
     if isinstance(hint, typing.TypeVar):
         return bound.get(hint, hint)
     if isinstance(hint, type) and get_origin(hint) is None:
-        variables = _pydantic.type_variables(hint)
+        variables = _type_variables(hint)
         return hint[tuple(bound.get(each, each) for each in variables)] if bound.keys() & variables else hint  # type: ignore[index]
 
     origin, arguments = get_origin(hint), get_args(hint)

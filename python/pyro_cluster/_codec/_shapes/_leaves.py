@@ -14,7 +14,6 @@ from typing import Any
 
 import msgspec
 
-from .. import _pydantic
 from ._plain import ARRAY_KINDS, BYTES, SCALARS, is_subclass
 from ._shape import Fits, Mismatch, Reading, Shape, Writing, unexpected
 
@@ -43,10 +42,10 @@ class Leaf(Shape):
             # msgspec names the value only for an enum. The constructors of other classes may do so anywhere.
             has_no_value = isinstance(error, msgspec.ValidationError) and not message.startswith(_NO_MEMBER)
             refusal = Mismatch(message if has_no_value else f"Invalid {self.cls.__name__}", message=message)
-        if reading.is_result and type(self) is Leaf:
+        if reading.is_result and reading.coerce and type(self) is Leaf:
             with contextlib.suppress(*_REFUSALS):
                 is_bit = self.cls is bool and data in (0, 1)  # as databases have it
-                return self._convert(bool(data) if is_bit else _pydantic.converted(self.cls, data))
+                return self._convert(bool(data) if is_bit else reading.coerce(self.cls, data))
         raise refusal
 
     def _convert(self, data: Any) -> Any:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
-from .. import _pydantic
+from ._plain import is_subclass
 from ._shape import Mismatch, Shape, Wrapper, Writing
+
+Constrain = Callable[[Shape, Any], Shape]
+"""Adds the constraints of a ``Field`` to a shape."""
 
 # Only their own libraries can apply these, so the value is required. They are known by their package and their class.
 _FOREIGN = frozenset(
@@ -21,19 +25,24 @@ _FOREIGN = frozenset(
 )
 
 
+def is_field(default: object) -> bool:
+    """Report whether something is a ``Field``, or of a subclass, as FastAPI's ``Query`` is."""
+    return is_subclass(type(default), "pydantic.fields", "FieldInfo")
+
+
 def is_marker(default: object) -> bool:
     classes = ((str(cls.__module__).partition(".")[0], cls.__name__) for cls in type(default).__mro__)
-    return _pydantic.is_field(default) or not _FOREIGN.isdisjoint(classes)
+    return is_field(default) or not _FOREIGN.isdisjoint(classes)
 
 
 class Marked(Wrapper):
     """The shape of a parameter or a field whose default is a marker."""
 
-    def __init__(self, inner: Shape, marker: Any) -> None:
+    def __init__(self, inner: Shape, marker: Any, constrain: Constrain) -> None:
         self._marker = marker
-        self.is_foreign = not _pydantic.is_field(marker)
+        self.is_foreign = not is_field(marker)
         self.is_required = self.is_foreign or marker.is_required()
-        self.inner = inner if self.is_foreign else _pydantic.with_constraints(inner, marker)
+        self.inner = inner if self.is_foreign else constrain(inner, marker)
 
     def default(self) -> Any:
         if self.is_foreign:

@@ -21,7 +21,7 @@ from ._containers import Entries, Items
 from ._leaves import Choice, Leaf, is_leaf_of
 from ._plain import BYTES, SCALARS, plain
 from ._record_kinds import Dataclass, Struct
-from ._shape import Shape
+from ._shape import ModelDumper, Shape
 from ._unions import Union
 
 _LEAVES: tuple[type, ...] = (
@@ -79,10 +79,10 @@ class OnePass:
         except msgspec.ValidationError:
             return msgspec.NODEFAULT
 
-    def dump(self, value: object, is_result: bool) -> Any:
+    def dump(self, value: object, is_result: bool, models: ModelDumper) -> Any:
         """Like pack, for the other encodings. It returns plain data."""
         try:
-            return plain(value) if self._is_exact(value, is_result) else None
+            return plain(value, models.convert) if self._is_exact(value, is_result) else None
         except (AttributeError, TypeError, ValueError):
             return None
 

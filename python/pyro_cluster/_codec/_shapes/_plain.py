@@ -20,8 +20,6 @@ from typing import Any
 
 import msgspec
 
-from .. import _pydantic
-
 SCALARS: frozenset[type] = frozenset({int, float, str, bool, type(None)})
 BYTES = (bytes, bytearray, memoryview)
 
@@ -44,6 +42,9 @@ ARRAY_KINDS = "biufcmMSU"
 WINDOWS_PATHS: ContextVar[dict[int, str] | None] = ContextVar("windows_paths", default=None)
 """Collects the texts that a dump makes of relative Windows paths, by their identities. See _paths.py."""
 
+FOR_HTTP = ContextVar("pyro_cluster.for_http", default=False)
+"""Whether a result for the gateway is being written. No argument could say so to the hooks of msgspec."""
+
 _EXACT_SECONDS = 2**33  # 272 years, below which a float tells microseconds apart
 KEPT = (*BYTES, datetime.timedelta)  # their forms depend on the serializer
 
@@ -54,9 +55,13 @@ def is_subclass(cls: Any, module: str, name: str) -> bool:
     return isinstance(cls, type) and issubclass(cls, getattr(sys.modules.get(module), name, ()))
 
 
+def is_model_class(cls: Any) -> bool:
+    return is_subclass(cls, "pydantic", "BaseModel")
+
+
 def is_record_class(cls: type) -> bool:
     marks = "__dataclass_fields__", "__attrs_attrs__", "__struct_fields__"
-    return _pydantic.is_model_class(cls) or any(hasattr(cls, mark) for mark in marks)
+    return is_model_class(cls) or any(hasattr(cls, mark) for mark in marks)
 
 
 def record_classes(value: Any) -> list[type]:
@@ -68,11 +73,11 @@ def record_classes(value: Any) -> list[type]:
     return [cls for item in items for cls in record_classes(item)] if is_container else []
 
 
-def plain(value: object, for_json: bool = False) -> Any:
-    """Raise TypeError for what cannot be sent."""
+def plain(value: object, convert: Callable[[Any], Any]) -> Any:
+    """Raise TypeError for what cannot be sent. ``convert`` gets the parts that msgspec does not know."""
     if isinstance(value, collections.OrderedDict):
         value = dict(value.items())  # msgspec would read it in the order of insertion
-    return msgspec.to_builtins(value, builtin_types=KEPT, enc_hook=_convert_for_json if for_json else convert_unknown)
+    return msgspec.to_builtins(value, builtin_types=KEPT, enc_hook=convert)
 
 
 def path_of_unsendable(value: object, convert: Callable[[object], object]) -> str:
@@ -87,10 +92,8 @@ def path_of_unsendable(value: object, convert: Callable[[object], object]) -> st
 
 
 def convert_unknown(value: Any) -> Any:
-    """Convert a value that msgspec does not know."""
+    """Convert a value that msgspec does not know, other than a model."""
     cls = type(value)
-    if _pydantic.is_model_class(cls):
-        return in_lists_and_seconds(_pydantic.dump_model(value))
     if is_subclass(cls, "numpy", "generic"):
         kind = value.dtype.kind
         is_in_nanoseconds = kind in "mM" and type(value.item()) is int
@@ -134,11 +137,6 @@ _CONVERSIONS: list[tuple[Any, Callable[[Any], object]]] = [
     (abc.Mapping, dict),
     ((abc.Sequence, abc.Set, abc.ValuesView), list),
 ]
-
-
-def _convert_for_json(value: Any) -> Any:
-    data = convert_unknown(value)
-    return mark_bytes(data) if _pydantic.is_model_class(type(value)) else data
 
 
 def in_lists_and_seconds(data: Any) -> Any:

@@ -11,12 +11,11 @@ from typing import Any
 
 import msgspec
 
-from .. import _pydantic
 from ._containers import Entries, as_dict, is_sequence
 from ._leaves import Choice, Leaf, is_leaf_of, tag_of
 from ._markers import Marked
 from ._plain import BYTES, SCALARS, TEXTS, is_record_class, is_subclass
-from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Step, Writing, gather, unwrapped
+from ._shape import Convert, Fits, Mismatch, ModelDumper, Part, Reading, Shape, Step, Writing, gather, unwrapped
 
 log = logging.getLogger("pyro_cluster.typed")
 
@@ -142,7 +141,7 @@ class Record(Shape):
         if writing.is_serialized:  # pydantic has passed over an object that it does not know
             writing = dataclasses.replace(writing, is_serialized=False)
         data: dict[str, Any] = dict([self.tag]) if self.tag else {}
-        dumped, hidden = self._own_dump(value)
+        dumped, hidden = self._own_dump(value, writing.models)
         for field in self.fields:
             if not field.travels:
                 continue
@@ -164,12 +163,12 @@ class Record(Shape):
             self._check_required(data, type(value))
         return data
 
-    def _own_dump(self, value: object) -> tuple[dict[str, Any], Collection[str]]:
+    def _own_dump(self, value: object, models: ModelDumper) -> tuple[dict[str, Any], Collection[str]]:
         """A model of another class may mask or hide a field. Return what it dumps itself, and the names that it hides."""
-        if not _pydantic.has_serializer(type(value)):
+        if not models.has_serializer(type(value)):
             return {}, ()
         fields = [field for field in self.fields if field.travels]
-        return _pydantic.own_dump(
+        return models.own_dump(
             value, {name: field.shape for field in fields for name in self.attribute_names(value, field)}
         )
 

@@ -7,16 +7,15 @@ import types
 import typing
 from collections import abc
 from collections.abc import Callable, Sequence
-from typing import Annotated, Any, get_args, get_origin
+from typing import Annotated, Any, Protocol, get_args, get_origin
 
 import msgspec
 
-from .. import _pydantic
 from . import _fields
 from ._containers import Entries, Items, Limited, Row
 from ._generics import alias_value, annotated, is_alias
 from ._leaves import Array, Choice, Leaf, Text, is_duration
-from ._plain import TEXTS, is_record_class, is_subclass
+from ._plain import TEXTS, is_model_class, is_record_class, is_subclass
 from ._records import Record
 from ._shape import Instance, Shape, Wrapper
 from ._unions import Union, check_alternatives
@@ -42,13 +41,34 @@ _DICTS: dict[Any, Callable[[dict[Any, Any]], Any]] = {
 _CONSTRAINTS = ("gt", "ge", "lt", "le", "multiple_of", "pattern", "min_length", "max_length", "tz")
 
 
-def shape_of(hint: Any, for_http: bool = False) -> tuple[Shape, bool]:
+class ModelResolver(Protocol):
+    """Builds the shapes of the hints that a library of models validates. It asks the resolver for their parts."""
+
+    def shape_of_type(self, resolver: Resolver, hint: Any, within_pydantic: bool) -> Shape | None:
+        """Return None unless only the library can make the type."""
+
+    def shape_of_marked(
+        self, resolver: Resolver, hint: Any, limits: Sequence[object], within_pydantic: bool
+    ) -> Shape | None:
+        """Return None unless an ``Annotated`` has marks of the library."""
+
+    def shape_of_unknown(self, hint: Any) -> Shape:
+        """Return the shape of a part of a model that the resolver does not know."""
+
+    def shape_of_whole(self, resolver: Resolver, hint: Any, refusal: TypeError) -> Shape:
+        """Take over a hint that the resolver has refused, or raise TypeError."""
+
+    def with_constraints(self, shape: Shape, field: Any) -> Shape:
+        """Apply the constraints of a ``Field`` that is a default."""
+
+
+def shape_of(hint: Any, models: ModelResolver, for_http: bool = False) -> tuple[Shape, bool]:
     """Return the shape, and whether the hint is left to pydantic because no other shape takes it."""
     try:
-        return Resolver(for_http).finished(hint, within_pydantic=False), False
+        return Resolver(models, for_http).finished(hint, within_pydantic=False), False
     except TypeError as refusal:
-        resolver = Resolver(for_http)
-        shape = _pydantic.shape_of_whole(resolver, hint, refusal)
+        resolver = Resolver(models, for_http)
+        shape = models.shape_of_whole(resolver, hint, refusal)
         if resolver.has_limits or any(map(_cannot_travel, shape.reachable)):
             raise
         return shape, True
@@ -64,7 +84,8 @@ def _cannot_travel(shape: Shape) -> bool:
 
 
 class Resolver:
-    def __init__(self, for_http: bool) -> None:
+    def __init__(self, models: ModelResolver, for_http: bool) -> None:
+        self._models = models
         self.for_http = for_http
         """Whether the shape is only for writing the results that the gateway shows."""
         self.has_limits = False
@@ -85,9 +106,9 @@ class Resolver:
         try:
             return self._resolve(hint, within_pydantic)
         except (TypeError, NameError):  # pydantic also finds the names of the function that defines a class
-            if not within_pydantic or _pydantic.is_model_class(hint):
+            if not within_pydantic or is_model_class(hint):
                 raise
-        return _pydantic.shape_of_unknown(hint)
+        return self._models.shape_of_unknown(hint)
 
     def _resolve(self, hint: Any, within_pydantic: bool) -> Shape:
         origin, arguments = get_origin(hint) or hint, get_args(hint)
@@ -108,7 +129,7 @@ class Resolver:
         for begun_hint, was_within_pydantic, shape in self._begun:
             if was_within_pydantic == within_pydantic and begun_hint == hint:
                 return shape
-        if of_pydantic := _pydantic.shape_of_type(self, hint, within_pydantic):
+        if of_pydantic := self._models.shape_of_type(self, hint, within_pydantic):
             return of_pydantic
         if is_alias(origin):
             return self._alias(hint, within_pydantic)
@@ -178,7 +199,9 @@ class Resolver:
         def complete() -> None:
             self.records_above += 1
             try:
-                record.fields = _fields.of_record(hint, record, lambda each: self.resolve(each, within_pydantic))
+                record.fields = _fields.of_record(
+                    hint, record, lambda each: self.resolve(each, within_pydantic), self._models.with_constraints
+                )
             finally:
                 self.records_above -= 1
 
@@ -188,7 +211,7 @@ class Resolver:
         bare, *marks = get_args(hint)
         limits = [mark for mark in marks if _is_limit(mark)]
         self.has_limits |= bool(limits)
-        of_pydantic = _pydantic.shape_of_marked(self, hint, limits, within_pydantic)
+        of_pydantic = self._models.shape_of_marked(self, hint, limits, within_pydantic)
         return of_pydantic or _limited(self.resolve(bare, within_pydantic), limits)
 
     def _union(self, hints: Sequence[Any], within_pydantic: bool) -> Shape:

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, TypeAlias
+from typing import Any, Protocol, TypeAlias
 
-from .. import _pydantic
 from .._notes import Notes
 from ._plain import SCALARS, path_of_unsendable, plain, record_classes
 
@@ -63,10 +62,33 @@ def unexpected(wanted: str, data: object) -> Mismatch:
     return Mismatch(f"Expected `{wanted}`, got `{_WIRE_NAMES.get(type(data), type(data).__name__)}`")
 
 
+class ModelDumper(Protocol):
+    """Dumps the models within a value. Any shape may meet one, whatever its hint says."""
+
+    def convert(self, value: Any) -> Any:
+        """Convert a model, or another value that msgspec does not know."""
+
+    def convert_for_json(self, value: Any) -> Any:
+        """Like convert, but mark the bytes within a model."""
+
+    def is_root_model(self, cls: Any) -> bool:
+        """Report whether a class is a model that only wraps one value."""
+
+    def root_of(self, model: Any, is_read_by_serializer: bool) -> tuple[Any, bool]:
+        """Return the content of a root model, and whether that is dumped already."""
+
+    def has_serializer(self, cls: Any) -> bool:
+        """Report whether own_dump takes the instances of a class."""
+
+    def own_dump(self, model: Any, wanted: Mapping[str, Shape]) -> tuple[dict[str, Any], Collection[str]]:
+        """Return the wanted fields that a model must dump itself, and the names of those that it hides."""
+
+
 @dataclass(frozen=True)
 class Writing:
     """How values are dumped."""
 
+    models: ModelDumper
     for_json: bool = False
     cuts: bool = False
     """Whether a dict or an object of another class is cut down to the fields of the hinted record."""
@@ -85,6 +107,8 @@ class Reading:
     """Only an argument says which fields are unset."""
     is_result: bool = False
     """A result is converted as laxly as FastAPI would, and may have the fields of a newer version."""
+    coerce: Callable[[type, object], Any] | None = None
+    """Converts a leaf of a result that msgspec has refused to the given class. It raises TypeError or ValueError."""
     is_trial: bool = False
     """Whether the sender is only trying how its value would arrive."""
 
@@ -123,10 +147,12 @@ class Shape:
         """Return the plain data of a value. Whether that is valid is for the receiver to say."""
         if type(value) in SCALARS:
             return value
+        models = writing.models
         try:
-            return plain(value, writing.for_json)
+            return plain(value, models.convert_for_json if writing.for_json else models.convert)
         except (TypeError, ValueError) as error:
-            raise Mismatch(str(error), path_of_unsendable(value, plain)) from None
+            path = path_of_unsendable(value, functools.partial(plain, convert=models.convert))
+            raise Mismatch(str(error), path) from None
 
     def load(self, data: Any, reading: Reading) -> Any:
         return data
@@ -197,8 +223,8 @@ class Shape:
 
     def _dump_misfit(self, value: object, writing: Writing) -> Any:
         """Dump a value of another form than the hinted one. It cannot be cut down, so a result must not have it."""
-        if _pydantic.is_root_model(type(value)):
-            root, is_dumped = _pydantic.root_of(value, self.has_serializers)
+        if writing.models.is_root_model(type(value)):
+            root, is_dumped = writing.models.root_of(value, self.has_serializers)
             return self.dump(root, replace(writing, is_serialized=True) if is_dumped else writing)
         if writing.cuts and (record_classes(value) or (self.has_records and type(value) not in SCALARS)):
             raise Mismatch(f"a {type(value).__qualname__} does not have the form of its hint")

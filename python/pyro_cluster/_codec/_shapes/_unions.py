@@ -14,11 +14,10 @@ from collections import abc
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
-from .. import _pydantic
 from .._notes import NAMELESS, Notes
 from ._containers import Entries, Items, Row, collected, is_sequence
 from ._leaves import Choice, Leaf, is_duration, is_leaf_of, tag_of
-from ._plain import FLAT, SCALARS, is_record_class, record_classes
+from ._plain import FLAT, FOR_HTTP, SCALARS, is_model_class, is_record_class, record_classes
 from ._records import MISSING, Record, is_dict
 from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Wrapper, Writing, unexpected, unwrapped
 
@@ -202,7 +201,7 @@ class Union(Shape):
             data = alternative.dump(value, writing)
             self._check_tag(alternative, value, data)
             return data
-        may_be_a_bare_secret = _pydantic.FOR_HTTP.get() and isinstance(value, FLAT)  # as a text for `SecretStr | int`
+        may_be_a_bare_secret = FOR_HTTP.get() and isinstance(value, FLAT)  # as a text for `SecretStr | int`
         if may_be_a_bare_secret:
             masking = [each for each in self.alternatives if each.is_opaque and each.masks_for_json]
             for each in masking:
@@ -394,7 +393,7 @@ def _always_writes(record: Record, key: str) -> bool:
 
 def _is_root_of_none(shape: Shape) -> bool:
     """Report whether a shape is a RootModel that can travel as None."""
-    return _pydantic.is_model_class(getattr(shape, "hint", None)) and shape.fit(None) is not None
+    return is_model_class(getattr(shape, "hint", None)) and shape.fit(None) is not None
 
 
 def leaves_of_union(shape: Shape) -> list[Shape]:
