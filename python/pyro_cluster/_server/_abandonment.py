@@ -18,14 +18,14 @@ from ._context import CallInfo, is_serving
 
 
 class Watch:
-    """Watches the caller of one call. Only the thread of the call's connection may make it, and wait."""
+    """Watches the caller of one call. Only the thread of the call's connection may create it or call ``wait``."""
 
     def __init__(self, call: CallInfo, caller: Caller) -> None:
         self._call, self._caller = call, caller
         self._task: weakref.ref[asyncio.Task[Any]] | None = None  # weak, since the task's context has this object
 
     def install(self) -> None:
-        """Make the runner and the nested calls of the current context heed the caller."""
+        """Make async methods and nested calls in the current context stop when the caller no longer waits."""
         WATCH.set(self)
         OUTER_DEADLINE.set(self._deadline)
 
@@ -35,7 +35,7 @@ class Watch:
             self._task = weakref.ref(task)
 
     def _deadline(self) -> float:
-        """Return the limit of a nested call."""
+        """Return the deadline for a nested call."""
         if self._is_in_other_task() or not is_serving(self._call):
             return math.inf
         return self._call._deadline

@@ -26,7 +26,10 @@ def choose_address(host: str | None, advertise: str | None, nodes: Iterable[tupl
     """Take the arguments, then Pyro's settings, then ``POD_IP``, then the interface that leads to the nodes."""
     if host is None and (Pyro5.config.HOST != "localhost" or "PYRO_HOST" in os.environ):
         host = Pyro5.config.HOST
-    host = _own_address(nodes) if host is None else host.strip("[]") or "0.0.0.0"
+    if host is None:
+        host = _own_address(nodes)
+    else:
+        host = host.strip("[]") or "0.0.0.0"
     if advertise is not None:
         return Address(host, *_split(advertise))
     if Pyro5.config.NATHOST:
@@ -73,7 +76,7 @@ def _is_wildcard(host: str) -> bool:
 
 
 def _own_address(nodes: Iterable[tuple[str, int]]) -> str:
-    """Return an address of this machine. It is a loopback address only if no node is elsewhere."""
+    """Return an address of this machine. It is a loopback address only if no route leads to a remote node."""
     if pod := os.environ.get("POD_IP"):
         return pod
     loopback, failures = None, []

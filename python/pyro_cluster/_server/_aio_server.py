@@ -92,7 +92,8 @@ class Server:
         self._server = _serve.Server(name, obj, **options_among(locals()))
         self.ready = self._server.ready
         self._stack = contextlib.ExitStack()
-        self._thread = ThreadPoolExecutor(1, "pyro-cluster server")  # so a stop follows even a cancelled start
+        # A single thread runs the start and then the stop, so the server stops even if its start was cancelled.
+        self._thread = ThreadPoolExecutor(1, "pyro-cluster server")
         self._starting: Future[None] | None = None
 
     @property
@@ -128,7 +129,7 @@ class Server:
     async def __aexit__(self, *exc_info: object) -> None:
         stopped = asyncio.wrap_future(self._stop())
         cancellation = None
-        # Outside of a shield of its own, anyio would cancel each await again, and keep a core busy with that.
+        # Without anyio's own shield, anyio would cancel every await below, and the loop would spin.
         anyio = sys.modules.get("anyio")
         with anyio.CancelScope(shield=True) if anyio else contextlib.nullcontext():
             while not stopped.done():

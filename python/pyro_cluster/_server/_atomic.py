@@ -52,7 +52,7 @@ def atomic(target: T) -> T:
 
 
 def atomic_requests(served: type, methods: Mapping[str, Any], properties: Mapping[str, Any]) -> set[tuple[str, str]]:
-    """Return the requests that are transactions, each as its method and the member that it names.
+    """Return the requests that are transactions, as pairs of the request's method and the member's name.
 
     Raises TypeError for a mark that would have no effect.
     """

@@ -25,7 +25,7 @@ class Arrival(NamedTuple):
 
 
 class Backlog:
-    """Only the reactor's thread may use it."""
+    """A LIFO queue of accepted connections. Only the reactor's thread may use it."""
 
     def __init__(self, timeout: float) -> None:
         self._timeout = timeout
@@ -64,7 +64,10 @@ def _drop_if_abandoned(arrival: Arrival) -> bool:
 
 
 def _has_hung_up(sock: socket.socket) -> bool:
-    """Only Linux tells of an end that is behind unread bytes, and only by a poll that no library has replaced."""
+    """Report whether the peer is known to have closed the connection.
+
+    Detecting an EOF behind unread bytes needs Linux's POLLRDHUP, and a ``poll`` that no library has monkey-patched.
+    """
     hang_up = getattr(select, "POLLRDHUP", 0)
     is_system_poll = getattr(getattr(select, "poll", None), "__module__", "") == "select"
     if sys.platform == "win32" or not hang_up or not is_system_poll:

@@ -1,4 +1,4 @@
-"""What a call that waits needs of its caller."""
+"""Lets a waiting call notice that its caller has hung up."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Caller(Protocol):
 
 
 class _OnewayCaller:
-    """Waits for no reply, so its hang-up means nothing."""
+    """The caller of a one-way call. It waits for no reply, so its hang-up does not abandon the call."""
 
     def is_lost(self) -> bool:
         return False

@@ -12,7 +12,8 @@ from ._caller import Caller
 from ._context import CallInfo
 
 MAX_ABANDONED = 100  # running calls of one method whose deadlines have passed
-_STALLED_WAIT = 0.5  # the share of its time that a call waits if no call ends; the rest is for another member
+# If no running call ends, a queued call waits for this share of its timeout. The rest is left for another member.
+_STALLED_WAIT = 0.5
 _MIN_STALLED_WAIT = 0.25  # seconds
 _SHORT_WAIT = 0.1  # seconds
 _MIN_REVIEW_INTERVAL = 1.0  # seconds
@@ -30,7 +31,7 @@ class Overloaded(Exception):
 
 
 class Stalled(Overloaded):
-    """The call has time left, in which the client may try other members, and this one again."""
+    """The running calls seem stuck. The client still has time to try other members, and then this one again."""
 
 
 class ShuttingDown(Overloaded):
@@ -48,7 +49,7 @@ class Pushback(Overloaded):
         self.wait = wait
         """Seconds that the call would probably have waited."""
         self.step = step
-        """Seconds that each queued call of its method adds to that, or 0 if there is no estimate."""
+        """Seconds that each queued call of the same method adds to ``wait``, or 0 if there is no estimate."""
 
 
 class _Waiter:
@@ -74,8 +75,8 @@ class Capacity:
         self._free = limit or 0
         self._queue = collections.deque[_Waiter]()
         self._closed = False
-        self._finished = 0  # calls
-        self._running: dict[CallInfo, float] = {}  # with a limit, each with the time at which it got its worker
+        self._finished = 0  # the number of calls that have ended
+        self._running: dict[CallInfo, float] = {}  # The value is when the call got its worker, or 0 without a limit.
         self._admission = Admission()
 
     def acquire(self, call: CallInfo, caller: Caller, mid_batch: bool = False) -> None:
@@ -123,7 +124,8 @@ class Capacity:
     def close(self) -> bool:
         """Refuse all waiting and future calls, and report whether any were waiting."""
         with self._lock:
-            self._closed, waiting = True, bool(self._queue)
+            self._closed = True
+            waiting = bool(self._queue)
             while self._queue:
                 self._refuse(self._queue[0], ShuttingDown())
             return waiting
@@ -171,13 +173,14 @@ class Capacity:
 
         if call._may_push_back:
             wait = _probable_wait(running, backlog, self.limit)
-            # The calls in the queue have searched the group in vain. If all of them are known to be quick, further
-            # searches would take more of the members' time than the calls do.
+            # The queued calls have already found no free member. If all calls here are known to be quick, more
+            # pushback would cost the members more time than the calls themselves.
             is_saturated = len(self._queue) >= self.limit and all(estimate.mean for _, estimate in backlog + running)
             if not (is_saturated and wait < min(_SHORT_WAIT, margin_of(budget))):
                 raise Pushback(wait, self._admission.estimate(call._member, now).mean / self.limit)
 
-        # A refusal at once leaves the client time for another member. It must be sure, so it assumes the best.
+        # Refusing at once leaves the client time for another member. Best-case estimates are used, so that no call is
+        # refused which could have finished in time.
         own = Estimate(mean=self._admission.estimate(call._member, now).shortest)
         if _shortest_wait(running, backlog, self.limit) > longest_wait(budget, own, overloaded=False):
             self._admission.note_refusal(now)
@@ -207,7 +210,7 @@ class Capacity:
         return self._admission.latest_start(waiter.call._member, waiter.arrived, waiter.call._deadline, now)
 
     def _latest_expected_end(self, now: float) -> float:
-        """Until then, the running calls take no longer than their methods have done before, and are not stuck."""
+        """Return the time after which all running calls count as stuck, judging by their methods' longest runs."""
         ends = (began + self._admission.estimate(call._member, now).longest for call, began in self._running.items())
         return max(ends, default=now) + _MIN_STALLED_WAIT
 
@@ -233,13 +236,20 @@ class Capacity:
 
 
 def _probable_wait(running: _Running, backlog: _Backlog, workers: int) -> float:
-    """A running call that is overdue, or has no estimate, is expected to take as long again."""
+    """Estimate the wait of a new call, in seconds.
+
+    A running call that is overdue is expected to need as much longer as it is overdue. Without an estimate, all of its
+    time so far counts as overdue.
+    """
     first_free = min((abs(estimate.mean - elapsed) for elapsed, estimate in running), default=0.0)
     return first_free + sum(count * estimate.mean for count, estimate in backlog) / workers
 
 
 def _shortest_wait(running: _Running, backlog: _Backlog, workers: int) -> float:
-    """Return a lower bound. The workers take the queue in rounds, and the last calls in it may start together."""
+    """Return a lower bound for the wait of a new call.
+
+    The workers take the queue in rounds. Only full rounds count, since the new call can start with an incomplete one.
+    """
     first_free = min((max(estimate.shortest - elapsed, 0.0) for elapsed, estimate in running), default=0.0)
     durations = sorted(estimate.shortest for count, estimate in backlog for _ in range(count))
     full_rounds = len(durations) // workers

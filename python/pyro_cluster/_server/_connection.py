@@ -22,22 +22,23 @@ from ._watcher import WATCHER
 FIRST_READ = 1 << 14  # an idle connection has this much allocated
 _CHUNK = 1 << 20
 _MAX_READ_AHEAD = 1 << 20
-_UNWATCHED = 0.05  # seconds at the start of a wait, so that a short call does not pay for the watcher
+# Seconds that a wait lasts before its socket is watched, so that a short call does not pay for the watcher.
+_UNWATCHED = 0.05
 
 
 class Connection(socketutil.SocketConnection):  # type: ignore[misc]
-    """Methods see it as ``current_context.client``."""
+    """A client's connection. Methods see it as ``current_context.client``."""
 
     def __init__(self, sock: socket.socket, peer: Any) -> None:
         super().__init__(sock)
         self.peer = peer
-        self.is_ours = False  # a stock proxy may send on annotations that it does not know
-        self.unread = b""  # what has been received of the next requests
-        self.credentials: object = None  # what the validator made of the handshake
+        self.is_ours = False  # False for a stock proxy, which may forward annotations that it does not know
+        self.unread = b""  # received bytes that are not parsed yet
+        self.credentials: object = None  # the result of validating the handshake
         self.snapshot: Iterator[bytes] = iter(())  # the frames that a leader has yet to fetch from a replica
         self.packs = False  # whether the handshake has allowed packed messages
         self.idle_since: float | None = time.monotonic()  # None during a request
-        self.drain_pauses = 0.0  # seconds between its one-way calls while the server drains
+        self.drain_pauses = 0.0  # total idle seconds between one-way calls since the drain began
         subject = (self.getpeercert() or {}).get("subject", ())
         self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
@@ -61,10 +62,13 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         if limit is not None and limit < largest:
             largest = limit
         fits = size <= largest
-        if (missing := message.size - len(received)) > 0:
+        missing = message.size - len(received)
+        if missing > 0:
             chunks = [received]
-            while missing:  # even if it is too large: a client reads no reply before it has sent everything
-                missing -= len(chunk := self.receive(min(missing, _CHUNK)))
+            # An oversized message is read too, because a client reads no reply before it has sent everything.
+            while missing:
+                chunk = self.receive(min(missing, _CHUNK))
+                missing -= len(chunk)
                 if fits:
                     chunks.append(chunk)
             received = b"".join(chunks)
@@ -127,7 +131,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
     def hang_up(self, how: int = socket.SHUT_RDWR) -> None:
         """End the connection from any thread."""
         with contextlib.suppress(OSError):
-            socket.socket.shutdown(self.sock, how)  # SSLSocket's own would switch off encryption
+            socket.socket.shutdown(self.sock, how)  # SSLSocket.shutdown would switch off encryption.
 
 
 def reply_to(

@@ -60,10 +60,10 @@ class CallInfo:
         """Internal: use `current_call` to get a `CallInfo`."""
         self.caller, self._identity = identity.name, identity
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
-        self._member: str | None = UNKNOWN  # under which it is counted
+        self._member: str | None = UNKNOWN  # the method name in the statistics; None if the call is not counted
         self._permitted = self._reads = self._may_push_back = self._has_ended = False
         self._events: CallEvents | None = None  # set when a replicated object runs the call
-        self._notes: Notes | None = None  # what the request has said beside the plain data of its arguments
+        self._notes: Notes | None = None  # metadata that the request carries beside its plain arguments
 
     def __repr__(self) -> str:
         return f"CallInfo(id={self.id!r}, caller={self.caller!r}, time_left={self.time_left!r})"

@@ -35,13 +35,14 @@ log = logging.getLogger("pyro_cluster.serve")
 
 MAX_CONNECTIONS = 10_000
 _HANDSHAKE_TIMEOUT = 10.0
-_REFUSAL_TIMEOUT = 1.0  # for a handshake beyond max_connections
+_REFUSAL_TIMEOUT = 1.0  # the handshake timeout of a connection beyond max_connections
 _MAX_BACKLOG = 4096  # accepted connections without a thread; further ones wait in the kernel
-_SPARE_FILES = 12  # few enough for 1,000 clients within the common limit of 1,024
-_HEALTH_CHECK_ROOM = 16  # free connections without which a health check may not keep its own
-_MIN_IDLE = 1.0  # seconds; on a connection that was used since, a request may be on its way
-_POLL_INTERVAL = 0.05  # while draining
-_QUIET = 0.3  # seconds without a request, after which no more are taken to be on their way
+# Descriptors reserved for the application. They leave room for 1,000 clients within the common limit of 1,024.
+_SPARE_FILES = 12
+_HEALTH_CHECK_ROOM = 16  # A health check may keep its connection only while this many connections are free.
+_MIN_IDLE = 1.0  # Seconds before an idle connection may be closed. Any sooner, a request may be in flight.
+_POLL_INTERVAL = 0.05  # seconds between checks during a drain
+_QUIET = 0.3  # After this many seconds without a request, a drain assumes that none is in flight.
 _GRACE = 1.0  # the longest that clients get to notice that the server has left
 
 
@@ -106,7 +107,7 @@ class Daemon:
     def close(self) -> None:
         self._stop_accepting()
         if self._dispatcher.capacity.close():
-            time.sleep(_QUIET)  # for the refusals to be sent
+            time.sleep(_QUIET)  # Give the refusals time to be sent.
         self._iterators.close_all()  # first, so that generators clean up in this thread, before the process exits
         for connection in self._connections.copy():
             connection.hang_up()
@@ -127,12 +128,12 @@ class Daemon:
     def _accept(self) -> bool:
         """Begin to serve one new connection, and report whether more are waiting."""
         if self._activity.is_draining:
-            self._backlog.close()  # as the kernel does with those that wait there
+            self._backlog.close()  # The kernel drops the connections in its own backlog too.
             return False
         try:
             self._fill_backlog()
         except OSError as error:
-            if not self._backlog:  # Otherwise the backlog may be what takes the files, so it is served first.
+            if not self._backlog:  # A backlog may itself be using up the descriptors, so it is served first.
                 self._make_room(error)
 
         arrival = self._backlog.take()
@@ -169,14 +170,14 @@ class Daemon:
         log.warning("cannot accept a connection: %s", error)
         if out_of_files or isinstance(error, RuntimeError):
             self._close_idlest()
-        time.sleep(0.1)  # the other listeners of the process would fail alike
+        time.sleep(0.1)  # Blocking the reactor does no harm: its other listeners would fail too.
 
     def _is_short_of_files(self) -> bool:
-        """Descriptors are the lowest free, so a high one shows a shortage."""
+        """Report whether the highest descriptor seen is near the limit. The kernel always assigns the lowest free."""
         return 0 < _usable_files() <= self._highest_fd
 
     def _keep_files_free(self, newest: int) -> None:
-        """Leave the application some files."""
+        """Close idle connections if necessary, so that the application can still open files."""
         if not self._is_short_of_files() or raise_file_limit():
             return
         most = _usable_files()
@@ -188,7 +189,10 @@ class Daemon:
             self._close_idlest()
 
     def _close_idlest(self) -> bool:
-        """Make room for a connection. Idle ones stay until then, because stock proxies do not reconnect."""
+        """Close the connection that has been idle longest, and report whether there was one.
+
+        Idle connections are closed only to make room, because stock proxies do not reconnect.
+        """
         latest = time.monotonic() - _MIN_IDLE
         idle = {
             connection: since
@@ -238,7 +242,8 @@ class Daemon:
         return Connection(sock, peer)
 
     def _handshake(self, connection: Connection) -> bool:
-        if not (admitted := self._admit(connection)):
+        admitted = self._admit(connection)
+        if not admitted:
             connection.settimeout(_REFUSAL_TIMEOUT)
         request = connection.read_header(protocol.MSG_CONNECT)
         try:
@@ -334,7 +339,7 @@ class Daemon:
         return is_accepting and has_room and has_objects
 
     def _send_steady_caller_away(self, connection: Connection) -> None:
-        """Half-close a connection whose one-way calls are no backlog, since they would go on until the timeout.
+        """Half-close a connection that keeps sending new one-way calls, or the drain would last until its timeout.
 
         Routers and the clients of this project notice that before their next call. What they have sent is still read.
         """

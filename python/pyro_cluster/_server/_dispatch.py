@@ -46,7 +46,7 @@ class Activity:
 
     def __init__(self) -> None:
         self.is_draining = False
-        """Whether the server waits for them to end, and takes no new ones."""
+        """Whether the server is waiting for its calls to end, and takes no new ones."""
         self._running: list[None] = []  # an atomic counter
         self._ended = 0.0
 
@@ -54,7 +54,8 @@ class Activity:
         self._running.append(None)
 
     def end(self) -> float:
-        """Return the time."""
+        """Count a call as ended, and return the current monotonic time."""
+        # Set the time first, or ``quiet_for`` could see no running call together with a stale time.
         now = self._ended = time.monotonic()
         self._running.pop()
         return now
@@ -90,7 +91,7 @@ class Dispatcher:
             raise errors.DaemonError(f"the name {name} is reserved")
         self.activity = Activity()
         self.totals = Totals()
-        self.latest_error = 0.0, ""  # its time and text
+        self.latest_error = 0.0, ""  # monotonic time and text
         self.guard = guard
         self.cancels_abandoned, self._is_replicated = cancel_abandoned, replicated
         self.iterators = Iterators(self._log, guard)
@@ -134,7 +135,7 @@ class Dispatcher:
         }
 
     def dispatch(self, connection: Connection, request: Any) -> bytes:
-        """Run a request in a fresh context, and return the reply. That of a one-way request is not to be sent."""
+        """Run a request in a fresh context, and return the reply. The reply to a one-way request must not be sent."""
         context = contextvars.Context()
         call = enter(connection, request)
         outcome, reply = context.run(self._dispatch, connection, request, call, context)
@@ -153,10 +154,10 @@ class Dispatcher:
                 info, target, method = marshal.loads(request.annotations[_annotations.BLOB])
                 args, kwargs = (client.SerializedBlob(info, request, is_blob=True),), dict[str, Any]()
             else:
-                # The next line is protocol: Go takes a traceback that ends in it for that of a call that did not run.
+                # The next line is part of the protocol: to Go, a traceback that ends in it means the call did not run.
                 # See core/internal/traceback/stock.go.
                 target, method, args, kwargs = serializer.loadsCall(request.data)
-                request.data = None  # it may be large, and the call long
+                request.data = None  # Free the payload, which may be large, before a long call.
                 call._notes = serializer.notes
             if target not in self._builtins:
                 raise errors.DaemonError("unknown object")  # clients know it by its traceback of one frame
@@ -204,7 +205,7 @@ class Dispatcher:
     ) -> tuple[str, bytes]:
         """Return the outcome and the reply for the exception that is being handled."""
         if isinstance(error, Pushback):
-            call._member = None  # it is no refusal, and is counted where it ends
+            call._member = None  # Pushback is not a refusal. The call is counted by the member where it ends.
             return NOT_EXECUTED, push_back(request, error)
         if isinstance(error, Overloaded):
             return NOT_EXECUTED, refusal(request, not_admitted(error))
@@ -258,7 +259,7 @@ class Dispatcher:
             self.capacity.release(call)
 
     def call_fast(self, call: CallInfo, member: str, args: Any, kwargs: Any, caller: Caller) -> Any:
-        """Run one of ``fast_methods``, for a caller who may call it."""
+        """Run one of ``fast_methods``. The ACL must have been checked already."""
         bind = self.fast_methods[member]
         self.capacity.acquire(call, caller)
         try:
@@ -375,7 +376,7 @@ class Dispatcher:
         key, now = (member, type(error).__name__), time.monotonic()
         self.totals.raised.add(class_name(error))
         text = ": ".join(key)
-        with contextlib.suppress(Exception):  # from its __str__
+        with contextlib.suppress(Exception):  # The error's __str__ may raise.
             text += f": {str(error)[:200]}"
         self.latest_error = now, text.encode(errors="replace").decode()
         with self._log_lock:

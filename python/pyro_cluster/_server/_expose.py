@@ -25,10 +25,10 @@ Operation: TypeAlias = Callable[[Any], Any]
 """A remote call with its arguments. It takes the object to run on, and returns the result."""
 
 Binder: TypeAlias = Callable[[Any, Any], Operation]
-"""Takes the positional and the keyword arguments for a method."""
+"""Binds a method to its positional and keyword arguments."""
 
 Surround: TypeAlias = Callable[[Callable[[], Any]], Any]
-"""Takes a function that runs a method, and calls it amid the other steps that may fail the call."""
+"""Wraps the run of a method in the other steps that may fail the call: interceptors and encoding the result."""
 
 _CONTAINER_METHODS = frozenset({"__contains__", "__delitem__", "__getitem__", "__iter__", "__len__", "__setitem__"})
 
@@ -90,9 +90,9 @@ class Interface:
     methods: dict[str, Any]
     properties: dict[str, Any]
     signatures: dict[tuple[str, str], Signature] = field(default_factory=dict)
-    """Those of a typed class, by the method of a request and the member that it names."""
+    """The signatures of a typed class, keyed by the request's method and the member's name."""
     atomic: set[tuple[str, str]] = field(default_factory=set)
-    """The requests that are transactions, in the form of the keys of ``signatures``."""
+    """The requests that are transactions, as pairs like the keys of ``signatures``."""
 
     @classmethod
     def of(cls, served: type) -> Interface:
@@ -135,7 +135,7 @@ class Interface:
         return {name for name, method in self.methods.items() if getattr(method, "_pyroOneway", False)}
 
     def binders(self) -> dict[str, Binder]:
-        """Return what ``operation`` does for each public method, if the request has no notes."""
+        """Return a binder for each public method. It is equivalent to ``operation`` for a request without notes."""
         return {name: _binder(name, self.signatures.get((name, name))) for name in self.methods if name[0] != "_"}
 
     def operation(self, method: str, args: Any, kwargs: Any, notes: Notes | None = None) -> tuple[str, Operation]:
@@ -162,7 +162,7 @@ def _binder(name: str, signature: Signature | None) -> Binder:
 
 
 def _is_pydantic_class_method(served: type, name: str) -> bool:
-    """These are no part of a service, and ``parse_file`` would let callers read files."""
+    """Report whether pydantic defines this class method. If served, ``parse_file`` would let callers read files."""
     owner = next((base for base in served.__mro__ if name in vars(base)), object)
     package = owner.__module__.partition(".")[0]
     return package in ("pydantic", "pydantic_settings") and isinstance(vars(owner)[name], classmethod)

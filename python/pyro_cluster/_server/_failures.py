@@ -39,7 +39,7 @@ def not_admitted(reason: Overloaded) -> Exception:
     if isinstance(reason, ShuttingDown):
         error = errors.ConnectionClosedError(str(reason))
     elif isinstance(reason, Stalled):
-        error = TimeoutError(str(reason))  # without the code, at which clients give up
+        error = TimeoutError(str(reason))  # It has no OVERLOADED code, which would make clients give up.
     else:
         error = TimeoutError(f"the object is overloaded: {reason}")
         setattr(error, _codes.ATTRIBUTE, _codes.Code.OVERLOADED.value)

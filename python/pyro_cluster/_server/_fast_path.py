@@ -1,7 +1,7 @@
 """The server's fast path, which answers a small call of a method, from this package's client.
 
-A small call has no hot spot, and its time depends on how much code it runs. So this does for that case what the
-dispatcher does for all, without asking what cannot apply. It leaves other requests untouched, and it has the dispatcher
+A small call has no hot spot, and its time depends on how much code it runs. So the fast path skips all of
+the dispatcher's steps that cannot apply to such a call. It leaves other requests untouched, and has the dispatcher
 reply to every failure.
 """
 
@@ -29,7 +29,7 @@ from ._stats import OK, SLOW, STATS
 
 
 def is_possible(dispatcher: Dispatcher, connection: Connection, max_request_bytes: int | None) -> bool:
-    """Report whether a client may send fast-path requests, and the limit on their size can refuse none."""
+    """Report whether a connection can use the fast path, which does not check ``max_request_bytes``."""
     is_own_client = connection.is_ours and connection.packs and connection.credentials is None
     takes_any_size = max_request_bytes is None or max_request_bytes >= FIRST_READ
     return is_own_client and takes_any_size and bool(dispatcher.fast_methods)
@@ -45,7 +45,7 @@ class FastPath:
         self._served_context.run(IN_SERVED_CALL.set, True)
 
     def answer_while_eligible(self) -> None:
-        """Return when the next request is one for the slow path. That finds it in the connection's buffer."""
+        """Answer requests until one needs the slow path, and leave that request in the connection's buffer."""
         connection = self._connection
         while not connection.unread:
             # The client is still busy with the last reply, so these preparations do not delay it.

@@ -28,7 +28,8 @@ _ADMIN = "Pyro.Cluster"
 _POLL_INTERVAL = 1.0
 _TIMEOUT = 2.0
 _ATTEMPT_TIMEOUT = 0.9  # leaves time for another node
-_RESUME_TIMEOUT = 0.25  # for a client that was verified before; within its timeout for connecting
+# The timeout for verifying a known client again. It must be shorter than the client's connect timeout.
+_RESUME_TIMEOUT = 0.25
 _MAX_CALLERS = 10_000
 
 
@@ -61,7 +62,7 @@ def _matches(who: str, caller: Identity) -> bool:
 
 
 class Guard:
-    """Follows the rules for one object until ``close``. While no node answers, the last ones stay in force."""
+    """Polls the ACL of one object until ``close``. While no node answers, the last known rules stay in force."""
 
     location: str
     """The server's published address, to which tokens are bound."""
@@ -70,7 +71,7 @@ class Guard:
         self._client, self._name, self._members = client, name, sorted(members)
         self._closed = self._outage = False
         self._lock = threading.Lock()
-        self._verified: dict[str, dict[str, Any]] = {}  # by resumption key, the oldest first
+        self._verified: dict[str, dict[str, Any]] = {}  # verified tokens by resumption key, the oldest first
         try:
             self._policy = _Policy(run(client.read("call_rules", name, self._members, obj=_ADMIN)), self._members)
         except AttributeError:
@@ -90,7 +91,7 @@ class Guard:
             raise PermissionError(f"{who} may not call:{self._name}.{member} ({reason})")
 
     def authenticate(self, connection: Connection, target: str, annotation: bytes) -> Identity:
-        """Identify a new client. One without credentials may connect, as health checks do."""
+        """Identify a new client. A client without credentials may connect, as health checks do."""
         certificate = connection.getpeercert() or {}
         local = _is_local(connection.peer[0], connection.sock.getsockname()[0])
         name = connection.identity.name or _alternative_name(certificate)
@@ -127,7 +128,8 @@ class Guard:
 
     def _poll(self) -> None:
         try:
-            if (answer := self._ask("call_rules", self._name, self._members)) != self._policy.answer:
+            answer = self._ask("call_rules", self._name, self._members)
+            if answer != self._policy.answer:
                 self._policy = _Policy(answer, self._members)
             self._outage = False
         except Exception as error:  # noqa: BLE001 - whatever it was, the next round tries again

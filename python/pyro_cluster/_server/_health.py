@@ -36,11 +36,11 @@ class Health:
             raise TypeError(f"health is {function!r}: want a function without arguments") from None
         self._function, self._runner = function, runner
         self._result = self._overdue = f"the health check has not returned within {_TIMEOUT:g} s"
-        self._due = math.inf  # of the run in progress
+        self._due = math.inf  # the deadline of the check in progress
         self._checked, self._closed = threading.Event(), threading.Event()
 
     def start(self) -> None:
-        """Return after the first result."""
+        """Start checking, and wait for the first result or its timeout."""
         threading.Thread(target=self._repeat, name="pyro-cluster health", daemon=True).start()
         self._checked.wait(_TIMEOUT)
 

@@ -26,16 +26,17 @@ _EXPIRY_INTERVAL = 1.0
 @dataclass
 class _Open:
     items: Iterator[Any]
-    context: contextvars.Context  # that of the call for all steps, so that a generator can reset what it has set
+    # All steps run in the call's context, so that a generator can reset the variables that it has set.
+    context: contextvars.Context
     reader: Connection | None
     expires: float
     lingers_until: float = math.inf
 
 
 class _Resumed:
-    """Lets the code of an iterator find its call, although that has had its reply.
+    """Makes ``current_call()`` work in an iterator's code, although the call has been answered.
 
-    It is a class, since ``contextlib.contextmanager`` assigns to an exception, which a frozen one refuses.
+    It is a class, since ``contextlib.contextmanager`` sets ``__traceback__``, which a frozen exception refuses.
     """
 
     def __init__(self, call: CallInfo) -> None:
@@ -49,7 +50,7 @@ class _Resumed:
 
 
 class Iterators:
-    """Heeds Pyro5's ``ITER_STREAM_LIFETIME`` and ``ITER_STREAM_LINGER``."""
+    """The open iterators of a server. They obey Pyro5's ``ITER_STREAM_LIFETIME`` and ``ITER_STREAM_LINGER``."""
 
     def __init__(self, on_error: Callable[[str, Exception], None], guard: Guard | None = None) -> None:
         self._on_error, self._guard = on_error, guard

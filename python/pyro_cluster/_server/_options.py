@@ -77,7 +77,7 @@ class Options:
         if not (self.ttl >= 1 and self.drain_timeout >= 0):
             raise ValueError(f"ttl is {self.ttl} and drain_timeout {self.drain_timeout}: want at least 1 and 0 seconds")
         _check_limit("max_connections", self.max_connections)
-        _check_limit("max_handshake_bytes", self.max_handshake_bytes, least=1024)  # room for that of a node
+        _check_limit("max_handshake_bytes", self.max_handshake_bytes, least=1024)  # A node's handshake must fit.
         _check_limit("max_table_bytes", self.max_table_bytes)
         _check_limit("max_oneway", self.max_oneway)
         _check_limit("max_abandoned", self.max_abandoned)

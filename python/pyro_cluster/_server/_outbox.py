@@ -12,7 +12,7 @@ from typing import NamedTuple, TypeAlias
 from .._services._publish import check_delay, encode_event
 
 _MAX_DATA_BYTES = (1 << 20) + (1 << 10) + 1  # as in a durable topic, with the id of the serializer
-_MAX_OUTBOX_MIB = 40  # for messages only: the nodes set the limit, as maxOutboxBytes in replica/conductor/outbox.go
+_MAX_OUTBOX_MIB = 40  # Only error texts use this. The real limit is maxOutboxBytes in replica/conductor/outbox.go
 _EVENT_OVERHEAD = 128  # about what the nodes store with each event
 
 Event: TypeAlias = tuple[str, str, str, bytes] | tuple[str, str, str, bytes, float]
@@ -20,9 +20,9 @@ Event: TypeAlias = tuple[str, str, str, bytes] | tuple[str, str, str, bytes, flo
 
 
 class Offer(NamedTuple):
-    """What a leader that takes events has said in its handshake."""
+    """The terms from the handshake of a leader that can commit events."""
 
-    token: str  # by which the nodes know this server
+    token: str  # The token identifies this server to the nodes.
     reads: frozenset[str]  # methods that the leader runs without a commit, whatever they are marked as
 
 
@@ -36,12 +36,12 @@ class Outbox:
         self.name, self.ask = name, ask
         self.lock = threading.Lock()  # guards what follows, and the calls: a method may publish from several threads
         self.events: list[Event] = []
-        self.topics: dict[str, float] = {}  # that the nodes have granted for this batch, with the longest delay
-        self.room = 0  # for the whole batch
+        self.topics: dict[str, float] = {}  # the longest delay that the nodes have granted, by topic
+        self.room = 0  # bytes that the whole batch may use
         self.used = 0
 
     def begin(self, room: int, topics: Iterable[str]) -> None:
-        """Start a batch with the grants of earlier ones that still hold."""
+        """Start a batch, with the topics whose grants from earlier batches are still valid."""
         with self.lock:
             self.room, self.topics = room, dict.fromkeys(topics, 0.0)
 

@@ -23,14 +23,14 @@ class Probes(socketserver.ThreadingTCPServer):
 
     def __init__(self, host: str, port: int, checks: Mapping[str, Callable[[], str | None]]) -> None:
         self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        self.allow_reuse_address = sys.platform != "win32"  # there it would let two servers share the port
+        self.allow_reuse_address = sys.platform != "win32"  # On Windows, two servers could then share the port.
         self.checks = checks
         super().__init__((host, port), _Handler)
         REACTOR.watch(self.socket, self._accept)
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self.socket.close()  # or the child would keep the port from a restarted server
+        self.socket.close()  # Otherwise the child would hold the port, and a restarted server could not bind it.
 
     def close(self) -> None:
         REACTOR.unwatch(self.socket)

@@ -20,7 +20,7 @@ _MAX_WAIT = 60.0
 
 
 class Reactor:
-    """Runs while it has something to wait for."""
+    """Waits for listeners and timers. Its thread runs only while there are any."""
 
     def __init__(self) -> None:
         self._waker: tuple[socket.socket, ...] = ()  # the running thread's socket pair
@@ -28,7 +28,7 @@ class Reactor:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._lock = threading.Lock()  # may predate gevent's patching, so nothing waits while it is held
+        self._lock = threading.Lock()  # The lock may predate gevent's patching, so never block while holding it.
         self._listeners: dict[socket.socket, Callable[[], bool | None]] = {}
         self._unfinished: set[Callable[[], bool | None]] = set()  # The next step calls these again.
         self._timers: dict[Callable[[], None], float] = {}
@@ -50,7 +50,7 @@ class Reactor:
             self._nudge()
 
     def call_later(self, delay: float, job: Callable[[], None]) -> None:
-        """Run the job once, in a thread of its own, so it may block. A job that already waits keeps its time."""
+        """Run the job once, in its own thread, where it may block. A job that is scheduled already keeps its time."""
         if job not in self._timers:
             self._timers[job] = time.monotonic() + delay
             self._wake()
@@ -65,7 +65,8 @@ class Reactor:
 
     def _wake(self) -> None:
         with self._lock:
-            if starts := not self._waker:
+            starts = not self._waker
+            if starts:
                 self._waker = socket.socketpair()
                 self._waker[1].setblocking(False)
         if not starts:
@@ -119,7 +120,7 @@ class Reactor:
 def _readable(sockets: list[socket.socket], timeout: float) -> list[socket.socket]:
     by_fd = {fd: sock for sock in sockets if (fd := sock.fileno()) >= 0}
     if sys.platform == "win32" or not hasattr(select, "poll"):  # eventlet removes poll()
-        with contextlib.suppress(OSError, ValueError):  # one was closed meanwhile
+        with contextlib.suppress(OSError, ValueError):  # A socket was closed meanwhile.
             return [by_fd[fd] for fd in select.select(list(by_fd), [], [], timeout)[0]]
         return []
     poll = select.poll()

@@ -30,12 +30,12 @@ _REPLICATOR = "Pyro.Replicator"
 _NEW_CONTRACT = "PCLUSTER_NEW_CONTRACT"
 _CHECK_TIMEOUT = 3.0
 _KIND_INTERVAL = 30.0  # Seconds between checks that a group has not become a replicated object.
-_SHUTDOWN_WAIT = 1.0  # for steps that the expiry of the lease makes up for
-_FIRST_PAUSE = 0.05  # between checks while the server is not ready; doubles
+_SHUTDOWN_WAIT = 1.0  # seconds for shutdown steps that may be skipped, since the lease expires anyway
+_FIRST_PAUSE = 0.05  # Seconds between checks while the server is not ready. The pause doubles each time.
 
 
 def new_contract_by_variable() -> bool:
-    """Report whether the environment admits another contract, which the code of an earlier version cannot ask for."""
+    """Report whether PCLUSTER_NEW_CONTRACT is on. A rollback needs it, since old code lacks ``new_contract=True``."""
     value = os.environ.get(_NEW_CONTRACT, "")
     word = value.strip().lower()
     if word in ("true", "t", "yes", "y", "on", "1"):
@@ -80,7 +80,8 @@ class GroupMember:
                 if code_of(error) == Code.CONTRACT_MISMATCH:
                     advice = f"set {_NEW_CONTRACT}=1 or pass new_contract=True"
                     error.args = (f"{error}: to deploy or roll back a change, {advice}",)
-                if code_of(error) != Code.CONDITION_FAILED:  # another member has joined at the same time
+                # CONDITION_FAILED means that another member has joined at the same time, so the join is retried.
+                if code_of(error) != Code.CONDITION_FAILED:
                     raise
 
     def check(self) -> Standing:
@@ -111,7 +112,8 @@ class GroupMember:
             return False
         with contextlib.suppress(PermissionError, Pyro5.errors.PyroError):
             uri = run(self.client.read("lookup", self.name, timeout=_CHECK_TIMEOUT))
-            # The list grows with the cluster, and takes another connection. Only a name that leads to a node needs it.
+            # Listing the replicated objects takes another connection, and the list grows with the cluster. So it is
+            # fetched only if the name resolves to a node.
             leads_to_node = run(self.client.nodes.include(uri.location, _CHECK_TIMEOUT))
             if leads_to_node and self.name in run(self.client.read("list", obj=_REPLICATOR, timeout=_CHECK_TIMEOUT)):
                 return True
@@ -197,9 +199,9 @@ class Membership:
         self._interval = interval
         self._ready = ready
         self._lease: Lease | None = None
-        self._has_joined = False  # with that lease
+        self._has_joined = False  # whether the join with the current lease has succeeded
         self._settled = 0.0  # until then, a new member that is not ready yet is no cause for a warning
-        self._lock = threading.Lock()  # orders reports against close
+        self._lock = threading.Lock()  # The lock keeps _report from marking a closed server as ready.
         self._closing = threading.Event()
         self._checking = threading.Lock()
         self._pause = _FIRST_PAUSE
@@ -285,7 +287,7 @@ class Membership:
             except Pyro5.errors.PyroError as error:
                 log.debug("%s: cannot check the membership: %s", self._name, error)
                 return  # the last answer stands for as long as the lease does
-            self._report(standing.problem if standing.member else standing.problem or "no longer a member")
+            self._report(standing.problem if standing.member else (standing.problem or "no longer a member"))
             if standing.member:
                 return
         if not self._closing.is_set():
@@ -299,7 +301,9 @@ class Membership:
                 return
             self.problem = problem
 
-        self._log(problem)  # without the lock: a signal handler that waits for close() may have interrupted logging
+        # Log without the lock, or this could deadlock with a signal handler that has interrupted logging and waits for
+        # close().
+        self._log(problem)
         with self._lock:
             if problem is None and not self._closing.is_set():
                 self._ready.set()
@@ -310,6 +314,6 @@ class Membership:
         if problem is None:
             log.info("%s: ready", self._name)
             self._logged.clear()
-        elif problem not in self._logged:  # each new attempt to load a state goes through the same ones
+        elif problem not in self._logged:  # Each attempt to load a state repeats the same problems.
             self._logged.append(problem)
             log.warning("%s: not ready: %s", self._name, problem)

@@ -44,7 +44,7 @@ class _Leader(NamedTuple):
 
 class _Credentials(NamedTuple):
     leader: _Leader
-    serial: int  # of the connection
+    serial: int  # Connections are numbered in the order of their handshakes.
     offer: Offer | None  # None if the leader takes no events
 
 
@@ -52,7 +52,7 @@ class Replica:
     """Runs one call at a time, and saves and loads the object for the nodes."""
 
     may_publish: Callable[[str, str, float], int]
-    """The question to the nodes before the first event for a topic. The server sets it before it joins."""
+    """Asks the nodes for permission before the first event for a topic. The server sets it before it joins."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class Replica:
         self._runner = runner
         self._call_lock = threading.Lock()  # guards the next six
         self._state = ReplicaState(name, initial, allow, max_table_bytes, has_atomic, state_version)
-        self._last_resync = 0  # serial of its connection
+        self._last_resync = 0  # the serial of the connection that last called set_state
         self._outbox = Outbox(name, lambda token, topic, delay: self.may_publish(token, topic, delay))
         self._reported_notes: list[str] = []
         self._has_joined_state = False  # it has run a call, or has loaded the object's state
@@ -79,7 +79,7 @@ class Replica:
         self._leader = _Leader(self.new_token(), 0)
 
     def new_token(self) -> str:
-        """Return the token to join with. The one before admits no more connections.
+        """Return a new token to join with. The previous token admits no more connections.
 
         The leader's connection stays valid until the new token is used, so that a call which has cost the server
         its lease can still be committed.
@@ -123,7 +123,7 @@ class Replica:
                 try:
                     return run(obj)
                 finally:
-                    events.close()  # saving the object runs the application's code too
+                    events.close()  # Close before the object is saved, since saving runs application code too.
 
             try:
                 return self._state.call(run_method, call._reads, atomic, call._member or "a method")
@@ -193,7 +193,7 @@ class Replica:
         """Replace the state. With more arguments, the first one names a step of following the deltas."""
         with self._locked():
             self._last_resync = current_context.client.credentials.serial
-            self._outbox.take()  # their batch is rolled back
+            self._outbox.take()  # Discard the events, since their batch is rolled back.
             self._was_offered_state = True
             if not args:
                 self._has_joined_state = False  # a load that fails keeps an object which is outdated now
@@ -225,7 +225,8 @@ class Replica:
             raise Pyro5.errors.SecurityError(
                 f"this server is a member of a replicated object, and only nodes may call it: call {self._name!r} by its name"
             )
-        # A connection that the leader has given up may still have calls in its buffer, which it has rolled back.
+        # A connection that the leader has abandoned may still have buffered calls. The leader has rolled them back, so
+        # they must not run.
         if connection.credentials.leader != self._leader or connection.credentials.serial < self._last_resync:
             # An exception could be taken for the answer of the method. A lost connection cannot.
             connection.hang_up()

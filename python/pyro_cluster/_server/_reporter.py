@@ -1,4 +1,4 @@
-"""Sends a member's statistics to the nodes, which judge its service and compare it with its peers."""
+"""Sends a member's statistics to the nodes, which evaluate its service and compare it with its peers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _OLD_NODES_INTERVAL = 15.0
 
 
 class Reporter:
-    """Reports until ``close``."""
+    """Sends the statistics periodically, until ``close``."""
 
     def __init__(self, client: Client, uri: str, dispatcher: Dispatcher) -> None:
         self._client, self._uri, self._dispatcher = client, uri, dispatcher
@@ -32,7 +32,8 @@ class Reporter:
     def _report(self) -> None:
         dispatcher, pause = self._dispatcher, _INTERVAL
         totals = dispatcher.totals.report()  # first, so that a call that ends meanwhile is not counted twice
-        running, (failed, text) = dispatcher.capacity.running(), dispatcher.latest_error
+        running = dispatcher.capacity.running()
+        failed, text = dispatcher.latest_error
         now = time.monotonic()
         stats = totals | {
             "uptime": now - self._started,

@@ -18,7 +18,10 @@ from ._context import CallInfo, Identity
 
 
 def enter(connection: Connection, request: Message) -> CallInfo:
-    """Remove the annotations that are about this hop, since stock proxies would send them on with nested calls."""
+    """Fill ``current_context`` for a request, and return its call.
+
+    Hop-by-hop annotations are removed, since stock proxies would forward them with nested calls.
+    """
     now, deadline = time.monotonic(), math.inf
     annotations, flags = request.annotations, request.flags
     milliseconds = annotations.pop(_annotations.DEADLINE, b"")
@@ -60,13 +63,16 @@ def describe(
 
 
 def _client_of_leader(annotations: dict[str, bytes]) -> Identity:
-    """The leader names the client for which it calls a replica. That of an earlier release does not."""
+    """Return the client on whose behalf the leader calls a replica. Leaders of earlier releases name no client."""
     who = bytes(annotations.pop(_annotations.CALLER, b""))
     return Identity(who[1:].decode(errors="replace") or None, who[:1] == b"L", token=True, certificate=True)
 
 
 def _take_annotations(call: CallInfo, annotations: dict[str, bytes], is_ours: bool) -> None:
-    """A stock proxy may only be sending on what its own caller has sent, so its annotations are ignored."""
+    """Move the hop-by-hop annotations into the call.
+
+    A stock proxy's annotations are dropped, since it may merely be forwarding those of its own caller.
+    """
     call_id = annotations.pop(_annotations.CALL_ID, b"")
     may_push_back = annotations.pop(_annotations.PUSHBACK, None) is not None
     annotations.pop(_annotations.IDEMPOTENCY_KEY, None)

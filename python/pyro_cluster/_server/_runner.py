@@ -24,11 +24,12 @@ from ._expose import Operation
 
 _DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict, Packed})
 _GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
-_CLEANUP_WAIT = 5.0  # seconds for which an async generator is awaited when it is left; its cleanup then goes on alone
+# Seconds to wait for the cleanup of an abandoned async generator. It then continues in the background.
+_CLEANUP_WAIT = 5.0
 
 
 class ReaderGone(Exception):
-    """Ends an iterator, and is no fault of its method."""
+    """The reader of an iterator has hung up. This does not count as an error of the method."""
 
 
 def contain(function: Callable[[Any], Any], argument: object) -> Any:
@@ -47,7 +48,7 @@ def contain(function: Callable[[Any], Any], argument: object) -> Any:
 def _without_false_outcome(error: Exception) -> Exception:
     """Replace the error of a nested call, which the caller would take for the outcome of its own call.
 
-    A NamingError that the method has made itself stays. One that a call has raised has a remote traceback.
+    A NamingError is replaced only if it has a remote traceback. Otherwise the method has raised it itself.
     """
     if isinstance(error, _GROUP):  # as from a TaskGroup, whose members the caller catches with except*
         members = [_without_false_outcome(each) for each in error.exceptions]
@@ -126,7 +127,8 @@ class Runner:
             return await with_pyro_context(wait(), values)
 
         with self._lock:
-            if (loop := self._borrowed or self._loop) is None:
+            loop = self._borrowed or self._loop
+            if loop is None:
                 loop = self._loop = asyncio.new_event_loop()
                 loop.set_task_factory(task_factory)
                 threading.Thread(target=_run_loop, args=[self._loop], name="pyro-cluster methods", daemon=True).start()
@@ -156,7 +158,7 @@ class Runner:
 
 
 def _next_step(steps: _Steps, task: Future[Any]) -> Any:
-    """Wait for the generator, and cancel it if its reader hangs up: it would take an item that nobody gets."""
+    """Wait for the generator's next item. Cancel it if its reader hangs up, or that item would be lost."""
     reader = current_context.client
     while not reader.is_lost():
         if steps.queue.empty():
@@ -168,7 +170,7 @@ def _next_step(steps: _Steps, task: Future[Any]) -> Any:
 
 
 async def _pump(items: Any, steps: _Steps) -> None:
-    """Hand over each item, with a function by which any thread says whether it wants another."""
+    """Queue each item with a thread-safe function, by which the reader says whether it wants another item."""
     wanted, is_generator = asyncio.Queue[bool](), hasattr(items, "athrow")
     loop = asyncio.get_running_loop()
 
@@ -181,7 +183,7 @@ async def _pump(items: Any, steps: _Steps) -> None:
             steps.put((item, resume))
             try:
                 more = await wanted.get()
-            except asyncio.CancelledError as error:  # perhaps by a timeout of the generator's own
+            except asyncio.CancelledError as error:  # The generator's own timeout may have caused this.
                 if not is_generator:
                     raise
                 item = await items.athrow(error)
@@ -205,7 +207,7 @@ def _as_exception(error: BaseException) -> Exception:
 
 def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
     while True:
-        with contextlib.suppress(SystemExit, KeyboardInterrupt):  # from a task that a method has started
+        with contextlib.suppress(SystemExit, KeyboardInterrupt):  # A task that a method has started may raise these.
             loop.run_forever()
             break
     tasks = asyncio.all_tasks(loop)

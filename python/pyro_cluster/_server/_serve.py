@@ -293,7 +293,8 @@ class Server:
             stack.callback(self._runner.close)
             if self._replica is not None:
                 stack.callback(self._replica.close)
-            if not isinstance(cluster := self._cluster, Cluster):
+            cluster = self._cluster
+            if not isinstance(cluster, Cluster):
                 cluster = stack.enter_context(shared_cluster(_config.load(cluster), DEFAULT_TIMEOUT))
             config = cluster._client.config
             stack.enter_context(warn_of_redefinition(self.name, config.nodes, type(self._object)))
@@ -376,7 +377,7 @@ class Server:
         )
 
     def _as_own_method(self, run: Callable[..., Any]) -> Callable[..., Any]:
-        """Let ``close`` know that it is called within ``run``, or by the coroutine or iterator that this returns."""
+        """Wrap ``run`` so that ``close`` can tell when a served method, coroutine or iterator calls it."""
 
         def marked(*args: Any) -> Any:
             _SERVING.set(self)

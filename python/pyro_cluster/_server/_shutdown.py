@@ -15,7 +15,7 @@ _POLL_INTERVAL = 0.01
 
 
 class Shutdown:
-    """Runs ``stop`` in a thread of its own, so that a signal handler which waits for it cannot have interrupted it.
+    """Runs ``stop`` in its own thread. A signal handler that interrupted ``stop`` and then waited would deadlock.
 
     A handler may interrupt any line here, so no lock is used. Each request starts a thread, and the first to run stops.
 
@@ -27,7 +27,7 @@ class Shutdown:
         self._name, self._stop, self._stop_timeout = name, stop, stop_timeout
         self._deadline: float | None = None  # set by the first request
         self._pid = os.getpid()
-        self._stopper: dict[str, threading.Thread] = {}  # its setdefault is atomic
+        self._stopper: dict[str, threading.Thread] = {}  # A dict, because setdefault picks one thread atomically.
         self._has_ended = False
         self._error: BaseException | None = None
 

@@ -21,7 +21,7 @@ A launcher such as ``uv run`` forwards SIGTERM, and systemd also sends it to the
 
 
 def run_until_signal(run: Callable[[], None], close: Callable[[], None]) -> None:
-    """Call ``run`` until it ends or SIGTERM or SIGINT interrupts it, and then ``close``, which a second signal ends."""
+    """Call ``run`` until it ends or SIGTERM or SIGINT arrives, then ``close``. A second signal aborts ``close``."""
     with Sigterm() as sigterm:
         try:
             with contextlib.suppress(KeyboardInterrupt):
@@ -54,7 +54,7 @@ class Sigterm:
 
     def __exit__(self, *exc_info: object) -> None:
         try:
-            # After a quick drain, the repetition would cut off what the program does next.
+            # Wait out REPEAT_WINDOW. After a quick drain, a repeated SIGTERM would kill whatever the program does next.
             time.sleep(max(self._ignored_until - time.monotonic(), 0))
         finally:
             self._restore()

@@ -14,10 +14,10 @@ from .._tally import Tally
 BUCKETS = (0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 SLOW = 0.5  # seconds, as in Go
 _TIMED_OUT = 0.9  # the share of its deadline after which a cancelled call has timed out, as in Go
-_BATCH = 64  # calls
+_BATCH = 64  # count_later buffers this many calls.
 OK, EXCEPTION, NOT_EXECUTED = "ok", "exception", "not_executed"
 UNKNOWN = "unknown"
-"""Stands for the methods that an object lacks, so that callers cannot create series."""
+"""The label for all methods that an object lacks, so that callers cannot create new time series."""
 
 
 class MethodStats:
@@ -56,7 +56,7 @@ class Totals:
         self._seconds += seconds
 
     def count_abandoned(self, seconds: float, timeout: float) -> None:
-        """Count a call whose caller has hung up as late, if that was a timeout. Otherwise it was no longer needed."""
+        """Count a call whose caller has hung up. A timeout counts as a late call, and a cancellation not at all."""
         late_after = SLOW if timeout == math.inf else _TIMED_OUT * timeout
         if seconds >= late_after:
             self.count(OK, seconds, late=True)
@@ -71,7 +71,7 @@ class Totals:
 
 
 class Stats:
-    """Counters outlive their server, so that they never fall."""
+    """The counters of this process. They outlive their server, so that they never decrease."""
 
     lock = PerProcess(lambda _: threading.Lock())
     # The keys are the names of an object and of a method.
@@ -84,7 +84,7 @@ class Stats:
             self.methods[name, method].count(outcome, seconds, received, sent)
 
     def count_later(self, *call: Any) -> None:
-        """Count a call that has returned soon and in time, given its totals, object, method, seconds and two sizes.
+        """Buffer a quick, successful call for counting: its totals, object, method, seconds, bytes in and bytes out.
 
         Counting many calls at once is cheaper, because the code is then in the processor's cache. So readers of the
         counts call ``catch_up`` first.

@@ -27,7 +27,7 @@ class _Sockets:
             self._nudger.setblocking(False)
             self.selector.register(self.nudges, selectors.EVENT_READ)
             self.close = stack.pop_all().close
-        self.events: dict[int, threading.Event] = {}  # by descriptor
+        self.events: dict[int, threading.Event] = {}  # The keys are file descriptors.
 
     def add(self, fd: int, readable: threading.Event) -> None:
         self.selector.register(fd, selectors.EVENT_READ)
@@ -46,7 +46,7 @@ class _Sockets:
 class Watcher:
     """Sets an event when a socket becomes readable. It has a thread and descriptors only while it watches a socket.
 
-    The reactor does not do this, because each of its steps takes time for every socket that it has.
+    The reactor does not do this, because the cost of its steps grows with the number of sockets.
     """
 
     def __init__(self) -> None:
@@ -55,8 +55,8 @@ class Watcher:
         reset_after_fork(self)
 
     def after_fork(self) -> None:
-        self._lock = threading.Lock()  # may predate gevent's patching, so nothing waits while it is held
-        self._retire()  # without unregistering anything, because the parent shares the epoll instance
+        self._lock = threading.Lock()  # The lock may predate gevent's patching, so never block while holding it.
+        self._retire()  # Nothing is unregistered, because the parent shares the epoll instance.
 
     @contextlib.contextmanager
     def watch(self, fd: int, readable: threading.Event) -> Iterator[bool]:
@@ -130,7 +130,7 @@ class Watcher:
                 sockets.nudges.recv(4096)
                 continue
             with self._lock:
-                # If the descriptor has gone to another socket since, its call wakes in vain, and waits again.
+                # If another socket has reused the descriptor, its call wakes spuriously, and waits again.
                 readable = sockets.remove(key.fd) if key.fd in sockets.events else None
             if readable is not None:
                 readable.set()

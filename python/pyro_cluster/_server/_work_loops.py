@@ -29,7 +29,7 @@ from .._services._worker import Durable
 log = logging.getLogger("pyro_cluster.work")
 
 _POLL_INTERVAL = 0.05  # flags are polled, because a KeyboardInterrupt can leave a lock held
-_REMINDER_INTERVAL = 30.0  # between two lines about the jobs that a stopping worker waits for
+_REMINDER_INTERVAL = 30.0  # seconds between log lines about the jobs that a stopping worker waits for
 
 
 class Worker(ABC):
@@ -43,7 +43,7 @@ class Worker(ABC):
         self._is_stopping = False
         self._has_begun = False
         self._has_ended = False
-        self._error: BaseException | None = None  # what has stopped the worker, if that was no signal
+        self._error: BaseException | None = None  # the error that has stopped the worker, if any
 
     @abstractmethod
     def _work(self) -> None:
@@ -103,7 +103,7 @@ class Worker(ABC):
         await self._jobs.close()
 
     async def _subscribe(self) -> None:
-        """Join the consumer group, however long the nodes are away."""
+        """Join the consumer group, and retry for as long as the nodes are unreachable."""
         while not self._jobs.opened:
             try:
                 await self._jobs.fill(time.monotonic())
@@ -114,7 +114,7 @@ class Worker(ABC):
         log.info("%s waits for jobs", self._jobs.name)
 
     async def _leave(self) -> None:
-        """Close the connection, but only once no finished job would run again."""
+        """Close the connection once all outcomes are reported, so that no finished job runs again."""
         try:
             while self._jobs.owes_outcomes():
                 await self._jobs.client.runtime.sleep(_POLL_INTERVAL)
