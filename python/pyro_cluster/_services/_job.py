@@ -11,7 +11,7 @@ from .._codec._event_wire import MAX_ERROR_BYTES
 from .._io._runtime import check_seconds
 
 _MAX_DELAY = 86400.0
-_MAX_BACKOFF = 300.0  # as for callbacks
+_MAX_BACKOFF = 300.0  # seconds, the same limit as for callback subscribers
 
 
 def check_retry_delay(argument: str, seconds: float) -> None:
@@ -61,13 +61,13 @@ class Job:
     extended: float  # when the leader last restarted ack_wait
     group: str = ""  # the token of the cluster and group that have delivered it; nodes before release 0.6 have none
     taken: float | None = None  # when the program got it, or last extended it; None while it is prefetched
-    taker: object = None  # the thread or task that got it
-    until: float = 0.0  # when other workers may have it, once it is taken
+    taker: object = None  # the thread or task that took the job
+    until: float = 0.0  # when the hold on a taken job expires, and other workers may get it
     in_block: bool = False
     settled: bool = False  # ack(), retry() or reject() was called
-    settling: bool = False  # and has not returned yet
+    settling: bool = False  # ack(), retry() or reject() is in progress
     owed: End | None = None  # the outcome that has found no leader, so that the worker reports it later
-    outage: Exception | None = None  # what that call has raised
+    outage: Exception | None = None  # the error from the failed attempt to report that outcome
     end: End | None = None
     _reservation: dict[str, str] = field(default_factory=dict)
 

@@ -40,12 +40,12 @@ V = TypeVar("V", bound=HasJob)
 
 _CLAIM_INTERVAL = 0.25  # a new leader keeps a worker's events for 3 s
 _CLAIM_TIMEOUT = 10.0  # long, because a leader that is only slow redelivers the events when the connection ends
-_EXTEND_INTERVAL = 0.5  # between the extensions of a job in a block
+_EXTEND_INTERVAL = 0.5  # seconds between the extensions of a job in a with block
 # A worker may fall silent just before an extension, so the leader is asked to wait for this much more than ack_wait.
 # It is short, because it also delays the jobs outside a block.
 _ACK_WAIT_MARGIN = _EXTEND_INTERVAL + _CLAIM_INTERVAL
 _LEADER_TIMEOUT = 0.6
-_KEEP_BUFFERED = 0.75  # for the next get(), after the one that asked for the event has left
+_KEEP_BUFFERED = 0.75  # seconds for which an event stays buffered after the get() that asked for it has returned
 
 
 def job_of(event: HasJob) -> Job:
@@ -61,17 +61,18 @@ class JobHolder(Subscriber[V]):
         super().__init__(client, kind, f"{topic} as {group}")
         self._topic, self._group, self._options = topic, group, options
         self._ack_wait = options["ack_wait"]
-        self._jobs: dict[int, Job] = {}  # by offset: those that are prefetched, and those that the program has
-        self._received: set[int] = set()  # offsets of which the node does not know yet that the program has them
-        # Offsets whose receipts are to be withdrawn unless they are still prefetched, since the jobs have not begun.
+        self._jobs: dict[int, Job] = {}  # prefetched and running jobs, by offset
+        self._received: set[int] = set()  # offsets of taken jobs whose receipts are not sent yet
+        # Offsets of jobs that have a receipt but have not begun. The receipt is withdrawn once the job is no longer
+        # prefetched.
         self._not_begun: set[int] = set()
         self._owed = Owed(self.name)
         self._in_outage = False  # extend() has found no leader, and none has answered since
-        self._token = ""  # of the cluster and the group; nodes before release 0.6 have none
+        self._token = ""  # The token identifies the cluster and the group. Nodes before release 0.6 have none.
         self._extending: dict[Event, Job] = {}  # the calls of extend() that wait for the leader
         self._refusal: Exception | None = None  # why the last claim has failed, unless that was an outage
-        self._takes_receipts = False  # nodes of earlier releases do not
-        self._sends_attempts = False  # nor do they do that
+        self._takes_receipts = False  # False with nodes of earlier releases
+        self._sends_attempts = False  # False with nodes of earlier releases
         self._buffered_until = 0.0
         self._leader: str | None = None  # the location that the node advertises
         self._claimer = Periodic(client.runtime, self.name, _CLAIM_INTERVAL, self._claim)
@@ -81,7 +82,7 @@ class JobHolder(Subscriber[V]):
         super().after_fork()
         for job in self._jobs.values():
             if job.in_block:
-                job.settled = True  # the outcome of the block is the parent's, however the child leaves it
+                job.settled = True  # Only the parent reports the outcome, however the child leaves the block.
         self._jobs, self._received, self._extending, self._claiming = {}, set(), {}, False
         self._not_begun, self._owed = set(), Owed(self.name)
 
@@ -120,7 +121,7 @@ class JobHolder(Subscriber[V]):
         return time.monotonic() - job.extended >= self._ack_wait + _ACK_WAIT_MARGIN
 
     def _forget(self, job: Job) -> None:
-        if self._jobs.get(job.offset) is job:  # and not a later attempt
+        if self._jobs.get(job.offset) is job:  # A later attempt at the same offset must stay.
             self._jobs.pop(job.offset, None)
         self._disconnect_if_over()
 
@@ -160,11 +161,12 @@ class JobHolder(Subscriber[V]):
         deadline = time.monotonic() + self.client.timeout
         answered = self.client.runtime.event()
         self._refusal = None
-        # The status finds a hung job by its age. Unlike the extensions of a block, this one shows progress.
+        # The cluster's status detects a hung job by its age. An explicit extend() shows progress, so it resets the age,
+        # which the automatic extensions of a block do not.
         job.taken = time.monotonic()
         self._extending[answered] = job
         try:
-            # The job may have timed out here, and still be the leader's to give.
+            # The job may have timed out locally while the leader can still extend it, so track it again.
             if self._jobs.setdefault(job.offset, job) is not job:
                 job.end = End.LOST
                 job.check_held()
@@ -215,7 +217,7 @@ class JobHolder(Subscriber[V]):
             await self._connect(REPLY_TIMEOUT)
 
     async def _is_deposed(self) -> bool:
-        """Report whether this worker has events, and the cluster another leader. One that hangs cannot say so."""
+        """Report whether the leader has changed while this worker has jobs. A hung leader cannot say so itself."""
         if self._jobs and self._leader:
             leader = await self.client.nodes.leader(_LEADER_TIMEOUT)
             if leader and leader != self._leader:
@@ -315,7 +317,9 @@ class JobHolder(Subscriber[V]):
         if not await self._send_extensions():
             self._disconnect()
             return None
-        buffered, received = self._buffered(), self._received.copy()  # in this order, take() loses none
+        # Read the buffered offsets first. Otherwise a job that take() gets in between would be in neither set, and the
+        # leader would release it.
+        buffered, received = self._buffered(), self._received.copy()
         self._received -= received
         receipts = [ranges(received)] if self._takes_receipts else []
         args = (self._key, most, ranges(buffered - received), float(wait), *receipts)
@@ -352,7 +356,7 @@ class JobHolder(Subscriber[V]):
         record = read_record(answer)
         offset = record.offset
         if suspect:  # the event may have crashed its last worker, so this attempt counts in advance
-            if attempt:  # nodes of earlier releases cannot take it back
+            if attempt:  # Nodes of earlier releases cannot withdraw a receipt.
                 self._not_begun.add(offset)
             await self._confirm({offset})
         if lost:

@@ -24,7 +24,8 @@ E = TypeVar("E", threading.Event, asyncio.Event)
 DEFAULT_TTL = 15.0
 
 _FLUSH_TIMEOUT = 0.5
-_TRUSTED = 0.9  # of the TTL, so that the owner notices a loss before the nodes end the lease
+# The owner relies on only this share of the TTL, so that it notices a loss before the nodes end the lease.
+_TRUSTED = 0.9
 _WAKE_CHECK = 0.25  # seconds; timers stand still while the machine sleeps, so a longer one would report a loss late
 
 
@@ -44,7 +45,7 @@ class Grant:
         self.renewer, self.id, self.ttl, self.on_lost = renewer, id, ttl, on_lost
         self.renewed = _now()
         self.outlasts_outage = False
-        """Whether only the nodes end it. That suits a membership, but not a lock, whose holder must stop in time."""
+        """Whether failed renewals leave the lease alive. A lock must not set this: its holder has to stop in time."""
 
     def time_left(self) -> float:
         return max(self.renewed + _TRUSTED * self.ttl - _now(), 0.0)
@@ -157,7 +158,8 @@ class Renewer:
         try:
             while True:
                 self._replan_expiry.clear()
-                if not (grants := self._work_for(name)):
+                grants = self._work_for(name)
+                if not grants:
                     return
                 for grant in grants:
                     if grant.is_overdue():
@@ -171,7 +173,8 @@ class Renewer:
     async def _renew(self, name: str) -> None:
         while True:
             self._replan_renewal.clear()
-            if not (grants := self._work_for(name)):
+            grants = self._work_for(name)
+            if not grants:
                 return
             sent = _now()
             due = min(grant.renewed + grant.ttl / 3 for grant in grants)
@@ -232,7 +235,7 @@ class BaseLease(Generic[E]):
 
         grant = self._grant
         await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout())
-        if _now() - grant.renewed > self.ttl / 3:  # an election took much of its time
+        if _now() - grant.renewed > self.ttl / 3:  # The grant has used up much of the TTL, as during an election.
             grant.renewed = _now()
             await grant.renewer.client.write("grant", self.ttl, self.id, timeout=timeout())
             await grant.renewer.client.read("renew", [self.id], timeout=timeout())

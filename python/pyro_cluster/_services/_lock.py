@@ -22,8 +22,8 @@ from ._lease import BaseLease, E, Renewer
 _ONE_LOCK = "one-lock-"  # tells the nodes that a lease keeps one lock only, which can then survive a restore
 _POLL_WAIT = 2.0
 _WITHDRAW_TIMEOUT = 1.0  # short, since Ctrl-C or a cancellation waits for it
-_REPLY_GRACE = 0.5  # beyond the timeout, for the reply to the last poll
-_MIN_TIME = 1.5  # for the nodes to answer, however short the timeout is
+_REPLY_GRACE = 0.5  # seconds beyond the timeout in which the reply to the last poll may arrive
+_MIN_TIME = 1.5  # The nodes get at least this many seconds to answer, however short the timeout is.
 
 
 @shown_as(TimeoutError)
@@ -73,8 +73,8 @@ class BaseLock(Generic[E]):
         self._new_event: Callable[[], E] = new_event
         self._value, self._ttl, self._timeout = value, ttl, timeout
         self._latest: tuple[BaseLease[E], int] | None = None
-        self._ticket: object = None  # of the acquisition that is not released yet
-        self._turn = Semaphore(self._client.runtime, 1)  # among those who share this object
+        self._ticket: object = None  # the current acquisition's ticket for _turn; None once it is released
+        self._turn = Semaphore(self._client.runtime, 1)  # Threads or tasks that share this object take turns.
         reset_after_fork(self)
 
     def after_fork(self) -> None:
@@ -123,8 +123,12 @@ class BaseLock(Generic[E]):
     async def _acquire(self, blocking: bool, timeout: float | None) -> bool:
         if not blocking and timeout not in (None, -1):
             raise ValueError("a non-blocking call takes no timeout")
+        if not blocking:
+            timeout = 0
+        elif timeout is None:
+            timeout = self._timeout
         try:
-            return await self._take(0 if not blocking else self._timeout if timeout is None else timeout)
+            return await self._take(timeout)
         except _Unanswered as error:
             log.warning("%s", error)
             return False
@@ -148,7 +152,7 @@ class BaseLock(Generic[E]):
         """Wait for the lock until the deadline, and for replies until the limit.
 
         Once a node has answered, an outage only costs the place in the queue. A candidate of an election does not
-        need that first answer: it has often just lost its office in the same outage.
+        need that first answer: it has often just lost its leadership in the same outage.
         """
         reached, began = False, time.monotonic()
         while True:

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from .._client._core import Client
 from ._stream import Source
 
-_LIST_TIMEOUT = 5.0  # for one node: a list comes in one message, and may be long
+_LIST_TIMEOUT = 5.0  # Seconds per node. A list comes in one message, and may be long.
 
 
 @dataclass(frozen=True)
@@ -55,7 +55,7 @@ async def register(client: Client, name: str, uri: object, tags: Iterable[str], 
 
 
 class Watch(Source[Change]):
-    """Asks for the changes after a revision. The nodes keep nothing for it, so any of them can answer."""
+    """Polls for the changes after a revision. The nodes keep no state for a watch, so any node can answer."""
 
     def __init__(self, client: Client, name: str, prefix: str, tag: str, after: int | None) -> None:
         _check_filters(name=name, prefix=prefix, tag=tag)

@@ -13,12 +13,12 @@ from ._job import End, Job, describe_failure
 
 @dataclass(frozen=True)
 class Outcome:
-    """The call that ends an attempt. It may be repeated, and the token of the job's group guards it."""
+    """The call that ends an attempt. It is safe to repeat, and applies only to the group whose token it carries."""
 
     job: Job
     end: End
     method: str
-    arguments: tuple[object, ...]  # those after the topic and the group
+    arguments: tuple[object, ...]  # the arguments after the topic and the group
 
     @classmethod
     def acknowledged(cls, job: Job) -> Outcome:

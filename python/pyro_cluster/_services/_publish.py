@@ -28,9 +28,9 @@ _MAX_LIVE_BYTES = 128 << 10  # larger messages are for durable topics only
 _BULK_BYTES = (16 << 10) - 40  # larger events may wait at a node for seconds
 _MAX_IN_FLIGHT = 16
 _ATTEMPT_TIMEOUT = 6.0  # a node waits up to 5 s for a quorum, or for a subscriber with the policy "block"
-_ATTEMPT_SHARE = 0.6  # of the timeout; in the rest, another node can confirm the event
+_ATTEMPT_SHARE = 0.6  # The share of the timeout that one attempt gets. In the rest, another node can confirm the event.
 _MAX_DELAY = 3650 * 86400.0
-_RECHECK_INTERVAL = 10.0  # after which nodes that lacked a method are asked again
+_RECHECK_INTERVAL = 10.0  # seconds before nodes that lacked a method are asked again
 
 DELAYS_NEED_UPGRADE = "delay= needs release 0.6 or later on all nodes: upgrade them first"
 
@@ -107,7 +107,8 @@ class Publisher:
 
     _slots = PerProcess(lambda self: Slots(self._client.runtime, _MAX_IN_FLIGHT))
     _bulk_slots = PerProcess(lambda self: Slots(self._client.runtime, _MAX_IN_FLIGHT))
-    _idle = PerProcess[list[tuple[bytes, int]]](lambda _: [])  # ids, with the last number of each
+    # Unused publisher ids, each with its last sequence number.
+    _idle = PerProcess[list[tuple[bytes, int]]](lambda _: [])
 
     def __init__(self, client: Client) -> None:
         self._client = client

@@ -20,10 +20,10 @@ from .._io._semaphore import Semaphore
 
 T = TypeVar("T")
 
-_POLL_WAIT = 1.0  # short, because a node that hangs is noticed only after it
+_POLL_WAIT = 1.0  # Seconds of one long poll. It is short, because a hung node is noticed only afterwards.
 _RETRY_PAUSE = 0.2
-_MIN_WAIT = 0.5  # for the reply of a node, so that get(0) can fetch an item
-_GRACE = 0.1  # for the reply to a poll that ends at the deadline
+_MIN_WAIT = 0.5  # minimum seconds to wait for a node's reply, so that get(0) can fetch an item
+_GRACE = 0.1  # extra seconds for the reply to a poll that ends at the deadline
 
 
 def _reply_deadline(deadline: float) -> float:
@@ -45,11 +45,11 @@ class Source(ABC, Generic[T]):
 
     @abstractmethod
     async def _open(self) -> None:
-        """Fix the point from which items come."""
+        """Establish the position at which the stream starts."""
 
     @abstractmethod
     async def _poll(self, wait: float, timeout: float) -> None:
-        """Add items to the buffer. The node may wait for some; finding a node may take the timeout."""
+        """Add items to the buffer. The node may block for ``wait`` seconds, and finding one may take ``timeout``."""
 
     async def close(self) -> None:
         self.closed = True
@@ -120,7 +120,7 @@ class Stream(Generic[T]):
     def __init__(self, source: Source[T]) -> None:
         """Internal: use `Cluster.subscribe` or `Cluster.watch` to get a stream."""
         self._source = source
-        self._error: Exception | None = None  # of a poll, whose caller may have left
+        self._error: Exception | None = None  # the error of a background poll, which the next get() raises
         run(source.fill(math.inf))
 
     async def _fill(self, deadline: float, limit: float) -> None:
@@ -169,7 +169,8 @@ class Stream(Generic[T]):
         while item is None:
             if self._error is None:
                 run(self._fill(deadline, limit))
-            if (error := self._error) is not None:
+            error = self._error
+            if error is not None:
                 self._error = None
                 raise error
             item = source.take()

@@ -400,7 +400,10 @@ def consumer(
     """Check the arguments of a worker, and return it unopened."""
     if not isinstance(topic, str):
         raise TypeError("a durable subscription has one topic")
-    offset = {None: 1, "first": 1, "new": 0}.get(start) if start is None or isinstance(start, str) else start or None
+    if start is None or isinstance(start, str):
+        offset = {None: 1, "first": 1, "new": 0}.get(start)
+    else:
+        offset = start or None
     if offset is None or offset < 0:
         raise ValueError(f"start must be 'first', 'new' or an offset from 1, got {start!r}")
     if ack_wait is not None:
@@ -421,8 +424,9 @@ class Live(Subscriber[V]):
     def __init__(self, client: Client, kind: Callable[..., V], topics: list[str]) -> None:
         super().__init__(client, kind, ", ".join(topics))
         self._topics = topics
-        self._lost = 0  # for the next event
-        self._newest: dict[bytes, int] = {}  # by publisher; another node may deliver an event again
+        self._lost = 0  # the next event's count of lost events; -1 if unknown
+        # The highest sequence number of each publisher, to drop the events that another node delivers again.
+        self._newest: dict[bytes, int] = {}
 
     async def _join(self) -> str | None:
         self._key = await self._call("open_stream", {"topics": self._topics})

@@ -1,4 +1,4 @@
-"""The connection of its own over which a subscription pulls its events."""
+"""The dedicated connection over which a subscription pulls its events."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from ._stream import Source
 V = TypeVar("V")
 
 REPLY_TIMEOUT = 2.0
-_PAUSE = 0.1  # seconds between two nodes
+_PAUSE = 0.1  # seconds before the next node is tried
 
 
 class Subscriber(Source[V]):
@@ -35,7 +35,7 @@ class Subscriber(Source[V]):
         self._kind = kind
         self._node: Endpoint | None = None
         self._redirect: str | None = None  # the location to try first
-        self._key = ""  # by which that node knows the subscriber
+        self._key = ""  # the subscriber's id at the current node
         reset_after_fork(self)
 
     def after_fork(self) -> None:
@@ -65,9 +65,11 @@ class Subscriber(Source[V]):
         redirect, self._redirect = self._redirect, None
         tried = {self._node}
         has_reached_a_node = False
-        unreached_leader = None  # its location; kept apart from the failure, which the last attempt overwrites
+        # The location of a leader that was not reached. It is kept apart from failure, which each attempt overwrites.
+        unreached_leader = None
         while (left := deadline - time.monotonic()) > 0:
-            redirected, left = bool(redirect), min(left, REPLY_TIMEOUT)
+            redirected = bool(redirect)
+            left = min(left, REPLY_TIMEOUT)
             try:
                 unreached_leader = redirect or unreached_leader
                 self._node = await client.nodes.find(redirect, left) if redirect else client.nodes.choose(tried)
@@ -76,8 +78,8 @@ class Subscriber(Source[V]):
                 if self._node in tried or client.nodes.was_silent(self._node):
                     tried.clear()  # A new round begins, in which the silent nodes come last.
                 tried.add(self._node)
-                # A leader keeps a worker's jobs for only 3 s, so a machine that is gone must cost little of that.
-                # A node gets more time if it may be a slow one that is the only hope.
+                # A leader keeps a worker's jobs for only 3 s, so the dial of a dead machine must time out quickly.
+                # The leader gets more time. So does a node that has timed out before, if no node has answered yet.
                 is_patient = redirected or (client.nodes.was_silent(self._node) and not has_reached_a_node)
                 self._connection = await self._dial(self._node, left if is_patient else min(left, CONNECT_TIMEOUT))
                 has_reached_a_node = True
@@ -132,7 +134,7 @@ class Subscriber(Source[V]):
         self.closed = True
         with self._turn.ticket() as ticket:
             try:
-                if await self._turn.acquire(ticket, 0):  # otherwise the end of the connection wakes the poll
+                if await self._turn.acquire(ticket, 0):  # If a poll has the turn, the disconnect below wakes it.
                     with contextlib.suppress(CommunicationError):
                         await self._leave()
             finally:

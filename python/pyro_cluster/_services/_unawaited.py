@@ -9,7 +9,7 @@ from typing import Any
 
 
 class _Watched(functools.partial[Coroutine[Any, Any, None]]):
-    """Stands in for an async method, and keeps its coroutines. As a partial, it is a coroutine function to inspect."""
+    """Wraps an async method, and keeps its coroutines. It is a partial so that ``inspect`` still sees it as async."""
 
     calls: list[Coroutine[Any, Any, None]]
 

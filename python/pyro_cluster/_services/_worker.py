@@ -112,7 +112,7 @@ class Durable(JobHolder[V]):
             self._in_outage = True
 
     async def begin(self, job: Job) -> None:
-        """Enter the block of a job, from which on the claims extend it."""
+        """Enter the with block of a job. From now on, the background claims extend the job."""
         job.check_held()
         if job.in_block:
             raise RuntimeError(f"the event at offset {job.offset} is in a with block already")
@@ -167,7 +167,8 @@ class Durable(JobHolder[V]):
         taker = _current_taker()
         jobs = [job for job in self._running() if job.taker == taker]
         if self._uses_blocks:
-            # The body of the loop has survived these jobs, so those outside a block wait for one, as in a thread pool.
+            # The loop's body has returned for these jobs. So a job that is not in a with block has not begun, and is
+            # probably queued in a thread pool.
             for job in jobs:
                 if not job.settled and not job.is_pinned and job.reserve("release"):
                     job.end = End.RELEASED
@@ -194,7 +195,8 @@ class Durable(JobHolder[V]):
         # jobs for their ack_wait.
         for job in released:
             self._forget(job)
-        if numbered := [job.hold() for job in released if job.attempt and job.group == self._token]:
+        numbered = [job.hold() for job in released if job.attempt and job.group == self._token]
+        if numbered:
             cause = ["its worker has closed the subscription", self._token] if self._token else []
             with contextlib.suppress(CommunicationError, ValueError, PermissionError):  # then ack_wait releases them
                 await self._write("retry_events", holds(numbered), 0.0, *cause, timeout=REPLY_TIMEOUT)
@@ -219,7 +221,7 @@ class Durable(JobHolder[V]):
 
     @contextlib.contextmanager
     def _owing_in_an_outage(self, outcome: Outcome) -> Iterator[None]:
-        """Remember an outcome for the next leader if the block finds none."""
+        """If the with block reaches no leader, keep the outcome to report it later."""
         job = outcome.job
         try:
             yield
