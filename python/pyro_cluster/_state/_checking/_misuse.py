@@ -105,7 +105,7 @@ class Misuse:
         insist = atomic and self._omitted.has_records(name)
         if records := self._omitted.search(obj, name, value, is_record, insist):
             if atomic:
-                # The rollback does not take them out again. That must not fail the calls that leave them alone.
+                # A rollback leaves the records in the attribute. Later calls must fail only if they change them.
                 self._kept.remember(records.values())
             else:
                 self._omitted.keep(name, records)
@@ -118,7 +118,7 @@ class Misuse:
         self.check_omitted(obj, saved, atomic=False)
 
     def check_read(self, obj: object, entries: Sequence[Any]) -> None:
-        """``entries`` are some of those that a read-only call has loaded."""
+        """Check that a read-only call has kept no records. ``entries`` is a sample of the entries it loaded."""
         records = {id(value): value for value in entries if self._mutable.is_record(value)}
         self._kept.remember(records.values())
         if not records or not self._omitted.may_exist:
@@ -158,7 +158,7 @@ class Misuse:
                 self._kept.remember(filter(self._mutable.is_record, referred_to_from_outside(parts, obj)))
 
     def check_class_attributes(self) -> None:
-        """Records share the containers in the body of their class too."""
+        """Note containers in class bodies whose size has changed, in the served class and in those of its records."""
         for cls in self._codec.classes[self._watched_classes :]:
             self._class_attributes = _class_containers(cls, (), self._codec) | self._class_attributes
             self._watched_classes += 1
@@ -193,7 +193,7 @@ class Misuse:
 
 
 def _class_containers(cls: type, own: Container[str], codec: StateCodec) -> dict[str, tuple[Sized, int]]:
-    """Return the containers that a method finds through ``self``, though they are the class's, and their sizes."""
+    """Return the class-level containers that a method can reach through ``self``, each with its size."""
     return {
         f"{cls.__qualname__}.{name}": (value, len(value))
         for base in reversed(cls.__mro__)

@@ -20,8 +20,8 @@ from .._storing._pickling import Pickle, reducers
 from .._storing._table import AnyTable, Table
 from .._upgrading._classes import examine
 
-_WATCHED = 64  # records
-_WATCHED_BYTES = 4096  # of each
+_WATCHED = 64  # the most records to watch
+_WATCHED_BYTES = 4096  # A record with a larger pickle is not watched.
 _STEPS_PER_CALL = 200  # references that are followed from an attribute, on average
 
 # These lead to whatever a thread has worked on last, such as the result of the call.
@@ -31,7 +31,7 @@ _BARRIERS = (*GLOBAL, asyncio.AbstractEventLoop, threading.Thread)
 class OmittedAttributes:
     """Looks for records in the attributes that ``__getstate__`` leaves out, such as an index.
 
-    ``own`` are the classes of the package that hold records themselves, and to which a connection may lead.
+    ``own`` are this package's classes that hold records. A connection may lead to them, so the search stops there.
     """
 
     def __init__(self, served: type, own: tuple[type, ...]) -> None:
@@ -93,7 +93,7 @@ class KeptRecords:
         del self._recent[:-_WATCHED]
 
     def begin_call(self) -> None:
-        """Drop the records that nobody else has, which are nearly all, and note how the others look."""
+        """Drop the records that the application no longer refers to, which are nearly all, and snapshot the rest."""
         records = list({id(each): each for each in [record for record, _ in self._kept] + self._recent}.values())
         self._kept.clear()
         self._recent.clear()
@@ -110,7 +110,7 @@ class KeptRecords:
 
 
 def referred_to_from_outside(parts: list[Any], root: object) -> list[Any]:
-    """Return those parts of a graph, without its root, that have more references than the others account for."""
+    """Return the parts of a graph, except its root, whose reference counts show a reference from outside."""
     inside = collections.Counter(map(id, gc.get_referents(*parts)))
     unreferenced = _references([object()])[0]
     counts = _references(parts)

@@ -110,13 +110,13 @@ class StateCodec:
         return obj
 
     def version_of(self, state: bytes) -> int:
-        """Return the ``state_version`` of a state. Raises ValueError if that keeps this server out."""
+        """Return the ``state_version`` of a state. Raises ValueError if it is higher than this server's."""
         header, _ = self._split(state)
         version: int = header["state_version"]
         return version
 
     def _split(self, state: bytes) -> tuple[dict[str, Any], bytes]:
-        """Return the header and the pickle. Raises ValueError if the header keeps this server out."""
+        """Return the header and the pickle. Raises ValueError if the header is invalid or too new for this server."""
         line, _, pickled = state.partition(b"\n")
         header = _parse_header(line)
         stored = header["state_version"]
@@ -135,7 +135,7 @@ class StateCodec:
         return ValueError(f"cannot load the state as {self.served.__qualname__}: {problem}")
 
     def resolver(self, writer: str) -> Resolver:
-        """``writer`` is the module that the served class had where the pickle was written."""
+        """Return the resolver for pickles that were written while the served class was in the module ``writer``."""
         if writer not in self._resolvers:
             self._resolvers[writer] = functools.cache(functools.partial(self._resolve, writer))
         return self._resolvers[writer]
@@ -218,7 +218,7 @@ class Trials:
         return loaded
 
     def load(self, pickled: bytes) -> Loaded:
-        """Add the local attributes too, since ``__getstate__`` may expect them."""
+        """Load a copy, and add the local attributes, since ``__getstate__`` may expect them."""
         loaded = self.load_bare(pickled)
         self._codec.initial.complete(loaded.value, self._codec.initial.saved)
         return loaded

@@ -1,4 +1,4 @@
-"""What storing asks of upgrading and of checking, without importing them."""
+"""The interfaces through which storing calls upgrading and checking, without importing them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class UnstableRecord(PickleError):
-    """A record is another one after it has been saved and loaded."""
+    """A record changes when it is saved and loaded."""
 
     def __init__(self, cls: type, message: str) -> None:
         super().__init__(message)
@@ -72,20 +72,20 @@ class EntryUpgrader(Protocol):
         """Learn of entries that have come from the nodes."""
 
     def check_arrivals(self) -> None:
-        """Raise unless this version takes those entries over. This may add to the package's own tables."""
+        """Raise unless this version can load the entries that have arrived. This may add to internal tables."""
 
 
 class Checks(Protocol):
     """Watches the calls for misuse. It changes no state, but it may fail an atomic call with a TypeError."""
 
     def begin_write(self) -> None:
-        """Precedes a call that is saved by itself."""
+        """Called before a call whose changes are saved at once, and not with its batch."""
 
     def check_write(self, obj: object, saved: Writeback, atomic: bool) -> None:
-        """Check what that call has left, before it is stored."""
+        """Check the changes of a call, before they are stored."""
 
     def before_rollback(self, obj: object, tables: Mapping[int, AnyTable]) -> None:
-        """Precedes the rollback of that call."""
+        """Called before a call is rolled back."""
 
     def around_read(self, obj: object, tables: Mapping[int, AnyTable], method: str) -> AbstractContextManager[None]:
         """Surrounds a read-only call."""

@@ -25,7 +25,8 @@ class InitialObject:
         self.saved = sorted(self._pristine)
         self.local = attributes(initial).keys() - self._pristine.keys()
         self._linked: set[str] = set()  # local attributes that refer to the state, and are rebound at each load
-        self._shared: dict[str, str] = {}  # saved attributes, each with a local one that refers to it even then
+        # Maps a saved attribute to a local attribute that still refers to its initial value after rebinding.
+        self._shared: dict[str, str] = {}
         if self.local:
             self._find_links(pristine)
 
@@ -62,7 +63,7 @@ class InitialObject:
                     object.__setattr__(obj, name, _Withdrawn())
 
     def check_shared(self, obj: object) -> None:
-        """A local attribute may keep a part of the initial state, such as settings, for as long as that is constant."""
+        """Raise TypeError if a local attribute refers to a part of the initial state that has since changed."""
         for name, local in self._shared.items():
             pristine = self._pristine[name]
             if not all(self._equal(getattr(each, name, pristine), pristine) for each in (obj, self._initial)):

@@ -22,7 +22,7 @@ class Notes:
         self._table_names = _table_names(initial)
 
     def all(self) -> list[str]:
-        """Any thread may call this."""
+        """Return all notes. Any thread may call this."""
         return self._of_state + self._lasting
 
     def add(self, text: str) -> None:

@@ -19,7 +19,7 @@ class Overlay:
         self.cleared = False  # ``below`` has been replaced by an empty dict
         self.deleted: set[Any] = set()  # keys of ``below``
         self.updated: dict[Any, Any] = {}  # keys of ``below`` that keep their position
-        self.added: dict[Any, Any] = {}  # keys at the end, which includes those that were deleted first
+        self.added: dict[Any, Any] = {}  # keys at the end, including those deleted and then added again
 
     def __len__(self) -> int:
         return len(self.below) - len(self.deleted) + len(self.added)
@@ -53,13 +53,16 @@ class Overlay:
         return self.below[key], False
 
     def set_if_unchanged(self, key: Any, value: Any) -> Any:
-        """Set the value of a key that is present, unless it has a changed one already. Return the one that it has."""
+        """Set an existing key unless the overlay has a value for it already. Return the key's resulting value."""
         if key in self.added:
             return self.added[key]
         return self.updated.setdefault(key, value)
 
     def __setitem__(self, key: Any, value: Any) -> None:
-        (self.updated if key not in self.deleted and key in self.below else self.added)[key] = value
+        if key not in self.deleted and key in self.below:
+            self.updated[key] = value
+        else:
+            self.added[key] = value
 
     def __delitem__(self, key: Any) -> None:
         if key in self.added:

@@ -86,7 +86,7 @@ class _IterativePickler(_PythonPickler):  # type: ignore[misc]
 
     def __init__(self, file: io.BytesIO, protocol: int = _PROTOCOL) -> None:
         super().__init__(file, protocol)
-        self._steps: list[_Step] | None = None  # those of the object in hand; None outside of save()
+        self._steps: list[_Step] | None = None  # the steps of the object being saved; None outside of save()
         self._write: Callable[[bytes], object] = self.framer.write
         self._save = super().save
         self.write = lambda data: self._in_turn(self._write, data)

@@ -26,7 +26,7 @@ Sizes = tuple[int, int, int]
 
 
 class StoredObject:
-    """Not thread-safe. Saving raises TypeError, and loading ValueError.
+    """A replica's object and its saved state. Not thread-safe. Saving raises TypeError, and loading ValueError.
 
     An object with tables is saved after each call, and so is any object after an atomic call. That state is the
     *savepoint*, and a call is rolled back by loading it. Other calls are saved only when the leader asks for the state
@@ -58,9 +58,10 @@ class StoredObject:
         self._tables: dict[int, AnyTable] = {}
         self._savepoint: bytes | None = None  # None if a call may have changed the object since it was saved
         self._after_reads = False
-        self._unsavable: TypeError | None = None  # the leader must learn of this, whatever later calls repair
+        # The error of a failed save. It must reach the leader, even if later calls make the object savable again.
+        self._unsavable: TypeError | None = None
         self._awaits_first_write = False  # the state has arrived with a lower version, and no call has written since
-        self._as_arrived: bytes | None = None  # that state, unless it has come as a snapshot and deltas
+        self._as_arrived: bytes | None = None  # the lower-version state, unless it came as a snapshot and deltas
         self._reset()
         # Even the first member works on a copy, so that it behaves like one that has taken over.
         self._object = self._codec.load(self._codec.dump(initial), check=False)
@@ -79,14 +80,14 @@ class StoredObject:
     def _reset(self) -> None:
         self._store = Store()
         self._entries = EntryCodec(self._codec, self._store)
-        self._leader_has_snapshot = False  # to which the next delta applies
+        self._leader_has_snapshot = False  # whether the leader has a base for the next delta
 
     def notes(self) -> list[str]:
         """Return what the status should say about the object. Any thread may call this."""
         return self._notes.all()
 
     def call(self, run: Callable[[Any], Any], reads: bool, atomic: bool = False, method: str = "a method") -> Any:
-        """Run a call, and keep what it has changed. If it raises, that depends on ``atomic``."""
+        """Run a call, and keep its changes. If it raises, they are rolled back if it is ``atomic``."""
         self.rolled_back = False
         self._loaded()
         try:
@@ -151,7 +152,7 @@ class StoredObject:
         return result
 
     def _make_savepoint(self) -> None:
-        """Save what earlier calls have left, for which the next one is not to blame."""
+        """Save the changes of earlier calls, so that the next call neither fails for them nor rolls them back."""
         if self._tables:
             self._save_after_reads()
         elif self._savepoint is None:
@@ -162,7 +163,7 @@ class StoredObject:
                 raise
 
     def _save_after_reads(self) -> None:
-        """Reads should change nothing. If they have, a release has kept that, so it stays unless calls are atomic.
+        """Save what read-only calls have changed, as earlier releases did. An object with atomic calls discards it.
 
         A read may have put a record of a table into an attribute, where a later change to it would miss the table.
         """
@@ -262,7 +263,8 @@ class StoredObject:
             assert self._savepoint is not None
             self._reset()
             return self._savepoint
-        whole, self._leader_has_snapshot = not self._leader_has_snapshot, True
+        whole = not self._leader_has_snapshot
+        self._leader_has_snapshot = True
         return self._store.send(delta_id, whole), whole, self.sizes()
 
     def snapshot(self, committed: bytes) -> tuple[bytes, Iterator[bytes]]:
@@ -311,7 +313,7 @@ class StoredObject:
             self._open_store()
 
     def _open_store(self) -> None:
-        # The version comes first, because it says more than any refusal of an entry.
+        # Check the state_version first, because its error is more helpful than the refusal of an entry.
         version = self._codec.version_of(self._store.rest)
         self._entries.schemas.reload()
         try:
@@ -335,7 +337,8 @@ class StoredObject:
         """Load the object, whose tables are in the store. ``check`` is false for a savepoint."""
         assert state is not None
         self._unload()
-        latest_table, tables = Table._latest, dict[int, AnyTable]()
+        latest_table = Table._latest
+        tables = dict[int, AnyTable]()
 
         def open_table(number: int) -> AnyTable:
             tables[number] = Table()

@@ -21,7 +21,7 @@ _NO_LOCK = contextlib.nullcontext()
 class Source(Protocol):
     """Turns a table's stored entries into values."""
 
-    # No call begins or ends while a thread has the lock. So what it changes belongs to the call that it has seen.
+    # No call begins or ends while a thread holds the lock, so the thread's changes cannot land in a later call.
     lock: contextlib.AbstractContextManager[object]
     call: object | None  # stands for the running call, or for the __setstate__ of the served object
     reading: bool  # a read-only call is running
@@ -66,11 +66,11 @@ class Table(MutableMapping[K, V]):
     __module__ = "pyro_cluster"  # stored states have this name
     __slots__ = ("_entries", "_first", "_last", "_lock", "_refusal", "_source", "_version")
 
-    _latest: ClassVar[object] = None  # differs whenever a table has been created
+    _latest: ClassVar[object] = None  # replaced by a new object whenever a table is created
 
     def __init__(self, entries: Mapping[K, V] | Iterable[tuple[K, V]] = (), /) -> None:
         Table._latest = object()
-        self._version = 0  # of the keys
+        self._version = 0  # counts changes of the keys, so that iterators can detect them
         self._attach({}, None)
         self._entries.added.update(entries)
 
@@ -206,7 +206,7 @@ class Table(MutableMapping[K, V]):
         raise RuntimeError("table keys changed during iteration")
 
     def _scan(self, keys: Iterable[K], keep: bool = True) -> Iterator[tuple[K, V]]:
-        """A read-only call writes nothing back, so its scans need not hold all entries in memory."""
+        """Iterate over entries. A read-only call writes nothing back, so it does not keep them in memory."""
         keep = keep and not (self._source is not None and self._source.reading)
         return ((key, self._get(key, keep)) for key in keys)
 
@@ -275,7 +275,7 @@ class TableNumbers:
         self._numbers = {id(table): number for number, table in attached.items()}
         self._next = max(attached, default=0) + 1  # the numbers below 1 are for the package's own tables
         self.copies: list[tuple[AnyTable, AnyTable]] = []
-        """The tables that ``open_copy`` has made, each after its original."""
+        """Pairs of an original table and the copy that ``open_copy`` has made of it."""
         self.found: dict[int, AnyTable] = {}
         """The tables that were pickled."""
 
@@ -296,7 +296,7 @@ class TableNumbers:
         return table
 
     def for_trial(self) -> TableNumbers:
-        """Return numbers for copies of the object, whose new tables are not those of the object."""
+        """Return a separate numbering for trial copies, so that their new tables are not added to the object's."""
         trial = TableNumbers(self.found)
         trial.found = dict(self.found)
         return trial

@@ -20,7 +20,7 @@ from ._table_store import Store
 NO_CALL = "a table can be changed only while a call runs, and not by a thread or task that the call has left behind"
 READ_ONLY = "a read_only method or the getter of a property cannot change a table"
 
-_REMEMBERED = 16  # of the entries that a call has loaded
+_REMEMBERED = 16  # how many of a read-only call's entries are kept for the misuse checks
 _KEYS = frozenset({str, bytes, int, bool, type(None), uuid.UUID, datetime.date})
 
 
@@ -33,7 +33,8 @@ class EntryCodec:
         self._resolve = codec.resolver(codec.module)
         self.schemas = StoredSchemas(store)
         self.upgrader = codec.upgrader.for_entries(self, store)
-        self.lock: contextlib.AbstractContextManager[object] = threading.RLock()  # a finalizer may use a table
+        # The lock is reentrant, because a finalizer may use a table.
+        self.lock: contextlib.AbstractContextManager[object] = threading.RLock()
         self.call: object | None = None
         self.reading = False
         self.refusal: str | None = NO_CALL
@@ -77,14 +78,14 @@ class EntryCodec:
         return value
 
     def check_key(self, key: object) -> None:
-        """Keys stay loaded, so they must not depend on the version of the application."""
+        """Refuse a key of an unsupported type. Keys stay loaded, so they must not depend on application classes."""
         if type(key) in _KEYS:
             return
         if type(key) is tuple:
             for part in key:
                 self.check_key(part)
         elif type(key) is datetime.datetime:
-            self._codec.unpickle(dumps(key))  # its time zone
+            self._codec.unpickle(dumps(key))  # This checks that its time zone can be loaded.
         else:
             raise PicklingError(
                 f"a key of type {type(key).__qualname__}: want str, bytes, int, None, UUID, date, datetime "
@@ -102,7 +103,7 @@ def stored_size(key: object, pickled: bytes) -> int:
 
 
 def key_size(key: object) -> int:
-    """Equal keys have equal sizes."""
+    """Return the bytes that a key counts towards the limit. Equal keys have equal sizes."""
     if isinstance(key, (str, bytes)):
         return len(key)
     return sum(map(key_size, key)) if isinstance(key, tuple) else 8

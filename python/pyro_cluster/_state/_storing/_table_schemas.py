@@ -19,10 +19,10 @@ class StoredSchemas:
         self._store = store
         self.texts: dict[bytes, bytes] = {}
         """The schemas by their prefixes."""
-        self._prefixes: dict[bytes, bytes] = {}  # by text
+        self._prefixes: dict[bytes, bytes] = {}  # the inverse of texts
 
     def reload(self) -> None:
-        """Follow the store, which may have lost or gained schemas, and given their numbers to others."""
+        """Read the schemas from the store again. It may have lost or gained some, and reused their numbers."""
         stored = self._store.read(SCHEMAS) if SCHEMAS in self._store.sizes else {}
         self.texts = {prefix: stored[prefix] for prefix in stored}
         self._prefixes = {text: prefix for prefix, text in self.texts.items()}

@@ -36,10 +36,13 @@ class _Delta:
 
 
 class Store:
-    """A *mark* is the leader's name for a committed state. It begins with the id of the delta that led there."""
+    """The committed state of an object with tables, and its uncommitted deltas.
+
+    A *mark* is the leader's name for a committed state. It begins with the id of the delta that led there.
+    """
 
     def __init__(self) -> None:
-        self.mark = b""  # of the committed state; empty if it has none
+        self.mark = b""  # the committed state's mark; empty if it has none
         self._tables: dict[int, dict[Any, bytes]] = {}
         self._committed = _Delta(b"", {})
         self._sent: list[_Delta] = []  # the leader has them, and may have committed them
@@ -65,7 +68,7 @@ class Store:
     def edit(self, table: int) -> Overlay:
         if table not in self._open.tables:
             self._open.tables[table] = Overlay(self.read(table))
-        if table not in self.sizes:  # new, though a dropped one may have had its number
+        if table not in self.sizes:  # The table is new, but may reuse the number of a dropped table.
             self._open.tables[table].clear()
         return self._open.tables[table]
 
@@ -84,12 +87,12 @@ class Store:
         return data
 
     def send_nothing(self, delta_id: bytes) -> bytes:
-        """Return an empty delta, and leave the open one open. All deltas before it must have been empty too."""
+        """Return an empty delta without closing the open delta. All deltas sent before must have been empty too."""
         self._sent.append(_Delta(self._committed.rest, self._committed.sizes, id=delta_id))
         return b""
 
     def confirm(self, mark: bytes) -> None:
-        """Apply the deltas through that of a mark to the committed state. An unknown mark changes nothing."""
+        """Commit the sent deltas, oldest first, up to the one that ``mark`` names. An unknown mark changes nothing."""
         while any(mark.startswith(delta.id) for delta in self._sent):
             delta = self._sent.pop(0)
             for table, changes in delta.tables.items():
@@ -131,11 +134,11 @@ class Store:
         return b"".join(frames)
 
     def apply(self, data: bytes, mark: bytes, loads: Callable[[bytes], Any]) -> Iterator[Collection[bytes]]:
-        """Continue the committed state with bytes that may end anywhere, unless there is a mark for the result.
+        """Apply the next bytes of the committed state. They may end within a frame, unless ``mark`` is given.
 
         Yields the entries that arrive.
         """
-        self.mark = b""  # frames must not be applied twice
+        self.mark = b""  # Without a mark, an interrupted transfer cannot apply its frames twice.
         buffer = self._input
         buffer += data
         if not (self._has_header or self._committed.rest) and len(buffer) >= len(HEADER):

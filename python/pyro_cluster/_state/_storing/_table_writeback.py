@@ -30,7 +30,7 @@ class _Write(NamedTuple):
 
 
 class Writeback:
-    """Raises TypeError if the state cannot be saved. Nothing is stored before ``store``."""
+    """The pickled changes of a call, which ``store`` applies. Raises TypeError if the state cannot be saved."""
 
     def __init__(
         self,
@@ -89,7 +89,7 @@ class Writeback:
         self.sizes[number], self._writes[number] = size, writes
 
     def _check_deletion(self, table: AnyTable, key: object) -> None:
-        """The key may only be equal to the stored one, and of another type."""
+        """Check the type of a deleted key, which may equal the stored key and yet have another type."""
         try:
             self._entries.check_key(key)
         except Exception as error:

@@ -28,7 +28,7 @@ Default = Callable[[Any], object]
 _LIBRARIES = sys.stdlib_module_names | {"attr", "msgspec", "pydantic"}
 _MIGRATING_HOOKS = ("__setstate__", "__reduce__", "__reduce_ex__")
 _MAX_HELPERS = 50
-_HEAP_TYPE = 1 << 9  # the flag of a class that a class statement has made
+_HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE, which every class made by a class statement has
 
 
 class Definition(NamedTuple):
@@ -59,7 +59,7 @@ class Definition(NamedTuple):
 
     @property
     def private_attributes(self) -> list[str]:
-        """Those of a pydantic model, which its form lists after the options."""
+        """The private attributes of a pydantic model, which ``form`` lists after the options."""
         return [word for word in (self.form or "").split() if word.startswith("_")]
 
     def rest_as_json(self) -> dict[str, Any]:
@@ -110,7 +110,7 @@ class RecordClass:
         )
 
     def new_defaults(self, old: list[str]) -> dict[str, Callable[[], object]]:
-        """Return how to make the defaults of the fields that the class has gained. Those that need a record raise."""
+        """Return a factory for the default of each new field. It raises if the default depends on the record."""
         gained = {name: default for name, default in self.defaults.items() if name not in old}
         return {name: functools.partial(default, _NoRecord()) for name, default in gained.items()}
 
@@ -121,7 +121,7 @@ class RecordClass:
         return {name: functools.partial(default, _NoRecord()) for name, default in gained.items()}
 
     def may_always_have_changed(self, written: Definition) -> bool:
-        """Report whether records that change at a load may have done so where they were written."""
+        """Report whether the records may have been unstable already in the version that wrote them."""
         if written.code is None:
             return written.layout in (None, self.layout)
         return bool(written.unstable) and written.code == self.definition.code
@@ -202,7 +202,7 @@ def _fields(cls: Any, kind: str) -> dict[str, Default | None]:
 
 
 def _defaults_of(examined: RecordClass) -> dict[str, Default]:
-    """A record gets a copy of a value in the class body. Otherwise all records would share one list."""
+    """Return the defaults by field. A value in the class body is copied, or all records would share one list."""
     if examined.fields or examined.kind == "enum":
         return {name: default for name, default in examined.fields.items() if default}
     in_body = {name: inspect.getattr_static(examined.cls, name, _NoRecord) for name in examined.layout}
@@ -272,7 +272,7 @@ def _private_default(attribute: Any) -> Default | None:
 
 
 def _struct_fields(cls: Any) -> dict[str, Default | None]:
-    """``msgspec.structs.fields`` would evaluate the hints, which need not exist at run time."""
+    """Return a Struct's fields. ``msgspec.structs.fields`` would evaluate hints that may not exist at run time."""
     fields: dict[str, Default | None] = dict.fromkeys(cls.__struct_fields__)
     for name, default in zip(reversed(fields), reversed(cls.__struct_defaults__), strict=False):
         if default is not msgspec.NODEFAULT:
@@ -316,7 +316,7 @@ def _assigned_by_constructor(cls: type) -> set[str]:
 
 
 def _stable_repr(value: object) -> str:
-    """Return nothing for a value whose repr may differ between processes."""
+    """Return the repr of a value, or "" if it may differ between processes."""
     if type(value) is tuple:
         return f"({', '.join(map(_stable_repr, value))})"
     return repr(value) if isinstance(value, int | str | bytes | float | Decimal | timedelta | None) else ""
@@ -357,14 +357,15 @@ def _load_code(cls: Any, is_constructed: bool) -> list[types.FunctionType]:
         names += "__init__", "__post_init__"
     if issubclass(cls, dict | list):  # pickle adds the items one by one
         names += "__setitem__", "append", "extend"
-    if slots(cls) and not hasattr(cls, "__setstate__"):  # pickle assigns to slots, and writes past this to a __dict__
+    # Pickle fills slots through __setattr__, but writes to a __dict__ directly.
+    if slots(cls) and not hasattr(cls, "__setstate__"):
         names.append("__setattr__")
     hooks = (_own_hook(cls, name) for name in names)
     return [] if issubclass(cls, enum.Enum) else [hook for hook in hooks if hook]
 
 
 def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
-    """Cover the hooks, and the application's methods and functions that they name.
+    """Return a checksum of the hooks, and of the application's methods and functions that they name.
 
     The names and constants in code outlast a new version of Python better than its bytecode does.
     """
@@ -380,7 +381,10 @@ def _checksum(cls: type, hooks: list[types.FunctionType]) -> int:
 
 
 def _callees(cls: type, function: types.FunctionType) -> Iterator[types.FunctionType]:
-    """Look for the names in a function among its class and its globals, and in the modules and classes among those."""
+    """Yield the application's functions that a function names.
+
+    The search covers its class, its globals, and the modules and classes that it names in those.
+    """
     names = function.__code__.co_names
     scopes: list[Mapping[str, Any]] = [function.__globals__, *map(vars, cls.__mro__)]
     searched = set()

@@ -62,7 +62,10 @@ class Comparison:
         return None
 
     def _own_difference(self, record: object, copy: object, contents: _Contents, later: _Pairs) -> str | None:
-        """Compare a record without those within it that choose their state. If it is the same, add these to ``later``."""
+        """Compare a record with its copy, but skip nested records that choose their own state.
+
+        If nothing differs, the skipped records are added to ``later``.
+        """
         seen: dict[int, object] = {}
         within: _Pairs = []
         pairs = [(record, copy)]

@@ -27,7 +27,7 @@ class RoundTrip:
     def __init__(self, allowed: AllowList) -> None:
         self._allowed = allowed
         self.tolerated: set[type] = set()
-        """Classes whose stored records have always changed. To refuse them would stop all writes."""
+        """Classes whose records have been unstable all along. Refusing them would stop all writes."""
 
     def suspects(self, found: Iterable[Any]) -> list[type]:
         """Return the classes whose records may change, since pickle does more than copy their attributes."""
@@ -35,7 +35,7 @@ class RoundTrip:
 
     def _may_change(self, cls: type) -> bool:
         examined = examine(cls)
-        # What the class of an installed library keeps inside is its own affair, and need not compare equal.
+        # The internals of a library's class need not compare equal, so they are not checked.
         is_ours = bool(examined.fields) or self._allowed.owns(cls)
         return is_ours and (examined.runs_code or examined.may_drop_attributes)
 
@@ -47,7 +47,7 @@ class RoundTrip:
                 raise UnstableRecord(cls, explain(cls, f" ({example})"))
 
     def adopt(self, value: object, suspects: Collection[type], excused: Collection[type], copier: Copier) -> None:
-        """Check a value that others have stored."""
+        """Check that an existing value survives a round trip, and tolerate the ``excused`` classes if it does not."""
         saved = copier.pickle(value)
         for cls, example in _unstable(saved, copier.load(saved.data), suspects, copier).items():
             self.evaluate(cls, example, excused)
@@ -77,7 +77,7 @@ def _unstable(saved: Pickle, copy: Loaded, suspects: Collection[type], copier: C
     saved_again = copier.pickle(copy.value)
     has_same_bytes = saved_again.data == saved.data
 
-    # Equal bytes prove nothing about what both pickles lack. Unequal ones may only show another order of a set.
+    # Equal pickles may both lack an attribute, and unequal pickles may differ only in the order of a set.
     copied = [cls for cls in suspects if not examine(cls).migrates]
     if has_same_bytes:
         copied = [cls for cls in copied if examine(cls).may_drop_attributes]

@@ -33,14 +33,14 @@ _NUMBERED_TABLE = "pyro_cluster", "Table._numbered"
 
 
 class StoredRecord:
-    """Takes the place of an object. A subclass takes the place of each class and function."""
+    """Stands in for a pickled object. Each pickled class or function is replaced by a subclass of this."""
 
     name: ClassVar[Name]
     arguments: tuple[Any, ...]
     is_called = False  # pickle has called the class, in place of only its __new__
     has_items = False
     state: Any = None
-    state_position: int | None = None  # in the memo, which has no scalars
+    state_position: int | None = None  # the state's position in the pickle memo; None for a scalar
 
     def __new__(cls, *arguments: Any, **keywords: Any) -> Any:
         record = super().__new__(cls)

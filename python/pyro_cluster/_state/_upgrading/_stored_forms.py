@@ -34,7 +34,7 @@ def check_form(record: StoredRecord, now: RecordClass, written: Definition) -> N
 
 
 def _check_migration_by_position(record: StoredRecord, now: RecordClass, written: Definition) -> None:
-    """A ``__setstate__`` that gets as many values as the class has fields cannot know that these have moved."""
+    """Refuse reordered fields, which a ``__setstate__`` cannot detect if the number of values is unchanged."""
     if now.fields and not now.chooses_state and written.layout:
         form = record.form()
         if form.is_by_position and form.length == len(now.layout):
@@ -120,7 +120,7 @@ def check_state(state: Any, now: RecordClass, written: Definition) -> None:
 
 
 def _fills_only_dict(now: RecordClass, style: str) -> bool:
-    """Recognize the usual case, which needs no trial."""
+    """Report whether loading only fills the ``__dict__``. This usual case needs no trial load."""
     has_python_setstate = inspect.isfunction(getattr(now.cls, "__setstate__", None))
     return style == "attributes" and now.has_dict and not has_python_setstate and not slots(now.cls)
 
@@ -151,7 +151,7 @@ def _other_kind(now: RecordClass) -> UnpicklingError:
 
 
 def check_enum(now: RecordClass, written: Definition) -> None:
-    """Members are stored by value, so an inserted one must not renumber the others."""
+    """Refuse an enum whose members have changed their values, since members are stored by value."""
     old = written.layout or []
     was_enum = written.kind in (None, "enum") and all("=" in member for member in old)
     if now.kind != "enum" or not was_enum:

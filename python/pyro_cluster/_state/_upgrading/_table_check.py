@@ -22,7 +22,7 @@ from ._table_reader import DEFAULTS, EntryCopier, EntryReader, is_constant, vary
 from ._table_schemas import Schema
 from ._upgrade import Change
 
-_SAMPLE = 100  # entries to try of a schema, if it is known that all of them load alike
+_SAMPLE = 100  # the number of entries to check per schema, if all of them are known to load alike
 _MAX_RECENT = 10_000
 _prefix_of = operator.itemgetter(slice(PREFIX_BYTES))
 
@@ -34,8 +34,8 @@ class EntryCheck:
         self._codec, self._round_trip = application.codec, application.round_trip
         self._entries, self._reader, self._store = entries, reader, store
         self._schemas = reader.schemas
-        self._arrived: set[bytes] = set()  # the prefixes that entries have had since the last check
-        self._recent: list[bytes] | None = []  # those entries, unless they are many
+        self._arrived: set[bytes] = set()  # schema prefixes of the entries received since the last check
+        self._recent: list[bytes] | None = []  # the entries received since then; None if there are too many
         self._examples = Examples(application, entries, reader, store)
         self._sampled: set[Schema] = set()
         self._excused: dict[Schema, list[type]] = {}
@@ -49,7 +49,7 @@ class EntryCheck:
             self._recent = None
 
     def check(self) -> None:
-        """Raise unless this version takes the entries over. Then add what later versions must know to the open delta."""
+        """Raise unless this version can load the entries. Then add its defaults and examples to the open delta."""
         self._name_struct_fields()
         self._check_arrivals()
         self._examples.check(self._all_entries)
@@ -101,7 +101,7 @@ class EntryCheck:
     def _check(self, entries: Iterable[bytes]) -> None:
         schemas = self._schemas.all()
         due = {prefix for prefix in self._arrived if prefix in schemas and schemas[prefix] not in self._sampled}
-        left: dict[bytes, float] = {}  # entries to try, for the schemas that have any
+        left: dict[bytes, float] = {}  # how many entries remain to be checked, by schema prefix
         for stored in entries:
             if not due:
                 break
@@ -128,7 +128,7 @@ class EntryCheck:
         self._examples.offer(stored, upgraded)
 
     def _check_stable(self, stored: bytes, schema: Schema, value: object, upgraded: bytes) -> None:
-        """The entry is migrated at each load, so the result must be the same each time, and then stay as it is."""
+        """Check that migrating an entry is deterministic and idempotent, since every load migrates it again."""
         if schema not in self._excused:
             self._excused[schema] = self._schemas.excused(schema)
         self._round_trip.adopt(value, schema.suspects, self._excused[schema], EntryCopier(self._entries, self._codec))
@@ -166,7 +166,7 @@ class EntryCheck:
         return {key[2]: defaults[key] for key in defaults if key[:2] == (prefix, name)}
 
     def _refuse_lost_defaults(self, prefix: bytes, schema: Schema) -> None:
-        """Neither ``__setstate__`` nor a constructor gets to see the stored default of a field."""
+        """Refuse a version that would lose a pinned default, which ``__setstate__`` and constructors never see."""
         for name, now in schema.classes.items():
             old = schema.written[name].layout or now.layout
             pinned, defaults = self._pinned(prefix, name), now.new_defaults(old)

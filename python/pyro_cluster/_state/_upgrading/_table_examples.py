@@ -33,11 +33,12 @@ class Examples:
         self._codec, self._round_trip = application.codec, application.round_trip
         self._entries, self._reader, self._store = entries, reader, store
         self._accepted: set[bytes] = set()
-        self._chosen: dict[bytes, dict[int, bytes]] = {}  # by prefix, and by how much the upgrade changes their size
+        # Example entries, by schema prefix and then by how much the upgrade changes their size.
+        self._chosen: dict[bytes, dict[int, bytes]] = {}
         self._results: dict[bytes, tuple[bytes, bytes]] = {}  # the schema and the pickle, by the stored entry
 
     def offer(self, stored: bytes, upgraded: bytes) -> None:
-        """Consider an entry that this version changes. Those that it changes in different ways are preferred."""
+        """Consider an upgraded entry as an example. Entries that change in different ways are preferred."""
         chosen = self._chosen.setdefault(stored[:PREFIX_BYTES], {})
         if len(chosen) < _PER_SCHEMA:
             chosen.setdefault(len(upgraded) - len(stored), stored)
@@ -112,6 +113,6 @@ class Examples:
 
 
 def _has_written(version: Schema, live: Iterable[Schema]) -> bool:
-    """Report whether any entry is from the version of a schema, as far as that differs from today's."""
+    """Report whether a version has written any live entry, judging by the classes that have changed since."""
     others = {name: change.written for name, change in version.upgrade.changes.items()}
     return any(schema.written.get(name) == written for schema in live for name, written in others.items())

@@ -30,7 +30,7 @@ class EntryReader:
         self.schemas = Schemas(application, entries.schemas)
 
     def decode(self, stored: bytes, checking: bool = False) -> Any:
-        """With ``checking``, refuse a default that would differ at the next load."""
+        """Load an entry. With ``checking``, refuse a default that would differ at the next load."""
         schema = self.schemas.of(stored)
         prefix, pickled = stored[:PREFIX_BYTES], stored[PREFIX_BYTES:]
         if not schema.upgrade.changes:
@@ -62,7 +62,7 @@ class EntryReader:
         store = self._store
         if key in store.read(DEFAULTS) or not is_constant(default):
             return
-        with contextlib.suppress(Exception):  # it cannot be saved, and neither can the entry
+        with contextlib.suppress(Exception):  # If the default cannot be saved, neither can an entry that has it.
             saved = self._entries.pickle(default())
             prefix = self._entries.schemas.prefix_for(self._entries.verify(saved))
             store.edit(DEFAULTS)[key] = prefix + saved.data

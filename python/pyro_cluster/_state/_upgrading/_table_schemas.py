@@ -116,10 +116,10 @@ class Schemas:
         return _fields_of(versions) - _fields_of([*earlier, written])
 
     def excused(self, schema: Schema) -> list[type]:
-        """Return the classes of a schema whose entries may always have changed at a load."""
+        """Return the classes of a schema whose entries may have been unstable all along."""
         excused = []
         for name, now in schema.classes.items():
-            # A schema of a release says nothing about that. What this package has recorded since then does.
+            # Schemas of release 0.4 do not record instability, so prefer the definitions recorded since then.
             recorded = [each for each in _definitions_in(self.all().values(), now) if each.code is not None]
             if any(map(now.may_always_have_changed, recorded or [schema.written[name]])):
                 excused.append(now.cls)

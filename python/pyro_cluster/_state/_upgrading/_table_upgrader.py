@@ -1,4 +1,4 @@
-"""What the tables of a store ask about the classes of their entries."""
+"""Connects the tables of a store to the code that upgrades and checks their entries."""
 
 from __future__ import annotations
 

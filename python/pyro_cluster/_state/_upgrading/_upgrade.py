@@ -26,7 +26,7 @@ Chooser = Callable[[Name, str, Callable[[], object]], object]
 
 
 class Change(NamedTuple):
-    """A class that is not known to be the one that has written its records."""
+    """A class whose definition may have changed since its records were written."""
 
     name: Name
     now: RecordClass
@@ -34,7 +34,7 @@ class Change(NamedTuple):
 
     @property
     def has_other_code(self) -> bool:
-        """Whether other code loads the records. If the state does not record that, other fields suggest it."""
+        """Whether the code that loads the records has changed. Without a stored checksum, the fields decide."""
         if self.written.code is None:
             return self.written.layout not in (None, self.now.layout)
         return (self.written.kind, self.written.code) != (self.now.kind, self.now.definition.code)
@@ -165,10 +165,10 @@ class Upgrade:
         return not was_computed and name not in self._later_fields.get(change.name, ())
 
     def _complete_attributes(self, record: object, change: Change) -> None:
-        """Look after the attributes that are no declared fields."""
+        """Complete and check the attributes that are not declared fields."""
         now, written = change.now, change.written
         if not now.fields and now.has_dict:
-            # A release may have left the record without one, so that it shares the list in the class body.
+            # An earlier release may have left the record without the attribute, so it shares the class's mutable value.
             for name, default in now.defaults.items():
                 if name not in vars(record) and is_mutable(getattr(now.cls, name)):
                     vars(record)[name] = default(record)

@@ -23,7 +23,7 @@ from ._table_upgrader import TableUpgrader
 from ._upgrade import Change, Upgrade
 
 _Written = dict[Name, tuple[type, Definition]]
-"""Today's classes for those in a state, each with the definition that it had."""
+"""For each class name in a state, the current class and the stored definition."""
 
 
 class ClassUpgrader:
@@ -62,7 +62,7 @@ class ClassUpgrader:
         return obj
 
     def _check_renamed_attributes(self, obj: object, known: list[str], pickled: bytes) -> None:
-        """``known`` are the attributes that the writer's initial state had."""
+        """Refuse a state if an attribute seems renamed. ``known`` are the writer's initial attributes."""
         initial, present = self._codec.initial, attributes(obj)
         declared = {*initial.saved, *initial.local}
         vanished = [name for name in known if name in present and name not in declared]
@@ -105,7 +105,10 @@ class ClassUpgrader:
         }
 
     def _excused(self, written: _Written) -> list[type]:
-        """Return the classes whose records may always have changed at a load. To refuse them would lock a state out."""
+        """Return the classes whose records may have been unstable all along.
+
+        They are tolerated, because refusing them would make an existing state impossible to load.
+        """
         excused = []
         for name, (cls, definition) in written.items():
             now = examine(cls)
