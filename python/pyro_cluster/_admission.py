@@ -14,10 +14,11 @@ _MARGIN_SHARE = 0.1
 _MAX_MARGIN = 0.5  # seconds
 
 _MAX_SAMPLES = 8
-_MIN_SAMPLES = 3  # for the shortest service time to mean anything
+_MIN_SAMPLES = 3  # With fewer samples, the shortest service time counts as 0.
 _MAX_METHODS = 1024
 
-# A method that is always refused gets no new samples. So its estimate expires after these seconds and times its mean.
+# A method that is always refused gets no new samples. So its estimate expires after _STALE_AFTER seconds plus
+# _STALE_FACTOR times its mean.
 _STALE_AFTER = 5.0
 _STALE_FACTOR = 4
 
@@ -49,7 +50,7 @@ def longest_wait(budget: float, estimate: Estimate, overloaded: bool) -> float:
 
 
 class _Samples(collections.deque[float]):
-    latest = -math.inf  # when the last one was taken
+    latest = -math.inf  # the time of the latest sample
 
     def estimate(self, now: float) -> Estimate:
         samples = self.copy()  # another thread may add one
@@ -69,7 +70,9 @@ class Admission:
     def observe(self, method: str | None, seconds: float, now: float) -> None:
         """Record the service time of a call that has just ended."""
         samples = self._samples.get(method)
-        began = now - seconds  # samples must not expire while one slow call runs, and leave it as the only one
+        # Test for expiry at the call's start. Otherwise a slow call would outlast all samples, and be the only one
+        # left.
+        began = now - seconds
         if samples is None or (began - samples.latest >= _STALE_AFTER and samples.estimate(began) == Estimate()):
             if len(self._samples) >= _MAX_METHODS:
                 self._samples.clear()
@@ -88,7 +91,8 @@ class Admission:
         return arrived + longest_wait(budget, self.estimate(method, now), overloaded)
 
     def may_start(self, method: str | None, arrived: float, deadline: float, now: float) -> bool:
-        has_hardly_waited = now - arrived <= margin_of(deadline - arrived)  # which is allowed whatever the estimate is
+        # Such a short wait is allowed whatever the estimate is.
+        has_hardly_waited = now - arrived <= margin_of(deadline - arrived)
         return has_hardly_waited or now <= self.latest_start(method, arrived, deadline, now)
 
     def note_refusal(self, now: float) -> None:

@@ -209,16 +209,16 @@ _FAULTS = "_pyroInvalidArguments"
 
 
 def refusal_of_arguments(method: str, message: str, errors: Iterable[dict[str, str]]) -> TypeError:
-    """Return an InvalidArgument in the form in which it travels, which stock callers can load."""
+    """Return an InvalidArgument in its wire form, a TypeError that stock callers can load."""
     refusal = TypeError(f"{method}() argument {message}")
     setattr(refusal, _FAULTS, list(errors))
     return refusal
 
 
 def as_received(error: BaseException, method: str) -> BaseException:
-    """Make an InvalidArgument of its travelling form, and return any other remote exception as it is.
+    """Convert an InvalidArgument from its wire form, and return any other remote exception as it is.
 
-    A server without this package passes on the refusal of a nested call as it came. That names another method.
+    A server without this package forwards the refusal of a nested call unchanged, so the method's name must match.
     """
     is_refusal = type(error) is TypeError and _FAULTS in vars(error)
     if not (is_refusal and str(error).startswith(f"{method}() ")):

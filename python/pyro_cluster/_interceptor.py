@@ -72,7 +72,7 @@ def check_interceptors(interceptors: Iterable[Interceptor]) -> tuple[Interceptor
 
 
 class Interception:
-    """The interceptors around one call. They are entered at once, the first outermost, and a ``with`` block leaves them.
+    """The interceptors around one call. The constructor enters them, the first outermost, and ``with`` exits them.
 
     They may replace an exception, but not suppress it, since there would be no result to return instead. An ExitStack
     would allow that, and is much slower.
@@ -137,4 +137,4 @@ def _within(interception: Interception, items: Iterator[Any]) -> Iterator[Any]:
             for item in items:  # noqa: UP028 (yield from would close an iterator that others may share)
                 yield item
         finally:
-            del items  # its cleanup runs within the interceptors
+            del items  # Drop the iterator here, so that its cleanup runs within the interceptors.

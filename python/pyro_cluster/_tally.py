@@ -10,13 +10,13 @@ _PLAIN_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]{0,63}")
 
 
 def class_name(error: BaseException) -> str:
-    """Return all that the status may know of an error. Its message may hold the data of users."""
+    """Return an error's class name for the status. Its message is left out, since it may hold user data."""
     name = type(error).__name__
     return name if _PLAIN_NAME.fullmatch(name) else _OTHER
 
 
 class Tally:
-    """Threads share it without a lock, and may lose a count."""
+    """Counts errors by class name. Threads share it without a lock, and may lose a count."""
 
     def __init__(self) -> None:
         self._counts: dict[str, int] = {}

@@ -103,5 +103,5 @@ def _extract(annotations: dict[str, bytes]) -> Context:
 def _inject(annotations: dict[str, bytes]) -> None:
     headers: dict[str, str] = {}
     _propagator.inject(headers)
-    annotations.pop(_annotations.TRACE_STATE, None)  # that of another trace
+    annotations.pop(_annotations.TRACE_STATE, None)  # An existing value would belong to another trace.
     annotations.update({_ANNOTATIONS[header]: value.encode() for header, value in headers.items()})

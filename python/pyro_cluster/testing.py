@@ -37,7 +37,7 @@ from ._settings._config import find_program
 __all__ = ["LocalCluster"]
 
 _HOST = "127.0.0.1"
-_TIMEOUT = 60.0  # for what takes a second on an idle machine
+_TIMEOUT = 60.0  # seconds; a start or an election takes about one on an idle machine
 _MAX_NODES = 7
 _NODE_PORTS = 4  # Pyro, UDP, raft, HTTP
 
@@ -45,7 +45,8 @@ _NODE_PORTS = 4  # Pyro, UDP, raft, HTTP
 _BLOCK_PORTS = _MAX_NODES * _NODE_PORTS + 1
 _BLOCKS = range(17000, 20000, _BLOCK_PORTS)
 
-# Each line of its input lists the running nodes. The input ends when the owner of the cluster does, however that ends.
+# The watchdog kills the nodes when its input ends, which happens however the cluster's owner exits. Each line of the
+# input lists the pids of the running nodes.
 _WATCHDOG = """
 import contextlib, os, signal, sys
 for pid in ["", *sys.stdin][-1].split():

@@ -17,7 +17,8 @@ def server_token(secret: str | None, uri: str) -> bytes:
     if not secret or secret.startswith("p1:"):
         return b""
     name, text = secret.split(":", 1) if ":" in secret else ("", secret)
-    if len(key := trim(text).encode()) < _MIN_KEY_BYTES:
+    key = trim(text).encode()
+    if len(key) < _MIN_KEY_BYTES:
         return b""
 
     def sign(text: str) -> str:
