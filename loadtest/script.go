@@ -32,13 +32,13 @@ type scriptRun struct {
 	secretDir *spawn.Dir // nil without a secret
 	log       *os.File   // nil without --logs
 
-	expected map[string]*atomic.Int64 // by task, of the recorded load
+	expected map[string]*atomic.Int64 // expected exceptions after the warm-up, by task
 	rest     *rest                    // nil if nothing follows the load
-	servers  int                      // of an external TARGET, before the load
-	checks   []report.Check           // that have finished
+	servers  int                      // how many servers an external TARGET had before the load
+	checks   []report.Check           // the finished checks
 	coverage versionCoverage          // needs no lock, since rollouts run one at a time
 
-	isAbandoned bool // the other checks have cleaned up
+	isAbandoned bool // whether the unfinished checks were told to clean up
 }
 
 // startScript imports the script, whose tasks become the works of the run.
@@ -51,7 +51,7 @@ func (r *run) startScript(ctx context.Context) error {
 	r.script = s
 	opts := script.Options{
 		Path: c.Script, Python: c.Python, Processes: max(c.Processes, 1), ImportTimeout: importTimeout, TaskTimeout: timeoutsPerTask * c.Timeout,
-		// The trials of a search may share a service, to which the ids that tasks draw must be new.
+		// The trials of a search may share a service, so each needs its own seed to draw new ids.
 		Seed:  c.Seed + uint64(c.trial)<<32,
 		Show:  func(line string) { r.stage("%s: %s", filepath.Base(c.Script), line) },
 		Ended: r.abort,
@@ -144,8 +144,8 @@ func (r *run) prepareScript(ctx context.Context) error {
 	return nil
 }
 
-// probeTask returns a function that runs a task outside of the load.  The given outcomes are no error of
-// it, since they show that the service answers.  A wrong answer fails the run all the same.
+// probeTask returns a function that runs a task outside of the load.  The given outcomes count as
+// success, since they show that the service answers.  A wrong answer fails the run all the same.
 func (r *run) probeTask(w Work, answers ...script.Outcome) func(context.Context, ledger.ID) error {
 	return func(ctx context.Context, _ ledger.ID) error {
 		result := r.script.Run(ctx, w.String())
@@ -173,7 +173,7 @@ func makeTask(w Work, on endpoints) func(context.Context, ledger.ID) error {
 
 // concludeScript finishes the checks, unless the run was cut short, and adds the script's part to the report.
 func (r *run) concludeScript(ctx context.Context, m *measurement, rep *report.Report) {
-	usage := r.script.Usage() // of the load alone
+	usage := r.script.Usage() // read before the checks, so that it covers only the load
 	if m.short == nil {
 		r.finishChecks(ctx)
 	}
@@ -273,7 +273,7 @@ func (s *scriptRun) describeCounts() string {
 	return strings.Join(parts, ", ")
 }
 
-// reportScript adds the script's part to a report.  usage is that of the load.
+// reportScript adds the script's part to a report.  usage covers only the load.
 func (r *run) reportScript(rep *report.Report, usage script.Usage) {
 	c, s := r.cfg, r.script
 	rep.Script = &report.Script{Path: c.Script, Processes: max(c.Processes, 1), WrongAnswers: s.WrongAnswers(), Checks: s.checks}

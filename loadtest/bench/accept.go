@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// acceptAll gives each connection a goroutine, and closes the connection when that ends, or when
-// ctx does.  It returns when ctx ends or accepting fails, after the last of them.
+// acceptAll serves each connection in a goroutine, and closes it when serve returns or ctx ends.
+// When ctx ends or accepting fails, it waits for all those goroutines and returns.
 func acceptAll(ctx context.Context, ln net.Listener, serve func(net.Conn)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

@@ -91,7 +91,7 @@ func runCell(ctx context.Context, s settings, sys system, work string, round int
 	c := cell{Peer: sys.name, Work: work, Round: round}
 	r, err := measureOnce(ctx, s, sys.name, work)
 	if err != nil {
-		c.Error = strings.Join(strings.Fields(err.Error()), " ") // the children's words may have several lines
+		c.Error = strings.Join(strings.Fields(err.Error()), " ") // a child's error may have several lines
 		return c
 	}
 	c.Result = r
@@ -100,7 +100,7 @@ func runCell(ctx context.Context, s settings, sys system, work string, round int
 
 const (
 	startTimeout = 15 * time.Second
-	cellTimeout  = time.Minute // beyond the time for calls
+	cellTimeout  = time.Minute // added to the warm-up and the measured time
 )
 
 // measureOnce starts a server and a client, and ends both.
@@ -152,15 +152,15 @@ func clientArgs(line string) []string {
 	return args
 }
 
-// start starts this program as a peer.  Two threads run Go code in each process on every machine:
-// what is compared is the same then.
+// start starts this program as a peer.  GOMAXPROCS is fixed at 2, so that every machine compares
+// the same configuration.
 func (s settings) start(name string, args ...string) (*spawn.Process, error) {
 	cmd := exec.Command(s.program, append([]string{"peer", name}, args...)...)
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=2")
 	return spawn.Start(name+" "+args[0], cmd)
 }
 
-// saver writes a file that is there whole or not at all.
+// saver writes a file atomically.
 type saver struct {
 	path string // empty: nothing is written
 	temp *os.File
@@ -197,7 +197,7 @@ func (s *saver) write(c comparison) error {
 	return nil
 }
 
-// Close removes what was not finished.
+// Close removes the temporary file.
 func (s *saver) Close() {
 	if s.temp == nil {
 		return

@@ -13,7 +13,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
 )
 
-// grpcGo is grpc-go without TLS, everything else as it comes.
+// grpcGo is grpc-go without TLS, and otherwise with default options.
 func grpcGo() peer.Peer {
 	return peer.Peer{
 		Mux: true,

@@ -40,7 +40,7 @@ func main() {
 	}
 }
 
-// system is one of those compared.
+// system is an RPC system in the comparison.
 type system struct {
 	name string
 	peer peer.Peer
@@ -101,7 +101,7 @@ type settings struct {
 	systems          []system
 	json             string
 	idle             int
-	program          string // that the children are
+	program          string // the executable of the child processes
 }
 
 // reference returns the name of the system that the tables compare the others with.
@@ -126,7 +126,7 @@ func newFlags() (fs *flag.FlagSet, check func() (settings, error)) {
 		names = append(names, sys.name)
 	}
 	fs = flag.NewFlagSet("", flag.ContinueOnError)
-	fs.SetOutput(io.Discard) // of complaints, which parse returns as errors
+	fs.SetOutput(io.Discard) // parse returns the errors instead
 	fs.IntVar(&s.rounds, "rounds", 3, "how often each system does each work")
 	fs.DurationVar(&s.duration, "duration", time.Second, "time measured")
 	fs.DurationVar(&s.warmup, "warmup", 300*time.Millisecond, "time before it, not measured")

@@ -65,13 +65,13 @@ func (s *RPCService) Received(_ int64, n *int64) error {
 	return nil
 }
 
-// onewayWindow is how many calls whose answers nobody waits for are under way, since net/rpc has no
-// one-way calls.
+// onewayWindow is the number of asynchronous calls in flight.  They stand in for one-way calls,
+// which net/rpc lacks.
 const onewayWindow = 1024
 
 type rpcConn struct {
 	client   *rpc.Client
-	done     chan *rpc.Call // of onewayWindow, so that net/rpc never finds it full
+	done     chan *rpc.Call // has capacity onewayWindow, so that net/rpc never finds it full
 	underWay int            // used by Oneway and Flush alone, which one goroutine calls
 }
 

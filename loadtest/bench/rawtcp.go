@@ -12,15 +12,15 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/loadtest/peer"
 )
 
-// rawTCP is a ping-pong on a bare connection: what calls with one request at a time on a connection
-// cannot be faster than.  Its messages are as long as those of the same calls through pyro-cluster:
+// rawTCP is a ping-pong on a bare connection: the upper bound for any RPC with one request at a time
+// per connection.  Its messages are as long as those of the same calls through pyro-cluster:
 //
 //	 0        4           5       9         40
 //	+--------+-----------+-------+---------+------ - -
 //	| length | operation | reply | nothing | body
 //	+--------+-----------+-------+---------+------ - -
 //
-// length is that of the body, reply that of the body of the answer (big-endian both).  The answer
+// length is the size of the body, and reply the size of the answer's body, both big-endian.  The answer
 // is length, 36 bytes of nothing, and its body.
 func rawTCP() peer.Peer {
 	return peer.Peer{
@@ -39,7 +39,7 @@ func rawTCP() peer.Peer {
 
 const (
 	rawHeader = 40      // as in Pyro's protocol
-	rawMax    = 4 << 20 // of a body
+	rawMax    = 4 << 20 // the largest body, in bytes
 )
 
 const (
@@ -57,8 +57,8 @@ const (
 	rawEchoBody    = 1 + 6 + 5 + 1 + 1                 // "text" or "blob", beside its argument
 	rawNoteBody    = 1 + 6 + 5 + 1 + rawNumber + 1
 	rawReceiveBody = 1 + 6 + 9 + 1 + 1
-	rawTextHead    = 3 // of a text of 1 KiB
-	rawBytesHead   = 5 // of 1 MiB
+	rawTextHead    = 3 // msgpack's header for a string of 1 KiB
+	rawBytesHead   = 5 // msgpack's header for 1 MiB of bytes
 )
 
 type rawHead struct {
@@ -95,10 +95,10 @@ func readRaw(in *bufio.Reader, buf []byte) (rawHead, []byte, error) {
 	return h, buf, err
 }
 
-// resized keeps what buf holds.
+// resized returns buf with length n, and keeps its contents.
 func resized(buf []byte, n int) []byte { return slices.Grow(buf, max(0, n-len(buf)))[:n] }
 
-// serveRaw answers until the client hangs up, or sends what is no request.
+// serveRaw answers until the client hangs up, or sends an invalid request.
 func serveRaw(conn net.Conn, s *peer.Service) {
 	in := bufio.NewReader(conn)
 	var buf []byte
@@ -122,7 +122,7 @@ func serveRaw(conn net.Conn, s *peer.Service) {
 	}
 }
 
-// rawReply makes the answer of the end of the request, so that an echo is not copied.
+// rawReply builds the answer in place, in the tail of the request, so that an echo is not copied.
 func rawReply(h rawHead, request []byte, s *peer.Service) ([]byte, bool) {
 	if h.reply > h.length || h.reply < 8 {
 		return nil, false

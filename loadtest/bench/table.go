@@ -56,7 +56,7 @@ func countNoisy(cells []cell) (n int) {
 // figure is a column of the tables.
 type figure struct {
 	head  string
-	works string // that have it; empty: all
+	works string // the workloads that have this column; empty means all
 	of    func(*peer.Result) float64
 }
 
@@ -106,7 +106,7 @@ func printTable(w io.Writer, s settings, work string, cells []cell) {
 		}
 		fmt.Fprintln(t)
 	}
-	t.Flush() // to a strings.Builder, which takes everything
+	t.Flush() // writing to a strings.Builder cannot fail
 }
 
 // valuesOf collects a figure over the rounds that went well.

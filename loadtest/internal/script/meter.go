@@ -25,9 +25,9 @@ const (
 
 // Usage describes how busy the processes of a script were.
 type Usage struct {
-	Saturated bool          // one of them was
-	CPU       time.Duration // of all
-	PeakShare float64       // of one core, in the busiest window of any
+	Saturated bool          // whether any process was saturated
+	CPU       time.Duration // the total of all processes
+	PeakShare float64       // the highest share of one core that a process used in a window
 }
 
 // meter evaluates one process by the replies to its tasks.  The zero value ignores them until start is
@@ -36,12 +36,12 @@ type meter struct {
 	mu        sync.Mutex // protects what follows
 	isStarted bool
 
-	from           time.Time // of the window; zero until the first reply
-	cpuBefore      float64   // of the process, at that time
-	tasks, delayed int       // in the window
+	from           time.Time // the start of the window; zero until the first reply
+	cpuBefore      float64   // the process's CPU seconds at the start of the window
+	tasks, delayed int       // counts for the current window
 
 	windows, saturatedWindows int
-	stretch, longestStretch   int // of saturated windows
+	stretch, longestStretch   int // numbers of consecutive saturated windows
 	cpu, peakShare            float64
 }
 
@@ -51,7 +51,7 @@ func (m *meter) start() {
 	m.isStarted = true
 }
 
-// add notes a task whose reply has come now, after took.
+// add records a task whose reply arrived at now, with a latency of took.
 func (m *meter) add(now time.Time, took time.Duration, r reply) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	maxShownLines = 20   // at a time, so that a task that prints does not bury the progress of the run
+	maxShownLines = 20   // per stage, so that a task that prints does not bury the progress of the run
 	maxLineBytes  = 2000 // a longer line is broken
 	tailLines     = 5
 )
@@ -55,7 +55,7 @@ func (o *output) lineLocked(line string) {
 	}
 }
 
-// showAgain lets further lines through, as for a check that follows talkative tasks.
+// showAgain resets the line limit, so that a check's output is shown even after noisy tasks.
 func (o *output) showAgain() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

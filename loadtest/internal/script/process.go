@@ -28,7 +28,7 @@ type request struct {
 	ID     uint64            `json:"id"`
 	Task   string            `json:"task,omitempty"`
 	Seed   int64             `json:"seed"`
-	Check  *int              `json:"check,omitempty"`  // an index
+	Check  *int              `json:"check,omitempty"`  // an index into Script.Checks
 	Counts map[string]Counts `json:"counts,omitempty"` // only for the second half
 	// Abandon asks for the finally blocks of the checks that have only begun.
 	Abandon bool `json:"abandon,omitempty"`
@@ -38,7 +38,7 @@ type request struct {
 type reply struct {
 	ID uint64 `json:"id"`
 	Result
-	Seconds float64  `json:"seconds"` // that the function of a task took
+	Seconds float64  `json:"seconds"` // the run time of the task's function
 	CPU     float64  `json:"cpu"`     // seconds that the process has used so far
 	Tasks   []Task   `json:"tasks"`
 	Checks  []string `json:"checks"`
@@ -171,7 +171,7 @@ func (p *process) running() int {
 	return len(p.pending)
 }
 
-// exitError describes the end of a process that has ended.
+// exitError describes how the process exited.  It must have ended.
 func (p *process) exitError() error {
 	return fmt.Errorf("the Python of the script has ended (%v)%s", p.cmd.ProcessState, p.output.tail())
 }

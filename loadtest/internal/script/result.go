@@ -23,7 +23,7 @@ const (
 // Result is the end of a task, of one half of a check, or of the import.
 type Result struct {
 	Outcome Outcome `json:"outcome"`
-	Class   string  `json:"class"` // of the exception
+	Class   string  `json:"class"` // the exception's class
 	Text    string  `json:"text"`
 	Cause   string  `json:"cause"` // the error code of a call, if it has one
 	// File, Line and Code are the innermost line of the user's files in the traceback, if there is one.
@@ -85,7 +85,7 @@ func (e *Error) CallOutcome() core.CallOutcome { return e.callOutcome() }
 type Counts struct {
 	OK       int64 `json:"ok"`
 	Expected int64 `json:"expected"`
-	Unknown  int64 `json:"unknown"` // every error but the next
+	Unknown  int64 `json:"unknown"` // all errors except NotExecuted
 	Failed   int64 `json:"failed"`  // not executed
 }
 

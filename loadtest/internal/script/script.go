@@ -26,12 +26,12 @@ type Options struct {
 	Python        string   // the interpreter, which has pyro_cluster
 	Env           []string // variables that it gets in addition, as NAME=VALUE
 	Processes     int
-	Seed          uint64        // of the random numbers of the tasks
-	ImportTimeout time.Duration // for the import of the script
-	TaskTimeout   time.Duration // after which a task is cut off
+	Seed          uint64 // seeds the random numbers of the tasks
+	ImportTimeout time.Duration
+	TaskTimeout   time.Duration // a task that runs longer is cut off
 	Show          func(line string)
 	Log           io.Writer   // gets all that the script prints, and Show the first lines; may be nil
-	Ended         func(error) // hears of a process that ends by itself after the start
+	Ended         func(error) // called if a process exits by itself after the start
 }
 
 // Task is a function of the script.
@@ -65,7 +65,7 @@ func Start(ctx context.Context, opts Options) (*Script, error) {
 	}
 	if err := s.importScript(ctx); err != nil {
 		for _, p := range s.processes {
-			p.kill() // one that still imports would not notice that its input is closed
+			p.kill() // a process that is still importing would not notice that its input is closed
 		}
 		s.Close()
 		return nil, fmt.Errorf("%s: %w", opts.Path, err)
@@ -194,7 +194,7 @@ func (s *Script) FinishCheck(ctx context.Context, index int) error {
 	return s.advance(ctx, request{Check: &index, Counts: s.Counts()})
 }
 
-// advance has no time limit, since a check may fill or read a large database.
+// advance runs one step of a check.  It has no timeout, since a check may fill or read a large database.
 func (s *Script) advance(ctx context.Context, q request) error {
 	s.output.showAgain()
 	p := s.processes[0]
