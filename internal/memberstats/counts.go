@@ -2,7 +2,7 @@ package memberstats
 
 import "github.com/pyro-cluster/pyro-cluster/internal/outcomes"
 
-// counts are those of a report, or their growth between two.
+// counts holds the counters of a report, or their growth between two reports.
 type counts struct {
 	uptime, calls, errors, refused, late, slow, seconds float64
 

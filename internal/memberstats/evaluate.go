@@ -15,11 +15,11 @@ const (
 	peerFactor = 4
 	minScore   = 4.5
 
-	minRaisedAtPeers = 3 // in a row; fewer may be their usual exceptions
+	minRaisedAtPeers = 3 // consecutive exceptions; fewer may be normal for the peers
 
 	maxOverdue = 10 // seconds past a call's deadline
 	minPiledUp = 3  // calls without a deadline; one may be a long job, beside which clients send none
-	maxSilent  = 60 // seconds of a call without a deadline
+	maxSilent  = 60 // seconds after which a call without a deadline may count as hung
 )
 
 // evaluate sets the problems of a group's members.  What hits them all alike is left to [Table.Service].
@@ -74,8 +74,8 @@ func evaluate(members []Member, evidence []counts, allRaise bool) {
 	}
 }
 
-// allRaise reports whether the latest calls of each member that gets any have raised.  The evidence of a
-// member with few calls reaches back further, so it may look good only by the time before they all began to.
+// allRaise reports whether the latest calls have raised at every member that gets calls.  A member with
+// few calls has older evidence, so it may look healthy only thanks to calls from before the failure.
 func allRaise(members []Member, raisedInARow []float64) bool {
 	var total, most float64
 	for i, calls := range raisedInARow {
@@ -90,12 +90,15 @@ func allRaise(members []Member, raisedInARow []float64) bool {
 
 type share struct{ bad, calls float64 }
 
-// exceeds includes a two-proportion z-test, with the variance of the whole group.
+// exceeds reports whether s is an outlier among its peers.  That includes a two-proportion z-test,
+// with the variance of the whole group.
 func (s share) exceeds(peers, all share) bool {
 	if s.bad < minBad || peers.calls < minCalls {
 		return false
 	}
 	own, theirs, pooled := s.bad/s.calls, peers.bad/peers.calls, all.bad/all.calls
 	deviation := math.Sqrt(pooled * (1 - pooled) * (1/s.calls + 1/peers.calls))
-	return own >= minShare && (own >= peerFactor*theirs || 1-theirs >= peerFactor*(1-own)) && own-theirs > minScore*deviation
+	isMuchWorse := own >= peerFactor*theirs || 1-theirs >= peerFactor*(1-own)
+	isSignificant := own-theirs > minScore*deviation
+	return own >= minShare && isMuchWorse && isSignificant
 }

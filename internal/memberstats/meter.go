@@ -12,17 +12,17 @@ import (
 // Meter measures the calls of one object.  It is safe for concurrent use.
 type Meter struct {
 	started time.Time
-	shards  [16]shard // so that calls on many cores seldom meet
+	shards  [16]shard // sharded to reduce lock contention
 }
 
 type shard struct {
 	mu      sync.Mutex // guards what follows
 	counts  Report
-	failed  time.Time // of counts.Error
-	running []running // zero where free
+	failed  time.Time // when counts.Error occurred
+	running []running // a free slot holds the zero value
 	free    []int
 
-	raised, rejected outcomes.Tally // since the last message
+	raised, rejected outcomes.Tally // errors by class since the last message
 }
 
 type running struct{ start, deadline time.Time }
@@ -42,10 +42,12 @@ func (m *Meter) Begin(start, deadline time.Time) Call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.free) == 0 {
-		s.free, s.running = append(s.free, len(s.running)), append(s.running, running{})
+		s.free = append(s.free, len(s.running))
+		s.running = append(s.running, running{})
 	}
 	slot := s.free[len(s.free)-1]
-	s.free, s.running[slot] = s.free[:len(s.free)-1], running{start, deadline}
+	s.free = s.free[:len(s.free)-1]
+	s.running[slot] = running{start, deadline}
 	return Call{s, slot}
 }
 
@@ -67,7 +69,8 @@ func (c *Call) End(took time.Duration, refused bool, err error) {
 	if r := &s.running[c.slot]; !refused && !r.deadline.IsZero() && r.deadline.Sub(r.start) <= took {
 		s.counts.Late++
 	}
-	s.free, s.running[c.slot] = append(s.free, c.slot), running{}
+	s.free = append(s.free, c.slot)
+	s.running[c.slot] = running{}
 	s.countLocked(took)
 	if refused {
 		s.counts.Refused++
@@ -124,7 +127,9 @@ func (c *Call) Discard() {
 	if s := c.shard; s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		c.shard, s.free, s.running[c.slot] = nil, append(s.free, c.slot), running{}
+		c.shard = nil
+		s.free = append(s.free, c.slot)
+		s.running[c.slot] = running{}
 	}
 }
 
@@ -150,8 +155,12 @@ func (m *Meter) Report() Report {
 	for i := range m.shards {
 		s := &m.shards[i]
 		s.mu.Lock()
-		r.Calls, r.Errors, r.Refused = r.Calls+s.counts.Calls, r.Errors+s.counts.Errors, r.Refused+s.counts.Refused
-		r.Late, r.Slow, r.Seconds = r.Late+s.counts.Late, r.Slow+s.counts.Slow, r.Seconds+s.counts.Seconds
+		r.Calls += s.counts.Calls
+		r.Errors += s.counts.Errors
+		r.Refused += s.counts.Refused
+		r.Late += s.counts.Late
+		r.Slow += s.counts.Slow
+		r.Seconds += s.counts.Seconds
 		if s.failed.After(failed) {
 			failed, r.Error, r.ErrorAge = s.failed, s.counts.Error, time.Since(s.failed).Seconds()
 		}

@@ -23,17 +23,17 @@ const (
 // Report is what a member says about itself.  The counts are those since its start.
 type Report struct {
 	Uptime  float64 `pyro:"uptime" json:"uptime_seconds"`
-	Calls   uint64  `pyro:"calls" json:"calls"` // that have ended, in whatever way
+	Calls   uint64  `pyro:"calls" json:"calls"` // ended calls, whatever their outcome
 	Errors  uint64  `pyro:"errors" json:"errors"`
 	Refused uint64  `pyro:"refused" json:"refused"` // not executed
 	Late    uint64  `pyro:"late" json:"late"`       // ended after their deadlines, or their callers timed out
 	Slow    uint64  `pyro:"slow" json:"slow"`       // took over half a second
-	Seconds float64 `pyro:"seconds" json:"seconds"` // that the calls took together
+	Seconds float64 `pyro:"seconds" json:"seconds"` // the total duration of the ended calls
 
 	Running uint64  `pyro:"running" json:"running"`
 	Oldest  float64 `pyro:"oldest" json:"oldest_call_seconds"` // the age of the oldest running call
-	Overdue float64 `pyro:"overdue" json:"overdue_seconds"`    // the most by which one has passed its deadline
-	Blocked float64 `pyro:"blocked" json:"blocked_seconds"`    // the age of one behind which all others wait
+	Overdue float64 `pyro:"overdue" json:"overdue_seconds"`    // the furthest that a running call is past its deadline
+	Blocked float64 `pyro:"blocked" json:"blocked_seconds"`    // the age of a call that blocks all others
 
 	RunningInTime uint64 `pyro:"running_in_time" json:"running_in_time"` // running calls whose deadlines are ahead
 	RunningLate   uint64 `pyro:"running_late" json:"running_late"`       // running calls whose deadlines have passed
@@ -81,7 +81,7 @@ type Member struct {
 	Mean    float64 `pyro:"mean" json:"mean_ms"`
 
 	Problem  string `pyro:"problem" json:"problem"`   // Failing, Hung, Slow, or empty
-	Evidence string `pyro:"evidence" json:"evidence"` // for the problem, without the text of errors
+	Evidence string `pyro:"evidence" json:"evidence"` // describes the problem, without the text of errors
 }
 
 // clip bounds the text of an error, and makes it valid UTF-8.

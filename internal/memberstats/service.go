@@ -112,7 +112,7 @@ func (s service) hasSoundMember() bool {
 }
 
 func (s service) hung() string {
-	silent, blocked := math.Inf(1), math.Inf(1) // seconds, at the member that is best off
+	silent, blocked := math.Inf(1), math.Inf(1) // seconds, the minimum over the members
 	var unanswered, open, oldest float64
 	for _, h := range s.members {
 		now := countsOf(&h.latest)
@@ -160,8 +160,8 @@ func (s service) hasResumed() bool {
 	return lost >= minBad && sinceAnswer < sinceTrouble
 }
 
-// hasCalmedDown reports whether each member has lost no attempt for twice as long as its trouble has
-// recently paused.  So a steady overload ends promptly, and one in bursts lasts between them.
+// hasCalmedDown reports whether each member has lost no attempt for twice its longest recent gap between
+// losses.  So the verdict on a steady overload ends promptly, but does not flap between bursts.
 func (s service) hasCalmedDown() bool {
 	for _, h := range s.members {
 		calm := h.latest.Uptime - h.unansweredAt

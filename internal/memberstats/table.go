@@ -17,16 +17,16 @@ const (
 	// In seconds of a member's uptime:
 	sampleEvery = 5
 	window      = 30
-	maxIdle     = 60 // after which its calls are no evidence; clients try a failing member twice as often
+	maxIdle     = 60 // older calls of an idle member are no evidence; clients try a failing member twice as often
 	maxHistory  = 600
-	maxBacklog  = 5 // for which the calls that waited through an outage may still end late
+	maxBacklog  = 5 // calls that waited through an outage may end late for this long after it
 )
 
 // Table has the reports that a node has received.  The zero value is ready, and safe for concurrent use.
 type Table struct {
 	mu      sync.Mutex
 	members map[key]*history
-	pasts   map[string]*past // by group
+	pasts   map[string]*past // the keys are group names
 }
 
 type key struct{ group, uri string }
@@ -39,7 +39,7 @@ type history struct {
 
 	raisedInARow float64 // calls since the last report in which one did not raise
 
-	answered counts // when a call was last answered in time
+	answered counts // the counts when a call was last answered in time
 	// The uptimes between which attempts went unanswered, with no pause of maxIdle.
 	unansweredFrom, unansweredAt float64
 	// longestPause is the longest recent time between two reports with such attempts.  It ended at pausedUntil.
@@ -71,7 +71,7 @@ func (t *Table) Put(group, uri string, r *Report) (Growth, error) {
 		return Growth{}, errors.New("the node has the statistics of too many members")
 	}
 	if h != nil && r.Uptime < h.latest.Uptime && r.Uptime > (time.Since(h.received)+Interval).Seconds() {
-		return Growth{}, nil // a paused node has delayed it: a server that has restarted since would be younger
+		return Growth{}, nil // a stale report, delayed by a paused node: a restarted server would have less uptime
 	}
 	isNew := h == nil || r.Uptime < h.latest.Uptime || r.Calls < h.latest.Calls // it may have restarted
 	if isNew {
@@ -148,7 +148,7 @@ func (h *history) recent(calls float64) (c counts) {
 	return c
 }
 
-// evidence is recent, except that the old calls of an idle member do not count.
+// evidence is like recent, except that the old calls of an idle member do not count.
 func (h *history) evidence(calls float64) counts {
 	if h.latest.Uptime-h.active >= maxIdle {
 		return h.recent(0)
