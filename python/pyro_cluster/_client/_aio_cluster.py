@@ -136,7 +136,7 @@ else:
 
 
 async def _connect(new_client: Callable[[], Client]) -> Cluster:
-    executor = ThreadPoolExecutor(1)  # the application may keep the default one busy
+    executor = ThreadPoolExecutor(1)  # The application may keep the default executor busy.
     loading = executor.submit(new_client)  # loading the settings reads files, and may run a program
     executor.shutdown(wait=False)
     client = await asyncio.wrap_future(loading)
@@ -317,7 +317,7 @@ class Cluster:
             tags: Strings by which `list` and `watch` can select the name. By default it has none.
             safe: Whether to refuse a name that exists. By default the registration replaces an earlier one, and even
                 a whole group with its members.
-            lease: A lease with whose end the name is removed. By default the name stays until somebody removes it.
+            lease: The name is removed when this lease ends. By default the name stays until somebody removes it.
 
         Raises:
             NamingError: The name exists and `safe` is set, or the lease has ended.
@@ -566,14 +566,14 @@ class Cluster:
         """Make a lock for an election, whose winner shows a value to others.
 
         Unlike `lock`, a candidate without a timeout also waits through an outage that has begun before it asked. Losing
-        the office raises nothing, so watch `lost`.
+        leadership raises nothing, so watch `lost`.
 
         Args:
             name: The name of the election. Locks and elections share their names.
             value: The text that `holder` shows while this candidate is elected, such as its address.
             ttl: Seconds after which the lock is free again if its holder dies, from 1 second to 30 days. The default is
                 15.
-            timeout: Seconds to wait for the office, after which `async with` raises `TimeoutError`. By default it waits
+            timeout: Seconds to wait to be elected, after which `async with` raises `TimeoutError`. By default it waits
                 without a limit.
 
         Returns:

@@ -38,7 +38,10 @@ class Attempt:
 
 
 async def first_ended(attempts: Sequence[Attempt], waiting_since: float | None = None) -> Attempt | None:
-    """Wait briefly, and return an attempt that has got its reply or an error. That wait may have begun already."""
+    """Wait briefly, and return an attempt that has got its reply or an error.
+
+    The wait counts from ``waiting_since``, if the fast path has already waited.
+    """
     wait = PROBE_AFTER if len(attempts) == 1 else _TURN
     for attempt in attempts:
         if attempt.error is None:

@@ -13,12 +13,12 @@ from .._io._process import PerProcess
 from .._io._runtime import Event, Runtime, is_deadline
 
 MAX_CONNECT_TIMEOUT = 4.0
-"""Seconds up to which earlier connections can raise the time that the next one gets."""
+"""The upper limit, in seconds, of the connect timeout that is learned from earlier connections."""
 
-# The pause between dials grows with the outage, so that it prolongs a short one by next to nothing.
+# The pause between dials is a share of the outage so far, so a short outage is hardly prolonged.
 _SHARE_OF_OUTAGE = 0.1
 _MIN_PAUSE, _MAX_PAUSE = 0.01, 0.5  # seconds
-_LEAST_SILENCE = 0.25  # A dial that had fewer seconds says nothing about the server by timing out.
+_LEAST_SILENCE = 0.25  # A dial that times out in fewer seconds than this does not count as a failure.
 
 
 @dataclass(eq=False)
@@ -39,7 +39,7 @@ class Backoff:
     share its outcome.
     """
 
-    _dials = PerProcess[list[Dial]](lambda _: [])  # those in progress, oldest first
+    _dials = PerProcess[list[Dial]](lambda _: [])  # the dials in progress, oldest first
 
     def __init__(self, runtime: Runtime) -> None:
         self.timeout = 0.0
@@ -53,9 +53,9 @@ class Backoff:
         return self._error is not None
 
     async def wait_for_turn(self, deadline: float, max_pause: float = math.inf) -> None:
-        """Return when the caller may dial, or raise the OSError of a dial that stands in for its own.
+        """Wait until the caller may dial. If another caller's dial has just failed, raise its OSError instead.
 
-        No dial stands in for longer than ``max_pause`` seconds after its start.
+        The caller may always dial once ``max_pause`` seconds have passed since the last dial began.
         """
         while True:
             error, now = self._error, time.monotonic()

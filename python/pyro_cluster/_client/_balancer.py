@@ -12,7 +12,8 @@ from ._member import Member
 def pick(members: list[Member], preferred: str | None, sticky: bool, rng: random.Random) -> Member | None:
     """Choose among the nearest of the healthiest members: one drawn by weight, unless another is less busy.
 
-    The ``preferred`` location comes first while it answers; as a fallback only if the group is ``sticky``.
+    The ``preferred`` location wins unless it is ejected. If it is a fallback member, it wins over regular members
+    only in a ``sticky`` group.
     """
     total_weight = 0
     for member in members:
@@ -27,7 +28,7 @@ def pick(members: list[Member], preferred: str | None, sticky: bool, rng: random
 
 
 def nearest(members: list[Member]) -> list[Member]:
-    """Return the members in the client's zone, or all if it has none of them."""
+    """Return the members in the client's zone, or all members if that zone has none."""
     return [member for member in members if not member.in_other_zone] or members
 
 
@@ -60,7 +61,8 @@ def _draw(candidates: list[Member], total_weight: int, rng: random.Random) -> Me
 
 
 def _or_less_busy(drawn: Member, candidates: list[Member], rng: random.Random) -> Member:
-    # The better of two draws would still let slow members collect calls, until they have all slots of the group.
+    # Compare all candidates. With the better of two random choices, slow members would still collect calls until they
+    # held all slots of the group.
     idlest, least = drawn, (math.inf, 0.0)
     for member in candidates:
         load = (len(member.calls) + 1) / member.weight, rng.random()

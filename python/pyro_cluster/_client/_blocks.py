@@ -31,13 +31,13 @@ _entered: ContextVar[tuple[_Mark, ...]] = ContextVar("pyro_cluster.sessions", de
 
 @dataclass(eq=False)
 class _Block:
-    frame: FrameType | None  # entered the proxy
-    wrapper: object  # the context manager whose method that is, such as an ExitStack
-    site: FrameType | None  # uses that context manager
-    body: FrameType | None  # has the outermost with statement, if other context managers wrap the proxy
+    frame: FrameType | None  # the frame that entered the proxy
+    wrapper: object  # the context manager, such as an ExitStack, whose method runs in ``frame``
+    site: FrameType | None  # the frame that uses ``wrapper``
+    body: FrameType | None  # the frame with the outermost with statement, if other context managers wrap the proxy
     session: Session
     mark: weakref.ref[_Mark]
-    target: weakref.ref[Blocks]  # of the proxy that ``as`` gives
+    target: weakref.ref[Blocks]  # the blocks of the proxy that ``with ... as`` binds
 
     def in_context(self, frame: FrameType | None) -> bool:
         # A generator may be resumed in any context. Another frame may be the loop of a worker thread, which gives
@@ -74,9 +74,10 @@ def _site(frame: FrameType) -> FrameType:
 
 
 def _body(frame: FrameType) -> FrameType:
-    while (caller := frame.f_back) and (
-        caller if frame.f_code.co_flags & _GENERATOR else frame
-    ).f_code.co_name in _ENTERING:
+    while caller := frame.f_back:
+        entering = caller if frame.f_code.co_flags & _GENERATOR else frame
+        if entering.f_code.co_name not in _ENTERING:
+            break
         frame = caller
     return frame
 
@@ -124,8 +125,11 @@ class Blocks:
             self._end(own[-1])
         with contextlib.suppress(IndexError):
             self._exits_due.pop()
-        blocks = self._open[:]  # before the count is read, which then includes them all
-        if len(blocks) > (due := len(self._exits_due)):
+        # Copy the blocks before reading the count. Otherwise a block that another thread has just entered could be
+        # missing from the count, and be ended here.
+        blocks = self._open[:]
+        due = len(self._exits_due)
+        if len(blocks) > due:
             for block in blocks:
                 block.drop_finished_frames()
                 if not due or (block.frame is None and block.target() is None):

@@ -1,4 +1,4 @@
-"""Budgets for sending a call again that may have run, so that repeats cannot keep a group overloaded."""
+"""Retry budgets for calls that may have run. They prevent retries from keeping a group overloaded."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Budget:
         self._counted_calls, self._counted_at = 0, time.monotonic()
 
     def take(self, calls: int, at_least: int = 0) -> bool:
-        """Take a token if there is one. ``calls`` counts all calls so far, and the reserve is ``at_least`` that large."""
+        """Take a token if there is one. ``calls`` counts all calls so far, and ``at_least`` can raise the reserve."""
         now = time.monotonic()
         earned = (calls - self._counted_calls) * self._per_call + (now - self._counted_at) * self._per_second
         self._counted_calls, self._counted_at = calls, now
@@ -32,7 +32,7 @@ class Budget:
 
 
 def for_retries() -> Budget:
-    """Return the budget for calls whose attempts have failed. It is that of Go's group proxy."""
+    """Return the budget for calls whose attempts have failed. Go's group proxy uses the same numbers."""
     return Budget(reserve=100, per_call=0.2, per_second=10)
 
 

@@ -49,7 +49,7 @@ class Method(NamedTuple):
     request: str
     """The method in the message."""
     name: str
-    """The member of the object that it is about."""
+    """The name of the method or property that the request refers to."""
     declared: Contract
     """The contract that the caller has assumed."""
 
@@ -67,7 +67,7 @@ class Call:
     wait = 0.0
     """Seconds for which the server holds a long poll."""
     attempt_timeout: float | None = None
-    """Seconds that one member gets on top of that. None means as long as the member passes its probes."""
+    """The timeout of one attempt, in seconds, on top of ``wait``. None means as long as the member passes probes."""
     queued = True
     """Whether the call counts against the limit of calls in flight."""
 
@@ -75,17 +75,17 @@ class Call:
     """Whether the result is wanted as plain data, to be converted by type hints."""
     may_pack = True
     encoded: tuple[object, str, bytes, Mapping[str, bytes]] | None = None
-    """The kind of codec and the object id of the latest request, with its payload and the annotations of that."""
+    """The latest request, cached for retries: the kind of codec, the object id, the payload and its annotations."""
 
     started = 0.0
     deadline = math.inf
     outer_deadline = math.inf
-    """That of the served call which makes this one, if it is earlier than this one's own."""
+    """The deadline inherited from the served call that makes this call. It is set only if it shortens ``deadline``."""
     is_nested = False
     """Whether a served method calls another object, which may in turn be waiting for that method."""
     key: Key | None = None
     id = b""
-    """Set if the call may run twice. The servers derive that of a call with a key."""
+    """The call id, which is set if the call may run twice. With an idempotency key, the servers derive the id."""
 
     has_raised = has_returned = False
     """Whether the method has raised, or has returned a result that cannot be read. Only a failure sets them."""
@@ -93,11 +93,11 @@ class Call:
     rounds = 0
     """How often all members have failed."""
     errors: Mapping[str, BaseException] = _EMPTY
-    """The last one of each member, by location."""
+    """The last error of each member, by location."""
     waits: Mapping[Member, Pushback] = _EMPTY
-    """The members that have pushed back, with their forecasts."""
+    """The members that have pushed back, with their estimated queueing times."""
     queues_at: Member | None = None
-    """The one of them that it has chosen."""
+    """The member of ``waits`` at which the call has chosen to queue."""
 
     def __init__(
         self,
@@ -112,8 +112,9 @@ class Call:
         self.kwargs = kwargs
         self.timeout = timeout
         self.session = session
-        self.attempts: list[Attempt] = []  # those that wait for a reply
-        context = current_context.__dict__  # this thread's; each access of an attribute would look it up again
+        self.attempts: list[Attempt] = []  # the attempts that wait for a reply
+        # Read the thread-local dict once, since each attribute access would look it up again.
+        context = current_context.__dict__
         self.correlation_id = context["correlation_id"]
         self.annotations = end_to_end(context["annotations"]) if context["annotations"] else {}
 
@@ -123,7 +124,7 @@ class Call:
 
     @property
     def timeout_factor(self) -> int:
-        """When all members were too slow, each gets twice the time."""
+        """The multiplier for the timeouts of attempts. It doubles after each round in which all members have failed."""
         return 1 << min(self.rounds, 5)
 
     def nest(self, target: str, outer_deadline: float) -> None:
@@ -142,12 +143,17 @@ class Call:
             attempt.member.calls.discard(self)
 
     def start_over(self) -> None:
-        """Become a new call in serpent. The nodes answer the old idempotency key with the member's refusal."""
+        """Reset the call, so that it is sent again in serpent.
+
+        It needs a new idempotency key, because the nodes would answer the old key with the member's cached refusal.
+        """
         self.close_attempts()
         self.attempts.clear()
         if self.key is not None:
             self.key.finish()
-        self.key, self.may_pack, self.encoded = None, False, None
+        self.key = None
+        self.may_pack = False
+        self.encoded = None
         self.annotations.pop(_annotations.IDEMPOTENCY_KEY, None)
 
     def failure(self, target: str, reason: str, code: str | None = None) -> Exception:

@@ -55,7 +55,8 @@ async def _call(group: Group, call: Call) -> Any:
 
         member = None
         if group.is_stale:
-            await group.refresh(call)  # it may use up the time, which the slow path checks before it picks
+            # The refresh may use up the timeout. So the slow path picks the member, after it has checked the deadline.
+            await group.refresh(call)
         elif call.session is None and not group.runtime.closed:
             members = group.members
             member = members[0] if len(members) == 1 else (group.subset.pick() or group.policy.pick(members))
@@ -63,12 +64,13 @@ async def _call(group: Group, call: Call) -> Any:
         if member is not None:
             if group.tracer:
                 group.tracer.chosen(call, member)
-            if results := await first_attempt(group, call, member, now):
+            results = await first_attempt(group, call, member, now)
+            if results:
                 slots.release(call)
                 return results[0]
 
         result = await SlowPath(group, call).go_on(None if call.attempts else member)
-        _finish(group, call)  # not in a finally clause, where Ctrl-C could skip it
+        _finish(group, call)  # This is not in a finally clause, where Ctrl-C could skip it.
     except BaseException as error:
         _abandon(group, call, error)
         raise
@@ -78,7 +80,7 @@ async def _call(group: Group, call: Call) -> Any:
 def _nest(group: Group, call: Call) -> None:
     """Tie a call to the served call that makes it."""
     if group.policy.calls_nodes:
-        return  # these are exempt, so that a cancelled method can still release its locks
+        return  # Calls to the nodes are exempt, so that a cancelled method can still release its locks.
     if outer_deadline := OUTER_DEADLINE.get():
         call.nest(group.name, outer_deadline())
     call.is_nested = True

@@ -60,7 +60,8 @@ def connect(
         interceptors: Functions that take an `Invocation` and return a context manager, which surrounds each call of a
             proxy with all its attempts. The first is outermost. By default there are none.
         lazy: Whether to open nothing and start no thread until the first use, so that this function cannot fail in an
-            outage. Making a proxy is no use. Pass it where you connect at import. By default a node must answer.
+            outage. Making a proxy does not count as a use. Set this option if you connect at import. By default a node
+            must answer.
         zone: The zone in which this program runs. Its calls go to the members of a group that have the same `zone`, and
             to the others only if none of those can take them. By default all members are alike.
 
@@ -245,7 +246,7 @@ class Cluster:
             tags: Strings by which `list` and `watch` can select the name. By default it has none.
             safe: Whether to refuse a name that exists. By default the registration replaces an earlier one, and even
                 a whole group with its members.
-            lease: A lease with whose end the name is removed. By default the name stays until somebody removes it.
+            lease: The name is removed when this lease ends. By default the name stays until somebody removes it.
 
         Raises:
             NamingError: The name exists and `safe` is set, or the lease has ended.
@@ -528,7 +529,7 @@ class Cluster:
         """Make a lock for an election, whose winner shows a value to others.
 
         The candidate is elected while it holds the lock, and `holder` returns its value. Unlike `lock`, a candidate
-        without a timeout also waits through an outage that has begun before it asked. Losing the office raises nothing,
+        without a timeout also waits through an outage that has begun before it asked. Losing leadership raises nothing,
         so watch `lost`.
 
         Args:
@@ -536,7 +537,7 @@ class Cluster:
             value: The text that `holder` shows while this candidate is elected, such as its address.
             ttl: Seconds after which the lock is free again if its holder dies, from 1 second to 30 days. The default is
                 15.
-            timeout: Seconds to wait for the office, after which the `with` statement raises `TimeoutError`. By default
+            timeout: Seconds to wait to be elected, after which the `with` statement raises `TimeoutError`. By default
                 it waits without a limit.
 
         Returns:

@@ -20,7 +20,7 @@ from ._session import KEEPALIVE_TIMEOUT, Session
 
 _MAX_PING_WAIT = 30.0
 
-# What other calls have found out about a server may cost a call this share of its timeout. So an urgent call, such as
+# The backoff and the learned connect timeout may take this share of a call's timeout. So an urgent call, such as
 # the renewal of a short lease, still finds a node that is back.
 _DIAL_TIMEOUT_SHARE = 1 / 3
 
@@ -41,11 +41,13 @@ async def _checked(group: Group, call: Call, member: Member, idle: Connection | 
         return await _open(group, call, member)
     if member.ejected or time.monotonic() > idle.trusted_until:
         await _ping(group, call, member, idle)
-    is_probe_of_python = call.method.request == DESCRIBE and call.name.startswith("__")  # as by list() for __len__
+    # For example, list() probes for __len__.
+    is_probe_of_python = call.method.request == DESCRIBE and call.name.startswith("__")
     if is_offered(call.method, idle.metadata) or is_probe_of_python:
         return idle
     if idle.metadata.is_package and _is_offered_elsewhere(group, call, member):
-        return idle  # A server of this package gains no method while it runs, and the call can go on to the other.
+        # A server of this package gains no methods while it runs, and the call can fail over to another member.
+        return idle
     return await _with_new_methods(group, call, member, idle)
 
 
@@ -121,14 +123,18 @@ async def _with_new_methods(group: Group, call: Call, member: Member, idle: Conn
 
 
 async def join_session(group: Group, call: Call, session: Session) -> None:
-    """Wait for the turn of the call, before it takes a slot that the holder of the turn may need."""
+    """Wait for the call's turn on the session's connection.
+
+    This must precede taking a slot. Otherwise waiting calls could hold all slots while the holder of the turn needs
+    one.
+    """
     session.join(call)
     if session.member:
         await _take_turn(group, call, session)
 
 
 async def from_session(group: Group, call: Call, member: Member, session: Session) -> Connection | None:
-    """Return the session's connection, or one that becomes it. Raises Failed.
+    """Return the session's connection, or a connection that the session may then keep. Raises Failed.
 
     Returns None if another call has connected the session meanwhile. This call then has its turn, and starts anew.
     """
@@ -152,7 +158,7 @@ async def from_session(group: Group, call: Call, member: Member, session: Sessio
 
 
 async def _pin(call: Call, member: Member, connection: Connection, session: Session) -> bool:
-    """Make a new connection that of the session, or else close it: its instance must not get into the pool."""
+    """Pin a new connection to the session, or else close it, so that its session instance never enters the pool."""
     try:
         if await session.take_turn(call, time.monotonic()) and session.member is None:
             session.member, session.connection = member, connection

@@ -47,7 +47,7 @@ class Metadata:
         self.is_package = self.sessionless and not self.max_request
         self.may_be_release_03 = _annotations.CONTRACTS in annotations and not self.sessionless and not self.max_request
         self.derived: dict[Any, Any] = {}
-        """Here users of the connection keep what they have worked out from all this, for as long as it holds."""
+        """A cache of values derived from this metadata, such as the route of each method."""
 
 
 class Connection:
@@ -72,10 +72,10 @@ class Connection:
         self.trusted_until = 0.0
         self.idle_since = 0.0
         self.backlog_until = 0.0
-        """Until when one-way calls can explain a late reply."""
+        """The time until which a backlog of one-way calls can explain a late reply."""
         self._sequence = 0
-        self._is_sent = True  # the whole of the last request
-        self._chunks: list[bytes] = []  # of a reply that is incomplete; the first has the header
+        self._is_sent = True  # whether the last request has been sent completely
+        self._chunks: list[bytes] = []  # the pieces of an incomplete reply; the first has the header
 
     async def handshake(self, object_id: str, value: object, deadline: float, token: bytes = b"") -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
@@ -91,7 +91,7 @@ class Connection:
         except ConnectionError as error:
             if len(payload) <= MAX_HANDSHAKE_BYTES:
                 raise
-            # Its refusal is lost if it hangs up while the rest is on the way.
+            # The server's refusal is lost if it hangs up while the handshake is still being sent.
             raise Refused(f"the server hung up on a handshake of {len(payload):,} bytes: is that too large?") from error
         try:
             answer = serializers.serializers_by_id[reply.serializer_id].loads(reply.data)
@@ -147,8 +147,10 @@ class Connection:
             raise errors.MessageTooLargeError(f"the request has {size} bytes, and the server takes {limit}")
         flags = 0
         if oneway:
-            now, flags = time.monotonic(), protocol.FLAGS_ONEWAY
-            self.trusted_until, self.backlog_until = min(self.trusted_until, now + _TRUST_ONEWAY), now + _TRUST_IDLE
+            now = time.monotonic()
+            flags = protocol.FLAGS_ONEWAY
+            self.trusted_until = min(self.trusted_until, now + _TRUST_ONEWAY)
+            self.backlog_until = now + _TRUST_IDLE
         sequence = self.next_sequence()
         correlation = correlation_id.bytes if correlation_id else b""
         return encode(protocol.MSG_INVOKE, flags, sequence, self._serializer_id, payload, annotations, correlation)
@@ -200,7 +202,8 @@ class Connection:
             chunks.append(await self.stream.receive(deadline))
         while len(chunks[0]) < HEADER_SIZE:
             chunks[0] += await self.stream.receive(deadline)
-        message = Message(received := chunks[0])
+        received = chunks[0]
+        message = Message(received)
         if message.size != len(received):
             missing = message.size - sum(map(len, chunks))
             while missing > 0:

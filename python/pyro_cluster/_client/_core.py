@@ -43,9 +43,9 @@ DEFAULT_TIMEOUT: float = _Default(10.0)
 # A stock Pyro5 server has 80 threads for all its clients, one for each connection.
 DEFAULT_MAX_CONNECTIONS: int = _DefaultLimit(16)
 
-_ATTEMPT_TIMEOUT = 1.0  # for one node
+_ATTEMPT_TIMEOUT = 1.0  # seconds that one node gets to answer
 _POLL_WAIT = 2.0
-_MAX_GROUPS = 4096  # kept for future proxies
+_MAX_GROUPS = 4096  # the number of groups that are cached for future proxies
 _PYRO_HANDSHAKE = "hello"
 
 
@@ -88,8 +88,10 @@ class Client:
         self._zone = zone
         self.nodes = Nodes(runtime, config.nodes, lambda serializer: self._dialer(serializer, self._node_handshake))
         self._directory = Directory(self._members)
-        self._checked: dict[str, set[str]] = {}  # by group: the locations of its members when the nodes were last read
-        self._lists: dict[str, MemberList] = {}  # by group: the last list, to which the nodes send a delta
+        # Maps a group's name to the locations that its members had when the list of nodes was last fetched.
+        self._checked: dict[str, set[str]] = {}
+        # Maps a group's name to its last member list, against which the nodes send a delta.
+        self._lists: dict[str, MemberList] = {}
         self._groups: dict[tuple[str, str, bytes], Group] = {}
 
     async def read(
@@ -157,7 +159,7 @@ class Client:
             raise TypeError(f"want the name or the URI of an object, got {name!r}")
         serializer = serializer or Pyro5.config.SERIALIZER
         handshake = copy.deepcopy(handshake)  # the caller may change it for the next user
-        # Not its repr, which may hide the credentials.
+        # The key has the serialized handshake, because a repr may hide the credentials.
         key = (str(name), serializer, b"" if handshake is None else _codec(serializer).dumps(handshake))
         if known := self._groups.get(key):
             return known
@@ -182,7 +184,8 @@ class Client:
         group.interceptors = self._interceptors
         if len(self._groups) >= _MAX_GROUPS:
             by_use = sorted(self._groups.copy().items(), key=lambda item: item[1].used)
-            self._groups, self._checked = dict(by_use[_MAX_GROUPS // 2 :]), {}
+            self._groups = dict(by_use[_MAX_GROUPS // 2 :])
+            self._checked = {}
             self._lists = {}
         return self._groups.setdefault(key, group)
 
@@ -203,7 +206,7 @@ class Client:
         )
 
     async def _read_group(self, name: str, version: int | None, timeout: float | None, report: bytes) -> dict[str, Any]:
-        """Return a group with all its members, of which the nodes mostly send only those that have changed."""
+        """Return a group with all its members. The nodes usually send only a delta, which is merged here."""
         known = self._lists.get(name, NO_LIST)
         annotations = {_annotations.MEMBER_LIST: known.token}
         if report:

@@ -17,7 +17,7 @@ from ._policy import ForNodes, Sticky
 
 
 class DirectGroup(Group):
-    """One object at several endpoints. It stays with one for as long as that answers."""
+    """One object at several endpoints. Calls stick to one endpoint for as long as it answers."""
 
     def install(self, preferred: Sequence[Endpoint], fallback: Sequence[Endpoint] = ()) -> None:
         known = {member.endpoint: member for member in self.members}
@@ -63,4 +63,4 @@ class URIGroup(DirectGroup):
                     self.install(await self._endpoint.expand(self.runtime, deadline))
                     self.policy.preferred = self.policy.preferred or self.members[0].location
         finally:
-            self.is_stale = False  # only now, so that concurrent calls wait for the same answer
+            self.is_stale = False  # The flag is cleared last, so that concurrent calls also wait for DNS.

@@ -1,7 +1,7 @@
 """The fast path: a first attempt on an idle connection to a server of this package, which soon returns a result.
 
-A small call has no hot spot, and its time depends on how much code it runs. So this does for that case what the slow
-path does for all, without asking what cannot apply. It decides nothing about failures.
+A small call has no hot spot, and its time depends on how much code it runs. So the fast path skips the slow path's
+checks that cannot apply to such a call. It leaves all failures to the slow path.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from ._group import Group
 from ._member import PROBE_AFTER, TRANSPORT_ERRORS, Member
 from ._route import Route
 
-_MAX_SECONDS = 4_000_000  # whose milliseconds fit into the annotation
+_MAX_SECONDS = 4_000_000  # A longer timeout, in milliseconds, might not fit into the deadline annotation.
 
 
 async def first_attempt(group: Group, call: Call, member: Member, now: float) -> list[Any] | None:
@@ -59,7 +59,7 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
         _leave_open(call, member, connection, route, now).note_error(error)
         return None
     except BaseException:
-        _leave_open(call, member, connection, route, now)  # so that the end of the call closes the connection
+        _leave_open(call, member, connection, route, now)  # The end of the call then closes the connection.
         raise
     if results is None:
         _leave_open(call, member, connection, route, now)
@@ -90,7 +90,8 @@ def _request(
     if route.contract:
         call.id = fresh_id()
         annotations = _fast_messages.CALL_ID + call.id
-    if may_push_back := route.offers_pushback and group.has_alternative_to(member):
+    may_push_back = route.offers_pushback and group.has_alternative_to(member)
+    if may_push_back:
         annotations += _fast_messages.PUSHBACK
     request = not call.annotations and _fast_messages.write_request(
         (member.object_id, call.method.request, call.args, call.kwargs),

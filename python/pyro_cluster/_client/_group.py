@@ -18,7 +18,9 @@ from ._slots import Slots
 from ._subset import Subset
 from ._tracer import Tracer
 
-CALLS_PER_OWN_SERVER = 64  # by default; a server of this project has no pool of threads that a few clients could fill
+# The default limit of calls in flight to each server of this project, which has no thread pool that a few clients could
+# fill.
+CALLS_PER_OWN_SERVER = 64
 
 
 class Group:
@@ -33,16 +35,17 @@ class Group:
         self.name = name
         self.dialer = dialer
         self.policy = policy
-        self.members: list[Member] = []  # replaced, never changed
-        self.metadata: Metadata | None = None  # of the member that was called last
+        self.members: list[Member] = []  # The list is replaced, and never changed in place.
+        self.metadata: Metadata | None = None  # the metadata of the member that was called last
         self.serializer_id: int = dialer.serializer.serializer_id
         self.runtime = dialer.runtime
         self.interceptors: tuple[Interceptor, ...] = ()
         self.tracer: Tracer | None = None
         self.used = 0.0
-        self.calls = 0  # so far; threads may lose a count
+        self.calls = 0  # the number of calls so far; racing threads may lose an increment
         self.retry_budget, self.hedge_budget = _budget.for_retries(), _budget.for_hedges()
-        self.overruled: set[str] = set()  # the methods whose marks have had their warning
+        # The methods for which a warning has been logged that the server overrules the client's contract.
+        self.overruled: set[str] = set()
 
     @PerProcess
     def slots(self) -> Slots:

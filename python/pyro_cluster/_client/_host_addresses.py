@@ -17,10 +17,11 @@ class HostAddresses:
 
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
-        self._answers: dict[str, tuple[list[str | None], float]] = {}  # by host, with the time of the lookup
+        # Maps a host name to its addresses and the time of their lookup.
+        self._answers: dict[str, tuple[list[str | None], float]] = {}
 
     def of(self, host: str) -> list[str | None]:
-        """Return the address of each server. None stands for the only one, which each new connection resolves."""
+        """Return the IP address of each server. ``[None]`` means a single server, resolved for each new connection."""
         ips, _ = self._answer(host)
         return ips
 

@@ -1,4 +1,4 @@
-"""A connection of one's own, for state that a server ties to a connection."""
+"""A dedicated connection, for state that a server ties to a connection."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ._outcome import Outcome, classify
 from ._route import Route
 
 GiveUp = Callable[[], Awaitable[bool]]
-"""Is asked repeatedly while there is no reply, and reports whether to stop waiting."""
+"""A callback that is polled while there is no reply. It reports whether to stop waiting."""
 
 
 class Link:

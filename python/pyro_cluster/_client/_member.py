@@ -64,7 +64,7 @@ def is_denial(error: BaseException) -> bool:
 class Member:
     """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
 
-    calls = PerProcess[set[object]](lambda _: set())  # in flight
+    calls = PerProcess[set[object]](lambda _: set())  # the calls in flight
     _next_probe = PerProcess(lambda _: 0.0)
 
     def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
@@ -77,12 +77,12 @@ class Member:
         self.in_other_zone = False  # the client has a zone, and the server is not in it
         self.fallback = False  # the name server suspects it, or it is a node that was not configured
         self.ejected = False  # it does not answer this client
-        self.silent_since = math.inf  # it has not even refused a probe since then
+        self.silent_since = math.inf  # the time since which probes have got no answer, not even a refusal
         self.failures = FailureRate()
-        self.metadata: Metadata | None = None  # of the latest handshake
-        self._has_fast_path = False  # the latest handshake has shown a server for which the fast path is made
+        self.metadata: Metadata | None = None  # the metadata from the latest handshake
+        self._has_fast_path = False  # whether the server supports the fast path, according to the latest handshake
         self.connect_allowance = 0.0  # seconds that a connection may take, judging by the last one
-        self._ips: list[str] = []  # of the last connection
+        self._ips: list[str] = []  # the host's addresses when the last connection was opened
         self._dialer = dialer
         self._pool = dialer.pool
         self._ref = weakref.ref(self)
@@ -127,7 +127,7 @@ class Member:
                 self.close_idle()
 
     async def connect(self, deadline: float) -> Connection:
-        """Open a connection, and tell the backoff how that went. The caller has waited for its turn there."""
+        """Open a connection, and record the outcome in the backoff. Call ``backoff.wait_for_turn`` first."""
         self._pool.expiry.start()
         self._pool.trim()
         dial = self.backoff.begin()
@@ -226,11 +226,12 @@ class Member:
             await self.backoff.wait_for_turn(deadline)
             if not self.backoff.is_failing:
                 deadline = time.monotonic() + allowed
-            (await self.connect(deadline)).close()  # not pooled, so that a caller stays in its session
+            # The probe's connection is not pooled, or a caller would take it and get another session instance.
+            (await self.connect(deadline)).close()
         except TRANSPORT_ERRORS as error:
             if is_deadline(error):
-                # The server may only be busy. Its replies to calls do not undo this, or each probe would be as short
-                # as the first, and fail again. Only a quicker handshake does.
+                # The server may only be busy, so the next probe gets more time. Only a quicker handshake lowers the
+                # allowance. If replies to calls did, each probe would be as short as the first, and fail again.
                 self.connect_allowance = min(2 * allowed, MAX_CONNECT_TIMEOUT)
             refused = isinstance(error, (Refused, ConnectionError))
             self.silent_since = math.inf if refused else min(self.silent_since, time.monotonic())

@@ -31,20 +31,23 @@ Returns the result of ``members``.
 _Listed = dict[str, tuple[URI, dict[str, Any]]]
 """The URI and the nodes' description of each member that can be called, by the URI in its normal form."""
 
-_FOLLOW_FOR = 30.0  # seconds after the last call
+_FOLLOW_FOR = 30.0  # seconds for which the long poll continues after the last call
 _REFRESH_TIMEOUT = 0.3  # how long a call waits for a new list if it has an old one
-_MAX_POLLS = 8  # each takes a connection to a node, and a thread or task
-_MAX_AGE = 1.0  # of a list that no poll follows
-_OUTAGE_PAUSE = 3.0  # between such waits while no node answers
-_LOST_NAME_PAUSE = 0.25  # between lookups of a name that may return
-_STALE_LIMIT = 30.0  # a lower version that lasts this long is that of a restored backup, not of a lagging node
+_MAX_POLLS = 8  # Each long poll takes a connection to a node, and a thread or task.
+_MAX_AGE = 1.0  # seconds for which a member list is cached if the group has no long poll
+_OUTAGE_PAUSE = 3.0  # seconds for which calls use the cached member list after a lookup has reached no node
+_LOST_NAME_PAUSE = 0.25  # seconds between lookups of a missing name that may be registered again
+# Seconds for which a list with a lower version is ignored, since it may come from a lagging node. If the lower version
+# lasts longer, a backup has been restored.
+_STALE_LIMIT = 30.0
 
 
 class Directory:
     """What the named groups of a client share."""
 
     polling = PerProcess[set["NamedGroup"]](lambda _: set())
-    lock = PerProcess(lambda _: threading.RLock())  # guards that; never held across an await; a finalizer may enter it
+    # The lock guards ``polling``, and is never held across an await. It is reentrant, since a finalizer may take it.
+    lock = PerProcess(lambda _: threading.RLock())
 
     def __init__(self, resolve: Resolver) -> None:
         self.resolve = resolve
@@ -70,7 +73,7 @@ class NamedGroup(Group):
         self._installed = 0.0
         self._listed: _Listed = {}
         self._members_from: _Listed = {}  # the list that the members were last made from
-        self._parsed: dict[str, tuple[str, URI] | None] = {}  # by the URIs of the last answer
+        self._parsed: dict[str, tuple[str, URI] | None] = {}  # the result of _parse for each URI in the last answer
         self._addresses = HostAddresses(self.runtime)
 
     def suspect_list(self) -> None:
@@ -89,7 +92,9 @@ class NamedGroup(Group):
                     await self._look_up(call)
                     await self._expand(min((call.deadline - time.monotonic()) / 2, _REFRESH_TIMEOUT))
                 finally:
-                    self._checked = time.monotonic()  # also if cancelled, or an outage would stop impatient callers
+                    # A cancelled lookup counts too. Otherwise, during an outage, callers that cancel early would never
+                    # get to use the cached list.
+                    self._checked = time.monotonic()
 
     async def refresh(self, call: Call) -> None:
         if self._is_due():
@@ -179,9 +184,10 @@ class NamedGroup(Group):
     def _accept(self, group: dict[str, Any]) -> None:
         listed = self._callable(group["members"])
         if not listed:
-            # Calls to members that are gone fail as surely as calls to none, and members may only seem gone.
+            # Keep the old list. Its members may only seem to be gone, and an empty list would fail every call.
             error = errors.NamingError(f"{self.name} has no member with a PYRO URI")
-            error._pyroTraceback = []  # like an answer of the nodes, so that no method passes it on as its own
+            # Mark the error as remote, like an answer of the nodes, so that no served method forwards it as its own.
+            error._pyroTraceback = []
             raise error
         with self._lock:
             now = time.monotonic()
@@ -210,7 +216,8 @@ class NamedGroup(Group):
             for normal_form, (uri, entry) in self._listed.items():
                 for ip in self._addresses.of(uri.host):
                     member = known.pop((normal_form, ip), None) or Member(uri, self.dialer, ip)
-                    member.weight, member.fallback = max(entry["weight"], 1), not entry["alive"]
+                    member.weight = max(entry["weight"], 1)
+                    member.fallback = not entry["alive"]
                     member.in_other_zone = bool(zone) and entry.get("zone") != zone
                     members.append(member)
             self.members = members

@@ -27,8 +27,8 @@ from ._member import TRANSPORT_ERRORS, Dialer, Member, is_denial
 
 _CLUSTER = "Pyro.Cluster"
 _REFRESH_INTERVAL = 5.0
-_MIN_INTERVAL = 0.25  # while calls fail
-_TIMEOUT = 2.0  # for each step of a refresh
+_MIN_INTERVAL = 0.25  # the minimum of seconds between refreshes, which failed calls trigger early
+_TIMEOUT = 2.0  # seconds for each step of a refresh
 _RECHECK_FOREIGN = 60.0
 _FAILURES = (PyroError, OSError, ValueError)  # an ACL raises PermissionError, and a bad address ValueError
 
@@ -37,7 +37,8 @@ class Nodes:
     """Follows the nodes in the background, and keeps a group for each of their services.
 
     Configured addresses stay and are preferred, since a client behind NAT may reach no others. There, an
-    advertised address may even lead to another cluster. So it is used only once it has named a known node.
+    advertised address may even lead to another cluster. So it is used only after the node at that address has
+    listed a known node id.
     """
 
     _lock = PerProcess(lambda _: threading.RLock())  # orders changes of the groups; never held across an await
@@ -50,7 +51,8 @@ class Nodes:
         self._addresses = HostAddresses(runtime)
         self._has_failed = False  # whether a node has failed since the configured names were last resolved
         self._advertised: dict[str, str] = {}  # node ids by location
-        self._verified: set[tuple[str, str]] = set()  # items of that
+        # the items of _advertised that are known to belong to this cluster
+        self._verified: set[tuple[str, str]] = set()
         self._foreign: dict[str, float] = {}  # locations of other clusters, and when to check them again
         self._silent: set[Endpoint] = set()  # the nodes at which the last attempt to connect timed out
         self._services: dict[tuple[str, str], NodeGroup] = {}
@@ -87,7 +89,7 @@ class Nodes:
         self._refresher.hurry()
 
     def choose(self, tried: Collection[Endpoint | None]) -> Endpoint:
-        """Return a node, if possible one that was not tried, and that has not been silent."""
+        """Return a node. Prefer the untried nodes, and among them those whose last dial did not time out."""
         self._refresher.start()
         if any(tried):
             self._refresh_soon()
@@ -118,7 +120,7 @@ class Nodes:
         raise NotExecuted(f"no node of this cluster answers at {location}")
 
     def detours(self, advertised: Collection[str]) -> list[str]:
-        """Return the other configured locations, unless all those that the nodes advertise are known to work."""
+        """Return the configured locations that are not advertised, or none if all advertised locations are usable."""
         if all(self._usable(location) for location in advertised):
             return []
         return [node.location for node in self._configured if node.location not in advertised]

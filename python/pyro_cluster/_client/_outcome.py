@@ -27,7 +27,7 @@ class Outcome(enum.Enum):
     KEY_EXPIRED = "it may have run, and the servers have forgotten its result"
 
 
-# For the path of every call, since a member of an enum is slow to look up.
+# Every call uses these aliases, because a member of an enum is slow to look up.
 RETURNED, RAISED = Outcome.RETURNED, Outcome.RAISED
 
 
@@ -75,4 +75,4 @@ class Pushback(Exception):
         self.wait = int.from_bytes(annotation[:4], "big") / 1000
         """Seconds that the call would probably queue there."""
         self.step = int.from_bytes(annotation[4:8], "big") / 1000
-        """Seconds that each queued call of its method adds to that, or 0 if the member does not know."""
+        """Seconds that each queued call of the same method adds to ``wait``, or 0 if the member does not know."""

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterable
 
 _GAIN = 0.05
-_MARGIN = 0.4  # ten failures in a row
+_MARGIN = 0.4  # An outlier's failure rate exceeds a peer's by this much. Ten failures in a row reach it.
 _PEER_FACTOR = 4
 _MIN_SAMPLES = 10
 _MIN_PENALTY, _MAX_PENALTY = 1.0, 30.0  # seconds between trial calls
@@ -36,7 +36,7 @@ class FailureRate:
         self._rate += _GAIN * (1 - self._rate)
         now = time.monotonic()
         previous, self._failed_at = self._failed_at, now
-        if sent <= self._ejected_at:  # calls that were in flight then are no trials
+        if sent <= self._ejected_at:  # A call that was sent before the ejection is not a trial call.
             return
         relapse = self.outlier or now < self._next_trial + _MAX_PENALTY
         self.outlier = any(peer._succeeded_at > previous and self._is_worse_than(peer) for peer in group)

@@ -17,8 +17,8 @@ class Policy:
     spreads_calls: bool
     """Whether the members are servers of their own, which may be busy, or run different versions."""
     calls_nodes = False
-    """Whether the calls are the package's own. It knows their contracts, and paces them itself."""
-    random = PerProcess(lambda _: Random())  # not the module's, which the application may have seeded
+    """Whether this package makes the calls, to the nodes. It knows their contracts, and paces them itself."""
+    random = PerProcess(lambda _: Random())  # The application may have seeded the global generator.
 
     def __init__(self) -> None:
         self.preferred: str | None = None
@@ -31,7 +31,7 @@ class Policy:
         """A node has said that it had to forward the call."""
 
     def note_result(self, member: Member, sent: float) -> None:
-        """The method has returned, to a request that was sent at that time."""
+        """Record that the method has returned. ``sent`` is the time at which the request was sent."""
 
     def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
         """The method has raised."""
@@ -41,7 +41,7 @@ class Policy:
 
 
 class Balanced(Policy):
-    """For the members of a name: spreads the calls, and avoids a member that fails far more often than its peers."""
+    """The policy for a name. It spreads the calls, and avoids a member that fails far more often than its peers."""
 
     spreads_calls = True
 
@@ -65,7 +65,7 @@ class Balanced(Policy):
 
 
 class Sticky(Policy):
-    """For the addresses of one URI: stays with one for as long as that answers."""
+    """The policy for a URI. It sticks to one address for as long as that address answers."""
 
     spreads_calls = False
 
@@ -81,6 +81,6 @@ class Sticky(Policy):
 
 
 class ForNodes(Sticky):
-    """For a service of the nodes."""
+    """The policy for a service of the nodes."""
 
     calls_nodes = True

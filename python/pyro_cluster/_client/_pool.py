@@ -14,15 +14,17 @@ from ._connection import Connection
 _IDLE_TIMEOUT = 15.0
 _SWEEP_INTERVAL = 3.0
 _SHARE_OF_FILES = 0.25  # Calls in flight may take half of the files, and the program needs the rest.
-_OWN_FACTOR = 4  # a server of this project has no pool of threads to fill, and a node serves many objects
+# The limit of idle connections is this many times higher at this project's servers. They have no thread pool to fill,
+# and a node serves many objects.
+_OWN_FACTOR = 4
 
-# A server of the package closes no connection that has just carried a reply. If it dies within these seconds, a check
-# of the socket could as well have come too early, so the system call is saved.
+# A connection that carried a reply within these seconds is reused without a check, which saves a system call. A server
+# of this package never closes such a connection, and a check could miss so recent a crash anyway.
 _JUST_USED = 0.0001
 
 
 class Idle(list[Connection]):
-    """Idle connections, oldest first. Threads need no lock: a connection belongs to the one that removes it."""
+    """Idle connections, oldest first. Threads need no lock: a connection belongs to the thread that removes it."""
 
     def take(self, owner: object, now: float, sessionless: bool = False) -> Connection | None:
         """Return the owner's newest connection, so that a surplus expires. Skip those that the server has closed."""
@@ -64,7 +66,7 @@ class Idle(list[Connection]):
 class Pool:
     """The shared connections of a client. Each server has a bounded number, of which all but the newest expire."""
 
-    servers = PerProcess[dict[str, Idle]](lambda _: {})  # by location
+    servers = PerProcess[dict[str, Idle]](lambda _: {})  # the idle connections, by the server's location
 
     def __init__(self, runtime: Runtime, limit: int) -> None:
         self.expiry = Periodic(runtime, "idle connections", _SWEEP_INTERVAL, self._sweep)
@@ -92,7 +94,7 @@ class Pool:
             idle = self.servers.setdefault(location, Idle())
         connection.idle_since = time.monotonic()
         idle.append(connection)
-        if self.servers.get(location) is not idle:  # a sweep came between
+        if self.servers.get(location) is not idle:  # A concurrent sweep has dropped this list.
             idle.close(idle[:])
         elif len(idle) > self._limit:
             is_own = connection.metadata.max_request or connection.metadata.is_own_server

@@ -48,7 +48,7 @@ def _signatures(cls: type) -> dict[tuple[str, str], Signature]:
 
 
 async def _call_typed(group: Group, call: Call, signature: Signature) -> Any:
-    may_pack = not group.interceptors  # they see plain data
+    may_pack = not group.interceptors  # Interceptors must see plain data.
     call.args, call.kwargs = signature.dump_arguments(
         call.args, call.kwargs, group.serializer_id, call.annotations, may_pack
     )
@@ -71,8 +71,8 @@ class _Base:
     _group: Group
     _blocks: Blocks
     _timeout: float
-    _methods: dict[str, Contract]  # of the class, if the caller gave one
-    _signatures: dict[tuple[str, str], Signature]  # if that is typed
+    _methods: dict[str, Contract]  # the contracts of the class's methods, if the caller gave a class
+    _signatures: dict[tuple[str, str], Signature]  # the signatures of the class, if it is typed
 
     def __init__(
         self,
@@ -136,7 +136,7 @@ class _Base:
     def _starter(self, name: str) -> _Starter:
         """Return a function that begins the calls of a method, with all that they share looked up once.
 
-        It does not refer to the proxy, which keeps it, and which would then be part of a reference cycle.
+        The proxy caches the function, so the function must not refer to the proxy: that would be a reference cycle.
         """
         group, timeout, session = self._group, self._timeout, self._blocks.session
         method = Method(name, name, self._methods.get(name, Contract.PLAIN))
@@ -345,7 +345,7 @@ class AsyncProxy(_Base, Generic[T]):
         metadata = self._group.metadata
         if metadata is None or name not in metadata.methods:
             return _AsyncMember(self, name)
-        # The next access does not reach __getattr__. The member gets a twin, so that this proxy is in no reference cycle.
+        # The next access does not reach __getattr__. The member gets a twin, which avoids a reference cycle.
         member = vars(self)[name] = _AsyncMember(self._twin(self._blocks), name)
         return member
 
@@ -387,7 +387,7 @@ class _AsyncMember:
     """A method or an attribute of a remote object. Only the server knows which.
 
     Frameworks ask ``inspect.iscoroutinefunction`` whether to await a callback, and it goes by these attributes. A real
-    coroutine function would capture the caller's context and ``with`` block only when its task starts, which is too late.
+    coroutine function would capture the caller's context and ``with`` block too late, when its task starts.
     """
 
     __code__ = _any_coroutine_function.__code__

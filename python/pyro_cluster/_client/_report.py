@@ -16,11 +16,11 @@ _MAX_AGE = 30.0  # older failures would be mistaken for new ones
 
 
 class Failures:
-    """Leaves out the exceptions of methods, because their servers count those."""
+    """Counts failed calls, except those whose method has raised, which the servers count."""
 
     def __init__(self) -> None:
         self._classes = Tally()
-        self._unreadable = 0  # results, which their servers have counted as successes
+        self._unreadable = 0  # the number of unreadable results, which the servers have counted as successes
         self._failed = self._reported = -math.inf
 
     def count(self, call: Call, error: BaseException) -> None:
@@ -30,7 +30,8 @@ class Failures:
             name = class_name(error)
         elif call.errors:  # a cancellation after a failed attempt is probably the caller's own timeout
             name = NotExecuted.__name__
-        elif time.monotonic() - call.started >= _LATE_AFTER:  # so is a late one, and no server may have seen the call
+        elif time.monotonic() - call.started >= _LATE_AFTER:
+            # A late cancellation is probably the caller's timeout too, and perhaps no server has seen the call.
             name = TimeoutError.__name__
         else:
             return

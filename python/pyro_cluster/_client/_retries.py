@@ -19,15 +19,18 @@ from ._member import CONNECT_TIMEOUT, PROBE_AFTER, Member, is_denial
 from ._outcome import Failed
 from ._session import KEEPALIVE_TIMEOUT
 
-_MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25  # after all members have failed; short, so that a new leader is found soon
+# The backoff, in seconds, after all members have failed. It is short, so that a new leader is found soon.
+_MIN_PAUSE, _MAX_PAUSE = 0.01, 0.25
 _ROUND = 1.0  # seconds after which members are tried again while an attempt is open
-_FREE_RESETS = 3  # a request that has ended more connections may be what crashes the servers
-_LEAST_WAIT = 0.01  # seconds; a member that has no estimate yet reports next to nothing
+_FREE_RESETS = 3  # A call backs off after this many connection resets, since it may be crashing the servers.
+_LEAST_WAIT = 0.01  # seconds added to each reported wait, since a member without an estimate reports almost 0
 _JITTER = 1.25
 _OVERDUE_FACTOR = 3
-_SURPRISE_FACTOR = 4  # times the allowance for a handshake, which is twice the last one
-_MAX_OVERDUE_SHARE = 0.3  # of the timeout
-_PRESUMED_DEAD = 3.0  # seconds without any sign of life, after which a member is no longer taken to be only busy
+# A member gets a hedge only after the call has waited this many times the member's ``connect_allowance``, which is
+# twice the duration of its last handshake.
+_SURPRISE_FACTOR = 4
+_MAX_OVERDUE_SHARE = 0.3  # An attempt is overdue after this share of the call's timeout, at the latest.
+_PRESUMED_DEAD = 3.0  # seconds of unanswered probes after which a member counts as dead rather than busy
 
 
 class Retries:
@@ -40,7 +43,7 @@ class Retries:
 
     def __init__(self, group: Group, call: Call) -> None:
         self._group, self._call = group, call
-        self._tried: list[Member] = []  # in this round
+        self._tried: list[Member] = []  # the members that have failed in this round
         self._failed_at = 0.0
         self._resets = 0
         self._lost = 0  # attempts that have failed, and may have run
@@ -82,7 +85,7 @@ class Retries:
             attempt.connection.close()  # the server no longer serves the object
 
     def note_answer(self) -> None:
-        """A retry that gets an answer was not in vain, and costs nothing."""
+        """Refund the token of a retry that has got an answer."""
         if self._is_retry_paid:
             self._group.retry_budget.give_back()
 
@@ -127,9 +130,10 @@ class Retries:
         return self._shortest_queue(busy)
 
     def _shortest_queue(self, busy: list[Member]) -> Member:
-        """The calls of a burst all hear of the same waits, and must not all choose the same member.
+        """Choose the busy member at which the call will probably wait least.
 
-        So a client adds its own queued calls to each wait, and chance separates the calls of different clients.
+        All calls of a burst get the same estimates, and must not all choose the same member. So a client adds its own
+        queued calls to each estimate, and jitter spreads the calls of different clients.
         """
         call = self._call
         affordable = call.timeout - margin_of(call.timeout)
@@ -152,7 +156,7 @@ class Retries:
         return self._call.key is not None or self._group.policy.calls_nodes
 
     def _pay(self, is_hedge: bool) -> bool:
-        """Report whether the call may run once more than it may have so far."""
+        """Report whether the budget allows another attempt. Take a token if the call could then run once more."""
         group, call = self._group, self._call
         if self._adds_no_load() or self._paid >= self._lost + len(call.attempts):
             return True
@@ -173,7 +177,8 @@ class Retries:
         self._tried.clear()
         call.rounds += 1
 
-        # A server that is out of threads gets one back when a session ends, whose calls need slots for that.
+        # A server that is out of threads regains one only when a session ends. Free the slot during the pause, because
+        # that session's calls may need it to finish.
         frees_slot = any(isinstance(error, Refused) for error in errors)
         if frees_slot:
             group.slots.release(call)
@@ -190,7 +195,7 @@ class Retries:
             await self._group.runtime.sleep(min(jittered, self._call.deadline - time.monotonic()))
 
     def _member_for_hedge(self) -> Member | None:
-        """Return a member that should get the call too, because those that have it are silent."""
+        """Return a member for a hedge, if all members with an open attempt are unresponsive."""
         call, members, now = self._call, self._group.members, time.monotonic()
         if call.attempt_timeout is not None or not self._all_are_silent(now):
             return None
@@ -220,9 +225,9 @@ class Retries:
         return another
 
     def _is_hardly_quicker(self, member: Member, now: float) -> bool:
-        """Report whether a member is so slow to answer a handshake that the silence of another one is no surprise.
+        """Report whether a member's handshakes are so slow that it would hardly answer sooner than the open attempt.
 
-        That is how a group looks whose members all compute, and a hedge would only add to their work.
+        That happens when all members are CPU-bound, and a hedge would only add to their work.
         """
         if self._adds_no_load():
             return False

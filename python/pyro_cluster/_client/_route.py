@@ -1,4 +1,4 @@
-"""How the calls of one method go over one connection. That is worked out at the first of them."""
+"""How the calls of one method go over one connection. The first call computes the route, and caches it."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ def is_offered(method: Method, metadata: Metadata) -> bool:
 
 
 def contract_for(method: Method, metadata: Metadata, server_decides: bool) -> Contract:
-    """Return the contract of a call. A stock server need not announce any, so there the caller's counts too."""
+    """Return the contract of a call. A stock server need not announce one, so the caller's contract counts there."""
     if method.request == GET_ATTRIBUTE:
         return Contract.READ_ONLY
     announced = metadata.contracts.get(method.name, Contract.PLAIN)
     if method.request == SET_ATTRIBUTE and announced is Contract.READ_ONLY:
-        return Contract.PLAIN  # that is about reading it
+        return Contract.PLAIN  # READ_ONLY applies only to reading the property.
     return announced if server_decides else max(announced, method.declared)
 
 

@@ -32,7 +32,8 @@ class _Connections:
         finally:
             with self._lock:
                 users.pop()
-                if last := not users:
+                last = not users
+                if last:
                     self._users.pop(key, None)
             if last:
                 cluster.close()

@@ -11,21 +11,22 @@ from .._io._open_files import max_open_files
 from .._io._runtime import Runtime
 from .._io._semaphore import Semaphore
 
-_SHARE_OF_FILES = 0.5  # that all objects together may use for slots beyond their first ones
-_KEEP_EXTRA = 20.0  # seconds; by then the pool has closed the connections that a burst has left
+_SHARE_OF_FILES = 0.5  # the share of the open-file limit that all objects together may use for extra slots
+# Seconds for which unused extra slots are kept. By then the pool has closed the connections that a burst has left.
+_KEEP_EXTRA = 20.0
 
 # Each new slot costs a handshake, which with TLS is worth many calls. So the slots grow in steps, and in small ones
 # while they turn over quickly, since the open connections will then soon have cleared the queue.
 _GROWTH_INTERVAL = 0.05  # seconds
 _LARGE_STEP, _SMALL_STEP = 16, 2
-_QUICK_TURNOVER = 4  # calls that got a freed slot since the last step
-_KEEP_TURNOVER = 1.0  # seconds after which that count says nothing
+_QUICK_TURNOVER = 4  # Turnover is quick if this many calls have got a freed slot since the last step.
+_KEEP_TURNOVER = 1.0  # seconds after which the turnover count is stale
 
 _grown = weakref.WeakSet["Slots"]()
 
 
 class Slots(Semaphore):
-    """A queue that refuses the calls that would start too late. Under overload a plain one would waste them all.
+    """A queue that refuses the calls that would start too late. In a plain queue, overload would time out all calls.
 
     It has ``permits`` slots. While calls wait, it grows up to ``limit()``, as far as the process has files to spare.
     It adds slots in steps, because each new one costs a handshake.
@@ -78,7 +79,7 @@ class Slots(Semaphore):
             self.admission.observe(method, seconds, now)
 
     def resize(self) -> None:
-        """Follow the limit, and the number of calls."""
+        """Adjust the number of slots to the limit and to the number of calls."""
         if self._limit is None:
             return
         wanted = min(max(len(self._queue), self._permits), self._limit())
@@ -94,13 +95,13 @@ class Slots(Semaphore):
             return 0
         is_turning_over = self._turnover >= _QUICK_TURNOVER and now < self._next_step_at + _KEEP_TURNOVER
         step = min(missing, _SMALL_STEP if is_turning_over else _LARGE_STEP, _spare_files())
-        self._turnover = -step  # the new slots are not freed ones
+        self._turnover = -step  # The calls that get the new slots do not count as turnover.
         self._next_step_at, self._needed_at = now + _GROWTH_INTERVAL, now
         _grown.add(self)
         return step
 
     def _extra(self, now: float) -> int:
-        """Return the slots beyond the first ones, after giving up those that are no longer needed."""
+        """Return the number of slots above the initial number, after dropping them if they are no longer needed."""
         if len(self._queue) > self._least:
             self._needed_at = now
         elif now - self._needed_at > _KEEP_EXTRA:

@@ -1,4 +1,4 @@
-"""The attempts of a call, whatever the call and the servers are like, and whatever happens.
+"""The slow path, which handles every kind of call, server and failure.
 
 Each attempt has three steps: get a connection (_connect.py), send the request (_route.py), and classify the reply
 (_outcome.py). If it brings no answer, _retries.py decides what follows.
@@ -79,7 +79,8 @@ class SlowPath:
     async def _send(self, member: Member) -> Metadata | None:
         """Add an attempt to the call. If it needs no reply, return the member's metadata instead."""
         group, call, now = self._group, self._call, time.monotonic()
-        connection, is_sent, has_attempt = None, False, False
+        connection = None
+        is_sent = has_attempt = False
         try:
             member.calls.add(call)
             route = None
@@ -91,7 +92,8 @@ class SlowPath:
                 connection = await self._connect(member, idle)
                 if connection is None:
                     return None
-                route, now = self._route(member, connection), time.monotonic()
+                route = self._route(member, connection)
+                now = time.monotonic()
             assert connection is not None
             group.metadata = connection.metadata
             if call.method.request == DESCRIBE:
@@ -101,7 +103,7 @@ class SlowPath:
             is_sent = True
             if route.oneway:
                 await self._send_oneway(member, connection, route, request, limit)
-                is_sent = False  # nothing is left of it on the connection
+                is_sent = False  # No reply is due, so the connection can be reused.
                 return connection.metadata
 
             attempt = Attempt(member, connection, route.repeatable, now, limit)
@@ -204,7 +206,7 @@ class SlowPath:
             self._reject(member, error)
 
     def _identify(self, route: Route) -> None:
-        """Give a call that may be sent again what lets the servers recognize it."""
+        """Give a repeatable call an idempotency key or a call id, by which the servers recognize a retry."""
         call = self._call
         if call.key is not None:
             return
@@ -238,7 +240,8 @@ class SlowPath:
             group.slots.observe_failure(call.name, time.monotonic() - attempt.sent)
             raise Failed(attempt.error, may_have_run=True, repeatable=attempt.repeatable)
 
-        reply, keeps_connection = attempt.reply, False
+        reply = attempt.reply
+        keeps_connection = False
         try:
             try:
                 value = connection.decode(reply, call.typed)
@@ -254,7 +257,8 @@ class SlowPath:
             elif outcome is RAISED:
                 group.policy.note_exception(attempt, group.members)
             elif outcome is Outcome.ITERATOR:
-                value, keeps_connection = self._iterator(attempt), True
+                value = self._iterator(attempt)
+                keeps_connection = True
             else:
                 self._fail(attempt, outcome, value)
             self._note_answer(attempt)
@@ -295,7 +299,7 @@ class SlowPath:
         current_context.response_annotations = end_to_end(annotations) if annotations else {}
 
     def _fail(self, attempt: Attempt, outcome: Outcome, error: Exception) -> NoReturn:
-        """End an attempt whose reply is no answer of the method."""
+        """End an attempt whose reply is neither a result nor an exception of the method."""
         match outcome:
             case Outcome.PUSHED_BACK:
                 attempt.member.readmit()
@@ -320,7 +324,7 @@ class SlowPath:
 
 
 def _may_offer(call: Call, member: Member) -> bool:
-    """Report whether a call should wait for a member that may have its method. One that is slow is not dead."""
+    """Report whether a call should wait for a member that may have its method. A timeout does not rule it out."""
     error = call.errors.get(member.location)
     if member.fallback or not (error is None or isinstance(error, TimeoutError)):
         return False

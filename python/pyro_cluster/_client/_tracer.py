@@ -15,13 +15,13 @@ Ending = Literal["ok", "failed", "handed back"]
 
 
 class Tracer(Protocol):
-    """Hears of the attempts at one group."""
+    """Observes the attempts of one group's calls."""
 
     def chosen(self, call: Call, member: Member) -> None:
         """An attempt begins. It may still fail before its request is sent."""
 
     def sent(self, call: Call, member: Member, expects_reply: bool) -> None:
-        """It has a connection, and its request leaves."""
+        """The attempt has a connection, and its request is being sent."""
 
     def ended(self, call: Call, member: Member, ending: Ending) -> None:
-        """It has got its reply or an error. An exception of the method counts as failed."""
+        """The attempt has got its reply or an error. An exception of the method counts as failed."""

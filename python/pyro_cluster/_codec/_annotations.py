@@ -22,11 +22,11 @@ DEADLINE = "PCDL"  # how long the caller still waits; in a reply, the deadline h
 CALL_ID = "PCCI"  # the id that is the same in every attempt of a call; also an offer
 IDEMPOTENCY_KEY = "PCSQ"  # the session and the number by which a call runs once, however often it is sent
 REPLY_CACHE_ID = "PCID"  # the number under which a Go server caches its reply; Go's AnnotationCallID
-PUSHBACK = "PCHB"  # return the call if no worker is free; in a reply, the probable wait; also an offer
+PUSHBACK = "PCHB"  # asks for pushback if no worker is free; in a reply, the probable wait; also an offer
 NOT_EXECUTED = "PCNX"  # the method did not run, so the call may be sent again, to any server
 TRACE_PARENT = "PCTP"  # the header traceparent of W3C Trace Context
 TRACE_STATE = "PCTS"  # the header tracestate, which means nothing without its traceparent
-END_TO_END = (TRACE_PARENT, TRACE_STATE)  # all others of this project are about one hop
+END_TO_END = (TRACE_PARENT, TRACE_STATE)  # This project's other annotations are hop-by-hop.
 
 # Between a node and its clients or replicas.
 LEADER = "PCLD"  # the address of the leader, in a follower's reply to a write

@@ -36,7 +36,7 @@ class Arguments:
             _note_digits(digits, dict([*enumerate(args), *kwargs.items()]), notes)
 
     def load(self, hints: Sequence[Hint]) -> tuple[tuple[Any, ...], Mapping[str, Any]]:
-        """Raise InvalidArgument with the faults of all arguments."""
+        """Return the converted args and kwargs, or raise InvalidArgument with the errors of all arguments."""
         values, refusals = [], []
         for place, hint in enumerate(hints):
             try:
@@ -58,7 +58,7 @@ class Arguments:
         return refusal_of_arguments(self._method, f"{error}{advice}", error.errors)
 
     def correct(self, hint: Hint | None, value: object) -> Any:
-        """Load an argument anew if it has reached another parameter than the one whose hint has loaded it."""
+        """Convert an argument again if a decorator has passed it to a different parameter than expected."""
         places = [place for place, (_, loaded) in enumerate(self._loaded) if loaded is value]
         is_supplied = not places or (value is None and isinstance(hint, Unsendable))
         if hint is None or is_supplied or any(self._loaded[place][0] is hint for place in places):
@@ -90,7 +90,7 @@ def encode_unset(by_place: Mapping[int, Any], count: int, names: Sequence[str]) 
 
 
 def _note_digits(annotation: bytes, arguments: Mapping[Any, Any], notes: Notes) -> None:
-    """Each entry has the indexes and keys that lead to a float, and then its text."""
+    """Record the exact digits of floats. Each entry of the annotation has the path to a float, and then its text."""
     for *path, text in json.loads(annotation):
         try:
             number: Any = functools.reduce(operator.getitem, path, arguments)

@@ -25,11 +25,13 @@ from ._subclasses import writer_for
 from ._values import JSON, MSGPACK, SERPENT, Serializer
 
 _CALL, _RESULT = b"\x94", b"\x91"  # msgpack's arrays of four and of one
-# Comments, and not annotations, which a stock proxy in a released member would send on with its own calls.
+# These marks are serpent comments. If they were annotations, a stock proxy in a member of an earlier release would
+# forward them with its own calls.
 _WANTS_PACKED, _IN_ANNOTATION = b"\n#pack?", b"\n#pack!"
 _PLACEHOLDER = "the arguments are in the annotation PCPK"
 _UNREADABLE = "the call ran, but its result cannot be read"
-# Serpent takes up to six times as much. So a packed call also fits in serpent, even the 400 KiB of nodes before 0.5.
+# The size limit of a packed call through a node. serpent needs up to six times as many bytes, so the call's serpent
+# form also fits into the 400 KiB that nodes before 0.5 accept.
 _MAX_RELAYED = 64 << 10
 _NONE: Mapping[str, bytes] = {}
 
@@ -50,7 +52,7 @@ class ClientCodec:
         self._member_packs = False
         self.packs_directly: bool = direct and not relayed and self._id == SERPENT
         self.kind = direct, relayed
-        """The server of any connection of one kind can be sent the same payload."""
+        """Connections of the same kind can be sent the same payload."""
 
     def dump_call(
         self,
@@ -145,7 +147,7 @@ class ServerCodec:
     """Reads one request and writes its result, with the methods of a Pyro5 serializer.
 
     ``packs`` is false unless the peer has asked in the handshake or is the leader in primary mode. Active mode, which
-    logs calls and compares replies, so keeps serpent.
+    logs calls and compares replies, therefore keeps serpent.
     """
 
     __slots__ = ("_arguments", "_fingerprints", "_offsets", "_packs", "_reply_packed", "_serializer", "_typed", "notes")
@@ -162,7 +164,7 @@ class ServerCodec:
 
     @classmethod
     def for_packed_call(cls, serializer: Serializer, typed: bool) -> ServerCodec:
-        """Return the codec for the result of a packed call without annotations, which somebody else has read."""
+        """Return the codec for the result of a packed call without annotations, which the fast path has read."""
         codec = cls(serializer, {}, packs=True, typed=typed)
         codec._reply_packed = True
         return codec
@@ -174,9 +176,11 @@ class ServerCodec:
                 target, method, args, kwargs = self._unpack(payload)
                 return target, method, tuple(args), kwargs
             mark = payload[-len(_WANTS_PACKED) :]
-            if self._arguments and mark == _IN_ANNOTATION and len(payload) < 1 << 14:  # it is cached
+            # The size is limited because _open_envelope caches the payload.
+            if self._arguments and mark == _IN_ANNOTATION and len(payload) < 1 << 14:
                 _, _, args, kwargs = self._unpack(self._arguments)
-                return *_open_envelope(bytes(payload)), tuple(args), kwargs  # the method that the node has checked
+                # Take the object and the method from the envelope, which is what the node has checked.
+                return *_open_envelope(bytes(payload)), tuple(args), kwargs
             self._reply_packed = mark == _WANTS_PACKED
         serializer, kind = self._serializer, self._serializer.serializer_id
         if self._typed:

@@ -10,10 +10,12 @@ from typing import NamedTuple
 from Pyro5.errors import ProtocolError
 
 EVENT_SERVICE = "Pyro.EventService"
-SERIALIZER = "msgpack"  # of the calls, not of the messages in them: it carries bytes as they are
-MAX_ERROR_BYTES = 8 << 10  # of a failed attempt
+# The serializer of the calls to the service, chosen because it carries bytes as they are. The events in those calls
+# have their own serializer.
+SERIALIZER = "msgpack"
+MAX_ERROR_BYTES = 8 << 10  # the size limit of the error text of a failed attempt
 
-_HAS_LETTER = 1 << 63  # in the offset of a record
+_HAS_LETTER = 1 << 63  # This bit of a record's offset says that the record has dead-letter details.
 
 
 class Refusal(enum.IntEnum):
@@ -112,7 +114,7 @@ def offsets_in(encoded_ranges: bytes) -> set[int]:
 
 
 class Reader:
-    """Takes bytes apart. It is true while some are left."""
+    """Reads fields from bytes. A reader is true while unread bytes remain."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data

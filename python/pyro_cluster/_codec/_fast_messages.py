@@ -31,13 +31,13 @@ annotations, and the call.
 Either id may be empty.
 """
 
-_LARGEST = 1 << 14  # bytes of a payload
+_LARGEST = 1 << 14  # the size of the largest fast-path payload, in bytes
 
 _ANNOTATION = struct.Struct("!4sI")
 _DEADLINE = _ANNOTATION.pack(_annotations.DEADLINE.encode(), 4)
 _DEADLINE_SIZE = len(_DEADLINE) + 4
 CALL_ID = _ANNOTATION.pack(_annotations.CALL_ID.encode(), 16)
-"""What precedes the id itself."""
+"""The header of the call id's annotation. The id follows it."""
 _CALL_ID_SIZE = len(CALL_ID) + 16
 PUSHBACK = _ANNOTATION.pack(_annotations.PUSHBACK.encode(), 0)
 
@@ -46,7 +46,7 @@ PUSHBACK = _ANNOTATION.pack(_annotations.PUSHBACK.encode(), 0)
 # of the annotations, the correlation id, and the magic number. In a request, the deadline follows.
 _REQUEST = struct.Struct("!10sHII16s12sI")
 _REPLY = struct.Struct("!10sHII16sI")
-_REPLY_WITHOUT_ID = struct.Struct("!10sHII16xIB")  # with the first byte of the payload
+_REPLY_WITHOUT_ID = struct.Struct("!10sHII16xIB")  # This includes the first byte of the payload.
 _REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, SERPENT, 0)
 _CORRELATED_REQUEST_START = PREFIX + struct.pack("!BBH", MSG_INVOKE, SERPENT, FLAGS_CORR_ID)
 _REPLY_START = PREFIX + struct.pack("!BBH", MSG_RESULT, SERPENT, FLAGS_CORR_ID)
@@ -85,7 +85,7 @@ def write_request(
 
 
 def read_request(received: bytes, typed: bool = False) -> Request | None:
-    """If the served class is ``typed``, the arguments that have a fingerprint stay Packed."""
+    """Parse a fast-path request. If the served class is ``typed``, arguments with a fingerprint stay Packed."""
     try:
         start, sequence, size, annotated, correlation, before, milliseconds = _REQUEST.unpack_from(received)
         end = HEADER_SIZE + annotated
@@ -119,7 +119,10 @@ def read_request(received: bytes, typed: bool = False) -> Request | None:
 
 
 def _read_before_deadline(received: bytes) -> tuple[dict[str, memoryview], int]:
-    """Return the annotations before the deadline, and the offset after it, which is 0 if one needs the slow path."""
+    """Return the annotations before the deadline, and the offset after the deadline.
+
+    The offset is 0 if an annotation needs the slow path.
+    """
     annotations: dict[str, memoryview] = {}
     at = HEADER_SIZE
     while not received.startswith(_DEADLINE, at):
@@ -133,7 +136,7 @@ def _read_before_deadline(received: bytes) -> tuple[dict[str, memoryview], int]:
 
 
 def _read_annotations(rest: bytes) -> tuple[bytes, bool]:
-    """Read those that follow the deadline. Raises ValueError."""
+    """Read the annotations after the deadline: the call id, and whether pushback is allowed. Raises ValueError."""
     if rest == PUSHBACK:
         return b"", True
     call_id, after_id = rest[len(CALL_ID) : _CALL_ID_SIZE], rest[_CALL_ID_SIZE:]

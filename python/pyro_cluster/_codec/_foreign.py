@@ -1,7 +1,7 @@
 """Tells data from foreign objects, such as the request in an exception of an HTTP client.
 
 Serializers write such an object with all its attributes, which may have the server's credentials, although no caller
-can make an object of that again.
+can rebuild the object from them.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _VALUES = (
     client.Proxy,
 )
 _SEQUENCES = (list, tuple, set, frozenset, collections.deque, KeysView, ValuesView, ItemsView)
-_MAPPINGS = (dict, types.MappingProxyType)  # and not any, such as headers
+_MAPPINGS = (dict, types.MappingProxyType)  # Other mappings, such as HTTP headers, are foreign.
 # These keep their items in attributes. A subclass may keep anything there.
 _WRAPPERS = (collections.ChainMap, collections.UserDict, collections.UserList, collections.UserString)
 
@@ -57,7 +57,7 @@ def has_models(value: object) -> bool:
 
 def _walk(value: object) -> Iterator[object]:
     """Yield a value and its parts, except single values, and instances of registered classes."""
-    seen: dict[int, object] = {}  # it keeps the objects, so that their identities stay theirs
+    seen: dict[int, object] = {}  # This keeps the objects alive, so that their ids are not reused.
     pending = [value]
     while pending:
         item = pending.pop()

@@ -32,7 +32,7 @@ SCALARS = _plain.SCALARS
 class Hint:
     """A supported type hint. ``name`` begins the path in its errors, all of which are InvalidArguments.
 
-    ``default`` is that of a parameter, if it is a marker. A hint ``for_http`` writes the results that the gateway shows.
+    ``default`` is the parameter's marker, if any. A hint ``for_http`` writes the results that the gateway shows.
     """
 
     def __init__(self, hint: Any, name: str, default: object = None, for_http: bool = False) -> None:
@@ -103,11 +103,12 @@ class Hint:
     def _may_arrive_as_another_class(self, data: object, serializer_id: int) -> bool:
         if self._for_http or not self._shape.needs_trial_validation:  # an HTTP caller makes no classes
             return False
-        # JSON has yet to make texts of keys, so the data is not what will arrive.
+        # JSON will still turn the keys into strings, so the data is not what will arrive.
         return serializer_id == JSON or _pydantic.may_arrive_as_another_class(self._shape, data)
 
     def _for_serializer(self, data: Any, serializer_id: int) -> Any:
-        if serializer_id == SERPENT and not self._has_durations:  # it writes seconds for those within Any
+        # serpent itself writes a duration under an Any hint as seconds.
+        if serializer_id == SERPENT and not self._has_durations:
             return data
         try:
             data = _plain.in_lists_and_seconds(data)
@@ -116,7 +117,7 @@ class Hint:
             raise Mismatch(str(error)) from None
 
     def _validate_on_trial(self, value: object, data: Any, serializer_id: int, reading: Reading, subject: str) -> None:
-        """Load the data as the receiver will, which is the only way to know what pydantic and the validators make of it.
+        """Load the data as the receiver will. Only that shows what pydantic and the validators make of it.
 
         Without a ``subject`` for warnings, only the alternatives of unions are checked.
         """
@@ -141,7 +142,7 @@ class Hint:
         unset: Any = None,
         is_result: bool = False,
     ) -> Any:
-        """``unset`` is what unset_fields() has returned at the sender."""
+        """Convert received data to the hinted type. ``unset`` is the sender's result of unset_fields()."""
         if type(data) is self.scalar:
             return data
         if type(data) is Packed:
@@ -172,7 +173,7 @@ class Hint:
         data, notes = received if type(received) is Noted else (received, None)
         try:
             return self.load(data, notes, is_argument=False, is_result=is_result)
-        except Exception as error:  # also those of __post_init__
+        except Exception as error:  # This includes the errors of __post_init__.
             raise SerializeError(f"{context}: {error}") from error
 
     def default(self) -> Any:

@@ -1,6 +1,6 @@
 """Pyro5's msgpack, which carries a naive datetime as the instant that it is in the sender's time zone.
 
-Ends with this package add the UTC offset of each such instant in an annotation, so that the datetime stays the same.
+Peers with this package add the UTC offset of each such instant in an annotation, so that the datetime stays the same.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from ._subclasses import writer_for
 _PYRO = writer_for(serializers.serializers["msgpack"])
 _DATETIME = 0x32
 _DATE = 0x33
-_DATE_SIZES = (4, 8)  # Pyro5 writes a C long, which has 4 bytes on Windows, and reads only that of its own system.
+_DATE_SIZES = (4, 8)  # Pyro5 writes a C long, which has 4 bytes on Windows, and reads only its own system's size.
 _SECONDS = struct.Struct("<d")
 _OFFSET = struct.Struct("<8sq")  # the data of the extension, and microseconds
 _EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
@@ -87,6 +87,6 @@ def _since_epoch(data: bytes) -> timedelta:
 
 
 def _utc(elapsed: timedelta) -> datetime:
-    """Rounding and time zones can move the first and the last day just out of range."""
+    """Return the UTC time, clamped, since rounding and time zones can push the first and last day out of range."""
     first, last = datetime.min.replace(tzinfo=timezone.utc), datetime.max.replace(tzinfo=timezone.utc)
     return _EPOCH + min(max(elapsed, first - _EPOCH), last - _EPOCH)

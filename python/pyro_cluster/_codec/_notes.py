@@ -14,14 +14,17 @@ _ABOUT_VALUES = (_annotations.UNSET_FIELDS, _annotations.TEXT_ARGUMENTS, _annota
 
 
 def take_annotations(annotations: dict[str, bytes]) -> dict[str, bytes]:
-    """Remove those about the values of a request, before an interceptor can clear them or a stock proxy send them on."""
+    """Remove and return the annotations that describe a request's values.
+
+    Otherwise an interceptor could clear them, or a stock proxy could forward them.
+    """
     return {key: bytes(annotations.pop(key)) for key in _ABOUT_VALUES if key in annotations}
 
 
 class Notes:
     """Facts about dicts and floats within parsed data. They stand beside the data, so that it stays plain.
 
-    Each is kept by the identity of its object, and holds the object so that no other can get that identity.
+    Each fact is keyed by the id() of its object, and keeps the object alive so that the id is not reused.
     """
 
     __slots__ = ("_class_names", "_digits", "_unset", "annotations")

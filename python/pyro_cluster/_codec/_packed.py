@@ -18,10 +18,11 @@ import msgspec
 import serpent
 
 _TUPLE, _SET = 1, 2  # extension types, whose data is an array
-_MAX_DEPTH = 32  # serpent decides what is too deep, or circular
+_MAX_DEPTH = 32  # Deeper data is left to serpent, which decides whether it is too deep or circular.
 _MANY = 256
 _NO_FINGERPRINT = bytes(4)
-TOO_MUCH = (KeyError, ValueError, OverflowError)  # an integer above 64 bits, a lone surrogate
+# The errors for values that msgpack cannot carry, such as an integer above 64 bits or a lone surrogate.
+TOO_MUCH = (KeyError, ValueError, OverflowError)
 
 _CONVERSIONS: dict[type, Callable[[Any], object]] = {
     decimal.Decimal: str,
@@ -62,7 +63,10 @@ def expand_arguments(args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[tu
 
 
 def pack_typed_call(target: str, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> tuple[bytes, bytes]:
-    """Return a call of which some arguments are Packed, and the fingerprints of all. It is empty if it needs serpent."""
+    """Pack a call that has Packed arguments.
+
+    Return the message and the fingerprints of all arguments. Both are empty if the call needs serpent.
+    """
     try:
         parts = list(map(_as_part, args)), {name: _as_part(value) for name, value in kwargs.items()}
         message = pack_simple([target, method, *parts])
@@ -76,7 +80,7 @@ def _as_part(value: Any) -> msgspec.Raw:
 
 
 def unpack_typed_call(message: bytes, fingerprints: bytes) -> tuple[str, str, list[Any], dict[str, Any]]:
-    """Leave the arguments that have a fingerprint Packed, for their hints to read in one pass."""
+    """Unpack a call. Arguments with a fingerprint stay Packed, so that their hints can read them in one pass."""
     target, method, args, kwargs = _split_call(message)
     values = []
     for index, part in enumerate((*args, *kwargs.values())):
@@ -88,7 +92,7 @@ def unpack_typed_call(message: bytes, fingerprints: bytes) -> tuple[str, str, li
 def pack(message: list[Any], values: Collection[Any], typed: bool = False) -> bytes | None:
     """Return the message, or None if only serpent can carry it.
 
-    ``values`` are the parts of the message that come from the application. If ``typed``, they are known to be plain data.
+    ``values`` are the application's parts of the message. If ``typed``, they are known to be plain data.
     """
     try:
         if are_scalars(map(type, values)):
@@ -126,7 +130,7 @@ def _kinds_in(level: Collection[Any]) -> set[type] | None:
         below: list[Any] = []
         for kind in kinds & _CONTAINERS:
             same: Any = level if len(kinds) == 1 else [item for item in level if type(item) is kind]
-            if len(same) > _MANY:  # cycles would multiply at each level
+            if len(same) > _MANY:  # Drop duplicates, or circular data would multiply at each level.
                 same = dict(zip(map(id, same), same, strict=True)).values()
             if kind is dict:
                 if not _have_plain_keys(same):
@@ -174,4 +178,4 @@ def _extension(code: int, data: memoryview) -> object:
 
 unpack: Callable[[Any], Any] = msgspec.msgpack.Decoder(ext_hook=_extension).decode
 unpack_call = msgspec.msgpack.Decoder(tuple[str, str, tuple[Any, ...], dict[str, Any]], ext_hook=_extension).decode
-"""Also checks the types of the object, the method, the arguments and their names."""
+"""Like ``unpack``, but also checks the types of the object, the method, the arguments and their names."""

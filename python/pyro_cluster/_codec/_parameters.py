@@ -26,9 +26,9 @@ _NAMED = (Parameter.KEYWORD_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 
 class Pairing(typing.NamedTuple):
     mismatches: int
-    """How many hinted parameters get no argument although they need one, or one although they cannot be sent."""
+    """The number of hinted parameters that lack a required argument, or get an argument that cannot be sent."""
     hints: list[Hint]
-    """Those of the arguments."""
+    """The hint of each argument."""
 
 
 class Unsendable(Hint):
@@ -46,7 +46,7 @@ class Unsendable(Hint):
 
 
 class Parameters:
-    """``markers`` are the defaults such as ``Field(gt=0)``, by the names of their parameters."""
+    """The parameters of a method. ``markers`` maps parameter names to defaults such as ``Field(gt=0)``."""
 
     def __init__(
         self,
@@ -81,7 +81,10 @@ class Parameters:
             return Unsendable(error)
 
     def hints(self, count: int, names: abc.Iterable[str], supplied: int = 0) -> list[Hint]:
-        """Return the hints of some positional and then of named arguments, if the first parameters are supplied."""
+        """Return the hints of ``count`` positional arguments, followed by those of the keyword arguments ``names``.
+
+        ``supplied`` is the number of leading parameters that a decorator fills.
+        """
         found = self._positional_hints[supplied : supplied + count]
         found += [self._more_positional] * (count - len(found))
         return found + [self._named.get(name, self._more_named) for name in names] if names else found
@@ -128,7 +131,7 @@ class Parameters:
         return hint not in pairing.hints and hint.marked is not None and not hint.marked.is_foreign
 
     def hints_of_values(self, args: Sequence[Any], names: abc.Collection[str]) -> list[Hint]:
-        """Return the hints for a sender, which cannot watch the decorator, but has the classes of its values."""
+        """Return the hints that best match the classes of the arguments, since a client cannot watch the decorator."""
         if not self.is_decorated:
             return self.hints(len(args), names)
 
@@ -139,7 +142,7 @@ class Parameters:
 
 
 def is_decorated(method: Any) -> bool:
-    """Report whether a method's signature is that of a function within it, and not the one that callers see."""
+    """Report whether a method's signature is that of a wrapped function, and not the one that callers see."""
     # functools.wraps copies the signature that keeps a function's markers, which says nothing about the wrapper.
     declares_signature = hasattr(method, "__signature__") and type(method.__signature__) is not SignatureWithMarkers
     return hasattr(method, "__wrapped__") and not declares_signature
@@ -149,7 +152,7 @@ def parameters_of_wrapper(method: Any, parameters: Sequence[Parameter]) -> list[
     """Return the parameters that callers see, if the wrapper lists them under the names that the method has."""
     if type(method) is not types.FunctionType:
         return []
-    wrapper = _copy_without_attributes(method, method.__closure__)  # those describe the wrapped function
+    wrapper = _copy_without_attributes(method, method.__closure__)  # The attributes describe the wrapped function.
     own = list(inspect.signature(wrapper).parameters.values())[1:]
     takes_any = any(each.kind in (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD) for each in own)
     are_the_methods = {each.name for each in own} < {each.name for each in parameters}
@@ -176,7 +179,10 @@ def watching(method: Any, convert: Callable[[str, Any], Any], defaults: Mapping[
 
 
 def _with_stand_in(function: Any, wrapped: object, stand_in: _StandIn, above: tuple[object, ...]) -> Any:
-    """Return a copy of a function whose closure has the stand-in, perhaps in a helper, or None if it has no use for it."""
+    """Copy a function, and replace ``wrapped`` by the stand-in in its closure and in those of its helpers.
+
+    Return None if no closure refers to ``wrapped``.
+    """
     if function is wrapped:
         return stand_in
     if type(function) is not types.FunctionType or function in above:
@@ -219,7 +225,7 @@ def _call_converted(
     try:
         bound = signature.bind(*args, **kwargs)
     except TypeError:
-        return function(*args, **kwargs)  # for Python's own message
+        return function(*args, **kwargs)  # Let Python raise its own TypeError.
     for name, value in bound.arguments.items():
         kind = signature.parameters[name].kind
         if kind is Parameter.VAR_POSITIONAL:
@@ -228,7 +234,7 @@ def _call_converted(
             bound.arguments[name] = {key: convert(name, each) for key, each in value.items()}
         else:
             bound.arguments[name] = convert(name, value)
-    for name in defaults.keys() & signature.parameters.keys() - bound.arguments.keys():
+    for name in defaults.keys() & (signature.parameters.keys() - bound.arguments.keys()):
         bound.arguments[name] = defaults[name]()
     return function(*bound.args, **bound.kwargs)
 

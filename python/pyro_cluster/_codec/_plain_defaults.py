@@ -30,7 +30,10 @@ def use_plain_defaults(cls: type) -> None:
 
 
 def use_plain_defaults_in_subclasses(cls: Any) -> None:
-    """Subclasses are typed without a decorator, and a unit test calls them before any server has seen them."""
+    """Replace the markers in each subclass as soon as it is defined.
+
+    Subclasses are typed without a decorator, and a unit test calls them before any server has seen them.
+    """
     own_hook = vars(cls).get("__init_subclass__")
 
     def has_hook(base: type) -> bool:
@@ -51,7 +54,7 @@ def use_plain_defaults_in_subclasses(cls: Any) -> None:
 
 
 def _unwrap(member: Any) -> Any:
-    """Like ``inspect.unwrap``, which would ask the ``__getattr__`` of a lazy object in the class body."""
+    """Like ``inspect.unwrap``, but never triggers the ``__getattr__`` of a lazy object in the class body."""
     for _ in range(sys.getrecursionlimit()):
         try:
             member = object.__getattribute__(member, "__wrapped__")
@@ -87,5 +90,5 @@ def _has_plain_default(default: Any) -> bool:
 
 
 def _plain(default: Any) -> Any:
-    """pydantic copies a mutable value, so local calls cannot change the default of remote ones."""
+    """Return a marker's value. pydantic copies it if mutable, so local calls cannot change remote calls' default."""
     return default.get_default() if _has_plain_default(default) else default

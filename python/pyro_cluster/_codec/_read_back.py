@@ -15,7 +15,7 @@ _FIRST_VALUES = 10
 
 
 class ReadBack:
-    """Serves one hint that has custom serializers or validators."""
+    """Chooses the values to read back, for one hint that has custom serializers or validators."""
 
     def __init__(self) -> None:
         self._count = 0
@@ -47,7 +47,10 @@ def warn_of_changes(subject: str, paths: Iterable[str]) -> None:
 
 
 def warn_of_failure(subject: str, error: Exception) -> None:
-    """Never raise: the receiver says what is wrong with a value, and a validator may work only there."""
+    """Warn that a value could not be read back.
+
+    This never raises, because the receiver reports invalid values, and a validator may work only there.
+    """
     path = getattr(error, "path", "")
     try:
         warnings.warn(ValueChangedWarning(f"{subject}{path} could not be read back by its sender"), stacklevel=1)

@@ -33,7 +33,7 @@ _GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
 _MESSAGE = "_pyroMessage"
 _STAYS = object()  # stands for a part of an exception that stays at the server
 
-# The frames of this package that lead to the application's method.  They stay if no frame of the application follows.
+# The frames of this package that lead to the application's method. They stay if no frame of the application follows.
 _OWN_FILE = r'  File "[^"\n]*[/\\]pyro_cluster[/\\]_'
 _DISPATCH_FRAMES = re.compile(
     rf"(?<=\(most recent call last\):\n)(?:{_OWN_FILE}.*\n(?:    .*\n)*)+(?!{_OWN_FILE})(?=  File )"
@@ -43,14 +43,17 @@ _DISPATCH_FRAMES = re.compile(
 class RemoteTraceback(Exception):
     """The ``__cause__`` of a remote exception. It makes the server's frames a part of the client's traceback."""
 
-    __module__ = "pyro_cluster"  # for tracebacks
+    __module__ = "pyro_cluster"  # Tracebacks show this module name.
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Exception, self.args  # the package does not export this class, so a pickle could not name it
 
 
 def dump(serializer: Serializer, error: BaseException, server: str | None = None, typed: bool = False) -> bytes:
-    """Leave out the attributes that cannot be sent, such as a handle of a C library. Raise if an argument cannot."""
+    """Serialize an exception without the attributes that cannot be sent, such as a handle of a C library.
+
+    Raise if one of its arguments cannot be sent.
+    """
     with contextlib.suppress(Exception):
         return _encode(serializer, _describe(error), server, typed)
     return _encode(serializer, _describe(error, functools.partial(_sendable, serializer, typed=typed)), server, typed)
@@ -82,7 +85,7 @@ def _own_parts(
 
 
 def _for_caller(value: object) -> object:
-    """Return what a caller gets of a part of an exception, or _STAYS."""
+    """Return an exception's argument or attribute as the caller gets it, or _STAYS if it must not be sent."""
     if has_foreign_objects(value):
         return _STAYS
     if not has_models(value):
@@ -95,7 +98,11 @@ def _for_caller(value: object) -> object:
 
 
 def _text_for(argument: object, error: BaseException) -> str:
-    """Return the message if that is the text of a foreign argument. Any other text of it may have credentials."""
+    """Return the text that is sent in place of a foreign argument.
+
+    This is the argument's own text only if that is the exception's message. Any other text may contain credentials, so
+    the name of the class replaces it.
+    """
     message = _printed(error)
     is_the_message = message is not None and len(error.args) == 1 and message == _printed(argument)
     return message if message is not None and is_the_message else f"<{type(argument).__name__}>"
@@ -115,11 +122,12 @@ def _encode(serializer: Serializer, described: object, server: str | None, typed
     if typed and isinstance(described, dict):
         with contextlib.suppress(Exception):
             return _encode(serializer, dict(described), server, typed=False)
-        described = Hint.of(Any, "exception").dump(described, serializer.serializer_id)  # such as UUIDs as keys
+        # This converts values that the serializer has refused, such as UUIDs as keys.
+        described = Hint.of(Any, "exception").dump(described, serializer.serializer_id)
     if server and isinstance(described, dict):
         described["server"] = server
     if isinstance(described, dict) and "slots" in described:
-        with contextlib.suppress(Exception):  # a field that the serializer refuses must not cost the exception
+        with contextlib.suppress(Exception):  # If the serializer refuses a slot, send the exception without slots.
             return _values.dump(serializer, described)
         del described["slots"]
     return _values.dump(serializer, described)
@@ -141,7 +149,8 @@ def _describe(error: BaseException, select: Callable[[dict[str, Any]], dict[str,
     if not is_known_everywhere:
         bases = [base for base in cls.__mro__ if issubclass(base, Exception) and base is not Exception]
         data["classes"] = [[_importable(base.__module__), base.__qualname__] for base in bases]
-    wraps_another = len(error.args) == 1 and isinstance(error.args[0], BaseException)  # which arrives as a dict
+    # A wrapped exception arrives as a dict, so the client could not rebuild the message from it.
+    wraps_another = len(error.args) == 1 and isinstance(error.args[0], BaseException)
     if (wraps_another or not is_known_everywhere) and (message := _printed(error)) is not None:
         data["message"] = message.encode(errors="replace").decode()
     if "classes" in data or getattr(error, "filename", None) is not None:
@@ -203,7 +212,7 @@ def with_remote_traceback(error: BaseException, server: object) -> BaseException
 
 
 def _rebuild(data: dict[str, Any]) -> Exception:
-    """Use a class that this process has imported already. Nothing is imported, and no ``__init__`` of its own runs."""
+    """Rebuild an exception from an already imported class. Nothing is imported, and no custom ``__init__`` runs."""
     name, args = str(data["__class__"]), tuple(data["args"])
     own, *bases = [_imported(*each) for each in data.get("classes", ())] or [None]
     module, _, short_name = name.rpartition(".")
@@ -212,7 +221,7 @@ def _rebuild(data: dict[str, Any]) -> Exception:
         args = (args[0], [_rebuild(each) for each in args[1]])
     error = None
     if cls is not None:
-        with contextlib.suppress(TypeError):  # it wants other arguments than it keeps
+        with contextlib.suppress(TypeError):  # The constructor may take other arguments than those in ``args``.
             error = cls(*_serpent.restore_bytes(args)) if cls.__module__ == "builtins" else _bare(cls, args)
     if error is None:
         return _fill(_stand_in([base for base in bases if base], name, args), data, prefix=f"{name}: ")
@@ -239,7 +248,11 @@ def _fill(error: Exception, data: dict[str, Any], prefix: str = "") -> Exception
 
 
 def _can_be_logged(error: Exception) -> bool:
-    """The module traceback asks for notes. urllib's HTTPError passes that on to a file, which it now lacks."""
+    """Report whether an exception's ``__notes__`` and repr can be read.
+
+    The traceback module reads the notes. urllib's HTTPError forwards that lookup to a file, which a rebuilt error
+    lacks.
+    """
     with contextlib.suppress(Exception):
         getattr(error, "__notes__", None)
         repr(error)

@@ -34,7 +34,7 @@ class Result:
         self._refuses_iterators = is_dict and not is_generator
 
     def dump(self, result: Any, serializer_id: int) -> Any:
-        """What this returns is, awaits or yields plain data, or is Packed."""
+        """Return plain data or a Packed value, or an awaitable or iterator that produces such data."""
         kind = type(result)
         if hasattr(kind, "__await__"):
             return self._awaited(result, serializer_id)
@@ -60,7 +60,7 @@ class Result:
         return self.dump([item async for item in items], serializer_id)
 
     async def _async_items(self, items: AsyncIterator[Any], serializer_id: int) -> AsyncIterator[Any]:
-        """Pass cancellation and closing on, as ``yield from`` would."""
+        """Dump each item, and forward cancellation and closing to the source, as ``yield from`` would."""
         with contextlib.suppress(StopAsyncIteration):
             item = await anext(items)
             while True:
@@ -81,7 +81,7 @@ class Result:
             return hint.dump(value, serializer_id, is_result=True, subject=f"{self._member}() ")
         except ValueChangedWarning:
             raise
-        except TypeError as error:  # to the caller, that would mean a wrong argument
+        except TypeError as error:  # The caller would take a TypeError for a wrong argument.
             raise PyroError(f"{self._member} ran, but cannot return its {error}") from None
-        except Exception as error:  # such as from the lazy attribute of a row whose session has ended
+        except Exception as error:  # For example, a row's lazy attribute raises after its session has ended.
             raise PyroError(f"{self._member} ran, but reading its result raised {error!r}") from error

@@ -106,5 +106,5 @@ def without_classes(value: Any, notes: Notes | None = None) -> Any:
 
 
 def _without_module(class_name: str) -> str:
-    name, bracket, arguments = class_name.partition("[")  # those of a generic model may have dots too
+    name, bracket, arguments = class_name.partition("[")  # The type arguments of a generic model may have dots too.
     return name.rpartition(".")[2] + bracket + arguments

@@ -30,7 +30,7 @@ from ._values import SERPENT
 
 _UNREADABLE = "the call ran, but its result cannot be read"
 _PASS_BY_KEYWORD = " (if a decorator supplies that parameter, pass the arguments by keyword)"
-_PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # its name travels as the first argument
+_PROPERTY = Parameter("property", Parameter.POSITIONAL_ONLY)  # A property's name is sent as the first argument.
 
 
 class Signature:
@@ -92,7 +92,7 @@ class Signature:
         return self._result.item.read(data, _UNREADABLE, is_result=True)
 
     def serve(self, obj: object, args: Sequence[Any], kwargs: Mapping[str, Any], notes: Notes | None) -> Any:
-        """Run the member with converted arguments. The result is, awaits or yields plain data, or is Packed."""
+        """Run the member with converted arguments. Return its result in the form of ``Result.dump``."""
         serializer_id = current_context.serializer_id
         member = functools.partial(self._accessor, obj) if self._accessor else getattr(obj, self._name)
         has_hinted_scalars = not kwargs and list(map(type, args)) == self._parameters.scalars
@@ -114,7 +114,7 @@ class Signature:
             )
 
         # Another pairing than the first is tried only if the stand-in will see the true one, or if the first has a hint
-        # that only pydantic knows. Releases have taken such a parameter for a supplied one.
+        # that only pydantic knows. Earlier releases assumed that the decorator supplies such a parameter.
         may_try_others = watched or any(hint.is_left_to_pydantic for hint in pairings[0].hints)
         likely = parameters.likely(pairings, args) if may_try_others else pairings[:1]
         errors = []
@@ -136,7 +136,7 @@ class Signature:
 def signatures_of(
     cls: type, methods: Mapping[str, Any], properties: Mapping[str, Any]
 ) -> dict[tuple[str, str], Signature]:
-    """Return the signatures by the method of a request, and the member that it names."""
+    """Return the signatures, keyed by the request's method and the name of the method or property."""
     found = {}
     for name in *methods, *properties:
         try:
@@ -169,7 +169,7 @@ def _method_signature(cls: type, name: str) -> Signature:
 
 
 def _is_generator(function: Any) -> bool:
-    """Report whether a function yields, or one that it decorates."""
+    """Report whether a function, or any function that it wraps, is a generator."""
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         return True
     return hasattr(function, "__wrapped__") and _is_generator(function.__wrapped__)
@@ -202,7 +202,7 @@ def _renames(old: Any, new: Any) -> dict[str, str]:
 
 
 def _describe_method(cls: type, name: str) -> tuple[list[Parameter], dict[str, Any]]:
-    """An override inherits the hints that it lacks, as from the Protocol that it implements."""
+    """Return a method's parameters and hints. An override inherits missing hints from its bases, such as a Protocol."""
     method = getattr(cls, name)
     parameters = list(inspect.signature(method).parameters.values())
     has_self = not inspect.ismethod(method) and not isinstance(inspect.getattr_static(cls, name), staticmethod)

@@ -71,5 +71,5 @@ _WRITERS = {
 
 
 def writer_for(serializer: Any) -> Any:
-    """Return what writes values in place of a serializer other than serpent. One of the application stays."""
+    """Return a stock serializer's variant that keeps such content. serpent and custom serializers are unchanged."""
     return _WRITERS.get(type(serializer), serializer)

@@ -19,7 +19,7 @@ _LARGE = 128 << 10
 PREFIX = b"PYRO" + PROTOCOL_VERSION.to_bytes(2, "big")
 MAGIC = 0x4DC5
 HEADER_SIZE = _HEADER.size
-MAX_HANDSHAKE_BYTES = 64 << 10  # by default, at a Python server
+MAX_HANDSHAKE_BYTES = 64 << 10  # the default limit of a Python server
 
 
 def encode_annotations(annotations: Mapping[str, bytes]) -> bytes:
@@ -45,7 +45,8 @@ def encode(
 ) -> bytes:
     """Return a message, or raise ProtocolError. ``chunks`` are its encoded annotations."""
     if config.COMPRESSION and len(payload) >= MIN_COMPRESSED:
-        payload, flags = zlib.compress(payload, 4), flags | FLAGS_COMPRESSED
+        payload = zlib.compress(payload, 4)
+        flags |= FLAGS_COMPRESSED
     size, annotated = len(payload), len(chunks)
     if size + annotated > config.MAX_MESSAGE_SIZE:
         raise _too_large(size + annotated)

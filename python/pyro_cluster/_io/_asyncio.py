@@ -27,7 +27,8 @@ class AsyncioRuntime:
 
     def __init__(self) -> None:
         self.closed = False
-        self._resolver = HostResolver()  # the loop's would queue behind the application's work in the default executor
+        # The loop's own resolver would queue behind the application's work in the default executor.
+        self._resolver = HostResolver()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._streams: set[_Stream] = set()
         self._tasks: set[asyncio.Task[object]] = set()
@@ -91,7 +92,7 @@ class AsyncioRuntime:
             self._tasks.discard(task)
             done.set()
             if not task.cancelled():
-                task.exception()  # the caller may have left
+                task.exception()  # Mark the exception as retrieved, since the caller may have stopped waiting.
 
         task, done = self.loop().create_task(work), self.event()
         task.add_done_callback(finished)
@@ -172,10 +173,12 @@ class _Waiters(dict[asyncio.Future[bool], float]):
         self._timer = loop.call_later(due - time.monotonic(), self._expire, loop, context=contextvars.Context())
 
     def _expire(self, loop: asyncio.AbstractEventLoop) -> None:
-        now, self._due = time.monotonic(), math.inf
+        now = time.monotonic()
+        self._due = math.inf
         for waiter in [waiter for waiter, deadline in self.items() if deadline <= now]:
             _resolve(waiter, False)
-        if (due := min(filter(now.__lt__, self.values()), default=math.inf)) != math.inf:
+        due = min(filter(now.__lt__, self.values()), default=math.inf)
+        if due != math.inf:
             self._arm(loop, max(due, now + _TIMER_SLACK))
 
 

@@ -17,8 +17,8 @@ from ._keepalive import keep_alive
 from ._process import PerProcess, notice_fork, reset_after_fork
 from ._runtime import NO_UNIX_SOCKETS, Address, log, poller, report, run, time_left
 
-_JOIN_TIMEOUT = 0.25  # a thread that is connecting cannot be woken
-_LEASE_JOIN_TIMEOUT = 10.0  # longer than a renewal that gets no answer
+_JOIN_TIMEOUT = 0.25  # The wait is short, because a thread that is connecting cannot be woken.
+_LEASE_JOIN_TIMEOUT = 10.0  # This outlasts a renewal that gets no answer.
 _MAX_POLL = 86400.0  # poll() takes its milliseconds as a C int
 
 
@@ -224,7 +224,7 @@ class _Event:
         return self._flag
 
     async def wait(self, timeout: float | None = None) -> bool:
-        waiter = threading.Event()  # one for each wait, so that both set() and close() can end it
+        waiter = threading.Event()  # Each wait has its own event, so that both set() and close() can end it.
         self._waiters.add(waiter)
         self._runtime._waiters.add(waiter)
         try:

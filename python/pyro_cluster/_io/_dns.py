@@ -29,7 +29,7 @@ class Lookup(threading.Thread):
         self._host = host
         self.answer: list[str] | Exception | None = None
         self.expires = math.inf
-        self.listeners: set[Callable[[], None]] = set()  # called in this thread, once there is an answer
+        self.listeners: set[Callable[[], None]] = set()  # The lookup's thread calls these once it has an answer.
 
     def run(self) -> None:
         try:

@@ -15,7 +15,7 @@ import threading
 # The hook of this module must run after that of _process, in which pc.serve removes its own handler.
 from . import _process  # noqa: F401
 
-_guards: dict[object, bool] = {}  # for each owner, whether a child keeps the program's handler
+_guards: dict[object, bool] = {}  # Maps each owner to whether a child keeps the program's handler.
 
 
 class _Fork(threading.local):
@@ -48,7 +48,7 @@ def _before() -> None:
         return
     _fork.keeps_handler = all(guards.values())
     _fork.was_blocked = signal.SIGTERM in signal.pthread_sigmask(signal.SIG_BLOCK, [])
-    _fork.is_guarded = True  # first, since the next call may raise the exception of a signal handler
+    _fork.is_guarded = True  # Set this first, since the next call may raise the exception of a signal handler.
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 
 

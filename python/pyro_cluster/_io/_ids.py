@@ -14,7 +14,7 @@ _UNKNOWN_SAFETY = uuid.SafeUUID.unknown
 
 
 def as_uuid(data: bytes) -> uuid.UUID:
-    """Avoid UUID's constructor, whose checks of its many forms of arguments would be a tenth of a small call's work."""
+    """Make a UUID without its constructor, whose argument checks would be a tenth of a small call's work."""
     made = object.__new__(uuid.UUID)
     object.__setattr__(made, "int", int.from_bytes(data, "big"))
     object.__setattr__(made, "is_safe", _UNKNOWN_SAFETY)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import contextlib
 import socket
 
-# These are the defaults of Go's package net. Those of the systems send the first probe only after two hours.
+# These are the defaults of Go's package net. By default, systems send the first probe only after two hours.
 _OPTIONS = {
-    "TCP_KEEPIDLE": 15,  # seconds of silence before the first probe
+    "TCP_KEEPIDLE": 15,  # idle seconds before the first probe
     "TCP_KEEPALIVE": 15,  # the same on macOS
     "TCP_KEEPINTVL": 15,  # seconds between probes
     "TCP_KEEPCNT": 9,  # unanswered probes that end the connection

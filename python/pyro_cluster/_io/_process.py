@@ -20,7 +20,7 @@ class _Process:
 
     def __init__(self) -> None:
         self.id = os.getpid()
-        self.attributes = weakref.WeakKeyDictionary[object, set[str]]()  # their names, by owner
+        self.attributes = weakref.WeakKeyDictionary[object, set[str]]()  # the attribute names, by owner
         self.is_being_left = False
         # Each child has a lock of its own, because a shared one could have been held at the fork.
         self.locks_of_children: dict[int, threading.RLock] = {}
@@ -71,13 +71,13 @@ class PerProcess(Generic[T]):
 
 
 def reset_after_fork(holder: _Holder) -> None:
-    """Call ``holder.after_fork()`` in each forked child. This is for what a child must close, and not only forget."""
+    """Call ``holder.after_fork()`` in each forked child. Use it for resources that a child must close."""
     notice_fork()  # the holder is not the parent's, so an earlier fork must not reset it
     _holders.add(holder)
 
 
 def notice_fork() -> None:
-    """Leave the parent's things behind, if this process was forked without Python's hooks and has not done so yet."""
+    """Drop the state inherited from the parent, once, if this process was forked without Python's fork hooks."""
     parent = _current
     if parent.id == os.getpid():
         return

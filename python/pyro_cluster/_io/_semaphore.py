@@ -50,7 +50,7 @@ class Semaphore:
                 if time.monotonic() >= deadline:
                     return False
                 await turn.wait(time_left(deadline))
-                if turn.is_set() and not self.holds(ticket):  # the permits have become fewer
+                if turn.is_set() and not self.holds(ticket):  # The number of permits has shrunk.
                     turn = self._waiting[ticket] = self._runtime.event()
             return True
         finally:

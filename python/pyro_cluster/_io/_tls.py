@@ -30,7 +30,7 @@ class TLSStream:
             except ssl.SSLWantReadError:
                 pass
             finally:
-                if self._outgoing.pending:  # after a failure, the alert
+                if self._outgoing.pending:  # After a failure, this sends the TLS alert.
                     await self._stream.send(self._outgoing.read(), deadline)
             self._incoming.write(await self._stream.receive(deadline))
 

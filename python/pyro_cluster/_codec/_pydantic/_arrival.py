@@ -91,7 +91,7 @@ def changed_paths(shape: Shape, sent: Any, arrived: Any, is_result: bool, must_s
 
 
 def _compared_parts(shape: Shape, sent: Any, arrived: Any) -> list[tuple[Part, Any]] | None:
-    """Return each part of a value with what has arrived for it, or None if they can be compared only as a whole."""
+    """Pair each sent part with the part that has arrived. Return None if only the whole values can be compared."""
     parts = list(shape.parts(sent))
     if isinstance(shape, Union):
         return [(part, arrived) for part in parts] or None
@@ -170,7 +170,10 @@ def _classes_within(value: Any) -> list[type]:
 
 
 def _check_nothing_is_lost(sent: Any, arrived: Any) -> None:
-    """Let a value change its class if it is no record, and is equal or is written the same, as a UUID and its text."""
+    """Raise Mismatch unless the records keep their classes, and the values are equal or have the same wire form.
+
+    So a UUID may arrive as its string.
+    """
     if isinstance(sent, abc.Set) and is_sequence(arrived) and len(sent) == len(arrived) and _are_among(arrived, sent):
         return  # a set has had no order to lose
     if _classes_within(sent) == _classes_within(arrived):

@@ -122,7 +122,10 @@ def _aliases(alias: Any) -> list[str]:
 
 
 def check_aliases(outer: Model) -> None:
-    """pydantic forgets ``by_name`` below an ``__init__``, and before 2.14 below a wrap validator."""
+    """Raise TypeError if pydantic would lose the aliased fields within a model.
+
+    pydantic forgets ``by_name`` below an ``__init__``, and before 2.14 below a wrap validator.
+    """
     decorators = outer.cls.__pydantic_decorators__
     validators = [*decorators.model_validators.values(), *decorators.field_validators.values()]
     wraps = any(each.info.mode == "wrap" for each in validators) and _version(sys.modules["pydantic"]) < (2, 14)

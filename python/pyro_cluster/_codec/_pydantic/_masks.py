@@ -17,7 +17,7 @@ from ._instances import records_within
 
 
 def has_json_serializer(schema: Any) -> bool:
-    """Report whether a core schema has a custom serializer that may treat JSON otherwise."""
+    """Report whether a core schema has a custom serializer that may treat JSON differently."""
     if isinstance(schema, list | tuple):
         return any(map(has_json_serializer, schema))
     if not isinstance(schema, Mapping):  # the schema of a class that is not built yet is no dict
@@ -39,13 +39,14 @@ def has_masking_model(value: object) -> bool:
 
 
 def is_unmasked(usual: object, in_json: object) -> bool:
-    with contextlib.suppress(ValueError):  # bytes that are no text, so the application has written them
+    # Bytes that are not UTF-8 raise ValueError. The application must then have written their JSON form.
+    with contextlib.suppress(ValueError):
         return bool(_jsonable(usual) == in_json)
     return False
 
 
 def overlaid(usual: Any, in_json: Any, stays: Callable[[Any, Any], bool]) -> Any:
-    """Return the dump for JSON, but with each key of the usual dump, and each value of it that ``stays``."""
+    """Return the JSON dump, but with the Python dump's keys, and with its values wherever ``stays`` returns true."""
     if isinstance(usual, dict) and isinstance(in_json, dict):
         keys = {next(iter(_jsonable({key: None}))) if type(key) is not str else key: key for key in usual}
         return {

@@ -37,7 +37,7 @@ class ModelField(Field):
 
     @functools.cached_property
     def may_pass_records_on(self) -> bool:
-        """Whether a custom serializer gets records, of which pydantic then cuts none down."""
+        """Whether a custom serializer gets records, in which case pydantic does not filter out undeclared fields."""
         return self.shape.is_opaque and self.shape.has_records and not self.is_sent_whole
 
     @property
@@ -46,7 +46,7 @@ class ModelField(Field):
 
     @functools.cached_property
     def has_raw_default(self) -> bool:
-        """Whether its default is not yet what pydantic would make of it."""
+        """Whether validation would convert or refuse the default, as for ``discount: Decimal = 0``."""
         return self._stable_default is not MISSING and not self.convert.keeps(self._stable_default)
 
     @functools.cached_property
@@ -132,7 +132,10 @@ class Model(Record):
 
     @functools.cached_property
     def _can_dump_at_once(self) -> bool:
-        """pydantic leaves out the columns that a row has not loaded, and cuts nothing that a serializer returns."""
+        """Whether one call of pydantic's serializer can dump the whole model.
+
+        pydantic omits the columns that a row has not loaded, and does not filter what a custom serializer returns.
+        """
         models = [each for each in self.reachable if isinstance(each, Model)]
         needs_care = (each._config.get("table") or any(f.may_pass_records_on for f in each.fields) for each in models)
         has_foreign_records = any(each.is_unknown_to_pydantic for each in self.reachable if isinstance(each, Record))
@@ -140,7 +143,7 @@ class Model(Record):
 
     @functools.cached_property
     def _serializer(self) -> Any:
-        """The class of a generic dataclass does not know its type arguments, and would take them for Any."""
+        """The serializer for the hint. A generic dataclass's own serializer would treat its type arguments as Any."""
         if self._has_type_arguments:
             with contextlib.suppress(TypeError, RuntimeError):  # pydantic has no schema for an argument
                 return sys.modules["pydantic"].TypeAdapter(self._hint).serializer
@@ -152,7 +155,7 @@ class Model(Record):
         return [field for field in self.fields if not field.is_in_init]
 
     def _needs_conversion(self, value: Any) -> bool:
-        """Report whether only the model's own code can make its fields of a result that has another class.
+        """Report whether a result of another class must be converted to this model before it is dumped.
 
         Otherwise the fields are sent as they are, so that the model's validators run only once, at the receiver.
         """
@@ -165,7 +168,7 @@ class Model(Record):
         )
         reading_fields = [field for field in self.fields if field.reads_input]
         if not reads_whole and not reading_fields:
-            return False  # without reading all fields, since a row that is a dataclass would load its relationships
+            return False  # Return before all fields are read, which would make a dataclass row load its relationships.
         given = fields_as_dict(value)
         if reads_whole:
             return given is None or not given.keys() <= self.by_key.keys()
@@ -203,7 +206,10 @@ class Model(Record):
         return self._dump_attributes(value, writing)
 
     def _warn_of_relationships(self, row: object) -> None:
-        """A table travels as its columns. Related rows lead back to it, and are loaded or not by chance."""
+        """Warn once of each loaded relationship of a row, which is not sent.
+
+        Only columns are sent, since related rows refer back to the row, and may or may not be loaded.
+        """
         for name in getattr(self.cls, "__sqlmodel_relationships__", ()):
             if vars(row).get(name) and self._is_first_warning(name):  # getattr() would load it
                 log.warning(
@@ -224,7 +230,7 @@ class Model(Record):
         return sys.modules["pydantic"].TypeAdapter(list[item]).serializer  # type: ignore[valid-type]
 
     def _dump_at_once(self, serializer: Any, value: object) -> Any:
-        """Return None unless all within the value has its declared class, so that nothing is left to cut."""
+        """Dump a value in one call, or return None if a part of it lacks its declared class and may need filtering."""
         if not self._can_dump_at_once:
             return None
         if self.has_any:
@@ -248,7 +254,7 @@ class Model(Record):
         return result
 
     def _converted(self, value: object) -> tuple[Any, Collection[str]]:
-        """Let pydantic make the hinted model of a result, since only the model knows what it takes from that.
+        """Let pydantic convert a result to the hinted model, since only the model knows which data it reads.
 
         Also return the names of the fields that the result has serialized itself.
         """
@@ -337,8 +343,9 @@ class Model(Record):
         return {"exclude": {*unhinted, *(nested - masked_names(cls))}}
 
     def attribute_names(self, value: object, field: Field) -> tuple[str, ...]:
-        """As in pydantic, an attribute with the name of the field's alias comes first."""
-        is_model = is_model_class(type(value))  # it has its fields by name, which may be the alias of another
+        """Return the attribute names to try for a field. As in pydantic, aliases come first."""
+        # A model stores its fields by name, and one field's name may be another field's alias.
+        is_model = is_model_class(type(value))
         aliases = [alias for alias in field.aliases if not (is_model and alias in self.usual_keys)]
         return (*aliases, field.name)
 

@@ -1,4 +1,4 @@
-"""Finds the fields that a pydantic model would dump otherwise than its attributes have them."""
+"""Finds the fields of a pydantic model whose dump differs from their attribute."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def has_serializer(cls: Any) -> bool:
 
 
 def overrides_dump(cls: Any) -> bool:
-    """Report whether the application has its own model_dump. That of SQLModel only passes the call on."""
+    """Report whether the application has its own model_dump. SQLModel's override only delegates."""
     return is_model_class(cls) and cls.model_dump.__module__ not in (
         "pydantic.main",
         "pydantic.root_model",

@@ -1,7 +1,7 @@
-"""Prepares plain data for pydantic, and gives the models that come of it their unset fields back.
+"""Prepares plain data for pydantic, and restores which fields are unset in the resulting models.
 
 pydantic does not validate a default, and counts every field in its input as set. So an unset field is left out of the
-input where that makes the same value. Where it does not, as for an id from a factory, the field is put right afterwards.
+input where that makes the same value. Where it does not, as for an id from a factory, the field is corrected afterwards.
 A default that lacks its hinted type is converted then too.
 """
 
@@ -40,16 +40,20 @@ class Preparation:
         self._is_in_strict_model = False
         self._is_below_validator = False
         self._must_settle = False
-        self._restored: dict[int, tuple[Model, list[ModelField]]] = {}  # by the identity of a model's data
+        # Maps the id() of a model's data to the model, and to the fields whose values settle() must restore.
+        self._restored: dict[int, tuple[Model, list[ModelField]]] = {}
 
     @property
     def _converts(self) -> bool:
-        """A validator that reads the input must get it unconverted: it may read 150 as cents, but Decimal(150) as euros."""
+        """Whether data is converted to its hinted class before validation.
+
+        A validator that reads the input must get it unconverted: it may read 150 as cents, but Decimal(150) as euros.
+        """
         return self._wants_conversions and not self._is_below_validator
 
     @property
     def _is_read_by_validator(self) -> bool:
-        """Such a validator expects dicts, and not the instances that they stand for."""
+        """Whether a custom validator reads the raw input. It expects dicts, not the instances that they stand for."""
         root_class = getattr(self._root, "cls", None)
         return self._is_below_validator or (self._root.is_model and reads_whole_input(root_class))
 
@@ -69,14 +73,15 @@ class Preparation:
         try:
             return self.prepare(self._root, data)
         except RecursionError:
-            # pydantic goes deeper than Python does. It can do without help, unless it would choose or lose something.
+            # pydantic can recurse deeper than Python. So it gets the unprepared data, unless it might then choose the
+            # wrong alternative of a union, or lose data.
             if self._root.needs_trial_validation or any(map(self._needs_instance, self._root.reachable)):
                 raise
         self._must_settle = self._notes.has_records or any(map(_is_assigned_to, self._root.reachable))
         return data
 
     def prepare(self, shape: Shape, data: Any, union: Union | None = None) -> Any:
-        """``union`` is the one of which the shape is an alternative, if pydantic has a choice there."""
+        """Return pydantic's input for one shape. ``union`` is set if the shape is one of several alternatives."""
         if not (self._converts or shape.needs_preparation):
             return data
         if isinstance(shape, Union):
@@ -107,7 +112,7 @@ class Preparation:
         return self.prepare(shape.inner, data, union)
 
     def _root_of(self, data: Any) -> Any:
-        """A sender without hints writes a RootModel as an instance with one field."""
+        """Unwrap a RootModel that a sender without hints has written as an instance with one field."""
         return data["root"] if self._notes.class_name(data) and data.keys() == {"root"} else data
 
     def _needs_instance(self, shape: Shape) -> bool:
@@ -173,7 +178,7 @@ class Preparation:
 
     def _prepare_model(self, model: Model, data: Any, union: Union | None) -> Any:
         if isinstance(data, bytes) and "encoding" in model.by_key:
-            return serpent_form(data)  # the record looked like that, and was taken for bytes
+            return serpent_form(data)  # The record looked like serpent's form of bytes, and was decoded as bytes.
         if not isinstance(data, dict):
             return data
         if data.keys() != model.usual_keys and not model.has_own_form:
@@ -201,7 +206,7 @@ class Preparation:
             self._wants_conversions, self._is_in_strict_model = before
 
     def _added_fields(self, model: Model, data: dict[str, Any]) -> set[str]:
-        """Return the keys that are fields in the sender's version of a model, and that this one is not to refuse."""
+        """Return the fields that only the sender's version of a model has, and that must not be refused as extra."""
         may_be_wanted = model.has_own_form or (self._is_read_by_validator and not self._is_thorough)
         unknown = set() if may_be_wanted else data.keys() - model.by_key.keys()
         if self._reading.is_result:  # the server has cut it down to its hint, so no key is a mistake
@@ -222,7 +227,7 @@ class Preparation:
             return []
 
         left_out = wanted if union is None else self._keeping_the_choice(wanted, data, union)
-        # The validators of a field may finish its raw default, and no other value of an unset field.
+        # The validators of an unset field may convert its raw default, but must not change any other value.
         checked = [field for field in optional if field.has_validators and field.name in (unset or ())]
         protected = [field for field in checked if not (field.has_raw_default and field.is_default(data[field.key]))]
         differing = [field for field in protected if field not in left_out]
@@ -234,7 +239,10 @@ class Preparation:
         return left_out
 
     def _may_be_left_out(self, field: ModelField, data: dict[str, Any]) -> bool:
-        """A value that pydantic would make anew stays in the input if any code could derive another from it."""
+        """Report whether an unset field can be omitted from pydantic's input.
+
+        A value that pydantic would generate anew stays in the input if any code could derive another value from it.
+        """
         if self._is_thorough:
             return True
         if field.is_default(data[field.key]):
@@ -246,7 +254,7 @@ class Preparation:
         return field.has_validators and not has_other_code
 
     def _keeping_the_choice(self, wanted: list[ModelField], data: dict[str, Any], union: Union) -> list[ModelField]:
-        """Leave in the input what pydantic needs to choose the alternative."""
+        """Return the ``wanted`` fields that pydantic does not need for choosing the union's alternative."""
         fields = [field for field in wanted if not isinstance(unwrapped(field.shape), Choice)]
         keys = {field.key for field in fields}
         rest = {key: item for key, item in data.items() if key not in keys}
@@ -258,7 +266,7 @@ class Preparation:
             stays = shape.cls in SCALARS or (is_leaf_of(shape, bytes, bytearray) and isinstance(data, str))
             return data if stays else self._loaded_if_possible(shape, data)
         if isinstance(shape, Items | Row) and isinstance(data, ARRAYS):
-            with contextlib.suppress(TypeError):  # a set of what is not hashable yet
+            with contextlib.suppress(TypeError):  # The items of a set may not be hashable yet.
                 return shape.make(list(data)) if isinstance(shape, Items) else tuple(data)
         if isinstance(shape, Entries) and isinstance(data, bytes):
             return serpent_form(data)
@@ -340,7 +348,7 @@ def _data_by_step(shape: Shape, value: Any, data: Any) -> dict[Step, Any]:
 def _in_order_of(values: Any, item: Shape, data: Any) -> Any:
     """Return the data of a list of records in the order of their values, which a validator may have sorted or filtered.
 
-    Records are known by the values of their fields. Those that have the same ones are taken to have kept their order.
+    Records are matched by the values of their fields. Equal records are assumed to have kept their order.
     """
     if not isinstance(data, list) or not isinstance(values, abc.Sequence):
         return data

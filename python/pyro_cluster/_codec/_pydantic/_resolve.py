@@ -63,8 +63,8 @@ def shape_of_whole(resolver: Resolver, hint: Any, refusal: TypeError) -> Shape:
         raise TypeError(f"{refusal}. With pydantic more hints work: install pyro-cluster[pydantic]") from None
     _fields.check_version(pydantic)
     try:
-        pydantic.TypeAdapter(hint)  # unlike that of Validated, it takes no arbitrary classes
-    except Exception as error:  # its own errors have changed their base class, and it lets others through
+        pydantic.TypeAdapter(hint)  # Unlike the adapter of Validated, this refuses arbitrary classes.
+    except Exception as error:  # The base class of pydantic's errors varies by version, and other errors escape too.
         raise TypeError(f"{refusal}. pydantic does not take the hint either") from error
     shape = resolver.finished(hint, within_pydantic=True)
     return shape if shape.is_validated else Validated(hint, shape)
@@ -146,13 +146,16 @@ def _checked_if_possible(shape: Shape, marks: list[Any], number_classes: Sequenc
     try:
         return Checked(shape, marks, number_classes)
     except TypeError as error:
-        # Releases have served such hints, so to refuse this one would break programs.
+        # Earlier releases accepted such hints, so refusing them would break programs.
         log.warning("the marks %r of a field are not checked: %s", marks, error)
         return shape
 
 
 def _without_needless_serializers(resolver: Resolver, bare: Any, marks: list[Any]) -> list[Any]:
-    """Release 0.4 sends such a field of a plain record by its type, and stored events have that form too."""
+    """Drop the serializers and early validators of a plain record's field, if its type needs no serializer.
+
+    Release 0.4 sends such a field by its type, and stored events have that form too.
+    """
     has_serializer = any(type(mark).__name__ in _SERIALIZERS for mark in marks)
     if not has_serializer or _needs_serializer(resolver.resolve(bare, within_pydantic=True)):
         return marks

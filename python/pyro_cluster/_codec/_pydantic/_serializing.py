@@ -38,7 +38,7 @@ _OPTIONS: dict[str, Any] = {"by_alias": False, "round_trip": True, "warnings": F
 
 
 def serialized(cls: Any, value: Any, serializer: Any = None, **options: Any) -> Any:
-    """Return the plain data that a class makes of a value. ``serializer`` takes the place of that of the class."""
+    """Return the plain data that a class makes of a value. ``serializer`` overrides the class's serializer."""
     load_expired_rows(value, options.get("include"), options.get("exclude", ()))
     dumps_itself = type(value) is cls and overrides_dump(cls)
     dump = cls.model_dump if dumps_itself else (serializer or cls.__pydantic_serializer__).to_python
@@ -46,7 +46,7 @@ def serialized(cls: Any, value: Any, serializer: Any = None, **options: Any) -> 
 
 
 def serialize(dump: Callable[..., object], value: object, may_mask: bool = False, **options: Any) -> Any:
-    """Run a pydantic serializer. ``may_mask`` says that the hint of the value has one for JSON."""
+    """Run a pydantic serializer. ``may_mask`` says that the value's hint may have a serializer for JSON."""
     try:
         return _plain_dump(dump, value, may_mask, **options)
     except _Unsendable as error:
@@ -130,7 +130,7 @@ def root_of(model: Any, is_read_by_serializer: bool) -> tuple[Any, bool]:
 
 
 def own_dump(model: Any, wanted: Mapping[str, Shape]) -> tuple[dict[str, Any], Collection[str]]:
-    """Let a model dump those of the wanted fields whose attributes would not do for their shapes.
+    """Let a model dump each wanted field that cannot simply be read from its attribute.
 
     Return the data of these fields, and the names of those that the model hides.
     """
@@ -159,7 +159,7 @@ def _needs_own_dump(model: Any, name: str, shape: Shape) -> bool:
     cls: Any = type(model)
     if name in masked_names(cls):
         return True
-    if shape.has_serializers:  # these want the attribute, and may mask it themselves
+    if shape.has_serializers:  # The hint's serializers need the raw attribute, and may mask it themselves.
         return False
     if name in names_with_own_types(cls):
         return True

@@ -21,13 +21,14 @@ from ._models import Model
 _NOTHING: Any = [[], {}]
 
 AS_DEFAULT = "="
-"""Begins the name of a field that is set, but has its default. Earlier releases ignore it as an unknown name."""
+"""The prefix for a field that is set, but has its default. Earlier releases ignore such a name as unknown."""
 
 
 def unset_fields(shape: Shape, value: Any) -> Any:
     """Return the unset fields of the models in a value: ``[names, {step: the same}]``, or None.
 
-    A dict that has any lists all its keys, so that their order tells those that the receiver spells otherwise.
+    A dict that contains unset fields lists all its keys, so that the receiver can match them by position if it spells
+    them differently.
     """
     # A value with parts that meets the hint of a scalar is meant for another parameter, behind a decorator.
     says_nothing = type(shape) is Shape or isinstance(shape, Leaf)
@@ -65,7 +66,7 @@ def _unset_by_shape(shape: Shape, value: Any) -> Any:
 
 
 def _unset_by_class(value: Any) -> Any:
-    """Like unset_fields(), for a value of which the sender's hint says nothing. That of the receiver may."""
+    """Like unset_fields(), where the sender's hint does not describe the value. The receiver's hint may have models."""
     if _has_only_scalars(value):
         return None
     names = _unset_names(value)
@@ -81,7 +82,7 @@ def _unset_by_class(value: Any) -> Any:
 
 
 def _has_only_scalars(value: Any) -> bool:
-    """Report at the speed of C that a plain dict or list has no models."""
+    """Report whether a plain dict or list has only scalars, and so no models. The loop runs in C."""
     if type(value) is dict:
         return SCALARS.issuperset(map(type, value.values()))
     return type(value) is list and SCALARS.issuperset(map(type, value))
@@ -102,7 +103,7 @@ def _holder_or_likeliest(union: Union, value: Any) -> Shape | None:
 
 
 def _have_all_fields_set(shape: Shape, values: Any) -> bool:
-    """Report at the speed of C that a long list has nothing to say."""
+    """Report whether the models in a list are known to have no unset fields. The loops run in C."""
     model = unwrapped(shape)
     if not isinstance(model, Model) or not is_model_class(model.cls) or model.keeps_extra_fields:
         return False
@@ -120,7 +121,7 @@ def _have_all_fields_set(shape: Shape, values: Any) -> bool:
 def note_unset(shape: Shape, data: Any, unset: Any, add: abc.Callable[[object, list[str]], None]) -> Any:
     """Find the dicts that a result of unset_fields() is about, and pass each to ``add`` with its names.
 
-    Return the part of it that has no place in the data, for mark_unset(), or None.
+    Return the entries of ``unset`` that match nothing in the data, for mark_unset(), or None.
     """
     shape = narrowed(shape, _likeliest, data)
     if not shape.has_models:
@@ -144,7 +145,7 @@ def note_unset(shape: Shape, data: Any, unset: Any, add: abc.Callable[[object, l
 
 
 def mark_unset(shape: Shape, value: Any, unset: Any) -> None:
-    """Apply to a loaded value what had no place in its data, as if a serializer has changed the form of that."""
+    """Mark the unset fields that note_unset() could not place, as when a serializer has changed the data's form."""
     shape = narrowed(shape, Union.alternative_of, value)
     if not shape.has_models or value is None:
         return
@@ -168,7 +169,7 @@ def mark_unset(shape: Shape, value: Any, unset: Any) -> None:
 
 
 def _with_root_as_hinted(shape: Shape, unset: Any) -> Any:
-    """The sender may have had a RootModel where the receiver has only its content, or the reverse."""
+    """Add or remove the "root" level of ``unset``, if only one of sender and receiver has a RootModel."""
     _, below = unset
     if shape.is_root:
         return unset if "root" in below else [[], {"root": unset}]

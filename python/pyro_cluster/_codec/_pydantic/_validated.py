@@ -60,7 +60,7 @@ class Validated(Wrapper):
         is_raw = not self.inner.holds(value)
         may_mask = FOR_HTTP.get() and self.masks_for_json
         if is_raw and may_mask and value is not None and not writing.is_serialized:
-            # A text for a SecretStr is masked only as that, and so is a column of a row for any other secret.
+            # Load the raw value first. A str or a row's column is masked only once it has its hinted secret type.
             data = self.inner.dump(value, Writing(DUMPER, cuts=True))
             value = self.load(data, Reading(is_argument=False, is_result=True, coerce=converted))
         elif writing.is_serialized or (is_raw and type(value) in (*SCALARS, dict, list)):
@@ -172,7 +172,8 @@ class Validated(Wrapper):
             kinds = {each["type"] for each in details(error)}
             has_wrong_number = any(isinstance(each["input"], int | float) for each in details(error))
 
-        # Strictness about a class that has no shape, or a validator that wants text, is no fault of the sender's.
+        # Retry without strictness if the sender is not at fault: strict mode may want an instance of a class that has
+        # no shape, or a validator may want text.
         wants_instance = not kinds or any(kind.endswith("_type") or kind == "is_instance_of" for kind in kinds)
         is_senders_fault = bool(kinds & _STRICT_REFUSALS) or (has_wrong_number and not self.has_serializers)
         if wants_instance and not is_senders_fault:
@@ -208,12 +209,12 @@ class Checked(Wrapper):
 
 
 def converted(cls: type, data: object) -> Any:
-    """Return what pydantic makes of data for a class. Raise TypeError without pydantic, and ValueError if it refuses."""
+    """Convert data to a class with pydantic. Raise TypeError without pydantic, and ValueError if it refuses."""
     return _adapter_of_class(cls).validate_python(data)
 
 
 def checked_adapter(hint: Any) -> Any:
-    """Raise TypeError if pydantic is missing, is too old, or cannot validate the hint."""
+    """Return a TypeAdapter. Raise TypeError if pydantic is missing, is too old, or cannot validate the hint."""
     try:
         check_version(importlib.import_module("pydantic"))
         return _adapter(hint)

@@ -1,4 +1,7 @@
-"""Checks that let a long list skip the shapes. Each looks at all values of one place at a time, so its loops run in C."""
+"""Checks that let a long list skip the conversion of each item.
+
+Each check handles a column at a time, such as one field of all records, so that its loops run in C.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +52,7 @@ def exactness_check(shape: Shape, with_leaves: bool) -> Check:
 
 
 def _class_and_parts(shape: Shape) -> tuple[type, list[tuple[Shape, Callable[[Any], Iterable[Any]]]]]:
-    """Each part of the record or container comes with a function that takes it from all values of a column."""
+    """Return the class of a record or container, and its parts, each with a function that extracts its column."""
     flatten = itertools.chain.from_iterable
     if isinstance(shape, Items):
         return list, [(shape.item, flatten)]
@@ -81,7 +84,7 @@ def are_usual(shape: Shape, data: Collection[Any], needs_care: Callable[[Shape],
     """Report whether each record has just the keys that its class writes, and no union has a choice to make."""
 
     def split(shape: Shape, data: Collection[Any]) -> list[Column] | None:
-        """Return the columns below one, or None if that fails the check."""
+        """Return the columns nested in this column, or None if it fails the check."""
         if not shape.needs_preparation:
             return []
         if needs_care(shape):
@@ -132,7 +135,10 @@ def _items(shape: Shape, containers: Collection[Any]) -> list[Column] | None:
 
 
 def _may_stand_for(kind: type, leaf: Shape) -> bool:
-    """msgpack has a type of its own for a datetime, which the receiver would not take for a text."""
+    """Report whether a value of this class can be packed for the leaf without conversion.
+
+    msgpack has a type of its own for a datetime, which the receiver would not accept as a string.
+    """
     if kind is decimal.Decimal and is_leaf_of(leaf, int, float):  # the leaf converts it
         return False
     return is_leaf_of(leaf, datetime.datetime) if issubclass(kind, datetime.datetime) else issubclass(kind, FLAT)

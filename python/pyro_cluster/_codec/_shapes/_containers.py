@@ -38,20 +38,20 @@ def like(value: object, items: list[Any]) -> Sequence[Any]:
 
 
 def changed_items(data: Any, items: list[Any]) -> Any:
-    """Return converted items in place of an array, or the array itself if they are all the same."""
+    """Return converted items in place of an array, or the array itself if no item has changed."""
     return data if all(map(operator.is_, data, items)) else like(data, items)
 
 
 def as_dict(data: object) -> dict[Any, Any]:
     if isinstance(data, bytes):
-        return serpent_form(data)  # the sender's dict looked like that, and was taken for bytes
+        return serpent_form(data)  # The sender's dict looked like serpent's form of bytes, and was decoded as bytes.
     if not isinstance(data, dict):
         raise unexpected("object", data)
     return data
 
 
 class Items(Shape):
-    """Any number of items of one shape. ``cls`` is the hinted class, and ``make`` makes the value of a list."""
+    """Any number of items of one shape. ``cls`` is the hinted class, and ``make`` builds the value from a list."""
 
     wire = (list,)
 
@@ -74,7 +74,7 @@ class Items(Shape):
         items = self.item.load_all(data, reading)
         try:
             return items if self.make is list else self.make(items)
-        except TypeError as error:  # a set of what cannot be hashed
+        except TypeError as error:  # An item of a set is unhashable.
             raise Mismatch(str(error)) from None
 
     def holds(self, value: Any) -> bool:
@@ -82,7 +82,7 @@ class Items(Shape):
 
     def fit(self, data: Any, known: Fits | None = None) -> int | None:
         fit = self._fit_of_parts(data, known) if isinstance(data, ARRAYS) else None
-        stays_a_list = self.make is list and type(data) is list  # that is better than to become a tuple or a set
+        stays_a_list = self.make is list and type(data) is list  # A list fits a list better than a tuple or a set.
         return None if fit is None else fit + stays_a_list
 
     def parts(self, value: Any) -> Iterator[Part]:
@@ -152,7 +152,7 @@ class Row(Shape):
 
 
 class Entries(Shape):
-    """A dict. ``cls`` is the hinted class, and ``make`` makes the value of a dict."""
+    """A dict. ``cls`` is the hinted class, and ``make`` builds the value from a dict."""
 
     wire = (dict,)
 
@@ -165,8 +165,9 @@ class Entries(Shape):
 
     def dump(self, value: Any, writing: Writing) -> Any:
         if is_record_class(type(value)) and not writing.models.is_root_model(type(value)):
-            # A dict has no fields to cut the record down to, but its items may have.
-            value, writing = Shape.dump(self, value, writing), dataclasses.replace(writing, is_serialized=True)
+            # A dict hint keeps all fields of the record, but the hint of its items may filter nested records.
+            value = Shape.dump(self, value, writing)
+            writing = dataclasses.replace(writing, is_serialized=True)
         if not isinstance(value, abc.Mapping):
             return self._dump_misfit(value, writing)
         return self._convert(value, self.key.dump, self.item.dump, writing)
@@ -222,7 +223,7 @@ class Entries(Shape):
         return f"[{step!r:.80}]"
 
     def name_of(self, key: Step) -> str:
-        """Return the text of the key that a key of the plain data becomes."""
+        """Load a key of the plain data, and return the result as a string."""
         with contextlib.suppress(Mismatch):
             return str(self.load_key(key, Reading()))
         return str(key)

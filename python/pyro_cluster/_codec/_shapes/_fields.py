@@ -54,7 +54,7 @@ def _declared_fields(hint: Any, record: Record, resolve: Resolve) -> list[Field]
         return [_struct_field(each, shape(each.name)) for each in msgspec.structs.fields(cls)]
     if isinstance(record, AttrsClass):
         fields = [_attrs_field(each, shape(each.name)) for each in cls.__attrs_attrs__]
-        # Callers without hints have always got those of a class with slots in the order of their names.
+        # Callers without hints have always received the fields of a class with slots sorted by name.
         return sorted(fields, key=lambda field: field.name) if "__slots__" in vars(cls) else fields
     if isinstance(record, Dataclass):
         if any(isinstance(each, dataclasses.InitVar) or each is dataclasses.InitVar for each in hints.values()):
@@ -67,7 +67,7 @@ def _declared_fields(hint: Any, record: Record, resolve: Resolve) -> list[Field]
 
 
 def _hints_of_fields(hint: Any) -> dict[str, Any]:
-    """Return the hints with the type arguments of the class that has declared each."""
+    """Return the hint of each field, with the type arguments of its declaring class filled in."""
     cls, bindings = get_origin(hint) or hint, bindings_by_base(hint)
     # A TypedDict copies the annotations of its bases, so there the last class that has a name has declared it.
     bases = list(bindings)[::-1] if issubclass(cls, dict) else cls.__mro__
@@ -114,7 +114,10 @@ def _attrs_field(field: Any, shape: Shape) -> Field:
 
 
 def _is_required_key(cls: Any, name: str, hint: Any) -> bool:
-    """With postponed annotations, the class itself does not know of ``Required`` and ``NotRequired``."""
+    """Report whether a key of a TypedDict is required.
+
+    With postponed annotations, the class itself does not know of ``Required`` and ``NotRequired``.
+    """
     qualifiers = set()
     while get_origin(hint) is Annotated or qualifier_of(hint):
         qualifiers.add(qualifier_of(hint))

@@ -31,9 +31,9 @@ def with_digits(shape: Shape, data: Any, notes: Notes) -> Any:
 
 
 def from_parameter(shape: Shape, given: Any, notes: Notes) -> Any:
-    """Return the plain data that a text stands for, or a list of the texts of a repeated parameter.
+    """Convert an HTTP parameter to plain data. It is a string, or a list of strings if it was repeated.
 
-    What fits the hint as it is stays so, and so does what fits in no way, for loading to say what is wrong.
+    A value that already fits the hint is unchanged. If no conversion fits, loading reports the error later.
     """
     if shape.fit(given) is not None:
         return given

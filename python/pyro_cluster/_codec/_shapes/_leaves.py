@@ -44,7 +44,7 @@ class Leaf(Shape):
             refusal = Mismatch(message if has_no_value else f"Invalid {self.cls.__name__}", message=message)
         if reading.is_result and reading.coerce and type(self) is Leaf:
             with contextlib.suppress(*_REFUSALS):
-                is_bit = self.cls is bool and data in (0, 1)  # as databases have it
+                is_bit = self.cls is bool and data in (0, 1)  # Databases store booleans as 0 and 1.
                 return self._convert(bool(data) if is_bit else reading.coerce(self.cls, data))
         raise refusal
 
@@ -62,7 +62,7 @@ class Leaf(Shape):
             if self.cls is int and not (value.is_finite() and value == value.to_integral_value()):
                 raise unexpected("int", value)
             return self.cls(value)
-        if writing.is_serialized and isinstance(value, dict) and dict not in self.wire:  # it has been a record
+        if writing.is_serialized and isinstance(value, dict) and dict not in self.wire:  # The dict was a record.
             raise unexpected(self.cls.__name__, value)
         return self._dump_misfit(value, writing)
 
@@ -116,7 +116,7 @@ class Text(Leaf):
 
 
 class Choice(Leaf):
-    """A ``Literal``. msgspec takes no members of enums in one, and its older versions neither mixed types."""
+    """A ``Literal``. msgspec does not support enum members in a Literal, nor mixed types in its older versions."""
 
     def __init__(self, values: Iterable[Any]) -> None:
         self.values = list(values)
@@ -139,7 +139,7 @@ def tag_of(value: object) -> tuple[type, object]:
 
 
 def _typed(data: object) -> tuple[type, object]:
-    return type(data), data  # True and 1 are equal, but two literals
+    return type(data), data  # True and 1 are equal, but are different literals.
 
 
 class _RawArray(msgspec.Struct):
@@ -158,7 +158,7 @@ class Array(Leaf):
 
     def _convert(self, data: Any) -> Any:
         numpy, wanted = sys.modules["numpy"], self._item_type
-        is_listed = isinstance(data, list | tuple)  # by a caller without numpy
+        is_listed = isinstance(data, list | tuple)  # A caller without numpy sends a list.
         if is_listed:
             array = numpy.array(data)
         else:

@@ -1,4 +1,4 @@
-"""Defaults that are no values, but describe a parameter or a field, as in ``amount: int = Field(gt=0)``."""
+"""Markers: defaults that describe a parameter or a field, as in ``amount: int = Field(gt=0)``."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from ._shape import Mismatch, Shape, Wrapper, Writing
 Constrain = Callable[[Shape, Any], Shape]
 """Adds the constraints of a ``Field`` to a shape."""
 
-# Only their own libraries can apply these, so the value is required. They are known by their package and their class.
+# Markers of other libraries, by package and class. Only those libraries can apply them, so a value is required.
 _FOREIGN = frozenset(
     {
         ("attr", "_CountingAttr"),
@@ -26,7 +26,7 @@ _FOREIGN = frozenset(
 
 
 def is_field(default: object) -> bool:
-    """Report whether something is a ``Field``, or of a subclass, as FastAPI's ``Query`` is."""
+    """Report whether a default is a pydantic ``Field``, or an instance of a subclass such as FastAPI's ``Query``."""
     return is_subclass(type(default), "pydantic.fields", "FieldInfo")
 
 
@@ -52,5 +52,5 @@ class Marked(Wrapper):
         return self._marker.get_default(call_default_factory=True)
 
     def dump(self, value: Any, writing: Writing) -> Any:
-        """A record that was made without the field has the marker in its place."""
+        """Dump the value. A record that was made without this field holds the marker, which stands for the default."""
         return self.inner.dump(self.default() if value is self._marker else value, writing)

@@ -1,4 +1,4 @@
-"""Lets msgspec go straight between records and bytes, for the hints where that gives what the shapes would.
+"""Lets msgspec convert directly between records and bytes, for hints where the shapes would give the same result.
 
 The sender does so if every record has exactly its hinted class, so that nothing is to be cut. It adds a fingerprint of
 the fields. A receiver with the same fingerprint knows that no field is missing or unknown, and need not look for one.
@@ -48,7 +48,8 @@ class OnePass:
         self._fingerprint = (zlib.crc32(_fields_text(shape, above=()).encode()) | 1).to_bytes(4, "big")
         self._decode = msgspec.msgpack.Decoder(hint).decode
         self._has_datetimes = any(is_leaf_of(each, datetime.datetime) for each in shape.reachable)
-        # The server refuses an argument with a record in the place of a text, but such a result must not even leave it.
+        # Only results need their leaves checked. The server refuses an argument that has a record in place of a string,
+        # but such a result must never leave the server.
         self._are_exact_arguments = exactness_check(shape, with_leaves=False)
         self._are_exact_results = exactness_check(shape, with_leaves=True)
 
@@ -60,7 +61,7 @@ class OnePass:
             return None
 
     def pack(self, value: object, is_result: bool) -> Packed | None:
-        """Return None for a value that needs the shapes. They then dump it, or name its fault."""
+        """Pack a value, or return None if the shapes have to dump it or report its error."""
         try:
             if not self._is_exact(value, is_result):
                 return None
@@ -71,7 +72,7 @@ class OnePass:
             return None
 
     def unpack(self, packed: Packed) -> Any:
-        """Return NODEFAULT for a value that needs the shapes. They then load it, or name its fault."""
+        """Unpack a value, or return NODEFAULT if the shapes have to load it or report its error."""
         if packed.fingerprint != self._fingerprint:
             return msgspec.NODEFAULT
         try:
@@ -99,7 +100,7 @@ class OnePass:
 
 
 def _fields_text(shape: Shape, above: tuple[Shape, ...]) -> str:
-    """Return the names of all fields below a shape, and raise _Unsuitable if msgspec would treat it otherwise."""
+    """Return the names of all fields below a shape, and raise _Unsuitable if msgspec would treat it differently."""
     if shape in above or not _is_suitable(shape):  # a recursive hint may have a value with a cycle
         raise _Unsuitable
     keys = [field.key for field in getattr(shape, "fields", ())]

@@ -47,7 +47,7 @@ class WindowsPaths:
 
 
 def dump_with_slashes(shape: Shape, value: object, writing: Writing) -> Any:
-    """Do both steps at once."""
+    """Dump a value, and write its relative Windows paths with slashes."""
     paths = WindowsPaths()
     return paths.with_slashes(shape, paths.dump(shape, value, writing))
 

@@ -1,4 +1,4 @@
-"""Values as plain data, by their own classes. Only the application imports pydantic and numpy."""
+"""Converts values to plain data by their classes, without hints. Only the application imports pydantic and numpy."""
 
 from __future__ import annotations
 
@@ -37,16 +37,16 @@ FLAT = (*SCALARS, *BYTES, *TEXTS, datetime.date, datetime.time, datetime.timedel
 """The classes whose values have no parts."""
 
 ARRAY_KINDS = "biufcmMSU"
-"""Those of numpy's dtypes that can travel: not objects, whose buffer has pointers, and not records."""
+"""The kinds of numpy dtypes that can be sent. This excludes records, and objects, whose buffer has pointers."""
 
 WINDOWS_PATHS: ContextVar[dict[int, str] | None] = ContextVar("windows_paths", default=None)
 """Collects the texts that a dump makes of relative Windows paths, by their identities. See _paths.py."""
 
 FOR_HTTP = ContextVar("pyro_cluster.for_http", default=False)
-"""Whether a result for the gateway is being written. No argument could say so to the hooks of msgspec."""
+"""Whether a result for the gateway is being written. msgspec's hooks cannot take this as an argument."""
 
 _EXACT_SECONDS = 2**33  # 272 years, below which a float tells microseconds apart
-KEPT = (*BYTES, datetime.timedelta)  # their forms depend on the serializer
+KEPT = (*BYTES, datetime.timedelta)  # These stay unconverted, since their wire forms depend on the serializer.
 
 
 def is_subclass(cls: Any, module: str, name: str) -> bool:
@@ -74,7 +74,7 @@ def record_classes(value: Any) -> list[type]:
 
 
 def plain(value: object, convert: Callable[[Any], Any]) -> Any:
-    """Raise TypeError for what cannot be sent. ``convert`` gets the parts that msgspec does not know."""
+    """Return a value as plain data, or raise TypeError. ``convert`` gets the parts that msgspec does not know."""
     if isinstance(value, collections.OrderedDict):
         value = dict(value.items())  # msgspec would read it in the order of insertion
     return msgspec.to_builtins(value, builtin_types=KEPT, enc_hook=convert)
@@ -119,7 +119,8 @@ def _windows_path_text(path: pathlib.PureWindowsPath) -> str:
     texts = WINDOWS_PATHS.get()
     if texts is None or path.drive:
         return str(path)
-    text = "".join(str(path))  # This copies, because a path caches its text, and the value may have that text too.
+    # Copy the string to give it a unique id(). A path caches its string, which may also occur elsewhere in the value.
+    text = "".join(str(path))
     texts[id(text)] = text
     return text
 

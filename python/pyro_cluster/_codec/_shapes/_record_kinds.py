@@ -28,7 +28,7 @@ class Dataclass(Record):
                 object.__setattr__(record, field.name, value)
         self._finish(record)
 
-        # __post_init__ has assigned these again, perhaps another id or time than the sender's.
+        # Restore the sender's values of the init=False fields. __post_init__ may have assigned a new id or time.
         for name in self.assigned_names & values.keys() if self.assigned_names else ():
             object.__setattr__(record, name, values[name])
         return record
@@ -142,7 +142,7 @@ class Positional(Record):
         return ordered | {field.key: data[field.key] for field in self.fields if field.key in data}
 
     def _in_order(self, data: dict[str, Any]) -> list[Any]:
-        """Only fields at the end can be left out."""
+        """Return the values as a list. Raise Mismatch if a field is missing anywhere but at the end."""
         for field in self.fields[: len(data) - self._start]:
             if field.key not in data:
                 raise Mismatch(f"the field `{field.name}` is missing, and later ones would take its place")

@@ -30,7 +30,7 @@ class Field:
     shape: Shape
     is_required: bool
     key: str = ""
-    """Its name on the wire, by default the same."""
+    """The field's name on the wire. The default is ``name``."""
     aliases: Sequence[str] = ()
     """Further names that a receiver takes."""
     default: Any = MISSING
@@ -106,7 +106,7 @@ class Record(Shape):
 
     @functools.cached_property
     def tags(self) -> dict[str, frozenset[object]]:
-        """The keys at which only some literals can stand, with the tag_of() of each."""
+        """Maps each key that allows only certain literals to the tag_of() of those literals."""
         found = {self.tag[0]: frozenset[object]([tag_of(self.tag[1])])} if self.tag else {}
         for key, field in self.by_key.items():
             if isinstance(field.shape, Choice) and field.travels and not field.reads_input:
@@ -155,7 +155,7 @@ class Record(Shape):
             if type(item) is field.scalar:
                 data[field.key] = item
             elif item is not MISSING:
-                try:  # without _dump_field(), since each frame less lets a tree be deeper
+                try:  # _dump_field() is inlined, since fewer stack frames allow deeper trees.
                     data[field.key] = field.shape.dump(item, how)
                 except Mismatch as error:
                     raise error.below(f".{field.name}") from None
@@ -164,7 +164,7 @@ class Record(Shape):
         return data
 
     def _own_dump(self, value: object, models: ModelDumper) -> tuple[dict[str, Any], Collection[str]]:
-        """A model of another class may mask or hide a field. Return what it dumps itself, and the names that it hides."""
+        """Return the fields that a model of another class dumps itself, perhaps masked, and the names that it hides."""
         if not models.has_serializer(type(value)):
             return {}, ()
         fields = [field for field in self.fields if field.travels]
@@ -251,7 +251,7 @@ class Record(Shape):
     def _make_or_explain(self, values: dict[str, Any]) -> Any:
         try:
             return self.make(values)
-        except (TypeError, ValueError) as error:  # as with msgspec, that is how __post_init__ refuses a value
+        except (TypeError, ValueError) as error:  # As in msgspec, __post_init__ refuses a value with these errors.
             raise Mismatch(str(error)) from error
 
     def make(self, values: dict[str, Any]) -> Any:
@@ -288,7 +288,7 @@ class Record(Shape):
         has_other_tag = self.tag is not None and data.get(self.tag[0]) != self.tag[1]
         if has_other_tag or any(field.is_required for field in self.absent_fields(data)):
             return None
-        # Of two classes that fit, the one that knows more of the keys wins, and then the one with fewer left over.
+        # Of two classes that fit, the one that knows more of the keys wins, and then the one with fewer absent fields.
         total = 1000 * len(data.keys() & self.by_key.keys()) - len(self.absent_fields(data))
         for _, shape, item in self.data_parts(data):
             fit = shape.fit(item, known)
@@ -326,7 +326,7 @@ def is_dict(value: object) -> bool:
 
 
 def row_as_dict(value: Any) -> Any:
-    """A row of sqlite3 is a sequence, and has its columns by key and not as attributes."""
+    """Convert a sqlite3.Row to a dict, since its columns are not attributes. Return any other value as it is."""
     return dict(value) if is_subclass(type(value), "sqlite3", "Row") else value
 
 

@@ -75,7 +75,7 @@ def shape_of(hint: Any, models: ModelResolver, for_http: bool = False) -> tuple[
 
 
 def _cannot_travel(shape: Shape) -> bool:
-    """Report whether a part has no form in a message, or would not be cut down to its hint, although pydantic takes it."""
+    """Report whether a shape that pydantic accepts has no wire form, or would not be cut down to its hint."""
     if isinstance(shape, Entries):
         return shape.key.has_records
     if not isinstance(shape, Instance):
@@ -102,7 +102,7 @@ class Resolver:
         return shape
 
     def resolve(self, hint: Any, within_pydantic: bool) -> Shape:
-        """Within what pydantic validates, it decides which hints are supported."""
+        """Return the shape of a hint. Inside a hint that pydantic validates, pydantic decides what is supported."""
         try:
             return self._resolve(hint, within_pydantic)
         except (TypeError, NameError):  # pydantic also finds the names of the function that defines a class
@@ -223,7 +223,7 @@ class Resolver:
 
         if not within_pydantic:
             if any(type(each) is Shape for each in alternatives):
-                return Shape()  # Any takes in the others
+                return Shape()  # A union with Any is Any.
             self.checks.append(lambda: check_alternatives([each for each in alternatives if not each.has_validated]))
         return Union(
             alternatives, is_optional, is_lax=within_pydantic or any(each.is_validated for each in alternatives)

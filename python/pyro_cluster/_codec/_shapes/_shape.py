@@ -31,7 +31,7 @@ MAX_FAULTS = 1000
 class Mismatch(Exception):
     """A value does not fit its shape. Each shape above the place prepends its step to the path.
 
-    ``reason`` has no part of the value. ``message`` may say the same with it.
+    ``reason`` never quotes the value. ``message`` says the same, and may quote it.
     """
 
     def __init__(self, reason: str, path: str = "", message: str = "") -> None:
@@ -104,13 +104,13 @@ class Reading:
 
     notes: Notes = field(default_factory=Notes)
     is_argument: bool = True
-    """Only an argument says which fields are unset."""
+    """Whether the data is an argument. Only arguments say which fields are unset."""
     is_result: bool = False
-    """A result is converted as laxly as FastAPI would, and may have the fields of a newer version."""
+    """Whether the data is a result, which is coerced as laxly as in FastAPI, and may have a newer version's fields."""
     coerce: Callable[[type, object], Any] | None = None
     """Converts a leaf of a result that msgspec has refused to the given class. It raises TypeError or ValueError."""
     is_trial: bool = False
-    """Whether the sender is only trying how its value would arrive."""
+    """Whether this is a trial load, by which the sender checks how its value would arrive."""
 
 
 class Shape:
@@ -187,19 +187,19 @@ class Shape:
         return 0
 
     def parts(self, value: Any) -> Iterator[Part]:
-        """Yield what is directly within a value, or nothing if the value has another form."""
+        """Yield the direct children of a value, or nothing if the value does not have this shape's form."""
         return iter(())
 
     def map(self, data: Any, convert: Convert) -> Any:
-        """Convert what is directly within plain data. If nothing changes, the result is the same object."""
+        """Convert the direct children of plain data. If nothing changes, the result is the same object."""
         return data
 
     def spell(self, step: Step) -> str:
-        """Return a step as the path of an error has it."""
+        """Format a step for the path in an error message."""
         return "" if step is None else f"[{step!r}]"
 
     def key_of(self, step: Step) -> Step:
-        """Return what stands for a step in the annotation of unset fields."""
+        """Return the key of a step in the annotation of unset fields."""
         return step
 
     def data_parts(self, data: Any) -> list[Part]:
@@ -222,7 +222,10 @@ class Shape:
         return total
 
     def _dump_misfit(self, value: object, writing: Writing) -> Any:
-        """Dump a value of another form than the hinted one. It cannot be cut down, so a result must not have it."""
+        """Dump a value that does not match its hint.
+
+        Raise Mismatch if it is a result whose undeclared fields cannot be filtered out.
+        """
         if writing.models.is_root_model(type(value)):
             root, is_dumped = writing.models.root_of(value, self.has_serializers)
             return self.dump(root, replace(writing, is_serialized=True) if is_dumped else writing)
@@ -252,7 +255,7 @@ class Shape:
 
     @functools.cached_property
     def has_any(self) -> bool:
-        """Whether there is a place for values of which the hint says nothing."""
+        """Whether this shape or a nested shape accepts values of any type."""
         return any(shape.takes_any for shape in self.reachable)
 
     @property
@@ -286,12 +289,12 @@ class Shape:
 
     @functools.cached_property
     def needs_preparation(self) -> bool:
-        """Whether pydantic may have to get other data than has come."""
+        """Whether the received data may need changes before pydantic validates it."""
         return any(shape.is_record or shape.is_root or shape.has_lookalikes for shape in self.reachable)
 
 
 class Wrapper(Shape):
-    """Stands for another shape. By itself it serves a recursive alias, whose shape does not exist yet."""
+    """Delegates to another shape. A bare Wrapper is the placeholder for a recursive alias that is being resolved."""
 
     inner: Shape = Shape()
 
@@ -323,7 +326,7 @@ class Wrapper(Shape):
 
 
 class Instance(Shape):
-    """A class of which only pydantic knows more."""
+    """A class whose structure only pydantic knows."""
 
     def __init__(self, cls: Any) -> None:
         self.cls = cls
@@ -331,7 +334,7 @@ class Instance(Shape):
     def holds(self, value: object) -> bool:
         try:
             return isinstance(value, self.cls)
-        except TypeError:  # it is no class, or a Protocol
+        except TypeError:  # cls is a Protocol, or is not a class.
             return False
 
 

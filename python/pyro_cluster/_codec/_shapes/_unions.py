@@ -23,11 +23,11 @@ from ._shape import Convert, Fits, Mismatch, Part, Reading, Shape, Wrapper, Writ
 
 
 class Union(Shape):
-    """``is_lax`` says that pydantic chooses the alternative, which may then convert what it does not match."""
+    """A union. ``is_lax`` means that pydantic chooses the alternative, and may coerce data that does not match it."""
 
     def __init__(self, alternatives: Sequence[Shape], is_optional: bool, is_lax: bool) -> None:
         self.alternatives = alternatives
-        """Those other than None."""
+        """The alternatives other than None."""
         self.is_optional = is_optional
         self.is_lax = is_lax
         self.is_discriminated = False
@@ -55,7 +55,7 @@ class Union(Shape):
         return self.is_lax or look_alike(first, second)
 
     def alternative_of(self, value: object) -> Shape | None:
-        """Return the alternative that holds a value. Of a class and its base, that is the class."""
+        """Return the alternative that holds a value. A subclass wins over its base."""
         if len(self.alternatives) == 1:
             return self.alternatives[0]
         if only := self.by_class.get(type(value)):
@@ -74,7 +74,7 @@ class Union(Shape):
 
     @functools.cached_property
     def by_class(self) -> dict[type, Shape]:
-        """The alternatives that are the only ones with their class of records."""
+        """Maps a record class to its alternative, if exactly one alternative has that class."""
         records = [(each, unwrapped(each)) for each in self.alternatives]
         classes = {each: record.cls for each, record in records if isinstance(record, Record)}
         counts = collections.Counter(classes.values())
@@ -92,7 +92,7 @@ class Union(Shape):
         return tables
 
     def with_tags_of(self, value: Any) -> Sequence[Shape]:
-        """Return the alternatives that the tags of a dict or an object leave. This looks at nothing below them."""
+        """Return the alternatives that the tags of a dict or an object do not rule out. Nested values are ignored."""
         found = self.alternatives
         has_keys = type(value) is dict or is_dict(value)
         for key, table in self._by_tag.items():
@@ -112,13 +112,12 @@ class Union(Shape):
 
     @functools.cached_property
     def scalars(self) -> frozenset[type]:
-        """The types of the data that is the value of an alternative already, and so needs no choice."""
+        """The scalar types that load as they are, without choosing an alternative."""
         if self.has_lookalikes and not self._are_as_declared:
             return frozenset()
         found = {each.scalar for each in self.alternatives if isinstance(each, Leaf) and each.scalar}
-        found -= {
-            kind for each in self.alternatives if isinstance(each, Wrapper) for kind in each.wire
-        }  # it may validate
+        # A wrapper may validate its data, so its types cannot be loaded as they are.
+        found -= {kind for each in self.alternatives if isinstance(each, Wrapper) for kind in each.wire}
         return frozenset(found | {type(None)} if self.is_optional else found)
 
     @functools.cached_property
@@ -126,7 +125,7 @@ class Union(Shape):
         """For lists, dicts and texts, the alternatives that may take them, each with the keys that it needs."""
         if not self._are_as_declared:
             return {}
-        # pydantic would make a number of the text of a Decimal, but it makes nothing else of that of a time.
+        # pydantic could coerce a Decimal's string to a number, but not the string of a date, a time or a UUID.
         others = [
             each for each in self.alternatives if isinstance(unwrapped(each), Leaf) and not is_leaf_of(each, *SCALARS)
         ]
@@ -137,7 +136,7 @@ class Union(Shape):
         return {kind: [(each, _needed_keys(each)) for each in self.alternatives if kind in each.wire] for kind in kinds}
 
     def only_taker(self, data: Any) -> Shape | None:
-        """Return the alternative for plain data, if its type, tags and keys leave only one. This looks at no depth."""
+        """Return the alternative for plain data, if its type, tags and keys leave only one. It does not recurse."""
         takers = self._takers.get(type(data), ())
         if type(data) is not dict:
             return takers[0][0] if len(takers) == 1 else None
@@ -153,7 +152,7 @@ class Union(Shape):
         return [each for each, fit in ranked if fit is not None]
 
     def candidates(self, data: Any) -> Sequence[Shape]:
-        """Return the alternatives to try. If none fits, one of the right kind can say best what is wrong."""
+        """Return the alternatives to try. If none fits, those of the data's type give the best error message."""
         if len(self.alternatives) == 1:
             return self.alternatives
         if taker := self.only_taker(data):
@@ -185,7 +184,7 @@ class Union(Shape):
         else:
             return None
 
-        # The data fits several equally well, as that of list[Credit] and list[Debit], so the names within it decide.
+        # Several alternatives fit equally well, such as list[Credit] and list[Debit], so nested class names decide.
         within = {each: _records_in(each, data, notes) for each in rivals}
         first_two = zip(*list(within.values())[:2], strict=False)
         if any(name == NAMELESS and first.cls is not second.cls for (name, first), (_, second) in first_two):
@@ -201,14 +200,14 @@ class Union(Shape):
             data = alternative.dump(value, writing)
             self._check_tag(alternative, value, data)
             return data
-        may_be_a_bare_secret = FOR_HTTP.get() and isinstance(value, FLAT)  # as a text for `SecretStr | int`
+        may_be_a_bare_secret = FOR_HTTP.get() and isinstance(value, FLAT)  # such as a str for `SecretStr | int`
         if may_be_a_bare_secret:
             masking = [each for each in self.alternatives if each.is_opaque and each.masks_for_json]
             for each in masking:
                 with contextlib.suppress(Mismatch):
                     return each.dump(value, writing)
         items = collected(value, writing) if list in self.wire else value
-        if items is not value:  # otherwise one alternative would use it up for the next
+        if items is not value:  # Dump the collected list, or the first alternative would exhaust the iterator.
             return self.dump(items, writing)
         if writing.cuts and (self.has_records or record_classes(value)):
             return self._dump_as_nearest(value, writing)
@@ -217,7 +216,10 @@ class Union(Shape):
         return self._dump_misfit(value, writing)
 
     def _check_tag(self, alternative: Shape, value: object, data: object) -> None:
-        """Models that their tags tell apart get no trial validation. But a subclass may omit or change the tag."""
+        """Raise Mismatch if a subclass omits or changes the tag of its hinted class.
+
+        Nothing else would notice, because models with distinct tags skip the trial validation.
+        """
         relies_on_tags = self.is_lax and bool(self._by_tag)
         is_subclass = is_record_class(type(value)) and type(value) not in self.by_class
         if not (relies_on_tags and is_subclass and isinstance(data, dict)):
@@ -234,12 +236,12 @@ class Union(Shape):
             )
 
     def _lacks_a_tag(self, value: object) -> bool:
-        """Report whether pydantic would fill in the tag of just any alternative."""
+        """Report whether a value lacks a tag, so that pydantic would choose an arbitrary alternative."""
         has_choice = self.is_lax and not self.is_discriminated and bool(self._by_tag)
         return has_choice and len(self.with_tags_of(value)) > 1
 
     def _dump_as_nearest(self, value: object, writing: Writing) -> Any:
-        """Cut a value that no alternative holds down to the one that keeps the most of it."""
+        """Dump a value that matches no alternative as the alternative that keeps most of its fields."""
         possible = self.with_tags_of(value)
         if len(possible) == 1:
             return possible[0].dump(value, writing)
@@ -265,7 +267,8 @@ class Union(Shape):
             return named.load(data, reading)
         candidates = self.candidates(data)
         tags = [tag for each in candidates if isinstance(each, Record) and (tag := each.tag)]
-        if len(tags) > 1 and isinstance(data, dict) and tags[0][0] not in data:  # each would fill in its own
+        if len(tags) > 1 and isinstance(data, dict) and tags[0][0] not in data:
+            # Without a tag in the data, every alternative would assume its own tag.
             raise Mismatch(f"Object missing required field `{tags[0][0]}`")
         errors = []
         for each in candidates or (self.alternatives if reading.is_result else ()):
@@ -299,7 +302,7 @@ class Union(Shape):
 
 
 def narrowed(shape: Shape, choose: Callable[[Union, Any], Shape | None], value: Any) -> Shape:
-    """Pass the shapes that only hand their value on. ``choose`` returns the alternative of a union, if it has one."""
+    """Descend through wrappers and unions to a value's shape. ``choose`` returns a union's alternative, or None."""
     while True:
         if isinstance(shape, Wrapper) and not shape.is_root:
             shape = shape.inner
@@ -314,7 +317,7 @@ def _no_choice(union: Union, value: object) -> None:
 
 
 def _distance(shape: Shape, value: object) -> int:
-    """Return how many classes lie between that of a value and that of a shape which holds it."""
+    """Return the number of steps in the MRO from a value's class to the class of a shape that holds the value."""
     classes = type(value).__mro__
     cls = getattr(unwrapped(shape), "cls", None)
     return classes.index(cls) if cls in classes else len(classes)
@@ -339,7 +342,7 @@ def _is_generic(cls: type) -> bool:
 
 def _records_in(shape: Shape, data: Any, notes: Notes) -> list[tuple[str, Record]]:
     """Return the names of the classes within data, each with the record that a shape has in that place."""
-    if isinstance(shape, Union):  # it chooses for itself
+    if isinstance(shape, Union):  # A nested union makes its own choice.
         is_choice = len(shape.alternatives) > 1
         return [] if is_choice else _records_in(shape.alternatives[0], data, notes)
     name = notes.class_name(data)
@@ -350,7 +353,7 @@ def _records_in(shape: Shape, data: Any, notes: Notes) -> list[tuple[str, Record
 
 
 def _agreement(name: str, record: Record) -> int:
-    """A class agrees with its own name best, and then with that of a subclass."""
+    """Score a class name: 2 if it names the record's class, 1 if it names a subclass, and otherwise 0."""
     return bool(record.cls.__name__ == name) + record.is_base_of(name)
 
 
@@ -397,7 +400,7 @@ def _is_root_of_none(shape: Shape) -> bool:
 
 
 def leaves_of_union(shape: Shape) -> list[Shape]:
-    """Return the alternatives of a union without their wrappers, or for another shape that alone."""
+    """Return the alternatives of a union without their wrappers. Any other shape counts as a union of one."""
     shape = unwrapped(shape)
     if not isinstance(shape, Union):
         return [shape]
@@ -414,10 +417,10 @@ def look_alike(first: Shape, second: Shape) -> bool:
 
 
 def check_alternatives(alternatives: Sequence[Shape]) -> None:
-    """Leave a union to pydantic if one alternative would always arrive as another here."""
+    """Raise TypeError if one alternative would always arrive as another. The union is then left to pydantic."""
     whole_types = [each for each in alternatives if not isinstance(each, Choice)]
     for first, second in itertools.combinations(whole_types, 2):
-        has_duration = is_duration(first) or is_duration(second)  # 0.4 took it with a float
+        has_duration = is_duration(first) or is_duration(second)  # Release 0.4 accepted timedelta | float.
         if look_alike(first, second) and not has_duration:
             advice = ": for records, use tagged msgspec.Structs" if first.is_record and second.is_record else ""
             raise TypeError(f"the alternatives of a union must differ on the wire{advice}")
