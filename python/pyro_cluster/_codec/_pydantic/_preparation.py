@@ -1,7 +1,7 @@
 """Prepares plain data for pydantic, and restores which fields are unset in the resulting models.
 
 pydantic does not validate a default, and counts every field in its input as set. So an unset field is left out of the
-input where that makes the same value. Where it does not, as for an id from a factory, the field is corrected afterwards.
+input where that makes the same value. Where it does not, as for an id from a factory, the field is corrected later.
 A default that lacks its hinted type is converted then too.
 """
 
