@@ -61,7 +61,8 @@ func (t *methodTable) find(name string) *remoteMethod {
 	return found
 }
 
-// attributeName returns the first of at least n arguments of __getattr__ or __setattr__.
+// attributeName returns args[0], the name in a call of __getattr__ or __setattr__.  It fails if
+// there are fewer than n arguments.
 func attributeName(args []any, n int) (string, error) {
 	if len(args) < n {
 		return "", python.ExceptionClass("builtins.IndexError").New("tuple index out of range")

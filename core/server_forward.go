@@ -53,7 +53,7 @@ type Visitor struct {
 	shares     bool        // the client multiplexes
 	shared     *clientConn // multiplexed connection to the server, or nil
 	pipe       atomic.Pointer[relay.Pipe]
-	cancels    atomic.Bool // the server that was connected last cancels abandoned calls
+	cancels    atomic.Bool // whether the most recently connected server cancels abandoned calls
 
 	answersPing bool
 	described   bool

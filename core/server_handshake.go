@@ -248,14 +248,16 @@ func (c *serverConn) refuse(ctx context.Context, reason string) {
 	c.refuseMessage(m.Seq, dial.MarshalID, errors.New(reason))
 }
 
-// refuseMessage sends CONNECTFAIL with the text of err; nothing if the client is gone.
-func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, err error) {
-	if wire.IsConnError(err) {
+// refuseMessage sends CONNECTFAIL with the text of reason; nothing if the client is gone.
+func (c *serverConn) refuseMessage(seq uint16, serializerID uint8, reason error) {
+	if wire.IsConnError(reason) {
 		return
 	}
-	text := python.ExceptionOf(err).Text() // like Pyro5, send the text without the class
+	text := python.ExceptionOf(reason).Text() // like Pyro5, send the text without the class
 	payload, err := dial.AppendRefusal(nil, serializerID, text)
-	if s, ok := c.serializer(serializerID); ok && (c.Pyro4 != nil || err != nil) { // AppendRefusal fails for a custom format
+	// AppendRefusal writes Pyro5's form, and fails for a custom format.
+	needsOwnSerializer := c.Pyro4 != nil || err != nil
+	if s, ok := c.serializer(serializerID); ok && needsOwnSerializer {
 		payload, err = s.AppendValue(nil, text)
 	}
 	if err != nil {

@@ -173,7 +173,8 @@ func (c *Client) AppendAt(ctx context.Context, topic string, next uint64, events
 	return last, err
 }
 
-// appendDelayed uses a method that nodes before release 0.6 lack, so none can ignore the delays.
+// appendDelayed appends events with delays. It calls a method that nodes before release 0.6 lack, so
+// an old node fails the call instead of ignoring the delays.
 func (c *Client) appendDelayed(ctx context.Context, nodes *failover.Proxy, topic string, next uint64, encoded []byte, events []NewEvent) (last uint64, err error) {
 	delays := make([]time.Duration, len(events))
 	for i := range events {

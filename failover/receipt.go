@@ -22,7 +22,7 @@ type Receipt struct {
 	Members int           // number of members known when the call began; 0 if it had to resolve them
 	// Age is the time from the last confirmation of the member list to the start of the call.
 	Age time.Duration
-	// Tries are the attempts, in order.  At most 32 are kept: the first and the latest ones.
+	// Tries are the attempts, in order.  If there are more than 32, it has the first and the last 31.
 	Tries []Try
 }
 

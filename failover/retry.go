@@ -555,7 +555,7 @@ func (c *call) isOneway(pin pinned) bool {
 	case oneway:
 		return true
 	case batch:
-		return c.req.out == (*any)(nil)
+		return c.req.out == (*any)(nil) // SendBatch gets a nil pointer for the results of a oneway batch
 	case callMethod, invoke:
 		return !c.p.opts.Proxy.AwaitOneway && pin.IsOneway(c.req.name)
 	}

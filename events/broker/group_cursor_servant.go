@@ -68,8 +68,9 @@ func (cs *cursors) idFor(ctx context.Context, topic, name any) (id cursorID, err
 	return id, nil
 }
 
-// callSubscribe adds a callback to the subscription with that name. Start says where a new
-// subscription begins: "new", "first", "last" or an offset.
+// callSubscribe serves subscribe_durable(topic, name, subscriber, start, tries, dead, timeout). It
+// adds the subscriber as a callback. A new subscription begins at start: "new", "first", "last" or
+// an offset.
 func (cs *cursors) callSubscribe(ctx context.Context, args []any) (any, error) {
 	id, err := cs.idFor(ctx, args[0], args[1])
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 // broken connection.  So if the program is at work on an event, the subscriber stays for
 // reclaimGrace, and keeps its events by opening the subscription again.
 func (m *member) Close() error {
-	if m.awaitReturn() {
+	if m.startGracePeriod() {
 		time.AfterFunc(reclaimGrace, m.remove)
 	} else {
 		m.remove()
@@ -17,8 +17,9 @@ func (m *member) Close() error {
 	return nil
 }
 
-// awaitReturn reports whether the subscriber's events are to be kept, and notes until when.
-func (m *member) awaitReturn() bool {
+// startGracePeriod keeps a disconnected subscriber's events for up to reclaimGrace, if it is at work
+// on one and can reconnect. It reports whether it did.
+func (m *member) startGracePeriod() bool {
 	if !m.numbered { // a callback, or a client of an earlier release
 		return false
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // versionFile has the format version of all files below its directory, in decimal digits.  The
-// version is 1 if the file is missing.  The segments cannot have a mark of their own, since the state
-// dictates their bytes.
+// version is 1 if the file is missing.  Segment files cannot have a version header, because the state
+// machine determines every byte of them.
 const (
 	versionFile   = "version"
 	formatVersion = 1

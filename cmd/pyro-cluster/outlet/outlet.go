@@ -74,6 +74,8 @@ func (o *Outlet) Write(p []byte) (int, error) {
 	behind := o.behind
 	o.mu.Unlock()
 	o.notify()
+	// Wait for the write unless the reader lags.  After a timeout, later calls do not wait until the
+	// queue has been empty.
 	if !behind && !closedWithin(t.written, wait) {
 		o.mu.Lock()
 		o.behind = o.queued > 0

@@ -201,13 +201,13 @@ func (l *load) Out() string {
 	return ""
 }
 
-// Drain implements console.Load.  It checks again after it has marked the node unready.  If two
-// nodes are drained at the same time, at least one of them then sees the other.
+// Drain implements console.Load.  It checks that another node is ready, both before and after it
+// marks this one unready, so that two simultaneous drains cannot take out the last ready nodes.
 func (l *load) Drain(reason string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.check == nil || *l.stage.Load() != "" {
-		return l.setStage(reason)
+		return l.setStage(reason) // fails if the node is already unready
 	}
 	if err := l.check(); err != nil {
 		return err

@@ -119,11 +119,12 @@ class Hint:
     def _validate_on_trial(self, value: object, data: Any, serializer_id: int, reading: Reading, subject: str) -> None:
         """Load the data as the receiver will. Only that shows what pydantic and the validators make of it.
 
-        Without a ``subject`` for warnings, only the alternatives of unions are checked.
+        Raise Mismatch if the value of a union arrives as another class of record, or loses data. If ``subject`` is not
+        empty, also warn of values that change or fail to load.
         """
         unset = self.unset_fields(value) if reading.is_argument else None
         try:
-            # Both ways make a copy, since a validator may change its input.
+            # Load a copy, since a validator may change its input.
             data = _values.load_plain(JSON, json.dumps(data).encode()) if serializer_id == JSON else restore_bytes(data)
             arrived = self._load(data, reading, unset)
         except Exception as error:  # noqa: BLE001 - the receiver says what is wrong, and a validator may work only there

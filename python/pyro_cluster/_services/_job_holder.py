@@ -311,9 +311,13 @@ class JobHolder(Subscriber[V]):
         return True
 
     async def _next(self, most: int, wait: float, timeout: float) -> Reader | None:
-        """Send extensions and receipts, and ask for events. Return None if another node leads."""
+        """Send extensions and receipts, and ask for events.
+
+        Disconnect and return None if the subscription must be opened again, as when the node no longer leads.
+        """
         await self._withdraw_receipts()
-        await self._owed.send(self._send_owed, self._forget)  # first, so that this worker does not get those jobs again
+        # Send what is owed for earlier jobs first, so that this worker does not get them again.
+        await self._owed.send(self._send_owed, self._forget)
         if not await self._send_extensions():
             self._disconnect()
             return None
@@ -324,7 +328,8 @@ class JobHolder(Subscriber[V]):
         receipts = [ranges(received)] if self._takes_receipts else []
         args = (self._key, most, ranges(buffered - received), float(wait), *receipts)
         answer = Reader(await self._call("next_events", *args, wait=timeout, give_up=self._is_deposed))
-        if answer.fixed(1):
+        is_gone = answer.fixed(1) != 0
+        if is_gone:
             self._disconnect()
             return None
         self._in_outage = False

@@ -92,7 +92,7 @@ def _model(resolver: Resolver, hint: Any, cls: Any, within_pydantic: bool) -> Sh
 
 
 def _masked_dataclass(resolver: Resolver, hint: Any, cls: type) -> Shape:
-    """Let pydantic write a dataclass for the gateway."""
+    """Return a shape that dumps a dataclass through pydantic, whose JSON serializers may mask fields for HTTP."""
     shape = Validated(hint, Shape(), is_opaque=True)
 
     def complete() -> None:

@@ -90,7 +90,10 @@ class InitialObject:
         }
 
     def _find_links(self, pristine: object) -> None:
-        """Find the local attributes that would read or change the initial object, in place of the loaded one."""
+        """Find the unsaved attributes that would read or change the initial object, in place of the loaded one.
+
+        ``_linked`` gets those to rebind at each load, and ``_shared`` those that still share a mutable part.
+        """
         initial, counterparts = attributes(self._initial), self._counterparts(pristine)
         singletons = reachable(pristine)
         owners = {
