@@ -51,7 +51,11 @@ func TestOutlierGetsFewCalls(t *testing.T) {
 					g.replica(name).set(tt.behave)
 				}
 				p := g.proxy(t, Options{CallTimeout: 40 * time.Millisecond})
-				failuresOf2000(t, p)
+				// Calls that raise take no simulated time.  So one round can be over before the healthy
+				// member has had the ten successes that a comparison needs.
+				for began := time.Now(); time.Since(began) < 5*time.Second; {
+					failuresOf2000(t, p)
+				}
 				if n := failuresOf2000(t, p); n > 10 {
 					t.Errorf("%d of 2,000 calls failed", n)
 				}

@@ -156,17 +156,31 @@ func TestCutRecord(t *testing.T) {
 	for _, step := range []int{1, 1 << 20} {
 		t.Run(fmt.Sprint("step=", step), func(t *testing.T) {
 			t.Parallel()
-			address, got := collect(t)
-			p := listen(t, Options{Backend: address, Frames: true})
-			cut := armed(t, p, 1)
 			handshake, data := slices.Concat(record(22, 512), record(20, 1), record(21, 2)), record(recordData, 1000)
+			want := slices.Concat(handshake, data[:len(data)/2])
+			lacksLastByte, got := make(chan struct{}), make(chan outcome, 1)
+			p := listen(t, Options{Backend: backend(t, func(c *net.TCPConn) {
+				var arrived bytes.Buffer
+				_, err := io.CopyN(&arrived, c, int64(len(want)-1))
+				close(lacksLastByte)
+				if err == nil {
+					_, err = io.Copy(&arrived, c)
+				}
+				got <- outcome{arrived.Bytes(), err}
+			}), Frames: true})
+			cut := armed(t, p, 1)
 			c := dial(t, p)
+			sent := 0
 			for b := range slices.Chunk(slices.Concat(handshake, data, data), step) {
+				if sent == len(want)-1 {
+					// Hundreds of tiny segments can queue up before a slow reader, and the reset would overtake them.
+					receive(t, lacksLastByte)
+				}
 				if _, err := c.Write(b); err != nil {
 					break // it has been cut
 				}
+				sent += len(b)
 			}
-			want := slices.Concat(handshake, data[:len(data)/2])
 			if o := receive(t, got); !bytes.Equal(o.data, want) || !isReset(o.err) {
 				t.Errorf("%d bytes arrived, %v, want %d and a reset", len(o.data), o.err, len(want))
 			}
