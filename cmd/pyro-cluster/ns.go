@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/numtext"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/shellword"
 	"github.com/pyro-cluster/pyro-cluster/naming"
@@ -432,7 +434,7 @@ already, and counts only if it says something about its methods.`,
 				return err
 			}
 			opts.Primary = style == "primary"
-			opts.Contract = g.promises(cmd.Context(), uri)
+			opts.Contract = g.promises(cmd.Context(), uri, warnings(cmd))
 			var member string
 			return g.withLease(cmd, ttl, func(ctx context.Context, c *naming.Client, l *naming.Lease) error {
 				opts.Lease = l
@@ -454,7 +456,8 @@ already, and counts only if it says something about its methods.`,
 }
 
 // promises returns the contracts of a server's methods, or nil if it is unreachable or declares none.
-func (g *globals) promises(ctx context.Context, uri python.URI) map[string]expose.Contract {
+// It warns if the server runs, but does not admit this command.
+func (g *globals) promises(ctx context.Context, uri python.URI, log *slog.Logger) map[string]expose.Contract {
 	opts, err := g.secure.client()
 	if err != nil || uri.Protocol != python.ProtocolObject {
 		return nil
@@ -464,6 +467,10 @@ func (g *globals) promises(ctx context.Context, uri python.URI) map[string]expos
 	p := core.NewProxy(uri, withoutSecret(opts))
 	defer p.Close()
 	meta, err := p.Metadata(ctx)
+	_, isRefused := errcode.OfRefusal(err)
+	if isRefused || errors.Is(err, core.ErrNotAdmitted) {
+		log.Warn("cannot read the server's contracts, so it joins without a check of them", slog.Any("error", err))
+	}
 	if err != nil {
 		return nil // the server may start serving only after it has joined
 	}

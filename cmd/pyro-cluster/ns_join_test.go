@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
@@ -39,9 +41,28 @@ func TestJoinHidesSecret(t *testing.T) {
 	g := &globals{secure: security{secretFile: filepath.Join(t.TempDir(), "secret")}}
 	writeFile(t, g.secure.secretFile, secret)
 	for range 10 { // an attempt may time out on a busy machine
-		if g.promises(t.Context(), uri)["total"] == expose.ReadOnly {
+		if g.promises(t.Context(), uri, slog.New(slog.DiscardHandler))["total"] == expose.ReadOnly {
 			return
 		}
 	}
 	t.Error("got no contract, want that of total")
+}
+
+func TestJoinWarnsOfRefusal(t *testing.T) {
+	t.Parallel()
+	refuse := func(context.Context, any) (any, error) { return nil, errors.New("wrong password") }
+	d, err := core.Listen("127.0.0.1:0", core.DaemonOptions{ValidateHandshake: refuse})
+	if err != nil {
+		t.Fatal(err)
+	}
+	serveUntilEnd(t, d)
+	var logged strings.Builder
+	log := slog.New(slog.NewTextHandler(&logged, nil))
+	for range 10 { // an attempt may time out on a busy machine
+		new(globals).promises(t.Context(), d.URI("till"), log)
+		if strings.Contains(logged.String(), "wrong password") {
+			return
+		}
+	}
+	t.Errorf("got the log %q, want a warning with the server's reason", logged.String())
 }
