@@ -18,7 +18,7 @@ type soleNode struct {
 	t     *testing.T
 	state *fsm.State
 	index uint64
-	count [256]atomic.Int32 // of commands, by kind
+	count [256]atomic.Int32 // applied commands, by kind
 }
 
 func newSoleNode(t *testing.T) *soleNode {

@@ -25,7 +25,7 @@ const (
 type fakeVoters struct {
 	*timekeeper
 	mu      sync.Mutex
-	errs    []time.Duration // of the clocks of a, b, c
+	errs    []time.Duration // how far off the clocks of a, b and c are
 	stepped time.Duration   // sum of the steps
 	refuses bool            // to step
 }

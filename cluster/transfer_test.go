@@ -154,7 +154,7 @@ func TestShutdownFindsLivingNode(t *testing.T) {
 				return errors.New("none")
 			})
 		}()
-		if err := leader.leadership.current.Load().transfer(t.Context(), ""); err != nil && !errors.Is(err, errNotRun) { // that would be an election in between
+		if err := leader.leadership.current.Load().transfer(t.Context(), ""); err != nil && !errors.Is(err, errNotRun) { // errNotRun means that an election came in between
 			t.Errorf("transfer to the best: %v", err)
 		}
 		if leader.IsLeader() || asked.Load() == nil {

@@ -13,7 +13,7 @@ func TestSerpentBytesRepr(t *testing.T) {
 	for _, c := range []struct {
 		variable string
 		option   bool
-		want     string // of the message, or of the error
+		want     string // part of the message or of the error
 	}{
 		{"", false, dict},
 		{"off", false, dict},

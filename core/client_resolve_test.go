@@ -149,7 +149,7 @@ func TestResolveCallOnItsWay(t *testing.T) {
 				}
 			}
 			v.set(true)
-			<-wrote // of the calls before
+			<-wrote // discard the signal of the earlier calls
 			id := giveUp(t, p, "pay", func() { <-wrote })
 			wantUnresolved(t, "on its way", proxyFor(t, uri, ProxyOptions{}).Resolve(t.Context(), id, nil), CallNotExecuted, true)
 			v.set(false)

@@ -94,7 +94,7 @@ func TestFieldsAreAskedFor(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		value any
-		want  string // of the error
+		want  string // the error's text
 	}{
 		{"limit", 5, ""},
 		{"limit", nil, "TypeError: attribute 'limit': got None, want int"},

@@ -22,7 +22,7 @@ import (
 type keeper struct {
 	mu   sync.Mutex
 	kept [][]byte
-	got  chan []byte // of oneway calls
+	got  chan []byte // receives the arguments of oneway calls
 }
 
 func (k *keeper) keep(p []byte) {

@@ -52,7 +52,7 @@ func (b *bugs) WithGroup(string) slog.Handler      { return b }
 type hostile struct {
 	t      testing.TB
 	d      *Daemon
-	client *Proxy // of an honest client
+	client *Proxy // an honest client
 	sent   []byte // last, for the report of a failure
 }
 

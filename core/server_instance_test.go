@@ -44,8 +44,8 @@ func TestInstanceModes(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		mode   expose.InstanceMode
-		first  []int64 // of three calls of a proxy
-		second []int64 // of three calls of another one, after the first was closed
+		first  []int64 // the results of three calls through one proxy
+		second []int64 // the results of three calls through another proxy, after the first was closed
 		closed []int64 // when the daemon has stopped, sorted
 	}{
 		{"session", expose.InstanceSession, []int64{1, 1, 1}, []int64{2, 2, 2}, []int64{1, 2}},

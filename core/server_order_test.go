@@ -93,7 +93,7 @@ func TestOrder(t *testing.T) {
 		check("attribute", err, dict)
 		for result, err := range p.Batch().Call("keys", sent, sent).Call("plain", sent).Do(t.Context()) {
 			if m, ok := result.(map[string]any); ok && len(m) == 3 {
-				continue // of a method that asks for any
+				continue // this result comes from the method that takes any
 			}
 			check("batch", err, result)
 		}

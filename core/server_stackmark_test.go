@@ -17,7 +17,7 @@ import (
 // stopper shuts its own daemon down, without the context of the call.
 type stopper struct {
 	d     *Daemon
-	ended chan error // of Shutdown
+	ended chan error // receives the result of Shutdown
 }
 
 func (s *stopper) shutdown() {

@@ -26,7 +26,7 @@ type streamer struct {
 	Nothing iter.Seq[int]
 
 	running atomic.Int32         // iterators that have begun and not returned
-	ctx     chan context.Context // of forever
+	ctx     chan context.Context // receives the context of the method forever
 }
 
 func newStreamer() *streamer {

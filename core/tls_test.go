@@ -364,7 +364,7 @@ func TestTLSClients(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		sent string
-		want string // of what comes back
+		want string // the start of the reply
 	}{
 		{"nothing", "", ""},
 		{"half a record", "\x16\x03\x01\x02\x00\x01", ""},

@@ -67,7 +67,7 @@ func TestTraceContextTravels(t *testing.T) {
 		result.String(tc.Parent + " " + tc.State)
 		return args.Err()
 	}
-	var p *Proxy // of the same object
+	var p *Proxy // lets the object call itself
 	uri, err := d.Register("traced", &expose.Servant{Class: "Traced", Methods: []expose.Method{
 		{Name: "direct", Direct: report},
 		{Name: "boxed", Func: func(ctx context.Context, _ []any) (any, error) {

@@ -81,7 +81,7 @@ func TestFailureAfterAnOutage(t *testing.T) {
 		end         ending
 		tries       int
 		restored    bool
-		wantAttempt int // of the delivery after the backoff; zero for none
+		wantAttempt int // the attempt number delivered after the backoff; zero for no delivery
 	}{
 		{name: "fail", end: (*DurableSubscription).Fail, wantAttempt: 2},
 		{name: "last attempt", end: (*DurableSubscription).Fail, tries: 1},

@@ -110,7 +110,7 @@ func TestSubscriptionMoves(t *testing.T) {
 	}
 	for _, row := range []struct {
 		name  string
-		first fakeMethods // of the node that is asked first
+		first fakeMethods // how the first node to be asked behaves
 		want  []string    // before the events of the other one
 		gap   string
 	}{
@@ -175,7 +175,7 @@ func TestSubscriptionBacksOff(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		name     string
-		answers  int // of a stream, before it is gone
+		answers  int // how often a stream answers before it is gone
 		min, max time.Duration
 	}{
 		{"no answers", 0, 20 * maxBackoff, 60 * maxBackoff},
@@ -321,7 +321,7 @@ func TestSubscribe(t *testing.T) {
 	hanging := func(ctx context.Context) (string, error) { <-ctx.Done(); return "", ctx.Err() }
 	for _, row := range []struct {
 		name  string
-		open  func(context.Context) (string, error) // of the node a
+		open  func(context.Context) (string, error) // how node a opens a stream
 		other bool                                  // there are others, of which one does it
 		limit time.Duration
 		want  error

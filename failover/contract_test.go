@@ -53,7 +53,7 @@ func TestDeclaredDeadline(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		name     string
-		own      time.Duration // of the caller; 0: none
+		own      time.Duration // the caller's timeout; 0: none
 		declared expose.Contract
 		want     time.Duration
 	}{

@@ -20,7 +20,7 @@ func TestDo(t *testing.T) {
 	for _, row := range []struct {
 		name     string
 		contract expose.Contract
-		errs     []error // of the attempts; nil after them
+		errs     []error // what each attempt returns; later attempts succeed
 		attempts int
 		outcome  core.CallOutcome
 	}{

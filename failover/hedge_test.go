@@ -41,7 +41,7 @@ func TestHedge(t *testing.T) {
 		method          string
 		first, second   func(context.Context, string) error // whoever is asked first, and then
 		outcomeResolver int                                 // members
-		winner          int                                 // of them
+		winner          int                                 // the index of the member whose answer is used
 		took            time.Duration
 		err             error
 	}{
@@ -116,7 +116,7 @@ func TestHedgesAreFew(t *testing.T) {
 		for _, tt := range []struct {
 			name        string
 			takes       func() time.Duration
-			least, most int // of 2000 calls
+			least, most int // bounds on how many of 2000 calls are hedged
 		}{
 			{"all alike", func() time.Duration { return time.Millisecond }, 0, 0},
 			{"one in 50 is slow", func() time.Duration {

@@ -19,7 +19,7 @@ type recorder struct {
 	groups   []string
 	events   map[Event]int
 	outcomes map[core.CallOutcome]int
-	took     time.Duration // of the call told last
+	took     time.Duration // the duration of the call reported last
 }
 
 func newRecorder() *recorder {

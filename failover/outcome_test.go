@@ -132,7 +132,7 @@ func TestErrorNamesTimeout(t *testing.T) {
 	t.Parallel()
 	for want, tt := range map[string]struct {
 		contract expose.Contract
-		own      time.Duration // of the caller's context
+		own      time.Duration // the timeout of the caller's context
 	}{
 		"(the timeout is 10s)":   {expose.Plain, 0},
 		"(the timeout is 2.5s)":  {expose.Plain, 2500 * time.Millisecond},

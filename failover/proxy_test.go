@@ -167,7 +167,7 @@ func TestSettingAttributesIsPlain(t *testing.T) {
 		retried  bool
 	}{
 		{expose.Plain, false},
-		{expose.ReadOnly, false}, // that is about reading
+		{expose.ReadOnly, false}, // ReadOnly covers only reading the attribute
 		{expose.Idempotent, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -954,7 +954,7 @@ func TestReachTimeout(t *testing.T) {
 			t.Errorf("gave up after %v, want 3 s", took)
 		}
 		silent := newFakeGroup("c")
-		silent.block = make(chan struct{}) // of a name server that does not answer
+		silent.block = make(chan struct{}) // the name server does not answer
 		lost := silent.proxy(t, Options{ReachTimeout: 3 * time.Second, CallTimeout: time.Minute})
 		if took := elapsed(func() {
 			if err := lost.Call(t.Context(), "plain", nil); !errors.Is(err, ErrUnreachable) {

@@ -150,7 +150,7 @@ func TestBurstQueuesWhereItCanFinish(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
 	for name, tt := range map[string]struct {
-		history []time.Duration // of the method, at each member
+		history []time.Duration // how long earlier calls of the method took at each member
 		busyFor [2]time.Duration
 		takes   time.Duration
 		size    int

@@ -75,7 +75,7 @@ func TestRouterGetsKeptAnswer(t *testing.T) {
 	for name, kind := range stockKinds {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var conns sync.Map // of the router, by their local addresses
+			var conns sync.Map // the router's connections, by local address
 			dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 				nc, err := new(net.Dialer).DialContext(ctx, network, address)
 				if err == nil {

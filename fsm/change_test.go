@@ -134,12 +134,12 @@ func TestChangesRestored(t *testing.T) {
 // follower knows the state from changes alone.
 type follower struct {
 	entries    map[string]Entry
-	tags       map[string][]string // of groups
+	tags       map[string][]string // by group name
 	members    map[string]map[string]Member
 	nodes      map[string]Node
 	started    map[string]bool  // nodes that told an incarnation
 	subscribed uint64           // version of the subscribers
-	holders    map[string]Claim // of locks
+	holders    map[string]Claim // by lock name
 }
 
 func newFollower() *follower {

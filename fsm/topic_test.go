@@ -367,7 +367,7 @@ func TestTopicExpired(t *testing.T) {
 
 // refusesEvents leaves out [NoRoomDocument], which no generated command names.
 func (w *twin) refusesEvents() bool {
-	surplus := 0 // of the nodes with room over the others
+	surplus := 0 // nodes with room minus nodes without
 	for id, n := range w.nodes {
 		switch {
 		case n.Removed:

@@ -35,7 +35,7 @@ type twin struct {
 	full            map[string]bool
 	documents       map[string]*Document
 	actor           string
-	lease           string // of the transaction that is under way
+	lease           string // the current transaction's lease
 }
 
 type twinGroup struct {

@@ -42,7 +42,7 @@ func (m model) capacity() float64 { return float64(m.workers) / m.service.Second
 // serving is a running model.
 type serving struct {
 	model
-	start time.Time // of recording
+	start time.Time // when recording starts
 
 	mu   sync.Mutex // protects what follows
 	rng  *rand.Rand
@@ -214,7 +214,7 @@ func TestCalibrateOutage(t *testing.T) {
 		unit := max(m.service, 5*time.Millisecond) // an outage of 100 is well above the slack for noise
 		m.outageAt, m.outage = 30*unit, 100*unit
 		for _, test := range []struct {
-			load     float64 // of the capacity; 0: a closed loop
+			load     float64 // a share of the capacity; 0: a closed loop
 			refuses  bool
 			failing  float64
 			recovery float64 // in outages

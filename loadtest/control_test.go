@@ -22,7 +22,7 @@ const lastMark = "uncordon, second part"
 // steered are notes that also tell under which address the run is steered.
 type steered struct {
 	notes
-	at    chan python.URI // of size 1: there is one
+	at    chan python.URI // buffers the run's only address
 	once  sync.Once
 	later chan struct{} // closed when there was an interval with successful calls in the last phase
 }

@@ -95,7 +95,7 @@ func BenchmarkCost(b *testing.B) {
 }
 
 func benchmarkCost(b *testing.B, without, with *pair) {
-	const calls = 1000 // of a block
+	const calls = 1000 // per block
 	without.block(b, calls)
 	with.block(b, calls)
 	without.used, with.used = 0, 0

@@ -20,13 +20,13 @@ import (
 
 // fakeLog is an eventLog in memory.
 type fakeLog struct {
-	delay time.Duration // of each append
+	delay time.Duration // how long each append takes
 
 	mu     sync.Mutex
 	first  uint64 // number of the oldest event
 	events []event
 	grows  chan struct{}
-	refuse error // of append
+	refuse error // append returns this error if it is set
 	asked  int   // calls of bounds
 	wrote  int   // calls of append
 }
@@ -227,7 +227,7 @@ type testbed struct {
 	log, snapshots *fakeLog
 	marks          snapshotThresholds
 	maxAge         time.Duration
-	options        expose.Options // of the replicas that start from now on
+	options        expose.Options // used by the replicas that start from now on
 }
 
 func newTestbed(t *testing.T) *testbed {

@@ -111,7 +111,7 @@ func TestPurgeKeepsTheNewestSnapshot(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		parts               []part // mark, place, parts
-		firstPart, firstLog uint64 // that are left
+		firstPart, firstLog uint64 // the oldest snapshot part and log event that remain
 	}{
 		"none":           {nil, 1, 1},
 		"unfinished":     {[]part{{3, 0, 2, nil}}, 1, 1},

@@ -43,12 +43,12 @@ type closedNode struct {
 	http                      string
 	dir, secrets              string
 	node                      *Node
-	admin                     *naming.Client // of the user "all"
+	admin                     *naming.Client // logged in as the user "all"
 	withCert, noCert, foreign *tls.Config
 	object                    python.URI
 
 	mu         sync.Mutex // guards handshakes
-	handshakes []any      // that the object's server has received
+	handshakes []any      // what the object's server has received
 }
 
 func startClosedNode(t *testing.T) *closedNode {

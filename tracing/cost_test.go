@@ -93,7 +93,7 @@ func BenchmarkCost(b *testing.B) {
 		{"control", nil},
 	} {
 		b.Run(bb.name, func(b *testing.B) {
-			const calls = 1000 // of a block
+			const calls = 1000 // per block
 			without, with := newCaller(b, nil), newCaller(b, bb.tracer)
 			without.block(b, calls)
 			with.block(b, calls)

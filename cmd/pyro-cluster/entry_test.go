@@ -100,7 +100,7 @@ func TestWhyNotIn(t *testing.T) {
 		}
 	}
 	for line := range strings.Lines(well.Tail()) {
-		if strings.Contains(line, "level=") && !strings.Contains(line, "the disk of the data directory") { // that may be so
+		if strings.Contains(line, "level=") && !strings.Contains(line, "the disk of the data directory") { // a warning about the disk may be true
 			t.Errorf("a healthy node warns: %s", line)
 		}
 	}

@@ -64,7 +64,7 @@ func must(t *testing.T, args ...string) string {
 type command struct {
 	t      *testing.T
 	args   []string
-	lines  chan string // of stdout; closed at the end
+	lines  chan string // carries stdout; closed at the end
 	cancel context.CancelFunc
 	done   chan struct{} // closed at the end; then what follows is set
 	stderr strings.Builder

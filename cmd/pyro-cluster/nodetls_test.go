@@ -106,7 +106,7 @@ type writer struct {
 	client *naming.Client
 	stop   context.CancelFunc
 	done   sync.WaitGroup
-	names  []string // that were acknowledged
+	names  []string // the acknowledged names
 	err    error    // the first failure
 }
 

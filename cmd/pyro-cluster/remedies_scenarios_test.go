@@ -410,7 +410,7 @@ type worker struct {
 	uri              python.URI
 	stop             func()
 	unready, failing atomic.Bool
-	delay            atomic.Int64 // of each call, in nanoseconds
+	delay            atomic.Int64 // nanoseconds that each call takes
 	testEnded        <-chan struct{}
 	serial           atomic.Bool   // each call needs the resource
 	resource         chan struct{} // has a token while it is taken

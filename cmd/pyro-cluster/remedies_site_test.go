@@ -36,7 +36,7 @@ type site struct {
 	subject string // the group, object or topic that has the problem
 	advice  string // what the status has printed
 
-	writes   int               // that each object and the topic have acknowledged
+	writes   int               // how many writes each object and the topic have acknowledged
 	replicas map[string]func() // stops the replica of an object
 }
 
@@ -167,7 +167,7 @@ func (s *site) follower() *servertest.Node {
 type machine struct {
 	dir     string
 	foreign atomic.Int64 // bytes of other programs on the disk
-	skew    atomic.Int64 // of the clock, in nanoseconds
+	skew    atomic.Int64 // nanoseconds by which the clock is ahead
 	hang    sync.RWMutex // writes wait while it is locked
 }
 

@@ -222,7 +222,7 @@ func TestCallWithHandshake(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	users := filepath.Join(dir, "users")
-	const hash = "$pbkdf2-sha256$1000$c2l4dGVlbiBieXRlcyAxNg$UqrezSG.gJVvj04aWLu2HKwX06C2lsa4yB8V8HA4ht0" // of tiger, with few iterations
+	const hash = "$pbkdf2-sha256$1000$c2l4dGVlbiBieXRlcyAxNg$UqrezSG.gJVvj04aWLu2HKwX06C2lsa4yB8V8HA4ht0" // the password is "tiger", hashed with few iterations
 	writeFile(t, users, "scott:"+hash+"\n")
 	passwords, err := auth.NewPasswords(auth.PasswordOptions{File: users})
 	if err != nil {

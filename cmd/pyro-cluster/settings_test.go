@@ -144,7 +144,7 @@ func TestNodeOfThisMachine(t *testing.T) {
 	writeFile(t, filepath.Join(dir, "suggested.yaml"), regexp.MustCompile(`(?m)^(node|tls)-.*\n`).ReplaceAllString(suggested, ""))
 	writeFile(t, filepath.Join(dir, "all.yaml"), suggested)
 	for _, row := range []struct {
-		file, args   string // of this machine; DIR stands for dir
+		file, args   string // this machine's node file, and the command line, where DIR stands for dir
 		code         int
 		want, stderr string // a line of the output, and all of the errors
 	}{

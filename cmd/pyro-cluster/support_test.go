@@ -51,7 +51,7 @@ func TestSupportBundle(t *testing.T) {
 	writeFile(t, secret, "topsecret\n")
 	writeFile(t, own, "password=topsecret2\nopened topsecret\n")
 	args := oneNode(dir+"/node", "--name", "n1", "--secret-file", secret, "--otlp", "http://me:topsecret3@localhost:1")
-	args[len(args)-7] = "info" // of --log-level
+	args[len(args)-7] = "info" // the value of --log-level
 	node := start(t, args...)
 	uri := uriOf(t, node.line("URI = "))
 	node.line("ready")

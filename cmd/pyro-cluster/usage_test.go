@@ -63,7 +63,7 @@ func TestErrors(t *testing.T) {
 		name string
 		args []string
 		code int
-		want string // of the line, behind "pyro-cluster: "
+		want string // the error line, after "pyro-cluster: "
 	}{
 		{"unknown command", []string{"serve"}, 2, `unknown command "serve": did you mean "server"?`},
 		{"unknown command, nothing like it", []string{"frobnicate"}, 2, `unknown command "frobnicate": see "pyro-cluster --help"`},

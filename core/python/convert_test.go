@@ -51,7 +51,7 @@ func TestConvert(t *testing.T) {
 	tests := []struct {
 		name  string
 		value any
-		want  any // of the type to convert into
+		want  any // its type is the target of the conversion
 	}{
 		{"any", Tuple{int64(1)}, any(Tuple{int64(1)})},
 		{"int", int64(-5), -5},

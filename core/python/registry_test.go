@@ -176,7 +176,7 @@ func TestConvertRegistered(t *testing.T) {
 	tests := []struct {
 		name  string
 		value any
-		want  any // of the type to convert into
+		want  any // its type is the target of the conversion
 	}{
 		{"same type", home, home},
 		{"pointer", home, &home},

@@ -356,7 +356,7 @@ func TestPublishOfPython(t *testing.T) {
 		for _, tt := range []struct {
 			name string
 			args []any
-			want string // of the error; empty for none
+			want string // part of the error's text; empty for no error
 		}{
 			{"large message", []any{"kept", large}, ""},
 			{"too large message", []any{"kept", make([]byte, events.MaxDurableBytes)}, fmt.Sprintf("want at most %d", events.MaxDurableBytes)},

@@ -20,7 +20,7 @@ T = TypeVar("T")
 log = logging.getLogger(__name__)
 
 TIMEOUT = 10.0  # seconds, for work without a caller's deadline
-RETENTION = timedelta(days=1)  # of call ids: longer than any deadline, and than any pause of a server
+RETENTION = timedelta(days=1)  # How long call ids are kept: longer than any deadline, and than any pause of a server.
 
 # SQLSTATEs: lost connection, idle timeout, deadlock, too many connections, lock timeout, cancellation or shutdown.
 TRANSIENT = ("08", "25P03", "40", "53300", "55P03", "57")

@@ -12,7 +12,7 @@ import (
 const Size = 1024
 
 const (
-	radius     = Size * 3 / 8 // of the sun
+	radius     = Size * 3 / 8 // the sun's radius in pixels
 	noise      = 32           // what the sensor adds to each pixel is below that
 	flareLevel = 200          // brightness of a flare, without noise
 	flareEvery = 7            // pictures

@@ -12,6 +12,6 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	os.Setenv("GORACE", "atexit_sleep_ms=0") // of the children, which would sleep a second each
+	os.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise each child process sleeps a second at exit
 	goleak.VerifyTestMain(m)
 }

@@ -32,7 +32,7 @@ func TestJudge(t *testing.T) {
 	type ledgers = [][]ID
 	tests := []struct {
 		name    string
-		fates   []Fate // of the calls 0, 1, … of caller 1
+		fates   []Fate // what became of caller 1's calls 0, 1, …
 		ledgers ledgers
 		want    Verdict
 	}{

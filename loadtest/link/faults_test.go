@@ -398,7 +398,7 @@ func TestPartitionsOverlap(t *testing.T) {
 	timesOut(t, c)
 	timesOut(t, c)
 	awaitConnections(t, p, 2)
-	halfOpen, err := p.HalfOpen() // of idle and of the first one, whose end was not passed on
+	halfOpen, err := p.HalfOpen() // affects idle and the first connection, whose end was not passed on
 	if err != nil {
 		t.Fatal(err)
 	}

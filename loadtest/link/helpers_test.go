@@ -92,7 +92,7 @@ type outcome struct {
 
 // collect serves with a backend that answers nothing, and reports what it got.
 func collect(t testing.TB) (string, <-chan outcome) {
-	got := make(chan outcome, 100) // of at most so many connections
+	got := make(chan outcome, 100) // enough for 100 connections
 	return backend(t, func(c *net.TCPConn) {
 		b, err := io.ReadAll(c)
 		got <- outcome{b, err}

@@ -100,9 +100,9 @@ func TestEvents(t *testing.T) {
 	for _, row := range []struct {
 		name       string
 		hub        *fakeHub
-		rate       float64 // of deliveries
+		rate       float64 // deliveries a second
 		lost, most int64   // lost by all subscribers together
-		ahead      int     // that the slowest may be behind
+		ahead      int     // how many events the slowest subscriber may be behind
 	}{
 		{"a publisher that is slow", &fakeHub{publish: lasts(time.Millisecond)}, 10_000, 0, 0, 1},
 		{"a subscriber that is slow", &fakeHub{receive: func(subscriber int, _ int64) error {

@@ -16,7 +16,7 @@ const childVariable = "LOADTEST_PEER_CHILD"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(childVariable) == "" {
-		os.Setenv("GORACE", "atexit_sleep_ms=0") // of the children, which would sleep a second each
+		os.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise each child process sleeps a second at exit
 		goleak.VerifyTestMain(m)
 		return
 	}

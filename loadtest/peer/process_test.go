@@ -29,7 +29,7 @@ func TestProcesses(t *testing.T) {
 		flags  []string
 		server []string
 		conns  int
-		keys   []string // that the line has beside those that all have
+		keys   []string // the line's keys besides those that every line has
 	}{
 		{"W1", nil, nil, 1, latency},
 		{"W2", nil, nil, 1, latency},
@@ -79,7 +79,7 @@ func TestProcesses(t *testing.T) {
 
 type serverProcess struct {
 	process *spawn.Process
-	fields  []string // of its line, after ADDR
+	fields  []string // the words that the server printed after ADDR
 }
 
 func startServer(t *testing.T, work string, flags ...string) serverProcess {

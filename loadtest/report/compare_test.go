@@ -48,7 +48,7 @@ func TestCompareTellsApart(t *testing.T) {
 			missed++
 		}
 	}
-	if falsely > 1 { // of five times as many figures
+	if falsely > 1 { // each pair compares five figures
 		t.Errorf("%d of %d pairs of runs of the same thing had a figure that differed, want hardly any", falsely, pairs)
 	}
 	if missed > 2 {

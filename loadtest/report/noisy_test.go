@@ -66,8 +66,8 @@ var (
 // noisyRun is a run against a noisy service, with the default intervals of 100 ms.
 type noisyRun struct {
 	noisyService
-	rate    float64 // of an open loop
-	callers int     // of a closed loop, if rate is 0
+	rate    float64 // calls a second in an open loop
+	callers int     // the size of a closed loop, used if rate is 0
 	length  float64
 	// change returns the latency of a call that was due at a time, given what it would be.  It may be nil.
 	change func(due, latency float64) float64

@@ -158,7 +158,7 @@ func TestCallsAreInTheLedger(t *testing.T) {
 			id     ledger.ID
 			method string
 			args   []any
-			class  error // of the exception
+			class  error // the expected exception's class
 		}{
 			{ids[0], "add", []any{1, 2}, nil},
 			{ids[1], "echo", []any{"x"}, nil},

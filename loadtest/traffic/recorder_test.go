@@ -61,7 +61,7 @@ func TestOutage(t *testing.T) {
 		name   string
 		load   Load
 		outage outage
-		gap    time.Duration // of the run, and of the phase that begins with the outage
+		gap    time.Duration // the gap expected in the whole run, and in the phase that begins with the outage
 		before time.Duration // gap before it
 		first  time.Duration // successful call of the phase
 		errors int64
@@ -246,7 +246,7 @@ func runSums(t *testing.T, load Load, interval time.Duration, phases []time.Dura
 	}
 	var mu sync.Mutex
 	rng := rand.New(rand.NewPCG(seed, 0))
-	var made, refusals int64 // of recorded calls, if there is no warm-up
+	var made, refusals int64 // these match the recorded calls if there is no warm-up
 	call := func(ctx context.Context, _ ledger.ID) Result {
 		mu.Lock()
 		d, fails := time.Duration(rng.IntN(50))*time.Millisecond, rng.IntN(4) == 0

@@ -25,8 +25,8 @@ type step struct {
 	method string
 	args   []any
 	want   any
-	class  python.ExceptionClass // of the exception, if one must come
-	text   string                // of the exception; ends in "*" for a beginning
+	class  python.ExceptionClass // the expected exception's class, if any
+	text   string                // the exception's text; a final "*" makes it a prefix
 }
 
 func args(a ...any) []any { return a }

@@ -32,7 +32,7 @@ WORKLOADS = *WITH_ONE_SERVER, WITH_GROUP, IN_PRODUCTION, TASKS_IN_PRODUCTION
 COLUMNS = "pyro_cluster", "typed", "intercepted", "Pyro5", "grpcio", "Ice"
 ONLY_IN_PRODUCTION = "intercepted", "grpcio"  # among the groups
 GROUP_SIZE = 3
-LEAST_SHARE = 0.1  # of the calls, which each server of a group must get for the figure to count
+LEAST_SHARE = 0.1  # A figure counts only if each server of the group gets this share of the calls.
 
 calls_served = 0  # by this process, as a server of a group
 

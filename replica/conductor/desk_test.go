@@ -166,7 +166,7 @@ type office struct {
 	client, admin *core.Proxy
 	numbers       atomic.Int64
 	questions     atomic.Int64           // calls of may_publish
-	loadTime      atomic.Int64           // of the next state, as a time.Duration
+	loadTime      atomic.Int64           // how long the next state takes to load, as a time.Duration
 	duringCall    atomic.Pointer[func()] // runs once, in the next order
 }
 

@@ -132,7 +132,7 @@ func (b *bank) SetState(state map[string]int) {
 // server is a program with a member.
 type server struct {
 	host    string
-	mistake atomic.Int64                  // that it makes in each deposit
+	mistake atomic.Int64                  // the amount by which each deposit is wrong
 	hangs   atomic.Pointer[chan struct{}] // until it is closed; nil if it does not
 	daemon  *core.Daemon
 	bank    *bank
@@ -161,7 +161,7 @@ type testbed struct {
 
 	cuts       sync.Map // paths without new connections, such as "a>x:1"
 	transfers  atomic.Int64
-	appendTime atomic.Int64 // that each event takes
+	appendTime atomic.Int64 // how long each event takes to append, as a time.Duration
 	// intercept runs in place of each command, unless it is nil.
 	intercept atomic.Pointer[func(c fsm.Command, apply func() (fsm.Result, error)) (fsm.Result, error)]
 

@@ -259,7 +259,7 @@ func TestIdleFollowerGetsLess(t *testing.T) {
 		defer p.Close()
 		for _, step := range []struct {
 			name    string
-			entries []*raft.Log // of its first request
+			entries []*raft.Log // what the step's first request carries
 			commit  uint64
 			want    time.Duration // between requests
 		}{

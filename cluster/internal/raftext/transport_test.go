@@ -193,7 +193,7 @@ func TestPreviousEntryIsInSnapshot(t *testing.T) {
 	t.Parallel()
 	transport := &Transport{c: Config{Snapshot: func() (index, term uint64) { return 56, 2 }, Durable: func(string, uint64) {}}}
 	for _, test := range []struct {
-		index, term, want uint64 // of the entry before the new ones
+		index, term, want uint64 // index and term name the entry before the new ones; want is its index after fitAppend
 		first             uint64 // the first that is left of three new entries, or 0
 		commit            uint64 // what raft may commit; the leader has committed 70
 	}{

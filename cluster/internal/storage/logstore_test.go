@@ -42,7 +42,7 @@ func TestRepair(t *testing.T) {
 		for _, test := range []struct {
 			name    string
 			first   uint64
-			terms   []uint64 // of the entries from first on
+			terms   []uint64 // each entry's term, starting at index first
 			deleted bool
 		}{
 			{"empty log", 1, nil, false},

@@ -58,7 +58,7 @@ func TestRoom(t *testing.T) {
 		t.Errorf("a client has %d connections, want 5", got)
 	}
 	c := table.Join(host("10.0.0.2"))
-	for i := range 6 { // of one user, who comes from everywhere
+	for i := range 6 { // one user connects from six hosts
 		c := table.Join(host(net.IPv4(10, 1, 0, byte(i)).String()))
 		if got := c.Rename("joe"); got != (i < 5) {
 			t.Errorf("connection %d of joe is admitted: %v", i+1, got)

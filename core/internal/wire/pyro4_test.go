@@ -275,7 +275,7 @@ func TestTranslate(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		a    map[string][]byte
-		want string // of the error
+		want string // the error's text
 		sent map[string][]byte
 	}{
 		{name: "largest", a: map[string][]byte{"AAAA": make([]byte, max48Annotation-6)}, sent: map[string][]byte{"AAAA": make([]byte, max48Annotation-6)}},

@@ -15,7 +15,7 @@ func TestParseCommand(t *testing.T) {
 	for _, test := range []struct {
 		name, text string
 		of         []string
-		want       string // of the error
+		want       string // the error's text
 	}{
 		{"none", "", []string{"the node"}, ""},
 		{"one place", "docker kill %s", []string{"the node"}, ""},

@@ -17,7 +17,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/naming"
 )
 
-const gb = 400 // that each machine has
+const gb = 400 // each machine's capacity
 
 func main() { stage.Main(play) }
 

@@ -31,9 +31,9 @@ type audience struct {
 type noticed struct {
 	scene   string
 	answers int
-	longest time.Duration // that a user waited for an answer
+	longest time.Duration // the longest wait for an answer
 	errors  int
-	first   string // of the errors
+	first   string // the first error's text
 }
 
 // Line is a line of a user's output other than "waited" and "failed".

@@ -54,7 +54,7 @@ import (
 // otherwise.
 type Stage struct {
 	Dir   string         // a temporary directory
-	Nodes spawn.Cluster  // of the name server
+	Nodes spawn.Cluster  // the name server's nodes
 	Names *naming.Client // asks them
 
 	out      io.Writer

@@ -38,7 +38,7 @@ func play(ctx context.Context, s *stage.Stage) error {
 		}
 	}
 
-	var leader *stage.Program // of the service
+	var leader *stage.Program // the server that leads the service
 	err := s.Play(ctx, nil,
 		stage.Scene{At: 3 * time.Second, What: "kill -9 of the service's leader", Do: func(ctx context.Context) (err error) {
 			if leader, err = working(ctx, s, servers); err != nil {

@@ -43,7 +43,7 @@ func (s *CallbackServer) Addworker(callback python.ProxyState) (*worker, error) 
 // worker works once.
 type worker struct {
 	daemon   *core.Daemon
-	id       string // of the object
+	id       string // the worker's object id in the daemon
 	number   int64
 	callback python.ProxyState
 }

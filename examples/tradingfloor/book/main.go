@@ -24,7 +24,7 @@ type Book struct {
 // Desk is what one desk has.
 type Desk struct {
 	Ticket  int            // number of its last trade
-	Amounts map[string]int // that are insured against the default of a company; below zero if the desk insures others
+	Amounts map[string]int // sums insured against each company's default; below zero if the desk insures others
 	Paid    int            // for all of it
 }
 

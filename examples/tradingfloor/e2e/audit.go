@@ -19,7 +19,7 @@ import (
 
 // account is what somebody has traded.
 type account struct {
-	Ticket  int // of the last trade: how many there were
+	Ticket  int // the last trade's number, which is also the count of trades
 	Amounts map[string]int
 	Paid    int
 }

@@ -54,7 +54,7 @@ type testbed struct {
 	temp    string // TMPDIR of the hosts
 	key     agents.Key
 	signers string   // file
-	flags   []string // of the hosts
+	flags   []string // extra flags for the hosts
 
 	mu    sync.Mutex
 	hosts map[string]*spawn.Process
@@ -502,7 +502,7 @@ func TestExample(t *testing.T) {
 // recorder notes the fences with which it is called.
 type recorder struct {
 	mu     sync.Mutex
-	fences []uint64       // that were the highest when they came
+	fences []uint64       // each fence that was the highest when it came
 	late   map[uint64]int // calls with others
 }
 

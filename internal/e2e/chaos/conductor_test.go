@@ -28,7 +28,7 @@ import (
 type replicatedObject struct {
 	*spawn.Cluster
 	ctx     context.Context // ends with the timeout of the test
-	script  string          // of the members
+	script  string          // the program that the members run
 	hosts   []string
 	port    string
 	members []*spawn.Process

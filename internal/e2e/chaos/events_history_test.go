@@ -10,13 +10,13 @@ import (
 // stamp is what a publisher writes into an event.
 type stamp struct {
 	From string // which publisher; what has the same name keeps its order
-	N    int64  // of its events, from 1
+	N    int64  // the event's number at its publisher, from 1
 	At   int64  // when it was published, in nanoseconds since 1970
 }
 
 // sighting is what a subscriber saw: an event, or a notice.
 type sighting struct {
-	notice bool  // that events were lost before the next one
+	notice bool  // events were lost before the next one
 	lost   int64 // how many; -1 if nobody knows, perhaps none
 	stamp
 }
@@ -70,7 +70,7 @@ func (v *verdict) problem(format string, args ...any) {
 // place is how far a subscriber has come with one publisher.
 type place struct {
 	n       int64
-	notices int // that it had seen by then
+	notices int // how many notices the subscriber had seen by then
 }
 
 // evaluate holds what a subscriber saw against what was published until a time; events after that may

@@ -148,7 +148,7 @@ func TestEventsSubscriberPaused(t *testing.T) {
 	t.Parallel()
 	const (
 		others = 99
-		queue  = 50 // of those that are paused
+		queue  = 50 // the queue size of the paused subscribers
 	)
 	w, publishing, following := startEventTestbed(t)
 	client := w.client(t, w.Addresses()[0])

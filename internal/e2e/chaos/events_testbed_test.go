@@ -38,8 +38,8 @@ type eventTestbed struct {
 	subscribers []*eventSubscriber // those that are held to account
 	publishers  []string
 	running     sync.WaitGroup
-	stop        context.CancelFunc // of the publishers
-	follow      context.CancelFunc // of the subscribers
+	stop        context.CancelFunc // stops the publishers
+	follow      context.CancelFunc // stops the subscribers
 
 	mu   sync.Mutex // guards what subscribers saw
 	more sync.Cond

@@ -25,7 +25,7 @@ const (
 	objectCalls      = 20              // a second
 	lateCall         = time.Second     // a call that takes longer is late
 	chaosCallTimeout = 5 * time.Second // the deadline of a call
-	longPause        = lateCall / 4    // of the test itself, for which a busy machine has no time: calls may be late then
+	longPause        = lateCall / 4    // if a busy machine stalls the test itself for longer, calls may be late
 )
 
 // counter is an object whose method must not be repeated.

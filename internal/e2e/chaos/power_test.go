@@ -129,7 +129,7 @@ type archive struct {
 	stop func() // ends it, and waits for that
 
 	mu        sync.Mutex        // guards what follows, and is held while a backup is saved
-	revisions map[string]uint64 // that each file must have at least, since it was reported as saved
+	revisions map[string]uint64 // the lowest revision that each file may have, since it was reported as saved
 	saved     int
 }
 

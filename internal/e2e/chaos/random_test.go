@@ -156,7 +156,7 @@ type testbed struct {
 	random         *rand.Rand
 	clients, nodes []*link.Proxy // in front of each node: for its clients, and for the other nodes
 	objects        *objects
-	disks          []*disk  // of the nodes, if they have machines of their own
+	disks          []*disk  // the nodes' disks, if they have machines of their own
 	archive        *archive // likewise
 }
 

@@ -103,7 +103,7 @@ func (r *restarted) stopMember(t *testing.T, i int) {
 // stockClient is a stock program that calls the group through the nodes.
 type stockClient struct {
 	*spawn.Process
-	errors int // that it may see
+	errors int // how many errors the program may see
 }
 
 // startClients starts two programs of each kind.

@@ -28,7 +28,7 @@ var soakFull = flag.Bool("chaos.soak", false, "have TestSoak use 10,000 topics f
 // soak is how much TestSoak does.
 type soak struct {
 	topics int           // with a subscription each; every tenth subscriber is slow
-	keep   time.Duration // of the topics' events
+	keep   time.Duration // how long the topics keep events
 	rate   int           // events a second
 	sample time.Duration // between two looks at the nodes
 	last   time.Duration

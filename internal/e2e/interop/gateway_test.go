@@ -298,7 +298,7 @@ func BenchmarkGateway(b *testing.B) {
 	n := startNode(b)
 	start(b, nil, "web.py", n.host, n.port).expect(b, "uri")
 	g := startGateways(b, n, "", "*")
-	const calls = 50 // of each client, before the other gateway's turn
+	const calls = 50 // each client makes this many before the other gateway's turn
 	for _, clients := range []int{1, 8} {
 		b.Run(fmt.Sprintf("clients=%d", clients), func(b *testing.B) {
 			client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
@@ -326,7 +326,7 @@ func BenchmarkGateway(b *testing.B) {
 				}
 			}
 			total := float64(b.N * clients * calls)
-			b.ReportMetric(0, "ns/op") // of both together it says nothing
+			b.ReportMetric(0, "ns/op") // the time for both gateways together would say nothing
 			b.ReportMetric(total/took[0].Seconds(), "pyro5-calls/s")
 			b.ReportMetric(total/took[1].Seconds(), "calls/s")
 		})

@@ -22,7 +22,7 @@ type member struct {
 	daemon *core.Daemon
 	uri    python.URI
 	calls  atomic.Int64
-	hold   atomic.Pointer[hold] // of the next call
+	hold   atomic.Pointer[hold] // holds up the next call
 }
 
 // hold stops a call on its way.

@@ -21,7 +21,7 @@ import (
 
 // node is a cluster of one, put together as the program does it.
 type node struct {
-	uri     python.URI // of the name server
+	uri     python.URI // the name server's URI
 	host    string
 	port    string
 	udpPort string

@@ -112,7 +112,7 @@ type process struct {
 	args  []string
 	cmd   *exec.Cmd
 	stdin io.WriteCloser
-	lines chan string // of the standard output; closed at its end
+	lines chan string // carries the standard output; closed at its end
 
 	mu     sync.Mutex // protects output
 	output bytes.Buffer

@@ -62,7 +62,7 @@ func call(ctx context.Context, t *testing.T, c core.Caller, method string, args 
 // TestPythonServer calls an object of a stock Pyro5 daemon.
 func TestPythonServer(t *testing.T) {
 	t.Parallel()
-	uri := startServer(t, "PYRO_COMPRESSION=true") // of what is longer than 100 bytes
+	uri := startServer(t, "PYRO_COMPRESSION=true") // Pyro5 compresses messages longer than 100 bytes
 	for _, serializer := range serializerNames {
 		t.Run(serializer, func(t *testing.T) {
 			s := &pythonServer{uri: uri, serializer: serializer, proxy: newProxy(t, uri, core.ProxyOptions{Serializer: serializer})}
@@ -178,7 +178,7 @@ func (s *pythonServer) testValuesOfPython(t *testing.T) {
 	ctx := patient(t)
 	tests := []struct {
 		name string
-		want map[string]string // of describe, by serializer
+		want map[string]string // what describe returns, by serializer
 	}{
 		{"none", map[string]string{"": "nil"}},
 		{"true", map[string]string{"": "bool true"}},

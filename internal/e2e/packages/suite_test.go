@@ -27,7 +27,7 @@ import (
 
 // subject is the ServerTestObject of Pyro's test suites, in Go.
 type subject struct {
-	mu         sync.Mutex // of the fields that callers see
+	mu         sync.Mutex // guards the fields that callers see
 	Value      any
 	Dictionary map[string]int
 

@@ -33,7 +33,7 @@ type fixture struct {
 	*testing.T
 	dir     string
 	env     []string
-	address string              // of the latest node
+	address string              // where the latest node listens
 	answers map[string][]answer // by section, see make.py
 
 	restored bool // the node runs on a backup, so replicated objects are suspended

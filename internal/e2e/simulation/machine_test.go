@@ -32,10 +32,10 @@ const (
 type machine struct {
 	w        *testbed
 	name, ip string
-	id       string // of the node, as of the latest call of ready
+	id       string // the node's id, as of the latest call of ready
 	dir      string // has a data directory for each process
 	disk     *simdisk.Disk
-	skew     atomic.Int64            // of the wall clock, in nanoseconds
+	skew     atomic.Int64            // nanoseconds by which the wall clock is ahead
 	removed  atomic.Bool             // the node may exit because it was removed
 	process  atomic.Pointer[process] // nil while the node is down
 

@@ -60,7 +60,7 @@ func TestPackages(t *testing.T) {
 		"/usr/share/fish/vendor_completions.d/pyro-cluster.fish": "complete ",
 		"/usr/share/man/man1/pyro-cluster-server.1.gz":           "",
 		"/usr/share/doc/pyro-cluster/changelog.gz":               "",
-		"/usr/share/doc/pyro-cluster/copyright":                  "Mozilla Public License", // of hashicorp/raft
+		"/usr/share/doc/pyro-cluster/copyright":                  "Mozilla Public License", // hashicorp/raft has this license
 		"/usr/share/doc/pyro-cluster/sbom.cdx.json":              "pkg:golang/github.com/hashicorp/raft@",
 		"/usr/share/zsh/vendor-completions/_pyro-cluster (deb)":  "#compdef pyro-cluster",
 		"/usr/share/zsh/site-functions/_pyro-cluster (rpm)":      "#compdef pyro-cluster",

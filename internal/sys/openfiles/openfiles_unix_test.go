@@ -30,7 +30,7 @@ func TestAdmit(t *testing.T) {
 	for _, tt := range []struct {
 		limit Limit
 		use   Use
-		first uintptr // that is refused
+		first uintptr // the lowest descriptor that is refused
 	}{
 		{256, Client, 128}, {256, HTTP, 160}, {256, Outgoing, 192}, {256, Peer, 224},
 		{64, Client, 32}, {4096, Client, 3584}, {100_000, Client, 98_976},

@@ -20,7 +20,8 @@ class Version:
     kind: str
     fields: tuple = (("price", "0"),)  # with the source of their defaults
     steps: tuple = ()  # the lines of the migration, which works on the dict ``fields``
-    place: str = "inline"  # of those lines: in __setstate__, in a helper in another module, or in a list of functions
+    # Where the steps are: in __setstate__, in a helper in another module, or in a list of functions.
+    place: str = "inline"
     of_shop: str = ""  # a line that the served object's __setstate__ runs for each ``account``
 
     def source(self):

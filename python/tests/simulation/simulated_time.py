@@ -16,7 +16,7 @@ from pyro_cluster._errors import Closed
 from pyro_cluster._io._runtime import run
 
 LATENCY = 0.0002  # seconds, one way
-_STEPS_TO_ACCEPT = 5  # that need the GIL: select, accept, two for the socket, and the start of a thread
+_STEPS_TO_ACCEPT = 5  # These steps need the GIL: select, accept, two for the socket, and the start of a thread.
 _CHANCE_TO_LOSE_A_TURN = 0.6
 _TICK = 1e-7  # what a wait takes at least, so that rounding cannot stop the clock
 

@@ -71,7 +71,7 @@ class Servers:
     """The processes that serve the bank, by their pids."""
 
     def __init__(self, directory):
-        self.version = 0  # of those that start from now on
+        self.version = 0  # the version that servers run if they start from now on
         self._directory, self._running = directory, {}
 
     def __iter__(self):

@@ -23,7 +23,7 @@ type load struct {
 	method      string
 	order       order
 	raiseShare  float64
-	cancelShare float64 // of the calls, which their callers cancel at once, because they need them no more
+	cancelShare float64 // the share of calls that their callers no longer need and cancel at once
 }
 
 // experience counts the outcomes of calls.

@@ -35,7 +35,7 @@ type testbed struct {
 	nodes  []string // their addresses for clients
 	client *naming.Client
 	proxy  core.ProxyOptions // for clients
-	hosts  int               // that servers have taken
+	hosts  int               // how many hosts the servers have taken
 	ca     *authority.Authority
 }
 

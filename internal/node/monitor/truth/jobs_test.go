@@ -23,7 +23,7 @@ type jobLoad struct {
 	rate       float64       // jobs a second
 	delay      time.Duration // after which a job is due
 	takes      time.Duration
-	failShare  float64 // of the attempts
+	failShare  float64 // the share of attempts that fail
 	rejects    bool    // a job that fails is a dead letter at once
 	forgets    bool    // a job that fails is not given back, so that its time runs out
 	postpones  bool    // a job that does not succeed is put off, without an error

@@ -101,7 +101,7 @@ type service struct {
 	enforcesACL  bool
 	crashes      atomic.Bool   // each call kills the process that runs it
 	newPorts     bool          // a member that restarts gets another port
-	restartDelay time.Duration // of the supervisor
+	restartDelay time.Duration // how long the supervisor waits before a restart
 
 	repaired context.Context
 	repair   context.CancelFunc
