@@ -55,7 +55,7 @@ func createFile(dir string, id [16]byte, size int) (_ *file, err error) {
 		return nil, err
 	}
 	t := &file{f: f, path: path}
-	for i := range (headBytes + pieceBytes - 1) / pieceBytes {
+	for i := range headPieces {
 		if err := t.reserve(i); err != nil {
 			return nil, err
 		}

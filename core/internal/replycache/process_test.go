@@ -285,3 +285,17 @@ func TestUnreachable(t *testing.T) {
 		t.Errorf("got %q, want %q", got, ErrFenced)
 	}
 }
+
+// The last entries of a table share a piece of the file with its first blocks.
+func TestLastSessionOfAFullTableCanBeAsked(t *testing.T) {
+	t.Parallel()
+	opts := Options{Dir: t.TempDir(), MaxBytes: minBytes}
+	owner := newStore(t, opts)
+	var last *Session
+	for range maxSessions {
+		last = reopen(t, owner)
+	}
+	id := ID{last.Token, CallAt(0, 1)}
+	begin(t, last, id.Call).Answer([]byte("a"), nil, nil)
+	wantState(t, newStore(t, opts), id, Answered)
+}

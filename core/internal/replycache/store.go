@@ -114,6 +114,10 @@ func (s *Store) newTable() (*table, error) {
 	}
 	t.file, t.memory = f, f.memory
 	t.ready = make([]bool, (size+pieceBytes-1)/pieceBytes)
+	// createFile has reserved these pieces.  Reserving one again would erase the entries in it.
+	for i := range headPieces {
+		t.ready[i] = true
+	}
 	return t, nil
 }
 

@@ -26,6 +26,10 @@ const (
 	MaxSlots = firstSlots << (maxBlocks - 1)
 
 	headBytes = pageBytes + maxSessions*entryBytes // offset of the first block
+
+	// headPieces is how many pieces of a file hold the header and the entries.  The last of them
+	// holds the first blocks too.
+	headPieces = (headBytes + pieceBytes - 1) / pieceBytes
 )
 
 // magic begins each table, and must change whenever the layout does.  It also rejects a table from a
