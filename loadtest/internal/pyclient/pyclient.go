@@ -2,9 +2,7 @@
 // pyro_cluster.
 //
 // The generator stays in Go, so that schedule, latencies and ledger are the same for all clients.
-// It writes each call to the standard input of the process as a line of JSON, and reads the result
-// from its standard output.  This package never retries, so all retries that a caller sees are
-// pyro_cluster's.
+// This package never retries, so all retries that a caller sees are pyro_cluster's.
 package pyclient
 
 import (
@@ -18,15 +16,14 @@ import (
 	"io"
 	"os/exec"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 	"github.com/pyro-cluster/pyro-cluster/failover"
-	"github.com/pyro-cluster/pyro-cluster/internal/spawn"
 	"github.com/pyro-cluster/pyro-cluster/internal/text/verbatim"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyproc"
 )
 
 //go:embed client.py
@@ -66,7 +63,7 @@ func (e *Error) Error() string { return fmt.Sprintf("%s: %s: %s", e.Client, e.Ki
 func (e *Error) CallOutcome() core.CallOutcome { return e.Outcome }
 
 type request struct {
-	ID          uint64          `json:"id"`
+	pyproc.Header
 	Method      string          `json:"method"`
 	Args        json.RawMessage `json:"args"`
 	Correlation string          `json:"correlation,omitempty"`
@@ -75,7 +72,7 @@ type request struct {
 }
 
 type reply struct {
-	ID       uint64          `json:"id"`
+	pyproc.Header
 	Outcome  string          `json:"outcome"` // ok, raised, not executed, unknown
 	Result   json.RawMessage `json:"result"`
 	Iterator bool            `json:"iterator"` // true if the result is an iterator
@@ -115,16 +112,8 @@ func (r reply) receipt() failover.Receipt {
 type Process struct {
 	name    string
 	timeout time.Duration
-	cmd     *exec.Cmd
-	stderr  bytes.Buffer  // may be read once ended is closed
-	ended   chan struct{} // closed when the process has ended
-
-	writing sync.Mutex // keeps concurrent requests from interleaving on stdin
-	stdin   io.Writer
-
-	mu      sync.Mutex // protects what follows
-	last    uint64     // the id of the last request; the reply with id 0 says that the process is ready
-	pending map[uint64]chan reply
+	python  *pyproc.Process[reply]
+	stderr  bytes.Buffer // may be read once the process has ended
 }
 
 // Start starts a client, and waits until it can make calls.  The caller calls Close.
@@ -145,52 +134,22 @@ func Start(ctx context.Context, name string, opts Options) (*Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	p := &Process{name: name, timeout: opts.Timeout}
+	cmd := exec.Command(opts.Python, "-B", "-c", source, string(settings))
+	cmd.Env = append(cmd.Environ(), opts.Env...)
+	cmd.Stderr = &p.stderr
 	ready := make(chan reply, 1)
-	p := &Process{name: name, timeout: opts.Timeout, ended: make(chan struct{}), pending: map[uint64]chan reply{0: ready}}
-	p.cmd = exec.Command(opts.Python, "-B", "-c", source, string(settings))
-	p.cmd.Env = append(p.cmd.Environ(), opts.Env...)
-	p.cmd.Stderr = &p.stderr
-	p.cmd.SysProcAttr = spawn.NoOrphan()
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
-		return nil, err
-	}
-	stdout, err := p.cmd.StdoutPipe()
-	if err == nil {
-		err = p.cmd.Start()
-	}
+	p.python, err = pyproc.Start(cmd, io.Discard, func(r reply) { ready <- r })
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
-	go p.read(stdout)
 	// Send the secret on stdin, since other processes can see arguments and environment variables.
-	// If the write fails, await reports that the process has ended.
-	_ = json.NewEncoder(p.stdin).Encode(opts.Secret)
+	_ = p.python.Tell(opts.Secret) // a string can always be encoded
 	if _, err := p.await(ctx, ready, startTimeout); err != nil {
 		p.Close()
 		return nil, err
 	}
 	return p, nil
-}
-
-// read hands out replies until the process ends, or writes something else.
-func (p *Process) read(stdout io.Reader) {
-	defer close(p.ended)
-	for in := json.NewDecoder(stdout); ; {
-		var r reply
-		if in.Decode(&r) != nil {
-			break
-		}
-		p.mu.Lock()
-		waiting := p.pending[r.ID]
-		delete(p.pending, r.ID)
-		p.mu.Unlock()
-		if waiting != nil {
-			waiting <- r
-		}
-	}
-	late := time.AfterFunc(grace, func() { _ = p.cmd.Process.Kill() }) // let the process print its traceback first
-	defer late.Stop()
-	_ = p.cmd.Wait() // how it ended is in ProcessState
 }
 
 type correlationKey struct{}
@@ -239,47 +198,34 @@ func (p *Process) Call(ctx context.Context, method string, out any, args ...any)
 
 func (p *Process) exchange(ctx context.Context, q request) (reply, error) {
 	answered := make(chan reply, 1)
-	p.mu.Lock()
-	p.last++
-	q.ID = p.last
-	p.pending[p.last] = answered
-	p.mu.Unlock()
-	defer func() {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(p.pending, q.ID)
-	}()
-	line, err := json.Marshal(q)
-	if err != nil {
+	if err := p.python.Send(&q, func(r reply) { answered <- r }); err != nil {
 		return reply{}, &Error{p.name, core.CallNotExecuted, "bad arguments", err.Error()}
 	}
-	p.writing.Lock()
-	_, _ = p.stdin.Write(append(line, '\n')) // fails only if the process has ended, which await reports
-	p.writing.Unlock()
 	return p.await(ctx, answered, p.timeout+grace)
 }
 
 func (p *Process) await(ctx context.Context, answered <-chan reply, timeout time.Duration) (reply, error) {
 	late := time.NewTimer(timeout)
 	defer late.Stop()
-	select {
-	case r := <-answered:
+	r, err := p.python.Await(ctx, answered, late.C)
+	switch {
+	case err == nil:
 		return r, nil
-	case <-late.C:
+	case errors.Is(err, pyproc.ErrTimeout):
 		return reply{}, &Error{p.name, core.CallUnknown, "hung", fmt.Sprintf("no result after %v", timeout)}
-	case <-p.ended:
+	case errors.Is(err, pyproc.ErrEnded):
 		return reply{}, p.Err()
-	case <-ctx.Done():
-		return reply{}, errors.Join(&Error{p.name, core.CallUnknown, "cancelled", "the run has ended"}, context.Cause(ctx))
+	default:
+		return reply{}, errors.Join(&Error{p.name, core.CallUnknown, "cancelled", "the run has ended"}, err)
 	}
 }
 
 // Err returns nil while the process runs, and afterwards how it ended.
 func (p *Process) Err() error {
 	select {
-	case <-p.ended:
+	case <-p.python.Ended():
 		output := strings.TrimSpace(p.stderr.String())
-		return &Error{p.name, core.CallUnknown, "ended", fmt.Sprintf("%v: %s", p.cmd.ProcessState, output[strings.LastIndexByte(output, '\n')+1:])}
+		return &Error{p.name, core.CallUnknown, "ended", fmt.Sprintf("%v: %s", p.python.ExitState(), output[strings.LastIndexByte(output, '\n')+1:])}
 	default:
 		return nil
 	}
@@ -287,6 +233,6 @@ func (p *Process) Err() error {
 
 // Close kills the process.  Calls in flight fail.
 func (p *Process) Close() {
-	_ = p.cmd.Process.Kill() // it may have ended
-	<-p.ended
+	p.python.Kill()
+	p.python.Close()
 }

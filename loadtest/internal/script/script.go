@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/internal/wait/deadline"
+	"github.com/pyro-cluster/pyro-cluster/loadtest/internal/pyproc"
 	"github.com/pyro-cluster/pyro-cluster/loadtest/report"
 )
 
@@ -65,7 +66,7 @@ func Start(ctx context.Context, opts Options) (*Script, error) {
 	}
 	if err := s.importScript(ctx); err != nil {
 		for _, p := range s.processes {
-			p.kill() // a process that is still importing would not notice that its input is closed
+			p.Kill() // a process that is still importing would not notice that its input is closed
 		}
 		s.Close()
 		return nil, fmt.Errorf("%s: %w", opts.Path, err)
@@ -112,7 +113,7 @@ func (s *Script) importScript(ctx context.Context) error {
 func (s *Script) watch(p *process) {
 	select {
 	case <-s.closing:
-	case <-p.ended:
+	case <-p.Ended():
 		s.opts.Ended(p.exitError())
 	}
 }
@@ -127,7 +128,7 @@ func (s *Script) Run(ctx context.Context, task string) Result {
 	seed := s.seeds[task].Int64N(seedLimit)
 	s.mu.Unlock()
 
-	p := slices.MinFunc(s.processes, func(a, b *process) int { return a.running() - b.running() })
+	p := slices.MinFunc(s.processes, func(a, b *process) int { return a.Running() - b.Running() })
 	limit := time.NewTimer(s.opts.TaskTimeout)
 	defer limit.Stop()
 	replies := make(chan reply, 1)
@@ -143,7 +144,7 @@ func (s *Script) Run(ctx context.Context, task string) Result {
 	})
 	r, err := p.await(ctx, replies, limit.C)
 	switch {
-	case errors.Is(err, errCutOff):
+	case errors.Is(err, pyproc.ErrTimeout):
 		text := fmt.Sprintf("the task %s still ran after %v: raise --timeout if it needs that long", task, s.opts.TaskTimeout)
 		r.Result = Result{Outcome: Unknown, Cause: "cut off", Class: "cut off", Text: text}
 	case err != nil:
@@ -205,7 +206,7 @@ func (s *Script) advance(ctx context.Context, q request) error {
 		return r.Err()
 	}
 	if ctx.Err() != nil {
-		p.interrupt()
+		p.Interrupt()
 		_, _ = p.await(context.WithoutCancel(ctx), replies, nil) // its finally blocks run meanwhile
 	}
 	return err
@@ -215,7 +216,7 @@ func (s *Script) advance(ctx context.Context, q request) error {
 // limit either, since they may have to remove much.
 func (s *Script) AbandonChecks() error {
 	select {
-	case <-s.processes[0].ended:
+	case <-s.processes[0].Ended():
 		return nil // the run has reported that
 	default:
 		return s.advance(context.Background(), request{Abandon: true})
@@ -229,7 +230,7 @@ func (s *Script) AwaitTasks(ctx context.Context) int {
 	for {
 		running := 0
 		for _, p := range s.processes {
-			running += p.running()
+			running += p.Running()
 		}
 		if running == 0 || !deadline.Sleep(ctx, pause) {
 			return running
@@ -262,7 +263,7 @@ func (s *Script) Close() {
 	s.watching.Wait()
 	var closing sync.WaitGroup
 	for _, p := range s.processes {
-		closing.Go(p.close)
+		closing.Go(p.Close)
 	}
 	closing.Wait()
 }
