@@ -8,7 +8,7 @@ import (
 // second describes the hundred tasks that end in one second.
 type second struct {
 	cpu         float64       // share of a core
-	took, delay time.Duration // of each task; the delay is a part of what it took
+	took, delay time.Duration // how long each task took, and how much of that was delay
 	delayed     int           // tasks that have the delay; the others have none
 }
 
