@@ -2,6 +2,8 @@ module github.com/pyro-cluster/pyro-cluster
 
 go 1.26.0
 
+toolchain go1.26.8
+
 require (
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0
 	github.com/anishathalye/porcupine v1.3.1
