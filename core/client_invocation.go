@@ -100,7 +100,7 @@ func splitKwargs(args []any) ([]any, python.Kwargs) {
 }
 
 // Twin returns a copy of the call that another goroutine may make while v is in flight, as for a
-// hedged request. args is a copy of v.Args taken before v was sent.
+// hedged request.  Pass v.Args as args: sending a call never changes them.
 func (v *Invocation) Twin(args expose.Encoder) *Invocation {
 	t := NewInvocation(v.method)
 	t.Args, t.kwargs, t.flags = args, v.kwargs, v.flags
@@ -203,8 +203,8 @@ func (v *Invocation) appendPayload(dst []byte, s python.Serializer, object strin
 func (v *Invocation) request(object string) (python.Request, error) {
 	r := python.Request{Object: object, Method: v.method, Args: v.args}
 	if v.args == nil && v.Args.N > 0 {
-		v.Args.Join()
-		list := append(msgpack.AppendArrayHeader(nil, v.Args.N), v.Args.B...)
+		header := msgpack.AppendArrayHeader(nil, v.Args.N)
+		list := slices.Concat(header, v.Args.B[:v.Args.Cut], v.Args.Large, v.Args.B[v.Args.Cut:])
 		args, err := python.InOrder(python.Msgpack{}).ParseValue(list)
 		if err != nil {
 			return r, err

@@ -252,9 +252,6 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 		}
 		return err
 	}
-	if !m.scatters {
-		v.Args.Join()
-	}
 	s, err := m.exchange(ctx, &r)
 	v.sent += r.sent
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/msgpack"
@@ -153,9 +154,9 @@ func (r *request) checkSize() error {
 // compress encodes and compresses the message now, so that this does not happen under the
 // connection's lock.
 func (r *request) compress() error {
-	r.v.Args.Join()
-	b, _, err := r.appendMessage(nil, 0)
+	b, cut, err := r.appendMessage(nil, 0)
 	if err == nil {
+		b = slices.Insert(b, cut, r.v.Args.Large...)
 		r.ready = wire.CompressMessage(b, 0)
 	}
 	return err

@@ -22,7 +22,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 			return nil, false, err
 		}
 	}
-	if large != nil && m.flushing.Load() {
+	if large != nil && m.scatters && m.flushing.Load() {
 		m.awaitWriterLocked(ctx)
 		if ctx.Err() != nil {
 			return nil, false, m.c.fault(opSend, false, contextError(ctx))
@@ -67,8 +67,9 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 		m.queuedOnewayLocked()
 	}
 	switch {
-	case large != nil && m.flushing.Load():
-		m.out = slices.Insert(m.out, cut, large...)
+	case large != nil && (m.flushing.Load() || !m.scatters):
+		m.out = bufpool.Insert(m.out, cut, large)
+		m.flushLocked(ctx, false)
 	case large != nil:
 		m.writeLargeLocked(ctx, large, cut)
 	case s == nil:

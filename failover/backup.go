@@ -40,7 +40,7 @@ func (h *race) launch(b *backup) {
 	}
 	b.start, b.req = now, h.req
 	if h.req.kind == invoke {
-		b.req.encoded = h.req.encoded.Twin(h.args)
+		b.req.encoded = h.req.encoded.Twin(h.req.encoded.Args)
 	} else if h.req.out != nil {
 		b.req.out = reflect.New(reflect.TypeOf(h.req.out).Elem()).Interface()
 	}

@@ -35,7 +35,6 @@ type race struct {
 	ctx      context.Context         // context of all attempts
 	cancel   context.CancelCauseFunc // ends the race
 	req      request
-	args     expose.Encoder // copy of req.encoded.Args from before the first attempt
 	contract expose.Contract
 	first    *replica
 	start    int64
@@ -70,9 +69,6 @@ func (c *call) race(ctx context.Context, r *replica, pin pinned, contract expose
 	h.tried = c.asked()
 	h.interval = c.roundTimeout(backupAfter)
 	h.hedgePolicy = c.hedgePolicy(contract, p95)
-	if c.req.kind == invoke {
-		h.args = c.req.encoded.Args
-	}
 	if after := min(h.delay, pingAfter); h.timer == nil {
 		h.timer = time.AfterFunc(after, h.supervise)
 	} else {
