@@ -126,8 +126,8 @@ func (c *serverConn) logBad(err error) {
 // recoverBug, when deferred, logs a panic of the daemon's own code, so that the process survives.
 func (c *serverConn) recoverBug(ctx context.Context) {
 	if r := recover(); r != nil {
-		c.daemon.opts.Logger.LogAttrs(ctx, slog.LevelError, "panic while serving a connection",
-			slog.Any("peer", c.peer), slog.Any("panic", r), slog.Any("stack", traceback.Stack(2)))
+		c.daemon.panics.RecordAs(ctx, "panic while serving a connection", slog.Any("panic", r),
+			slog.Any("peer", c.peer), slog.Any("stack", traceback.Stack(2)))
 	}
 }
 

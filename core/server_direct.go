@@ -213,6 +213,7 @@ func (dp *dispatcher) finishDirect(call *directCall, r *incoming, start, message
 	switch {
 	case e.Failed != nil:
 		dp.out = e.B[:start]
+		dp.conn.daemon.logPanic(call.served(), e.Failed)
 		return dp.failDirect(call, r, errResult(r.method.Name, e.Failed), nil)
 	case e.N > 1 || e.N < 0:
 		dp.out = e.B[:start]

@@ -64,6 +64,7 @@ func (c *serverConn) handshake(ctx context.Context) bool {
 	h := call.replyHeader(m)
 	h.Type = wire.MsgConnectOK
 	if err := t.prepare(h, annotations, s, reply); err != nil {
+		c.daemon.logPanic(call, err)
 		c.refuseMessage(m.Seq, m.Serializer, err)
 		return false
 	}

@@ -22,7 +22,7 @@ type ClientInfo struct {
 func (d *Daemon) guard(name string, f func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			d.opts.Logger.LogAttrs(context.Background(), slog.LevelError, "panic in a hook", slog.String("hook", name),
+			d.panics.RecordAs(context.Background(), "panic in a hook", slog.String("hook", name),
 				slog.Any("panic", p), slog.Any("stack", traceback.Stack(3)))
 		}
 	}()

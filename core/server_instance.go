@@ -103,18 +103,11 @@ func (c *serverConn) instance(call *servedCall, o *object) (_ *object, done func
 
 // dispose closes value if it is an io.Closer, and logs errors and panics.
 func (d *Daemon) dispose(value any) {
-	defer func() {
-		if p := recover(); p != nil {
-			d.logClose(traceback.OfPanic(p))
+	d.guard("Close", func() {
+		if err := closeInstance(value); err != nil {
+			d.opts.Logger.LogAttrs(context.Background(), slog.LevelWarn, "closing what a client used", slog.Any("error", err))
 		}
-	}()
-	if err := closeInstance(value); err != nil {
-		d.logClose(err)
-	}
-}
-
-func (d *Daemon) logClose(err error) {
-	d.opts.Logger.LogAttrs(context.Background(), slog.LevelWarn, "closing what a client used", slog.Any("error", err))
+	})
 }
 
 // Track closes c when the connection of the call that ctx belongs to ends, unless Untrack is called

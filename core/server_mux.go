@@ -50,7 +50,11 @@ func newMuxServer(c *serverConn) *muxServer {
 
 // serve returns when the connection has ended and none of its calls runs.
 func (s *muxServer) serve() {
+	defer s.awaitEnd() // deferred, because a method may end this goroutine with runtime.Goexit
 	s.newLeader(1).run()
+}
+
+func (s *muxServer) awaitEnd() {
 	<-s.ended
 	// Leave the watchdog first.  Otherwise it could start a new leader, and add to s.calls during
 	// the Wait.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 // asyncCall is a call that runs on a worker instead of the leader.
@@ -52,11 +53,18 @@ func (a *asyncCall) run() {
 	s := a.s
 	defer a.release()
 	defer s.conn.recoverBug(s.conn.ctx)
+	returned := false
+	defer func() {
+		if !returned {
+			s.answerAborted(a.request.Header)
+		}
+	}()
 	var began wire.Instant
 	if a.timed {
 		began = wire.Now()
 	}
 	goesOn := a.dp.answer(s.conn.ctx, &a.request)
+	returned = true
 	if a.timed {
 		a.request.method.speed.took(time.Duration(wire.Now() - began))
 	}
@@ -85,4 +93,16 @@ func (s *muxServer) finish(dp *dispatcher, reply []byte, fatal bool) {
 		s.end()
 		s.conn.Socket.Close()
 	}
+}
+
+// answerAborted answers a call whose goroutine has ended without a reply, so that its caller does not
+// wait in vain.
+func (s *muxServer) answerAborted(request wire.Header) {
+	m := wire.Message{Header: request}
+	dp := s.conn.newDispatcher()
+	if format, ok := s.conn.serializer(m.Serializer); ok {
+		aborted := python.RuntimeError.New("the call was aborted by runtime.Goexit, or by a panic that the server has logged")
+		dp.replyError(dp.newCall(s.conn.ctx, m, format), m, format, aborted, nil)
+	}
+	s.finish(dp, dp.out, false)
 }

@@ -19,6 +19,9 @@ type muxLeader struct {
 	next   uint64 // number of the leader's next call; never 0
 	served int    // requests since the last flush
 
+	isCalling bool        // the leader runs a request
+	request   wire.Header // the header of that request
+
 	// detaches is set during a oneway call of a method without generated code.  If the leader is
 	// replaced during that call, the connection may end without waiting for it.
 	detaches bool
@@ -46,9 +49,10 @@ func (l *muxLeader) run() {
 	defer func() {
 		switch {
 		case state == replaced:
-		case l.detaches: // the method has called runtime.Goexit, which must not lose the calls behind it
+		case l.isCalling: // the method has called runtime.Goexit, which must not fail the other calls
 			s.takeOver(l.next - 1)
-			l.dp.releaseQuota()
+			s.answerAborted(l.request)
+			l.endReplaced()
 		default:
 			s.end()
 		}
@@ -155,7 +159,9 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 	start := len(dp.out)
 	l.detaches, s.detaches = detaches, detaches
 	number := l.beginCall(r.method)
+	l.isCalling, l.request = true, r.Header
 	goesOn := dp.answer(c.ctx, r)
+	l.isCalling = false
 	fatal := !goesOn && len(dp.out) == start // an exception reply never ends a multiplexed connection
 	// The swap fails if the watchdog has started a new leader during the call.  This goroutine must
 	// then stop reading.
@@ -163,10 +169,7 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		// The new leader has the earlier replies, so only this one is left to send.
 		dp.cut -= start
 		s.finish(dp, dp.pack.Alone(dp.out, start), fatal)
-		dp.releaseQuota()
-		if !detaches {
-			s.async.Add(-1)
-		}
+		l.endReplaced()
 		return replaced
 	}
 	l.detaches = false
@@ -194,6 +197,14 @@ func (l *muxLeader) dispatch(r *incoming) leadState {
 		return replaced
 	}
 	return stillLeading
+}
+
+// endReplaced releases what the last call of a replaced leader has held.
+func (l *muxLeader) endReplaced() {
+	l.dp.releaseQuota()
+	if !l.detaches {
+		l.s.async.Add(-1)
+	}
 }
 
 // delegate gives a call to a worker, or refuses it at a limit.

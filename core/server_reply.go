@@ -71,6 +71,7 @@ func (dp *dispatcher) replyResult(call *servedCall, m wire.Message, s python.Ser
 	if err == nil {
 		return true
 	}
+	dp.conn.daemon.logPanic(call, err)
 	return dp.replyError(call, m, s, errResult(call.info.Method, err), nil)
 }
 
@@ -137,6 +138,7 @@ func (dp *dispatcher) replyError(call *servedCall, m wire.Message, s python.Seri
 	h := call.replyHeader(m)
 	h.Flags |= wire.FlagException
 	if encodeErr := dp.prepare(h, a, s, e); encodeErr != nil {
+		dp.conn.daemon.logPanic(call, encodeErr)
 		text := fmt.Sprintf("Error serializing exception: %v. Original exception: %s", encodeErr, e.Error())
 		generic := python.PyroError.New("%s", text)
 		generic.Traceback = append(slices.Clone(e.Traceback), generic.Error()+"\n")

@@ -92,12 +92,12 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 	if o, known := s.results.lookup(c.session, c.sequence); o != nil {
 		return *o, admission.NotRun
 	} else if known {
-		return c.outcome(nil, errcode.ErrKeyExpired), admission.NotRun
+		return s.outcome(c, nil, errcode.ErrKeyExpired), admission.NotRun
 	}
 	ctx := &orderedCall{Context: context.Background(), now: time.Unix(0, s.time).UTC(), key: c.key(), from: c.from, seed: seed}
 	defer func() {
 		if o.payload == nil {
-			o = c.outcome(nil, python.RuntimeError.New("the method has called runtime.Goexit"))
+			o = s.outcome(c, nil, python.RuntimeError.New("the method has called runtime.Goexit"))
 		}
 		s.caching.Lock()
 		defer s.caching.Unlock()
@@ -108,7 +108,8 @@ func (s *state) run(c *call, seed [32]byte) (o outcome, took time.Duration) {
 		s.sum = crc32.Update(s.sum, castagnoli, o.payload)
 	}()
 	began := time.Now()
-	o = c.outcome(s.call(ctx, c))
+	result, err := s.call(ctx, c)
+	o = s.outcome(c, result, err)
 	return o, time.Since(began)
 }
 
@@ -170,10 +171,11 @@ func (c *call) format() python.Serializer {
 }
 
 // outcome encodes what a method returned, before another call can change it.
-func (c *call) outcome(result any, err error) (o outcome) {
+func (s *state) outcome(c *call, result any, err error) (o outcome) {
 	defer func() {
 		if p := recover(); p != nil { // the encoder has called a method of the value, which panicked
-			o = c.outcome(nil, python.RuntimeError.New("panic: %v", p))
+			s.panics.Record(context.Background(), c.method, slog.Any("error", p), slog.String("stack", string(debug.Stack())))
+			o = s.outcome(c, nil, python.RuntimeError.New("panic: %v", p))
 		}
 	}()
 	if err == nil {

@@ -1,13 +1,18 @@
 package python
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/pyro-cluster/pyro-cluster/internal/text/paniclog"
 )
 
 // The registry of types is global to the process, as Pyro's is (Pyro5 docs, "Customizing
@@ -250,11 +255,7 @@ func (c *classCodec) dict(v reflect.Value) (d Dict, err error) {
 	if c.encode == nil {
 		return appendFields(d, reflect.Indirect(v)), nil
 	}
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("class %s: panic: %v", c.class, p)
-		}
-	}()
+	defer c.recoverAs(&err)
 	attrs, err := c.encode(v)
 	if err != nil {
 		return nil, fmt.Errorf("class %s: %w", c.class, err)
@@ -273,15 +274,23 @@ func (c *classCodec) value(attrs map[string]any, depth int) (v reflect.Value, er
 		v = reflect.New(c.typ).Elem()
 		return v, ConvertValue(v, attrs, depth)
 	}
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("class %s: panic: %v", c.class, p)
-		}
-	}()
+	defer c.recoverAs(&err)
 	if v, err = c.decode(attrs); err != nil {
 		err = fmt.Errorf("class %s: %w", c.class, err)
 	}
 	return v, err
+}
+
+// converterPanics logs to [slog.Default], because the registry belongs to no proxy or daemon.
+var converterPanics paniclog.Log
+
+// recoverAs, when deferred, logs a panic of the class's converter and stores it in err.
+func (c *classCodec) recoverAs(err *error) {
+	if p := recover(); p != nil {
+		converterPanics.RecordAs(context.Background(), "panic in a converter", slog.String("class", c.class),
+			slog.Any("panic", p), slog.String("stack", string(debug.Stack())))
+		*err = fmt.Errorf("class %s: panic: %v", c.class, p)
+	}
 }
 
 // classRead returns the value of a registered class, or else c itself.

@@ -15,33 +15,41 @@ type waiter struct {
 // Begin waits until the client may start another oneway call.  It returns false if done is closed
 // first.
 func (c *Conn) Begin(done <-chan struct{}) (Call, bool) {
+	call, w := c.beginOrQueue()
+	if w == nil {
+		return call, true
+	}
+	select {
+	case <-w.ready:
+		return call, true
+	case <-done:
+	}
+	c.t.mu.Lock()
+	defer c.t.mu.Unlock()
+	if w.begun {
+		return call, true
+	}
+	w.begun = true // makes End drop this waiter
+	return Call{}, false
+}
+
+// beginOrQueue begins a call if the client has room for it, and otherwise returns its waiter.
+func (c *Conn) beginOrQueue() (Call, *waiter) {
 	t := c.t
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	at := c.client
 	if len(at.starting) == 0 && t.mayBeginLocked(at) {
 		t.calls++
 		at.oneway++
-		t.mu.Unlock()
-		return Call{t, at}, true
+		return Call{t, at}, nil
 	}
 	w := &waiter{ready: make(chan struct{})}
 	at.starting = append(at.starting, w)
 	if len(at.starting) == 1 {
 		t.starting = append(t.starting, at)
 	}
-	t.mu.Unlock()
-	select {
-	case <-w.ready:
-		return Call{t, at}, true
-	case <-done:
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if w.begun {
-		return Call{t, at}, true
-	}
-	w.begun = true // makes End drop this waiter
-	return Call{}, false
+	return Call{t, at}, w
 }
 
 // mayBeginLocked reports whether a client may start another oneway call.  Beyond the limit, a

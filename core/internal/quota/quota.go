@@ -103,7 +103,7 @@ type Conn struct {
 	usage *usage // set before the first call
 
 	t      *Table
-	client *client // protected by t.mu; nil after Leave
+	client *client // protected by t.mu; stays after Leave, because a oneway call may begin after that
 	// turn receives true when the connection gets a turn, and false when it must end the round.  It
 	// is nil until needed.
 	turn chan bool
@@ -197,7 +197,7 @@ func (c *Conn) Room() int {
 	c.t.mu.Lock()
 	defer c.t.mu.Unlock()
 	room := c.t.opts.Conns - c.t.conns
-	if c.t.opts.PerClient > 0 && c.client != nil {
+	if c.t.opts.PerClient > 0 {
 		room = min(room, c.t.opts.PerClient-c.client.conns)
 	}
 	return room
@@ -235,7 +235,6 @@ func (t *Table) addLocked(c *Conn, name string) {
 
 func (t *Table) removeLocked(c *Conn) {
 	at := c.client
-	c.client = nil
 	t.conns--
 	at.conns--
 	if at.conns == quantum {
@@ -273,16 +272,22 @@ func (c *Conn) Turn(calls int) {
 	}
 }
 
-// throttle charges calls to the client's rate limit, a token bucket, and sleeps off any debt.
-func (c *Conn) throttle(calls int) {
+// charge charges calls to the client's rate limit, a token bucket.  It returns the time until the
+// client has no debt.
+func (c *Conn) charge(calls int) time.Duration {
 	c.t.mu.Lock()
+	defer c.t.mu.Unlock()
 	at, now := c.client, time.Now()
 	if least := now.Add(-maxCredit); at.paid.Before(least) {
 		at.paid = least
 	}
 	at.paid = at.paid.Add(time.Duration(calls) * time.Second / time.Duration(c.t.opts.Rate))
-	wait := at.paid.Sub(now)
-	c.t.mu.Unlock()
+	return at.paid.Sub(now)
+}
+
+// throttle charges calls to the client's rate limit, and sleeps off any debt.
+func (c *Conn) throttle(calls int) {
+	wait := c.charge(calls)
 	if wait <= 0 {
 		return
 	}
@@ -301,8 +306,22 @@ func (c *Conn) throttle(calls int) {
 }
 
 func (c *Conn) takeTurn() {
+	hasTurn, leads := c.askForTurn()
+	for !hasTurn {
+		if leads {
+			c.t.endRound()
+		}
+		hasTurn = <-c.turn
+		leads = true
+	}
+}
+
+// askForTurn grants a turn, or queues the connection for one.  leads says that the queued connection
+// must end the round.
+func (c *Conn) askForTurn() (hasTurn, leads bool) {
 	t := c.t
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	at := c.client
 	if at != t.latest {
 		t.latest, t.since = at, t.round
@@ -315,8 +334,7 @@ func (c *Conn) takeTurn() {
 	}
 	if at.turns < quantum {
 		at.turns++
-		t.mu.Unlock()
-		return
+		return true, false
 	}
 	if c.turn == nil {
 		c.turn = make(chan bool, 1)
@@ -325,18 +343,9 @@ func (c *Conn) takeTurn() {
 	if len(at.waiting) == 1 {
 		t.queue = append(t.queue, at)
 	}
-	leads := !t.leading
+	leads = !t.leading
 	t.leading = true
-	t.mu.Unlock()
-	for {
-		if leads {
-			t.endRound()
-		}
-		if <-c.turn {
-			return
-		}
-		leads = true
-	}
+	return false, leads
 }
 
 // endRound starts the next round and grants turns to waiting connections.  It is called by one of

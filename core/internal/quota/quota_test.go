@@ -208,3 +208,23 @@ func TestCalls(t *testing.T) {
 		}
 	})
 }
+
+// A oneway call may outlive its connection, even before it has begun.
+func TestCallBeginsAfterLeave(t *testing.T) {
+	t.Parallel()
+	table := New(Options{Conns: 10, Calls: 1})
+	for range 3 {
+		gone := table.Join(host("10.0.0.1"))
+		gone.Leave(0)
+		call, ok := gone.Begin(nil)
+		if !ok {
+			t.Fatal("the call was refused")
+		}
+		next := table.Join(host("10.0.0.1"))
+		call.End()
+		if clients := table.Clients(); len(clients) != 1 || clients[0].Connections != 1 {
+			t.Errorf("got %v, want the one new connection", clients)
+		}
+		next.Leave(0)
+	}
+}

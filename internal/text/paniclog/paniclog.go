@@ -1,4 +1,4 @@
-// Package paniclog logs the panics of methods at a bounded rate.
+// Package paniclog logs recovered panics at a bounded rate.
 package paniclog
 
 import (
@@ -26,17 +26,22 @@ type Log struct {
 	suppressed int // panics since the last record
 }
 
-// Record logs a panic, or counts it in the attribute "suppressed" of the next record.
+// Record logs the panic of a method, or counts it in the attribute "suppressed" of the next record.
 func (l *Log) Record(ctx context.Context, method string, attrs ...slog.Attr) {
-	suppressed, ok := l.admit(method)
+	l.RecordAs(ctx, "panic in a method", slog.String("method", method), attrs...)
+}
+
+// RecordAs is Record for other code than a method.  source names that code, and has its own limit.
+func (l *Log) RecordAs(ctx context.Context, message string, source slog.Attr, attrs ...slog.Attr) {
+	suppressed, ok := l.admit(source.String())
 	if !ok {
 		return
 	}
-	all := []slog.Attr{slog.String("method", method)}
+	all := []slog.Attr{source}
 	if suppressed > 0 {
 		all = append(all, slog.Int("suppressed", suppressed))
 	}
-	cmp.Or(l.Logger, slog.Default()).LogAttrs(ctx, slog.LevelError, "panic in a method", append(all, attrs...)...)
+	cmp.Or(l.Logger, slog.Default()).LogAttrs(ctx, slog.LevelError, message, append(all, attrs...)...)
 }
 
 func (l *Log) admit(method string) (suppressed int, ok bool) {
