@@ -79,8 +79,15 @@ func (c *clientConn) Close() error {
 	if c.opened.CompareAndSwap(true, false) {
 		c.proxy.observeConn(ConnClosed)
 	}
+	if secure, ok := c.Socket.(*tls.Conn); ok {
+		// TLS would wait 5 s to send close_notify through a full socket, while a call's timeout is over.
+		late := time.AfterFunc(closeNotifyTimeout, func() { secure.NetConn().Close() })
+		defer late.Stop()
+	}
 	return c.Socket.Close()
 }
+
+const closeNotifyTimeout = 20 * time.Millisecond
 
 // isGood reports whether an idle connection may be reused.  With an asker, the check is left to the
 // next send.

@@ -61,6 +61,9 @@ type muxConn struct {
 
 	in       replyReader // only the leader may touch it
 	scatters bool        // the socket supports vectored and interruptible writes
+	pushes   bool        // the socket supports writes that never block
+
+	received atomic.Uint64 // queued bytes that the server is known to have read; unused if pushes is set
 
 	keepalive keepalive   // guarded by mu
 	lost      atomic.Bool // the latest PING got no answer in time
@@ -99,9 +102,10 @@ func newMuxConn(c *clientConn) *muxConn {
 	m.slots.Store(new([]*slot))
 	c.In.PollTime = c.proxy.opts.PollTime
 	hasRawSocket := c.asker != nil
+	m.pushes = m.scatters && hasRawSocket
 	if c.In.PollTime <= 0 && hasRawSocket {
 		c.In.UseSocket()
-		m.in.send = m.in.push
+		m.in.send = m.push
 	}
 	return m
 }

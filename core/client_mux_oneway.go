@@ -18,8 +18,6 @@ import (
 // connection lingers until the server has answered a later request, which confirms that it has read
 // all earlier ones.
 const (
-	// onewayFlushBytes is the buffer size from which the caller of a oneway call writes it itself.
-	onewayFlushBytes = 192 << 10
 	// maxOnewayBytes is the buffer size at which oneway calls block while another goroutine writes.
 	// More would not fit into a processor's caches.
 	maxOnewayBytes = 256 << 10
@@ -46,23 +44,6 @@ func (m *muxConn) awaitRoomLocked(ctx context.Context) error {
 }
 
 func (m *muxConn) isFullLocked() bool { return len(m.out) >= maxOnewayBytes && m.flushing.Load() }
-
-// flushOnewayLocked leaves the write to another goroutine, so that consecutive oneway calls share a
-// system call.
-func (m *muxConn) flushOnewayLocked(ctx context.Context) error {
-	switch {
-	case m.flushing.Load():
-	case len(m.out) >= onewayFlushBytes:
-		m.flushLocked(ctx, false)
-	default:
-		m.flushing.Store(true)
-		go m.writeRest()
-	}
-	if m.err != nil && m.written < m.queued {
-		return m.c.fault(opSend, true, m.err)
-	}
-	return nil
-}
 
 // queuedOnewayLocked records that the buffer ends with a oneway call.
 func (m *muxConn) queuedOnewayLocked() {

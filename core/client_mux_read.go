@@ -17,7 +17,7 @@ type replyReader struct {
 	answered []*slot // calls that have their replies, and whose callers are still to be woken
 
 	interrupt readInterrupter // cancels the read of a caller that is the leader
-	send      func()          // r.push; nil with TLS or polling
+	send      func()          // m.push; nil with TLS or polling
 
 	waking sync.WaitGroup // the callers of a wave that have not run yet
 	rest   int            // number of steps for which waves stay disabled
@@ -36,6 +36,9 @@ func (r *replyReader) Expected(seq uint16) *wire.Reply {
 func (r *replyReader) Answered(seq uint16) {
 	s := (*r.m.slots.Load())[seq]
 	r.m.confirm(s)
+	if !r.m.pushes {
+		r.m.received.Store(s.start)
+	}
 	// The stream is counted before inflight drops.  Otherwise a retired connection would look idle
 	// in between, and could be closed.
 	if s.Head.Flags&wire.FlagItemStream != 0 {
@@ -81,32 +84,6 @@ func (r *replyReader) tryLeadAndWriteLocked() bool {
 	}
 	m.flushing.Store(true)
 	return true
-}
-
-// push writes as much as the socket accepts without blocking, and leaves the rest to another
-// goroutine.  The caller has set m.flushing.
-func (r *replyReader) push() {
-	m := r.m
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.out) > 0 && m.err == nil && m.scatters {
-		out := m.takeLocked()
-		m.mu.Unlock()
-		n := m.c.Push(out)
-		m.mu.Lock()
-		m.written += uint64(n)
-		if n < len(out) {
-			m.putBackLocked(out[n:])
-		}
-		m.wroteLocked(out, nil)
-	}
-	// A retired connection needs the goroutine too: writeLocked may close the socket, and Close
-	// would deadlock waiting for the read that called push.
-	if len(m.out) > 0 || m.retired {
-		go m.writeRest()
-	} else {
-		m.writeLocked() // the buffer is empty, so this only releases the write token
-	}
 }
 
 // leadUntil reads until the call of s has ended or ctx has, and then hands over.  send, if not nil,
@@ -286,6 +263,6 @@ func (r *replyReader) wave(callers []*slot) bool {
 	if time.Duration(wire.Now()-began) > slowWave {
 		r.rest = waveRest // the callers compute between their calls, or the processors are busy
 	}
-	r.push()
+	m.push()
 	return true
 }

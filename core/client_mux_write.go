@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
@@ -73,7 +74,7 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 	case large != nil:
 		m.writeLargeLocked(ctx, large, cut)
 	case s == nil:
-		return nil, false, m.flushOnewayLocked(ctx)
+		m.startWriterLocked() // so that consecutive oneway calls share a system call
 	case !others && m.in.tryLeadAndWriteLocked():
 		return s, true, nil
 	default:
@@ -86,6 +87,11 @@ func (m *muxConn) send(ctx context.Context, r *request) (s *slot, leads bool, er
 func (m *muxConn) postLocked(message []byte) {
 	m.out = append(m.out, message...)
 	m.queued += uint64(len(message))
+	m.startWriterLocked()
+}
+
+// startWriterLocked has another goroutine write the buffer.
+func (m *muxConn) startWriterLocked() {
 	if !m.flushing.Load() {
 		m.flushing.Store(true)
 		go m.writeRest()
@@ -108,9 +114,8 @@ func (m *muxConn) wakeWaiters() {
 	m.room.Broadcast()
 }
 
-// writeLargeLocked writes the buffer with large inserted at cut, and then what others have appended
-// meanwhile.  If ctx ends first, another goroutine continues with a copy, because the caller gets
-// its memory back.
+// writeLargeLocked writes the buffer with large inserted at cut.  If ctx ends first, another
+// goroutine continues with a copy, because the caller gets its memory back.
 func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 	out := m.takeLocked()
 	m.flushing.Store(true)
@@ -125,7 +130,7 @@ func (m *muxConn) writeLargeLocked(ctx context.Context, large []byte, cut int) {
 		return
 	}
 	m.wroteLocked(out, err)
-	m.writeLocked()
+	m.leaveRestLocked()
 }
 
 // writeRest is the goroutine that writes on behalf of callers. m.flushing is set for it.
@@ -149,18 +154,19 @@ func (m *muxConn) flush() {
 	m.flushLocked(context.Background(), false)
 }
 
-// maxInlineWrite is the most that a cancelable caller writes itself.  A larger write may block on
-// the peer.
+// maxInlineWrite is the most that a cancelable caller writes itself.  An empty TCP socket has room for
+// that much.
 const maxInlineWrite = 16 << 10
 
-// flushLocked starts to write the buffer, unless a write is in progress.  If ctx is cancelable, a
-// large write goes to another goroutine.  others says that more calls are likely to follow.
+// flushLocked starts to write the buffer, unless a write is in progress.  It waits for the server
+// only if ctx cannot end.  others says that more calls are likely to follow.
 func (m *muxConn) flushLocked(ctx context.Context, others bool) {
 	if m.flushing.Load() || m.err != nil {
 		return
 	}
 	m.flushing.Store(true)
-	if len(m.out) > maxInlineWrite && ctx.Done() != nil {
+	mayBlock := !isCancelable(ctx)
+	if len(m.out) > maxInlineWrite && !mayBlock {
 		go m.writeRest()
 		return
 	}
@@ -169,18 +175,73 @@ func (m *muxConn) flushLocked(ctx context.Context, others bool) {
 		runtime.Gosched()
 		m.mu.Lock()
 	}
-	m.writeLocked()
+	if mayBlock {
+		m.writeLocked()
+	} else {
+		m.pushLocked()
+	}
+}
+
+// push writes as much as the socket accepts without blocking, and leaves the rest to another
+// goroutine.  The caller has set m.flushing.
+func (m *muxConn) push() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.pushLocked()
+}
+
+func (m *muxConn) pushLocked() {
+	switch {
+	case len(m.out) == 0 || m.err != nil:
+	case m.pushes:
+		out := m.takeLocked()
+		m.mu.Unlock()
+		n := m.c.Push(out)
+		m.mu.Lock()
+		m.written += uint64(n)
+		if n < len(out) {
+			m.putBackLocked(out[n:])
+		}
+		m.wroteLocked(out, nil)
+	case m.socketHasRoomLocked():
+		m.writeOnceLocked()
+	}
+	m.leaveRestLocked()
+}
+
+// socketHasRoomLocked reports whether an ordinary write of the buffer will not block, because the
+// server has read nearly all that was sent.  TLS has no other kind of write, and starting a goroutine
+// for each would slow small calls down.
+func (m *muxConn) socketHasRoomLocked() bool {
+	_, isTCP := dial.BeneathTLS(m.c.Socket).(*net.TCPConn)
+	return isTCP && m.queued-m.received.Load() <= maxInlineWrite
+}
+
+// leaveRestLocked gives the write token up, to a new goroutine if there is more to do.
+func (m *muxConn) leaveRestLocked() {
+	// A retired connection needs the goroutine too: writeLocked may close the socket, and Close
+	// would deadlock waiting for a read that has called push.
+	if len(m.out) > 0 || m.retired {
+		go m.writeRest()
+	} else {
+		m.writeLocked() // the buffer is empty, so this only releases the write token
+	}
+}
+
+// writeOnceLocked writes what the buffer holds now; m.flushing is set.
+func (m *muxConn) writeOnceLocked() {
+	out := m.takeLocked()
+	m.mu.Unlock()
+	n, err := m.c.Write(out)
+	m.mu.Lock()
+	m.written += uint64(n)
+	m.wroteLocked(out, err)
 }
 
 // writeLocked writes until the buffer is empty; m.flushing is set.
 func (m *muxConn) writeLocked() {
 	for len(m.out) > 0 && m.err == nil {
-		out := m.takeLocked()
-		m.mu.Unlock()
-		n, err := m.c.Write(out)
-		m.mu.Lock()
-		m.written += uint64(n)
-		m.wroteLocked(out, err)
+		m.writeOnceLocked()
 	}
 	m.flushing.Store(false)
 	m.room.Broadcast()

@@ -91,6 +91,9 @@ func (p *pool) idleConn(ctx context.Context) (*clientConn, error) {
 			p.drop(c)
 		case !c.needsPing || c.answersPing(ctx):
 			return c, nil
+		case ctx.Err() != nil: // the PING was cut short, which says nothing about the other connections
+			p.drop(c)
+			return nil, c.fault(opSend, false, contextError(ctx))
 		default:
 			p.drop(c)
 			p.dropIdle() // the others have been idle even longer
