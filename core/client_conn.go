@@ -55,10 +55,13 @@ type clientConn struct {
 	acquired   time.Time   // when the current call got the connection; zero without MaxConns or in a stream
 	streaming  atomic.Bool // a Stream owns the connection
 	idle       idleState
-	needsPing  bool // see idleCheck
-	counted    bool // the connection counts against the quota of spares
-	sweeps     int  // sweeps of the pool since it became idle
-	cut        func()
+	needsPing  bool   // see idleCheck
+	counted    bool   // the connection counts against the quota of spares
+	sweeps     int    // sweeps of the pool since it became idle
+	cut        func() // expires the socket's deadline, and signals wasCut
+	wasCut     chan struct{}
+
+	backPressure wire.BackPressure // unused if multiplexed
 
 	sent, received int         // bytes of the current call
 	opened         atomic.Bool // ready for calls, until Close
@@ -70,7 +73,12 @@ func newClientConn(p *Proxy, nc net.Conn, endpoint, object string, s python.Seri
 	c.Conn = wire.New(nc, p.opts.MaxMessageBytes)
 	_, isTLS := nc.(*tls.Conn) // may have sent a part of a record
 	c.exact = !isTLS
-	c.cut = func() { nc.SetDeadline(wire.LongAgo) }
+	c.backPressure = wire.BackPressure{Socket: dial.BeneathTLS(nc), Timeout: p.opts.SilenceTimeout}
+	c.wasCut = make(chan struct{}, 1)
+	c.cut = func() {
+		nc.SetDeadline(wire.LongAgo)
+		c.wasCut <- struct{}{}
+	}
 	return c
 }
 
@@ -406,9 +414,14 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 		stop := context.AfterFunc(ctx, c.cut)
 		defer func() {
 			if !stop() {
-				c.broken = true // c.cut has expired the socket's deadline, or is about to
+				<-c.wasCut // Otherwise c.cut could also expire the deadline of closeAfterOneway.
+				c.broken = true
 			}
 		}()
+	}
+	mayFillWindow := !expectReply || c.idle.hasUnconfirmed() || len(c.Out) >= wire.LargeBytes
+	if mayFillWindow && c.opened.Load() {
+		c.backPressure.Expect()
 	}
 	n, err := c.send(expectReply)
 	c.sent += n

@@ -31,11 +31,14 @@ func (c *idleState) sawReply() { c.answered, c.posted = true, 0 }
 // sentOneway records that a oneway call was sent.
 func (c *idleState) sentOneway() { c.posted = wire.Now() }
 
+// hasUnconfirmed reports whether the server may have oneway calls left to read.
+func (c *idleState) hasUnconfirmed() bool { return c.posted != 0 }
+
 // pingTimeout returns how long to wait for the answer to a PING.  The wait is longer after oneway
 // calls, because the PING may be queued behind them.  Closing the connection could lose those calls,
 // and a draining server accepts no new connection.
 func (c *idleState) pingTimeout() time.Duration {
-	if c.posted != 0 && wire.Now()-c.posted < wire.Instant(maxLinger) {
+	if c.hasUnconfirmed() && wire.Now()-c.posted < wire.Instant(maxLinger) {
 		return maxLinger
 	}
 	return pingTimeout

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/replycache"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
@@ -40,9 +41,8 @@ type muxConn struct {
 	reading bool   // the reader goroutine was started
 	room    sync.Cond
 
-	carriesOneway bool          // a oneway call was queued
-	lingered      chan struct{} // nil until lingerLocked starts to wait
-	unconfirmed   atomic.Uint64 // end of the last oneway call in queued; 0 once the server has read it
+	lingered    chan struct{} // nil until lingerLocked starts to wait
+	unconfirmed atomic.Uint64 // end of the last oneway call in queued; 0 once the server has read it
 
 	flushing  atomic.Bool             // write token: a goroutine is writing; changes under mu
 	slots     atomic.Pointer[[]*slot] // indexed by sequence number; copy-on-write
@@ -98,6 +98,8 @@ func newMuxConn(c *clientConn) *muxConn {
 	m.in.interrupt.conn = c.Socket
 	m.scatters = wire.Scatters(c.Socket)
 	m.keepalive.init(m)
+	// The keepalive detects a dead server, and the kernel would also give up on one that is only busy.
+	wire.ClearKeepaliveTimeout(dial.BeneathTLS(c.Socket))
 	m.room.L = &m.mu
 	m.slots.Store(new([]*slot))
 	c.In.PollTime = c.proxy.opts.PollTime

@@ -6,9 +6,6 @@ import (
 	"io"
 	"slices"
 	"time"
-
-	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
-	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 )
 
 // Oneway calls on a multiplexed connection.
@@ -24,9 +21,6 @@ const (
 	// maxLinger limits how long Close waits for the server, and how long a connection stays open
 	// while the server is unresponsive.
 	maxLinger = 30 * time.Second
-	// maxZeroWindow replaces the kernel's timeout under back-pressure.  A busy server may keep its
-	// receive window closed for minutes, and the keepalive detects a dead one.
-	maxZeroWindow = time.Hour
 )
 
 var errUnconfirmed = errors.New("core: oneway calls may be lost: the server had not read them when the connection ended")
@@ -49,10 +43,6 @@ func (m *muxConn) isFullLocked() bool { return len(m.out) >= maxOnewayBytes && m
 func (m *muxConn) queuedOnewayLocked() {
 	m.keepalive.sentOneway = true
 	m.unconfirmed.Store(m.queued)
-	if !m.carriesOneway {
-		m.carriesOneway = true
-		wire.SetKeepaliveTimeout(dial.BeneathTLS(m.c.Socket), maxZeroWindow)
-	}
 }
 
 // confirm records that the server has read all requests before that of s.
@@ -74,7 +64,7 @@ func (m *muxConn) outwaitsKeepaliveLocked() bool {
 // An orderly close counts as a confirmation, since unread data would have caused a reset.
 func (m *muxConn) recordLossLocked() {
 	if end := m.unconfirmed.Load(); end != 0 && (m.handed < end || !errors.Is(m.err, io.EOF)) {
-		m.c.proxy.lostOneway.Store(true)
+		m.c.reportLostOneway(m.err)
 	}
 }
 

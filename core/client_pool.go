@@ -147,8 +147,8 @@ func (p *pool) release(c *clientConn) {
 }
 
 func (p *pool) drop(c *clientConn) {
-	c.Close()
 	p.untrack(c)
+	c.closeAfterOneway()
 }
 
 // track registers c to be closed with the proxy.

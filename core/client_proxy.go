@@ -181,7 +181,7 @@ func (p *Proxy) Ping(ctx context.Context) error {
 }
 
 // Close implements [Caller].  It first waits until the server has read the oneway calls of a
-// multiplexed connection, for up to 30 s.
+// multiplexed connection, for up to 30 s.  Those of a plain connection are delivered in the background.
 // Its only error says that such calls may be lost, now or with a connection that failed earlier.
 func (p *Proxy) Close() (err error) {
 	p.mu.Lock()
@@ -199,6 +199,8 @@ func (p *Proxy) Close() (err error) {
 	p.mu.Unlock()
 	for _, c := range idle {
 		c.confirmReplies()
+		c.closeAfterOneway()
+		delete(open, c)
 	}
 	for c := range open { // without the lock: TLS sends close_notify, which may block
 		if c.Close() == errUnconfirmed { // the error of a discarded socket is of no interest
