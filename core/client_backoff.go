@@ -1,12 +1,15 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 const (
@@ -23,6 +26,9 @@ const (
 // ConnectBackoff remembers for each address that connecting has failed, on behalf of all proxies
 // that have it as [ProxyOptions].Backoff.  The zero value is ready, and it is safe for concurrent use.
 //
+// Failures of DNS, TCP and TLS count for all objects at the address.  Those of Pyro's handshake count
+// only for their object, which may be the only one that is down.
+//
 // After a failure the proxies do not dial the address for a random pause, which grows to half a
 // second.  Calls that need a new connection meanwhile fail at once, with the last error.
 //
@@ -30,7 +36,25 @@ const (
 // multiplex.  Its caller waits no longer than usual, and the connection then serves later calls.
 type ConnectBackoff struct {
 	mu      sync.Mutex
-	failing map[string]*connectFailure // keyed by address
+	failing map[connectScope]*connectFailure
+}
+
+// connectScope is what a failure to connect says something about.
+type connectScope struct {
+	address string
+	object  string // empty for all objects at the address
+}
+
+func scopesOf(uri python.URI) (server, object connectScope) {
+	_, address := uri.Address()
+	return connectScope{address: address}, connectScope{address, uri.Object}
+}
+
+// latestFailureLocked returns the failure that applies to uri, or nil.  That of the address is always
+// the later one, since reaching the handshake removes it.
+func (b *ConnectBackoff) latestFailureLocked(uri python.URI) *connectFailure {
+	server, object := scopesOf(uri)
+	return cmp.Or(b.failing[server], b.failing[object])
 }
 
 type connectFailure struct {
@@ -44,11 +68,11 @@ func (f *connectFailure) beginPause() {
 	f.notBefore = time.Now().Add(f.pause - rand.N(f.pause/2))
 }
 
-// admit returns the last error of an address that may not be dialed yet.
-func (b *ConnectBackoff) admit(address string) error {
+// admit returns the last error of an object that may not be dialed yet.
+func (b *ConnectBackoff) admit(uri python.URI) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	failure := b.failing[address]
+	failure := b.latestFailureLocked(uri)
 	if failure == nil {
 		return nil
 	}
@@ -60,22 +84,29 @@ func (b *ConnectBackoff) admit(address string) error {
 }
 
 // record notes the result of an attempt that admit has allowed.
-func (b *ConnectBackoff) record(address string, took time.Duration, err error) {
+func (b *ConnectBackoff) record(uri python.URI, took time.Duration, err error) {
 	saysNothingOfServer := errors.Is(err, context.Canceled) || errors.Is(err, ErrClosed)
 	if saysNothingOfServer {
 		return
 	}
 	timedOut := errors.Is(err, context.DeadlineExceeded)
 	fault, isFault := errors.AsType[*TransportError](err)
-	isUnreachable := isFault && (fault.Op == opConnect || timedOut || hungUp(err))
+	server, object := scopesOf(uri)
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !isUnreachable {
-		delete(b.failing, address)
+	var failure *connectFailure
+	switch {
+	case isFault && fault.Op == opConnect:
+		failure = b.failureLocked(server)
+	case isFault && (timedOut || hungUp(err)):
+		delete(b.failing, server)
+		failure = b.failureLocked(object)
+	default:
+		delete(b.failing, server)
+		delete(b.failing, object)
 		return
 	}
-	failure := b.failureLocked(address)
 	failure.err = *fault
 	failure.beginPause()
 	failure.pause = min(time.Duration(float64(failure.pause)*connectPauseGrowth), maxConnectPause)
@@ -85,18 +116,18 @@ func (b *ConnectBackoff) record(address string, took time.Duration, err error) {
 	}
 }
 
-// failureLocked returns the record of an address, which it adds if there is none.
-func (b *ConnectBackoff) failureLocked(address string) *connectFailure {
+// failureLocked returns the record of a scope, which it adds if there is none.
+func (b *ConnectBackoff) failureLocked(scope connectScope) *connectFailure {
 	if b.failing == nil {
-		b.failing = make(map[string]*connectFailure)
+		b.failing = make(map[connectScope]*connectFailure)
 	}
-	if b.failing[address] == nil {
-		maps.DeleteFunc(b.failing, func(_ string, old *connectFailure) bool {
+	if b.failing[scope] == nil {
+		maps.DeleteFunc(b.failing, func(_ connectScope, old *connectFailure) bool {
 			return time.Since(old.notBefore) > connectFailureMemory
 		})
-		b.failing[address] = &connectFailure{pause: firstConnectPause}
+		b.failing[scope] = &connectFailure{pause: firstConnectPause}
 	}
-	return b.failing[address]
+	return b.failing[scope]
 }
 
 // extendedHandshakeTimeout returns the extended timeout for the next handshake.  It is 0 unless the last
@@ -106,13 +137,12 @@ func (p *Proxy) extendedHandshakeTimeout() time.Duration {
 	if b == nil {
 		return 0
 	}
-	_, address := p.URI().Address()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.failing[address] == nil {
-		return 0
+	if failure := b.latestFailureLocked(p.URI()); failure != nil {
+		return failure.extendedTimeout
 	}
-	return b.failing[address].extendedTimeout
+	return 0
 }
 
 // dialTimeoutKey is the context key of a timeout for the TCP connection alone.

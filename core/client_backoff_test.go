@@ -39,6 +39,9 @@ func (b *backoffBench) proxy(t *testing.T) *Proxy {
 func (b *backoffBench) serve(t *testing.T, handshakeTakes time.Duration) {
 	ln := must(b.network.Start("10.0.0.1").Listen(t.Context(), "10.0.0.1:1"))
 	d := must(NewDaemon(ln, DaemonOptions{ValidateHandshake: func(ctx context.Context, _ any) (any, error) {
+		if CallInfoFrom(ctx).Object == "hung" {
+			<-ctx.Done()
+		}
 		select {
 		case <-time.After(handshakeTakes):
 		case <-ctx.Done():
@@ -100,6 +103,24 @@ func TestSlowHandshakeOutlastsItsCaller(t *testing.T) {
 		}
 		if err != nil || b.dials.Load() != 3 {
 			t.Errorf("got %v after %d dials, want a connection after handshakes of 0.5, 1 and 1.5 s", err, b.dials.Load())
+		}
+	})
+}
+
+func TestHungObjectDoesNotKeepProxiesFromOthers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := &backoffBench{network: simnet.New(1, time.Millisecond)}
+		b.serve(t, 0)
+		healthy := b.proxy(t)
+		hung := proxyFor(t, must(python.ParseURI("PYRO:hung@10.0.0.1:1")), healthy.opts)
+		for range 2 {
+			if err := hung.Ping(t.Context()); !errors.Is(err, python.TimeoutError) || b.dials.Load() != 1 {
+				t.Fatalf("got %v after %d dials, want the timeout of the first", err, b.dials.Load())
+			}
+		}
+		if err := healthy.Ping(t.Context()); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -31,13 +31,12 @@ func (d *connector) connectTo(ctx context.Context, uri python.URI) (*clientConn,
 	if backoff == nil || ctx.Err() != nil {
 		return d.connectInTime(ctx, uri)
 	}
-	_, address := uri.Address()
-	if err := backoff.admit(address); err != nil {
+	if err := backoff.admit(uri); err != nil {
 		return nil, err
 	}
 	began := time.Now()
 	c, err := d.connectInTime(ctx, uri)
-	backoff.record(address, time.Since(began), err)
+	backoff.record(uri, time.Since(began), err)
 	return c, err
 }
 
