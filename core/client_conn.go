@@ -572,7 +572,9 @@ func (c *clientConn) exception(m wire.Message, s python.Serializer) error {
 	if err != nil {
 		return unreadable(err)
 	}
-	if e.Is(python.CommunicationError) || e.Is(python.SecurityError) {
+	// A server of this project goes on after an item that it cannot send, and needs close_stream.
+	isUnsentItem := c.native && c.streaming.Load() && e.Is(python.SerializeError)
+	if !isUnsentItem && (e.Is(python.CommunicationError) || e.Is(python.SecurityError)) {
 		c.broken = true // the server is about to close the connection
 	}
 	return markPushback(e, m)

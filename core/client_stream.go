@@ -76,11 +76,9 @@ func (s *Stream) Next(ctx context.Context, out any) error {
 	switch {
 	case isRemote && remote.Class == python.StopIteration:
 		err = io.EOF
-	case isRemote && remote.NotExecuted:
-		s.sendClose(ctx) // the request has not reached the iterator, so the server still has the stream
-	case isRemote:
-	case s.c.breaks(err):
-		s.sendClose(ctx) // if the connection survives, the server may still be producing the item
+	case isRemote || s.c.breaks(err):
+		// The server may still have the stream, for instance if it could not send one item.
+		s.sendClose(ctx)
 	default:
 		return err
 	}

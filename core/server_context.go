@@ -116,6 +116,24 @@ func (c *servedCall) beginStream() {
 	c.deadline = time.Time{}
 }
 
+// keepForStream keeps the context from ending with the reply, and returns the function that ends it.
+// A method that returns its iterator as an any has had no beginStream.  If it has already used the
+// context, the caller's deadline still applies.
+func (c *servedCall) keepForStream() (cancel func()) {
+	cancelContext := c.takeCancel()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.timed == nil {
+		c.timed, c.stop = context.WithCancel(c.Context)
+	}
+	stop := c.stop
+	c.stop = nil
+	return func() {
+		stop()
+		cancelContext()
+	}
+}
+
 // takeCancel removes and returns the call's cancel function, or a no-op if there is none.  The
 // result must be called even if the method returns no stream.
 func (c *servedCall) takeCancel() context.CancelFunc {

@@ -79,13 +79,13 @@ func (dp *dispatcher) closeStreamOneway(call *servedCall, o *object, r python.Re
 func (dp *dispatcher) replyStream(call *servedCall, m wire.Message, s python.Serializer, o *object, iterator any, end func()) bool {
 	h := call.replyHeader(m)
 	h.Flags |= wire.FlagException | wire.FlagItemStream
+	cancel := call.keepForStream()
 	a := call.takeReply()
-	cancelContext := call.takeCancel()
-	cancel := func() { cancelContext(); end() }
 	if dp.conn.daemon.opts.NoStreams {
 		cancel()
+		end()
 	} else {
-		id, err := dp.conn.daemon.streams.open(&dp.conn.streams, streamSource{call: call, iterator: iterator, serial: o.serial, onEnd: cancel})
+		id, err := dp.conn.daemon.streams.open(&dp.conn.streams, streamSource{call: call, iterator: iterator, serial: o.serial, cancel: cancel, onStop: end})
 		if err != nil {
 			return dp.replyError(call, m, s, err, nil)
 		}

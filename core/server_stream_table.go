@@ -40,7 +40,8 @@ type streamSource struct {
 	call     context.Context // context of the method that returned the iterator
 	iterator any             // see package iterator
 	serial   *serialLock     // the object's serial lock, or nil
-	onEnd    func()          // called once, when the stream has ended
+	cancel   func()          // ends call
+	onStop   func()          // called once, when the iterator has stopped
 }
 
 // servedStream is an item stream.  Its iterator runs only while an item is asked for.
@@ -50,10 +51,11 @@ type servedStream struct {
 	id       string
 	lifetime *time.Timer // nil without a limit
 
-	running sync.Mutex // held while the iterator runs; taken before serial
-	next    func() (any, error, bool)
-	stop    func()
-	closed  atomic.Bool
+	running   sync.Mutex // held while the iterator runs; taken before serial
+	next      func() (any, error, bool)
+	stop      func()
+	isStopped bool // guarded by running
+	closed    atomic.Bool
 
 	// Guarded by streamTable.mu:
 	client *streamOwner // nil while the stream lingers
@@ -69,8 +71,9 @@ func (s *streamTable) open(c *streamOwner, source streamSource) (id string, err 
 	stream := &servedStream{streamSource: source, streams: s, id: newStreamID(), next: next, stop: stop, client: c}
 	if err := s.add(stream); err != nil {
 		stream.closed.Store(true)
-		source.onEnd()
+		source.cancel()
 		stop() // cannot block: the iterator has not started
+		source.onStop()
 		return "", err
 	}
 	return stream.id, nil
@@ -175,6 +178,11 @@ func (stream *servedStream) stopIfFree() {
 		return
 	}
 	defer stream.running.Unlock()
+	if stream.isStopped {
+		return
+	}
+	stream.isStopped = true
+	defer stream.onStop()
 	defer func() {
 		if p := recover(); p != nil { // an iterator that yields after yield has returned false
 			stream.streams.onPanic(stream.call, traceback.OfPanic(p))
@@ -193,7 +201,7 @@ func (s *streamTable) end(streams ...*servedStream) {
 	for _, stream := range streams {
 		s.remove(stream)
 		if !stream.closed.Swap(true) {
-			stream.onEnd()
+			stream.cancel()
 		}
 	}
 	for _, stream := range streams {

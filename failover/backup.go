@@ -119,6 +119,9 @@ func (b *backup) drop(ctx context.Context) {
 	if raw, ok := result.(core.Raw); ok {
 		result = raw.Stream
 	}
+	if s, ok := result.(core.Stream); ok {
+		result = &s
+	}
 	if s, ok := result.(*core.Stream); ok && s != nil {
 		s.Close(ctx)
 	}

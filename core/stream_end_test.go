@@ -1,0 +1,70 @@
+package core
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"testing"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+// cursor reports when its iterator stops, and when it is closed.
+type cursor struct{ events chan string }
+
+func (c *cursor) Unsendable() iter.Seq[any] {
+	return func(yield func(any) bool) {
+		yield(make(chan int))
+		c.events <- "stopped"
+	}
+}
+
+func (c *cursor) Undeclared(ctx context.Context) any {
+	return iter.Seq[int](func(yield func(int) bool) {
+		for i := 0; i < 5 && ctx.Err() == nil && yield(i); i++ {
+		}
+	})
+}
+
+func (c *cursor) Close() error {
+	c.events <- "closed"
+	return nil
+}
+
+func serveCursor(t *testing.T, server DaemonOptions, client ProxyOptions) (*Proxy, <-chan string) {
+	c := &cursor{make(chan string, 2)}
+	factory := &expose.Factory{Like: c, Mode: expose.InstancePerCall, New: factoryOf(c)}
+	server.StreamLinger = time.Hour
+	return proxyFor(t, must(serve(t, server).Register("cursor", factory, expose.Options{})), client), c.events
+}
+
+func TestUnsendableItemEndsIteratorAndThenItsInstance(t *testing.T) {
+	overEachConnection(t, func(t *testing.T, server DaemonOptions, client ProxyOptions) {
+		p, events := serveCursor(t, server, client)
+		if _, err := read(t, rawStream(t, p, "unsendable")); !errors.Is(err, python.SerializeError) {
+			t.Errorf("got %v, want a SerializeError", err)
+		}
+		for _, want := range []string{"stopped", "closed"} {
+			if got := within(t, events); got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+	})
+}
+
+func TestUndeclaredIteratorKeepsItsContext(t *testing.T) {
+	overEachConnection(t, func(t *testing.T, server DaemonOptions, client ProxyOptions) {
+		p, _ := serveCursor(t, server, client)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var s *Stream
+		if err := p.Call(ctx, "undeclared", &s); err != nil {
+			t.Fatal(err)
+		}
+		if items, err := read(t, s); len(items) != 5 {
+			t.Errorf("got %v and %v, want 5 items", items, err)
+		}
+	})
+}
