@@ -263,6 +263,9 @@ func (c *clientConn) roundTrip(ctx context.Context, v *Invocation) error {
 		if c.isStale() || c.isOutdated(ctx, v) { // a new connection may have the method
 			return c.fault(opSend, false, errStale)
 		}
+		if c.lacksCacheSession(method, flags) {
+			c.broken = true // The next connection may get one.
+		}
 		return err
 	}
 	c.cacheSlot.Call = 0
@@ -640,47 +643,4 @@ func (c *clientConn) checkSize(n int) error {
 		return wire.TooLarge(int64(body), c.peerLimit)
 	}
 	return nil
-}
-
-// replyRetention is the client's annotation PCKA: how many milliseconds the server retains cached
-// replies after the connection ends.
-var replyRetention = binary.BigEndian.AppendUint32(nil, uint32(2*time.Minute/time.Millisecond))
-
-// readCacheSession reads annotation PCKA of a server.
-func (c *clientConn) readCacheSession(m wire.Message) {
-	data, ok := m.Annotation(wire.AnnotationReplyCache)
-	if !ok {
-		return
-	}
-	c.cache = replycache.NewCaller(data)
-	for name, contract := range c.members.Contracts {
-		if known := c.members.methods.named(name); known != nil && contract.Repeat() == expose.Once {
-			known.cached = !known.oneway
-		}
-	}
-}
-
-// confirmReplies tells the server that the client has every reply of an idle connection, so that it
-// can evict them at once.  Otherwise programs that connect for each call would fill the cache.
-func (c *clientConn) confirmReplies() {
-	confirmation := noCallMeta.with(wire.AnnotationReplyCache, nil)
-	empty := func(dst []byte) ([]byte, error) { return dst, nil }
-	if c.cache.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, time.Time{}, empty) == nil {
-		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
-		c.Write(c.Out) // if this fails, the server only retains the replies for longer
-	}
-}
-
-// checkCacheRoom rejects a call whose reply must be cached if the server's cache is full.
-func (c *clientConn) checkCacheRoom(method *remoteMethod, flags uint16) error {
-	if !method.cached || c.cache.Kept || flags&wire.FlagOneway != 0 {
-		return nil
-	}
-	e := errNoRoom()
-	e.NotExecuted = true
-	return e
-}
-
-func errNoRoom() *python.Exception {
-	return python.DaemonError.New("the call was not run: %v", replycache.ErrFull)
 }

@@ -57,6 +57,8 @@ type muxConn struct {
 
 	checking sync.Mutex // serializes isQuiet
 
+	missesReply atomic.Bool // a caller has given up a call whose reply the server caches
+
 	answered atomic.Int64 // [wire.Instant] of the latest reply to a repeatable call
 
 	in       replyReader // only the leader may touch it
@@ -126,6 +128,7 @@ func (m *muxConn) Close() error {
 	}
 	late := time.AfterFunc(closeTimeout, func() { m.fail(ErrClosed) })
 	defer late.Stop()
+	m.confirmReplies()
 	m.flush()
 	m.fail(ErrClosed)
 	return nil

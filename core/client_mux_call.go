@@ -87,6 +87,9 @@ func (m *muxConn) abandon(ctx context.Context, s *slot) error {
 	m.abandoned.Add(1)
 	err := m.c.faultOf(s.cacheSlot.Call, opRead, true, contextError(ctx))
 	s.cacheSlot.Abandoned = s.cacheSlot.Call != 0
+	if s.cacheSlot.Abandoned {
+		m.missesReply.Store(true)
+	}
 	if !s.state.CompareAndSwap(slotWaiting, slotAbandoned) {
 		s.cacheSlot.Abandoned = false
 		m.abandoned.Add(-1)
@@ -249,6 +252,9 @@ func (m *muxConn) roundTrip(ctx context.Context, v *Invocation) error {
 	if err := r.prepare(ctx, m.c, v); err != nil {
 		if errors.Is(err, python.AttributeError) && (!m.isQuiet() || m.c.proxy.mux.Load() != m) {
 			return errRetired // a restarted server may have the method
+		}
+		if m.c.lacksCacheSession(r.method, r.flags) {
+			m.retire() // The next connection may get one.
 		}
 		return err
 	}
