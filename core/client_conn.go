@@ -61,7 +61,8 @@ type clientConn struct {
 	cut        func() // expires the socket's deadline, and signals wasCut
 	wasCut     chan struct{}
 
-	backPressure wire.BackPressure // unused if multiplexed
+	drainNotice  atomic.Pointer[time.Time] // when the server last said that it shuts down, or nil
+	backPressure wire.BackPressure         // unused if multiplexed
 
 	sent, received int         // bytes of the current call
 	opened         atomic.Bool // ready for calls, until Close
@@ -114,10 +115,11 @@ func (c *clientConn) handshake(ctx context.Context, data any, validate func(any)
 	for id, data := range c.proxy.opts.ConnectAnnotations {
 		a.annotate(id, data)
 	}
-	a.annotate(wire.AnnotationAbilities, wire.NoAbilities)
+	abilities := byte(wire.AbilityDrainNotices)
 	if c.offersMux() {
-		a.annotate(wire.AnnotationAbilities, wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress))
+		abilities |= wire.AbilitiesOf(c.Limit, c.proxy.opts.Compress)[0]
 	}
+	a.annotate(wire.AnnotationAbilities, []byte{abilities})
 	if v := c.proxy.visitor; v != nil {
 		a.annotate(annotationForwarded, []byte(v.conn.peer.String()))
 	}
@@ -437,6 +439,10 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 		return wire.Message{}, nil
 	}
 	m, err := c.ReadMessage()
+	for err == nil && m.IsDrainNotice() {
+		c.noteDrain()
+		m, err = c.ReadMessage()
+	}
 	switch {
 	case err == nil:
 	case m.Size > 0 && c.Pyro4 == nil: // the stream is still in sync; with Pyro4 the error may be a bad signature

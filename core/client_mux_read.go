@@ -57,7 +57,10 @@ func (r *replyReader) Answered(seq uint16) {
 	}
 }
 
-func (r *replyReader) Draining() { r.m.retire() }
+func (r *replyReader) Draining() {
+	r.m.c.noteDrain()
+	r.m.retire()
+}
 
 // dropStream closes a stream whose caller has given up.  It uses a goroutine, because the leader
 // must not block on a write.

@@ -31,6 +31,7 @@ type serverConn struct {
 	value            any                  // see SetConnValue
 	name             callerName           // see CallerName
 	session          session
+	caller           waitingCaller                             // unused if multiplexed
 	quota            *quota.Conn                               // the client's limits; nil if the connection was not admitted
 	accepted         bool                                      // the handshake is done
 	native           bool                                      // the client claims to be a program of this project

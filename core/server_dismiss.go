@@ -35,8 +35,10 @@ func (c *serverConn) isDraining() bool { return c.daemon.draining.Load() || c.di
 // beginDrainLocked starts to drain the connection.  An idle connection is woken by the read
 // deadline, and a busy one checks isDraining before it next waits.
 func (c *serverConn) beginDrainLocked() {
-	c.raw.SetReadDeadline(c.drainDeadline())
+	c.closeWhenIdle()
+	announce := c.repeatDrainNotice
 	if c.sendNotice.Load() != nil {
-		c.daemon.running.Go(c.announceDrain) // cannot race with Wait: c is still counted in running
+		announce = c.announceDrain
 	}
+	c.daemon.running.Go(announce) // cannot race with Wait: c is still counted in running
 }

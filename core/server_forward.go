@@ -340,7 +340,9 @@ func (dp *dispatcher) forwardNext(m wire.Message, err error) (goesOn bool) {
 	case m.Type == wire.MsgPing:
 		goesOn = dp.answerPing(m) == nil
 	case m.Type == wire.MsgInvoke:
+		dp.conn.caller.begin(&m)
 		goesOn = dp.forward(m)
+		dp.conn.caller.end()
 	}
 	if len(dp.out) > 0 {
 		if _, err := dp.conn.Write(dp.out); err != nil {

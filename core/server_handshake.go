@@ -164,6 +164,7 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		return nil, nil, errors.New(errcode.ReasonFull)
 	}
 	_, c.native = m.Annotation(wire.AnnotationAbilities)
+	c.caller.takesNotices = m.HasAbility(wire.AbilityDrainNotices) && c.Pyro4 == nil
 	c.failsOver = m.HasAnnotation(notrun.FailoverAnnotation)
 	if !withMeta {
 		c.undecided = c.visitor(m, s, hello)

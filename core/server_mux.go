@@ -134,11 +134,3 @@ func (s *muxServer) startLeader(next uint64, replies []byte) {
 
 // sendNotice sends a notice to the client.
 func (s *muxServer) sendNotice(notice []byte) error { return s.out.Send(notice, nil, 0) }
-
-// announceDrain tells the client that the daemon shuts down.
-func (c *serverConn) announceDrain() {
-	notice, err := wire.AppendMessage(nil, wire.Header{Type: wire.MsgResult, Serializer: msgpackID, Seq: wire.NoticeSeq}, Annotations{wire.AnnotationDrain: nil}, nil)
-	if err == nil {
-		(*c.sendNotice.Load())(notice) // a client that is gone need not know
-	}
-}

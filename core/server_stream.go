@@ -90,7 +90,7 @@ func (dp *dispatcher) replyStream(call *servedCall, m wire.Message, s python.Ser
 			return dp.replyError(call, m, s, err, nil)
 		}
 		if dp.conn.daemon.draining.Load() {
-			dp.conn.raw.SetReadDeadline(dp.conn.drainDeadline())
+			dp.conn.closeWhenIdle()
 		}
 		if a == nil {
 			a = make(Annotations, 1)

@@ -29,10 +29,14 @@ func (d *Daemon) drainStreamsLocked(ctx context.Context) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		for c := range d.conns {
-			c.raw.SetReadDeadline(c.drainDeadline())
+			c.closeWhenIdle()
 		}
 	})
 }
+
+// closeWhenIdle sets the drain's deadline.  A request that is still arriving is not cut off, and the
+// connection sets the deadline itself afterwards.
+func (c *serverConn) closeWhenIdle() { c.SetIdleDeadline(c.raw, c.drainDeadline()) }
 
 // drainDeadline returns when a draining daemon closes the connection, if it stays idle.
 func (c *serverConn) drainDeadline() time.Time {

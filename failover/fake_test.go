@@ -268,6 +268,8 @@ func connecting(err error) error {
 	return nil
 }
 
+func (r *fakeReplica) IsDraining() bool { return false }
+
 func (r *fakeReplica) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

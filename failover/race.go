@@ -161,12 +161,12 @@ func (h *race) ping(since int64) {
 	}
 }
 
-// check fails over if no member with an open attempt has answered anything after since.  Otherwise
-// it starts a hedged attempt if the policy allows one.
+// check fails over if no member with an open attempt has answered anything after since, or is
+// finishing its calls before it stops.  Otherwise it starts a hedged attempt if the policy allows one.
 func (h *race) check(since int64) {
 	alive := 0
 	for _, r := range h.open {
-		if r.heardSince(since) {
+		if r.heardSince(since) || r.endpoint.IsDraining() {
 			alive++
 		}
 	}

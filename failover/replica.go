@@ -33,6 +33,7 @@ const (
 type endpoint interface {
 	Conn
 	CallOneway(ctx context.Context, method string, args ...any) error
+	IsDraining() bool
 	pin() pinned
 }
 

@@ -25,6 +25,9 @@ const (
 	AbilityKeepalive = 1 << 1 // the server may send PINGs with number 65,535 while it does not read
 
 	AbilityPacked = 1 << 2 // small calls, and their results, travel in packed messages
+
+	// AbilityDrainNotices means that the client reads the notice with PCDR on a plain connection too.
+	AbilityDrainNotices = 1 << 3
 )
 
 // The values of annotation PCAB that this program sends.  NoAbilities is for a connection that is
@@ -48,4 +51,10 @@ func AbilitiesOf(maxMessageBytes int, compresses bool) []byte {
 		return MuxAbilities
 	}
 	return PackedAbilities
+}
+
+// IsDrainNotice reports whether m says that the server shuts down.  Its number does not tell, because
+// the calls of a plain connection use all numbers.
+func (m *Message) IsDrainNotice() bool {
+	return m.Seq == NoticeSeq && m.Type == MsgResult && len(m.Payload) == 0 && m.HasAnnotation(AnnotationDrain)
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
@@ -43,6 +44,9 @@ type Conn struct {
 	StepTimeout  time.Duration
 	ReadBounded  bool    // a read deadline is set
 	writeBounded Instant // the write deadline; 0 if none was set
+
+	steps      sync.Mutex // guards isStepping
+	isStepping bool       // the read deadline is that of a step
 
 	pusher *socket.Writer // nil before the first write
 	pushed net.Conn       // the socket that pusher was made for; Socket may be replaced
@@ -245,6 +249,7 @@ func (w *Conn) boundStep() error {
 		return nil
 	}
 	w.ReadBounded = true
+	w.setStepping(true)
 	return w.Socket.SetReadDeadline(time.Now().Add(w.StepTimeout))
 }
 
@@ -254,7 +259,24 @@ func (w *Conn) endSteps() error {
 		return nil
 	}
 	w.ReadBounded = false
+	w.setStepping(false)
 	return w.Socket.SetReadDeadline(time.Time{})
+}
+
+func (w *Conn) setStepping(isStepping bool) {
+	w.steps.Lock()
+	defer w.steps.Unlock()
+	w.isStepping = isStepping
+}
+
+// SetIdleDeadline sets the read deadline of raw, the connection's socket, unless a message is still
+// arriving.  Any goroutine may call it.
+func (w *Conn) SetIdleDeadline(raw net.Conn, deadline time.Time) {
+	w.steps.Lock()
+	defer w.steps.Unlock()
+	if !w.isStepping {
+		raw.SetReadDeadline(deadline)
+	}
 }
 
 // Torn turns io.EOF inside a message into io.ErrUnexpectedEOF.
