@@ -618,6 +618,7 @@ func (c *clientConn) stream(m wire.Message, v *Invocation) error {
 		return c.badReply(wire.Errorf("item of a stream is an iterator")) // it would share the connection with its own stream
 	}
 	c.streaming.Store(true)
+	c.proxy.plainStreams.Add(1)
 	c.acquired = time.Time{}
 	v.setValue(&Stream{c: c, id: string(id)})
 	return nil
@@ -639,6 +640,7 @@ func (c *clientConn) breaks(error) bool { return c.broken }
 
 func (c *clientConn) endStream() {
 	c.streaming.Store(false)
+	c.proxy.plainStreams.Add(-1)
 	c.proxy.release(c)
 }
 

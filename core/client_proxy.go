@@ -52,19 +52,20 @@ type Resolver interface {
 type Proxy struct {
 	rotation dial.Rotation
 
-	uri         python.URI
-	opts        ProxyOptions
-	mux         atomic.Pointer[muxConn]                 // the multiplexed connection for new calls, or nil
-	silent      atomic.Int32                            // unresponsive connections that were replaced
-	lostOneway  atomic.Bool                             // a connection has failed with unconfirmed oneway calls
-	plain       atomic.Bool                             // calls are not multiplexed
-	connectLock chan struct{}                           // lets one caller connect and negotiate while the others wait
-	lastTimeout atomic.Pointer[error]                   // error of the latest connect under connectLock that timed out
-	known       atomic.Pointer[members]                 // metadata from the latest connection
-	bound       atomic.Pointer[python.URI]              // overrides uri after Bind
-	visitor     *Visitor                                // the client whose calls the proxy forwards; usually nil
-	given       *givenConn                              // the only connection; nil if the proxy makes its own
-	observers   atomic.Pointer[map[string]CallObserver] // keyed by method; copy-on-write
+	uri          python.URI
+	opts         ProxyOptions
+	mux          atomic.Pointer[muxConn]                 // the multiplexed connection for new calls, or nil
+	silent       atomic.Int32                            // unresponsive connections that were replaced
+	lostOneway   atomic.Bool                             // a connection has failed with unconfirmed oneway calls
+	plainStreams atomic.Int32                            // open item streams on plain connections
+	plain        atomic.Bool                             // calls are not multiplexed
+	connectLock  chan struct{}                           // lets one caller connect and negotiate while the others wait
+	lastTimeout  atomic.Pointer[error]                   // error of the latest connect under connectLock that timed out
+	known        atomic.Pointer[members]                 // metadata from the latest connection
+	bound        atomic.Pointer[python.URI]              // overrides uri after Bind
+	visitor      *Visitor                                // the client whose calls the proxy forwards; usually nil
+	given        *givenConn                              // the only connection; nil if the proxy makes its own
+	observers    atomic.Pointer[map[string]CallObserver] // keyed by method; copy-on-write
 
 	pool
 	connector

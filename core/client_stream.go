@@ -42,6 +42,16 @@ func (p *Proxy) HasStreams() bool {
 	return false
 }
 
+// OpenStreams returns how many item streams the proxy has open, except on multiplexed connections that
+// it has replaced.  It is cheap enough to guide the choice of a server for each call.
+func (p *Proxy) OpenStreams() int {
+	n := p.plainStreams.Load()
+	if m := p.mux.Load(); m != nil {
+		n += m.streams.Load()
+	}
+	return int(n)
+}
+
 // storeIn stores s in out.  It closes the stream if out is nil or cannot hold a stream.
 func (s *Stream) storeIn(ctx context.Context, method string, out any) error {
 	switch out := out.(type) {

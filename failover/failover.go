@@ -62,8 +62,8 @@ type Options struct {
 	// Subset is how many members of a large group this proxy calls (subsetting), so that thousands
 	// of clients do not all connect to thousands of servers.  Each proxy chooses its subset at
 	// random, by the members' weights, and keeps those members for as long as they are in the
-	// group.  The others get calls only when no member of the subset is healthy.  Zero means 32;
-	// negative means all.  Calls by key always go to the member of their key.
+	// group.  The others get calls only when no member of the subset is healthy.  Zero means 32, or
+	// all if Pick is set; negative means all.  Calls by key always go to the member of their key.
 	Subset int
 	// KeyLoad bounds the load of hot keys (consistent hashing with bounded loads).  A member that
 	// has more than KeyLoad times the average number of calls in flight, say 1.25, spills further
@@ -97,7 +97,9 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.ConnectTimeout, 500*time.Millisecond)
 	orDefault(&o.SilenceTimeout, time.Second)
 	orDefault(&o.Refresh, 2*time.Second)
-	if o.Subset == 0 {
+	if o.Subset == 0 && o.Pick != nil {
+		o.Subset = -1 // A random subset would distort the order and the shares that a policy promises.
+	} else if o.Subset == 0 {
 		o.Subset = defaultSubset
 	}
 	if o.CallTimeout == 0 {

@@ -33,6 +33,9 @@ func (v *view) chooseSubset(n int, client keyHash) {
 		ranks[i] = rank{c.tier, i, client.draw(c.hash) / float64(c.weight)}
 	}
 	slices.SortFunc(ranks, func(a, b rank) int { return cmp.Or(cmp.Compare(a.tier, b.tier), cmp.Compare(a.draw, b.draw)) })
+	firstLeftOut := ranks[n]
+	byPlace := func(a, b rank) int { return cmp.Compare(a.place, b.place) } // the order that a Picker expects
+	slices.SortFunc(ranks[:n], byPlace)
 	all := v.candidates
 	v.candidates = make([]candidate, len(all))
 	for i, r := range ranks {
@@ -40,7 +43,6 @@ func (v *view) chooseSubset(n int, client keyHash) {
 	}
 	// A member is in the subset if its draw is below firstLeftOut's.  Draws are exponentially
 	// distributed, which gives the probability.
-	firstLeftOut := ranks[n]
 	for i := range n {
 		c := &v.candidates[i]
 		if c.tier == firstLeftOut.tier {

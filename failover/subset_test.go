@@ -128,7 +128,7 @@ func TestWeightsHoldOverManySubsets(t *testing.T) {
 		isCanary := map[*replica]bool{}
 		for i := range members {
 			m := &members[i]
-			m.replica, m.weight = new(replica), 19
+			m.replica, m.weight = &replica{endpoint: new(fakeReplica)}, 19
 			if i < tt.canaries {
 				m.weight, isCanary[m.replica] = tt.weight, true
 			}
