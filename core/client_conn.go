@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +38,7 @@ type clientConn struct {
 	cancels    bool              // the server cancels abandoned calls
 	stableIDs  bool              // the server takes call ids
 	goServer   bool              // the server has no thread per connection, unlike a Python one
+	isNode     bool              // the object is a service of the nodes, or the server forwards its calls
 	mux        bool              // the server multiplexes
 	packs      bool              // the server accepts packed messages
 	peerLimit  int               // largest message body that the server accepts
@@ -194,6 +196,7 @@ func (c *clientConn) connected(m wire.Message, validate func(any) error) error {
 	c.mux, c.peerLimit = c.offersMux() && m.HasAbility(wire.AbilityMux), m.MaxBytes()
 	c.stableIDs = m.HasAnnotation(callid.Annotation)
 	c.goServer = m.HasAnnotation(wire.AnnotationMaxBytes)
+	c.isNode = strings.HasPrefix(c.object, "Pyro.") || m.HasAnnotation(annotationForwarded)
 	c.deadlines = c.goServer || m.HasAnnotation(wire.AnnotationDeadline)
 	c.cancels = m.HasAnnotation(wire.AnnotationCancel)
 	if v := c.proxy.visitor; v != nil {
@@ -511,6 +514,7 @@ func (c *clientConn) fault(op string, written bool, err error) error {
 // faultOf is like fault, but takes the call's id in the reply cache, or 0 if it has none.
 func (c *clientConn) faultOf(call uint64, op string, written bool, err error) error {
 	e := &TransportError{Endpoint: c.endpoint, Op: op, Written: written, Err: err}
+	e.isNoCrash = c.isNode || c.drainNotice.Load() != nil || c.quiet == nil
 	if written {
 		e.CallID = CallID(c.cache.Name(call))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 )
 
 // The steps of a call that a TransportError names.
@@ -35,6 +36,8 @@ type TransportError struct {
 	// caches the reply.
 	CallID CallID
 	Err    error
+
+	isNoCrash bool // see errcode.ErrNoCrash
 }
 
 func (e *TransportError) Error() string {
@@ -50,6 +53,8 @@ func (e *TransportError) Unwrap() error { return e.Err }
 func (e *TransportError) Is(target error) bool {
 	class := python.CommunicationError
 	switch {
+	case target == errcode.ErrNoCrash:
+		return e.isNoCrash
 	case target == ErrNotAdmitted:
 		return (e.Op == opConnect || e.Op == opHandshake) && dial.IsFinal(e.Err)
 	case e.Op == opResolve:

@@ -189,6 +189,9 @@ func (c *serverConn) connectReply(call *servedCall, m wire.Message, s python.Ser
 		a = make(Annotations, 1)
 	}
 	a[wire.AnnotationContracts] = o.contracts
+	if c.forwarder != nil {
+		a[annotationForwarded] = []byte{}
+	}
 	if m.HasAnnotation(wire.AnnotationNoSession) && c.forwarder == nil && !o.hasSessions() {
 		a[wire.AnnotationNoSession] = []byte{}
 	}

@@ -29,10 +29,28 @@ func (h *race) mayOverlap() bool {
 	return h.req.out == nil || (out.Kind() == reflect.Pointer && !out.IsNil())
 }
 
+// mayRiskMember reports whether b stays within [Options].MaxCrashes.  Once the request has ended a
+// member, a hedge assumes that it will also end those that still run it.
+func (h *race) mayRiskMember(b *backup) bool {
+	crashes := len(h.effects.crashed)
+	if b.isHedge && crashes > 0 {
+		crashes += len(h.open)
+	}
+	return h.p.opts.mayRiskMember(crashes)
+}
+
+// outcome returns the outcome of a backup that has ended.
+func (b *backup) outcome() core.CallOutcome {
+	if !b.sent {
+		return core.CallNotExecuted
+	}
+	return classify(b.err).outcome
+}
+
 // launch starts b, unless it is throttled or the retry budget has no token.
 func (h *race) launch(b *backup) {
 	p, r, now := h.p, b.by, h.p.now()
-	if !h.mayOverlap() || h.isThrottled(b, now) || !p.budget.withdraw(now) {
+	if !h.mayOverlap() || !h.mayRiskMember(b) || h.isThrottled(b, now) || !p.budget.withdraw(now) {
 		return
 	}
 	if b.isHedge && h.addsLoad() {
@@ -72,6 +90,7 @@ func (h *race) send(b *backup) (err error) {
 			return err
 		}
 		b.start = h.p.now()
+		b.by.connected.Store(b.start)
 	}
 	c := h.p.contract(&b.req, pin)
 	differs := c.Repeat() != h.contract.Repeat() || (h.contract.MayHedge() && !c.MayHedge())

@@ -75,6 +75,11 @@ type Options struct {
 	// member once it exceeds the method's p95 latency, but not before 750 ms unless the method is
 	// read-only or its contract allows it ([expose.Contract.Hedged]).
 	NoHedging bool
+	// MaxCrashes is how many distinct members one request may end, for instance by using up their
+	// memory.  The call then fails with an unknown outcome, so that the others survive.  Zero means 3,
+	// negative no limit.  Nodes do not count, nor members that were stopping or may have been dead
+	// before.  The last includes all members if Proxy.Dial returns no [syscall.Conn].
+	MaxCrashes int
 	// Proxy are the options for the connection to each member.
 	Proxy core.ProxyOptions
 	// Logger logs when members are ejected and come back; nil discards that.
@@ -101,6 +106,9 @@ func (o Options) withDefaults() Options {
 		o.Subset = -1 // A random subset would distort the order and the shares that a policy promises.
 	} else if o.Subset == 0 {
 		o.Subset = defaultSubset
+	}
+	if o.MaxCrashes == 0 {
+		o.MaxCrashes = defaultMaxCrashes
 	}
 	if o.CallTimeout == 0 {
 		o.CallTimeout = 10 * time.Second

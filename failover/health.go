@@ -54,6 +54,9 @@ func (r *replica) heardSince(t int64) bool {
 	return r.heard() > t
 }
 
+// wasAliveSince is like heardSince, but a handshake counts too.
+func (r *replica) wasAliveSince(t int64) bool { return r.connected.Load() > t || r.heardSince(t) }
+
 // wait counts a call that waited from start until now.  Overlapping waits count once.
 func (s *liveness) wait(start, now int64) {
 	if s.answered >= s.counted {

@@ -33,8 +33,8 @@ const (
 )
 
 // resolveOutcome queries the outcome of a call that r has not answered.  If that ends the call,
-// done is true and err is its result.
-func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (done bool, err error) {
+// done is true and err is its result.  before has the effects of the earlier attempts.
+func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID, before effects) (done bool, err error) {
 	lost := c.last
 	if !c.deadline.IsZero() {
 		var cancel context.CancelFunc
@@ -46,7 +46,6 @@ func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (
 	for {
 		timeout := timeouts.Next()
 		if ended := c.ended(ctx); ended != nil && !known {
-			c.mayHaveRun = true
 			return true, c.fail(ctx, join(ended, lost))
 		}
 		if !known {
@@ -54,6 +53,10 @@ func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (
 		}
 		switch {
 		case known && core.OutcomeOf(err) == core.CallNotExecuted:
+			if err := c.crashError(); err != nil {
+				return true, c.fail(ctx, err)
+			}
+			c.unknown = before.unknown
 			c.tried = append(c.tried, r)
 			c.p.refetch(c.p.now())
 			return false, nil
@@ -61,7 +64,6 @@ func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID) (
 			c.p.budget.refund(c.attempts - 1)
 			return true, err
 		case known:
-			c.mayHaveRun = true
 			return true, c.fail(ctx, join(err, lost))
 		}
 		if errors.Is(err, core.ErrStillRuns) {

@@ -72,6 +72,9 @@ type class struct {
 // TransportError may wrap an exception of a name server, and a LocalError may wrap what looks like
 // an exception, but the method raised neither.
 func classify(err error) class {
+	if err == nil {
+		return class{outcome: core.CallOK, answered: true}
+	}
 	if _, ok := pushedBack(err); ok { // pushback is retryable, whatever exception it carries
 		return class{outcome: core.CallNotExecuted, retryable: true}
 	}

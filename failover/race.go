@@ -29,7 +29,7 @@ const (
 type race struct {
 	p          *Proxy
 	timer      *time.Timer
-	firstEnded chan struct{} // capacity 1
+	firstEnded chan error    // capacity 1; gets the result of the first attempt
 	supervised chan struct{} // capacity 1; signals that supervise and all backups have ended
 
 	ctx      context.Context         // context of all attempts
@@ -44,6 +44,7 @@ type race struct {
 	// The rest belongs to supervise while that runs.
 	tried   []*replica // members that have failed the call, or answered with pushback
 	open    []*replica // members with an attempt in flight
+	effects effects    // those of the whole call, which gets them back
 	results chan *backup
 	ended   []*backup
 }
@@ -63,10 +64,11 @@ func (c *call) race(ctx context.Context, r *replica, pin pinned, contract expose
 	}
 	h, _ := p.races.Get().(*race)
 	if h == nil {
-		h = &race{p: p, firstEnded: make(chan struct{}, 1), supervised: make(chan struct{}, 1)}
+		h = &race{p: p, firstEnded: make(chan error, 1), supervised: make(chan struct{}, 1)}
 	}
 	h.ctx, h.cancel, h.req, h.contract, h.first, h.start = ctx, cancel, c.req, contract, r, c.sent
 	h.tried = c.asked()
+	h.effects = c.effects
 	h.interval = c.roundTimeout(backupAfter)
 	h.hedgePolicy = c.hedgePolicy(contract, p95)
 	if after := min(h.delay, pingAfter); h.timer == nil {
@@ -114,9 +116,11 @@ func (h *race) supervise() {
 			h.check(since)
 			since = p.now()
 			ping, check = after(pingAfter), after(h.interval)
-		case <-h.firstEnded:
+		case err := <-h.firstEnded:
+			h.effects.record(h.first, h.start, classify(err).outcome, err)
 			h.close(h.first)
 		case b := <-h.results:
+			h.effects.record(b.by, b.start, b.outcome(), b.err)
 			h.close(b.by)
 			if !errors.Is(b.err, core.ErrContractChanged) {
 				h.ended = append(h.ended, b)
@@ -204,8 +208,9 @@ func (c *call) decide(h *race, err error) error {
 	if answered || (!classify(err).retryable && !errors.Is(err, core.ErrContractChanged)) {
 		h.cancel(nil)
 	}
-	h.firstEnded <- struct{}{}
+	h.firstEnded <- err
 	<-h.supervised
+	c.effects = h.effects
 	var winner *backup
 	for _, b := range h.ended {
 		told, isBusy := pushedBack(b.err)
@@ -217,7 +222,6 @@ func (c *call) decide(h *race, err error) error {
 			if !answered {
 				c.attempts++
 				c.tried = append(c.tried, b.by)
-				c.mayHaveRun = c.mayHaveRun || (b.sent && classify(b.err).outcome == core.CallUnknown)
 			}
 		case answered || winner != nil:
 			b.drop(h.ctx)
@@ -240,7 +244,7 @@ func (c *call) decide(h *race, err error) error {
 	return winner.err
 }
 
-func isAnswered(err error) bool { return err == nil || classify(err).answered }
+func isAnswered(err error) bool { return classify(err).answered }
 
 // attemptLost records an attempt that got no reply.  Being canceled because another attempt won is
 // no fault of r.

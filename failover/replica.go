@@ -110,15 +110,16 @@ type replica struct {
 	uri      python.URI
 	endpoint endpoint
 
-	pin      atomic.Pointer[pinned] // nil if the proxy has not connected since the last failure
-	inflight atomic.Int64           // calls in flight
-	queued   atomic.Int64           // total calls queued at this member because all members were busy
-	retired  atomic.Bool            // the member has left the group
-	probing  atomic.Bool            // a probe is in progress
-	ejected  atomic.Int64           // end of the ejection; 0 if not ejected; untilPinged if only suspected
-	outlier  atomic.Int64           // time of the next trial call; 0 unless ejected as an outlier
-	latency  atomic.Uint64          // moving average in nanoseconds, as float64 bits; 0 if not measured
-	measured atomic.Int64           // time of the last sample
+	pin       atomic.Pointer[pinned] // nil if the proxy has not connected since the last failure
+	inflight  atomic.Int64           // calls in flight
+	queued    atomic.Int64           // total calls queued at this member because all members were busy
+	retired   atomic.Bool            // the member has left the group
+	probing   atomic.Bool            // a probe is in progress
+	ejected   atomic.Int64           // end of the ejection; 0 if not ejected; untilPinged if only suspected
+	outlier   atomic.Int64           // time of the next trial call; 0 unless ejected as an outlier
+	latency   atomic.Uint64          // moving average in nanoseconds, as float64 bits; 0 if not measured
+	connected atomic.Int64           // time of the last handshake for a call
+	measured  atomic.Int64           // time of the last sample
 
 	mu       sync.Mutex // held to change ejected, latency, measured, and what follows
 	fails    int        // ejections since the last call that succeeded

@@ -46,6 +46,7 @@ type call struct {
 	deadline time.Time // deadline of the whole call; zero means none
 	bounded  bool      // the deadline comes from the caller or the contract, not from CallTimeout
 
+	effects
 	attempts     int
 	sent         int64      // when the current attempt was sent, after connecting
 	reached      int64      // time of the last pushback or queue timeout, which restarts ReachTimeout
@@ -56,7 +57,6 @@ type call struct {
 	unauthorized int        // number of members in tried that denied access
 	shed         error      // the refusal of an overloaded member that had the whole deadline, or nil
 	patient      bool       // attempts get the whole deadline: there is no AttemptTimeout, or a member was overloaded
-	mayHaveRun   bool       // the outcome of some attempt is unknown
 	last         error      // error of the last attempt
 	tries        []Try      // the failed attempts, or all if there is a receipt
 	disconnects  int        // attempts during which the connection broke
@@ -147,9 +147,9 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 		switch {
 		case r == nil && c.unauthorized > 0 && c.unauthorized == len(c.tried):
 			return c.fail(ctx, c.last)
-		case r == nil && c.shed != nil && !c.mayHaveRun: // another round would only add to the load
+		case r == nil && c.shed != nil && !c.mayHaveRun(): // another round would only add to the load
 			return c.fail(ctx, c.shed)
-		case r == nil && c.missing != nil && !c.mayHaveRun && !c.slowMayOffer:
+		case r == nil && c.missing != nil && !c.mayHaveRun() && !c.slowMayOffer:
 			return c.missing
 		case r == nil:
 			c.rounds++
@@ -158,7 +158,7 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 			c.sleep(ctx)
 		case c.isRetry() && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
-			if c.shed != nil && !c.mayHaveRun {
+			if c.shed != nil && !c.mayHaveRun() {
 				return c.fail(ctx, c.shed)
 			}
 			c.sleep(ctx)
@@ -168,10 +168,13 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 			}
 		}
 		now = p.now()
+		if err := c.crashError(); err != nil {
+			return c.fail(ctx, err)
+		}
 		if ended := c.ended(ctx); ended != nil {
 			return c.fail(ctx, join(ended, c.last))
 		}
-		if limit := p.opts.ReachTimeout; limit > 0 && !c.mayHaveRun && now-max(c.begun, c.reached) >= int64(limit) {
+		if limit := p.opts.ReachTimeout; limit > 0 && !c.mayHaveRun() && now-max(c.begun, c.reached) >= int64(limit) {
 			return c.fail(ctx, join(ErrUnreachable, c.last))
 		}
 	}
@@ -251,6 +254,8 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		r, start, c.other = c.other, c.sent, nil
 	}
 	c.note(r, start, err)
+	before := c.effects
+	c.record(r, c.sent, result.outcome, err)
 	if told, ok := pushedBack(err); ok {
 		c.noteBusy(busyMember{r, told, queuedBefore})
 		c.search.continues, c.last = true, err
@@ -260,7 +265,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		if id := core.CallIDOf(err); id != "" {
 			c.last = err
 			c.eject(ctx, r, start, true)
-			return c.resolveOutcome(ctx, r, id)
+			return c.resolveOutcome(ctx, r, id, before)
 		}
 	}
 	if err == nil || result.answered {
@@ -276,11 +281,11 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	case err == nil:
 		return true, nil
 	case result.missing && c.req.key == anyMember && (c.req.kind != doAttempt || errors.Is(err, errcode.ErrSkipMember)) &&
-		(!c.mayHaveRun || c.rounds == 0):
+		(!c.mayHaveRun() || c.rounds == 0):
 		c.missing, c.last, c.tried = err, err, append(c.tried, r)
 		c.skipped++
 		return false, nil
-	case !result.retryable && result.outcome == core.CallNotExecuted && c.mayHaveRun:
+	case !result.retryable && result.outcome == core.CallNotExecuted && c.mayHaveRun():
 		return true, c.fail(ctx, err) // this replica did not run it, but one before may have
 	case result.answered && result.outcome == core.CallUnknown:
 		return true, c.fail(ctx, err)
@@ -293,7 +298,6 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	}
 	c.last = err
 	c.tried = append(c.tried, r)
-	c.mayHaveRun = c.mayHaveRun || result.outcome == core.CallUnknown
 	if result.unauthorized {
 		c.unauthorized++
 	}
@@ -315,7 +319,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		return true, c.fail(ctx, join(c.ended(ctx), err))
 	}
 	p.refetch(p.now())
-	if isDisconnect(err) {
+	if isDisconnect(err) && p.opts.mayRiskMember(len(c.crashed)) {
 		c.disconnects++
 		if c.disconnects >= freeDisconnects {
 			c.wait(ctx, backoffMax<<min(c.disconnects-freeDisconnects+1, 7))
@@ -405,6 +409,7 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 			return classifyConnect(err), expose.Plain, err
 		}
 		c.sent = c.p.now()
+		r.connected.Store(c.sent)
 	}
 	contract := c.p.contract(&c.req, pin)
 	c.oneway = c.isOneway(pin)
@@ -430,9 +435,6 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 	}
 	if c.mayRace(contract) {
 		err := c.race(ctx, r, pin, contract, limit)
-		if err == nil {
-			return class{}, contract, nil
-		}
 		return classify(err), contract, err
 	}
 	if own, ok := ctx.Deadline(); !limit.IsZero() && (!ok || limit.Before(own)) {
@@ -441,9 +443,6 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 		defer cancel()
 	}
 	err := c.req.send(ctx, r, pin)
-	if err == nil {
-		return class{}, contract, nil
-	}
 	return classify(err), contract, err
 }
 
@@ -577,12 +576,8 @@ func (c *call) ended(ctx context.Context) error {
 
 // fail returns the error of a call that got no reply.
 func (c *call) fail(ctx context.Context, err error) error {
-	outcome := core.CallNotExecuted
-	if c.mayHaveRun {
-		outcome = core.CallUnknown
-	}
 	return &CallError{
-		Group: c.p.group, Method: c.req.name, Outcome: outcome, Attempts: c.attempts, Tries: c.tries, Err: err,
+		Group: c.p.group, Method: c.req.name, Outcome: c.outcome(), Attempts: c.attempts, Tries: c.tries, Err: err,
 		timeout: c.expiredTimeout(err), mayBeCycle: c.mayBeCycle(ctx, err),
 	}
 }

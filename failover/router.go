@@ -274,6 +274,7 @@ func (s *session) connect(ctx context.Context, to *replica, timeout time.Duratio
 			return err
 		}
 		s.proxy = p
+		to.connected.Store(s.group.now())
 	}
 	s.pin = s.proxy.Pin()
 	return nil

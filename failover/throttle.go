@@ -109,7 +109,7 @@ func (h *race) settleThrottles(winner *backup) {
 		return
 	}
 	for _, b := range h.ended {
-		mayHaveRun := b.sent && core.OutcomeOf(b.err) != core.CallNotExecuted
+		mayHaveRun := b.outcome() != core.CallNotExecuted
 		if b.isHedge {
 			rescued := b == winner && !h.first.heardSince(h.start)
 			if rescued || !mayHaveRun {

@@ -1,0 +1,142 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/expose"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
+)
+
+var readOnlyPredict = map[string]expose.Contract{"predict": expose.ReadOnly}
+
+// diesAfter is a member whose process ends that long after it has got a request.
+func diesAfter(d time.Duration, deaths *atomic.Int32) func(context.Context, string) error {
+	var isDead atomic.Bool
+	return func(ctx context.Context, method string) error {
+		switch {
+		case isDead.Load():
+			return refuse(ctx, method)
+		case method != "predict":
+			return nil
+		}
+		deaths.Add(1)
+		time.Sleep(d)
+		isDead.Store(true)
+		return &core.TransportError{Endpoint: "fake", Op: "read reply", Written: true, Err: io.EOF}
+	}
+}
+
+func TestRequestEndsOnlyMaxCrashesMembers(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		limit, want int
+		dying       time.Duration // A slow death lets hedges begin.
+	}{{0, 3, 0}, {1, 1, 0}, {2, 2, 0}, {-1, 6, 0}, {0, 3, 2 * time.Second}, {2, 2, 2 * time.Second}} {
+		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newFakeGroup("a", "b", "c", "d", "e", "f")
+				var deaths atomic.Int32
+				for _, r := range g.replicas {
+					r.set(diesAfter(tt.dying, &deaths))
+				}
+				p := g.proxy(t, Options{MaxCrashes: tt.limit, Contracts: readOnlyPredict, CallTimeout: time.Minute})
+				err := p.Call(t.Context(), "predict", nil)
+				saysWhy := strings.Contains(fmt.Sprint(err), "MaxCrashes")
+				if int(deaths.Load()) != tt.want || core.OutcomeOf(err) != core.CallUnknown || saysWhy != (tt.limit >= 0) {
+					t.Errorf("got %v after %d deaths", err, deaths.Load())
+				}
+			})
+		})
+	}
+}
+
+func TestResetOfLongIdleMemberIsNoCrash(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for idle, isCrash := range map[time.Duration]bool{0: true, 10 * time.Second: false} {
+			g := newFakeGroup("a", "b")
+			p := g.proxy(t, Options{MaxCrashes: 1, Contracts: readOnlyPredict, Pick: PickInOrder})
+			if err := p.Call(t.Context(), "predict", nil); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(idle)
+			g.replica("a").set(cutOff)
+			if err := p.Call(t.Context(), "predict", nil); (err != nil) != isCrash {
+				t.Errorf("after %v: got %v", idle, err)
+			}
+		}
+	})
+}
+
+// servePredict serves an object on loopback, whose method calls onCall.
+func servePredict(t *testing.T, id string, opts core.DaemonOptions, onCall func(*core.Daemon)) (*core.Daemon, python.URI) {
+	t.Helper()
+	d, err := core.Listen("127.0.0.1:0", opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	predict := expose.Method{Name: "predict", Waits: true, Func: func(context.Context, []any) (any, error) {
+		onCall(d)
+		return nil, nil
+	}}
+	uri, err := d.Register(id, &expose.Servant{Class: "Model", Methods: []expose.Method{predict}}, expose.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var serving sync.WaitGroup
+	serving.Go(func() { d.Serve(t.Context()) })
+	t.Cleanup(serving.Wait)
+	return d, uri
+}
+
+func TestWhichEndOfServerIsCrash(t *testing.T) {
+	t.Parallel()
+	for _, plain := range []bool{false, true} {
+		for _, kind := range []string{"crash", "stopping", "node", "router"} {
+			t.Run(fmt.Sprintf("%s, plain=%v", kind, plain), func(t *testing.T) {
+				var proxy atomic.Pointer[Proxy]
+				var first python.URI
+				switch kind {
+				case "crash":
+					_, first = servePredict(t, "model", core.DaemonOptions{}, func(d *core.Daemon) { d.Close() })
+				case "node":
+					_, first = servePredict(t, "Pyro.NameServer", core.DaemonOptions{}, func(d *core.Daemon) { d.Close() })
+				case "stopping":
+					_, first = servePredict(t, "model", core.DaemonOptions{}, func(d *core.Daemon) {
+						member := proxy.Load().view.Load().candidates[0]
+						d.Shutdown(t.Context())
+						for !member.endpoint.IsDraining() && t.Context().Err() == nil {
+							time.Sleep(time.Millisecond)
+						}
+						d.Close()
+					})
+				case "router":
+					var node atomic.Pointer[core.Daemon]
+					_, member := servePredict(t, "model", core.DaemonOptions{}, func(*core.Daemon) { node.Load().Close() })
+					d, _ := servePredict(t, "unused", core.DaemonOptions{Forward: NewRouter(Static(member), Options{}).Forward}, nil)
+					node.Store(d)
+					first = d.URI("model")
+				}
+				_, second := servePredict(t, "model", core.DaemonOptions{}, func(*core.Daemon) {})
+				p := New("model", Static(first, second), Options{
+					MaxCrashes: 1, Contracts: readOnlyPredict, Pick: PickInOrder, Proxy: core.ProxyOptions{Plain: plain},
+					AttemptTimeout: time.Minute, ConnectTimeout: time.Minute, SilenceTimeout: time.Minute,
+				})
+				defer p.Close()
+				proxy.Store(p)
+				if err := p.Call(t.Context(), "predict", nil); (err != nil) != (kind == "crash") {
+					t.Errorf("got %v", err)
+				}
+			})
+		}
+	}
+}
