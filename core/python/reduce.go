@@ -105,7 +105,7 @@ func reduceKnown(rv reflect.Value) (any, bool, error) {
 	switch v := v.(type) {
 	case big.Int:
 		return new(big.Int).Set(&v), true, nil
-	case time.Time, Date, Ellipsis:
+	case time.Time, Date, Ellipsis, Dict:
 		return v, true, nil
 	case Ordered:
 		value, err := v.inner()
