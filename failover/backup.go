@@ -32,7 +32,7 @@ func (h *race) mayOverlap() bool {
 // mayRiskMember reports whether b stays within [Options].MaxCrashes.  Once the request has ended a
 // member, a hedge assumes that it will also end those that still run it.
 func (h *race) mayRiskMember(b *backup) bool {
-	crashes := len(h.effects.crashed)
+	crashes := h.effects.countCrashes()
 	if b.isHedge && crashes > 0 {
 		crashes += len(h.open)
 	}

@@ -69,7 +69,10 @@ func TestResetOfLongIdleMemberIsNoCrash(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(idle)
-			g.replica("a").set(cutOff)
+			g.replica("a").set(func(ctx context.Context, method string) error {
+				g.replica("a").set(refuse)
+				return cutOff(ctx, method)
+			})
 			if err := p.Call(t.Context(), "predict", nil); (err != nil) != isCrash {
 				t.Errorf("after %v: got %v", idle, err)
 			}

@@ -77,8 +77,9 @@ type Options struct {
 	NoHedging bool
 	// MaxCrashes is how many distinct members one request may end, for instance by using up their
 	// memory.  The call then fails with an unknown outcome, so that the others survive.  Zero means 3,
-	// negative no limit.  Nodes do not count, nor members that were stopping or may have been dead
-	// before.  The last includes all members if Proxy.Dial returns no [syscall.Conn].
+	// negative no limit.  Nodes do not count, nor members that were stopping, answer right
+	// afterwards, or may have been dead before.  The last includes all members if Proxy.Dial returns
+	// no [syscall.Conn].
 	MaxCrashes int
 	// Proxy are the options for the connection to each member.
 	Proxy core.ProxyOptions

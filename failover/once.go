@@ -53,7 +53,7 @@ func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID, b
 		}
 		switch {
 		case known && core.OutcomeOf(err) == core.CallNotExecuted:
-			if err := c.crashError(); err != nil {
+			if err := c.crashError(ctx); err != nil {
 				return true, c.fail(ctx, err)
 			}
 			c.unknown = before.unknown

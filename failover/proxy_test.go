@@ -514,7 +514,7 @@ func TestRequestThatEndsConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		g := newFakeGroup("a", "b", "c")
-		p := g.proxy(t, Options{MaxCrashes: -1, CallTimeout: 10 * time.Second, Contracts: map[string]expose.Contract{"crash": expose.ReadOnly}})
+		p := g.proxy(t, Options{CallTimeout: 10 * time.Second, Contracts: map[string]expose.Contract{"crash": expose.ReadOnly}})
 		for _, r := range g.replicas {
 			r.set(cutOff)
 		}

@@ -117,10 +117,10 @@ func (h *race) supervise() {
 			since = p.now()
 			ping, check = after(pingAfter), after(h.interval)
 		case err := <-h.firstEnded:
-			h.effects.record(h.first, h.start, classify(err).outcome, err)
+			h.effects.record(p, h.first, h.start, classify(err).outcome, err)
 			h.close(h.first)
 		case b := <-h.results:
-			h.effects.record(b.by, b.start, b.outcome(), b.err)
+			h.effects.record(p, b.by, b.start, b.outcome(), b.err)
 			h.close(b.by)
 			if !errors.Is(b.err, core.ErrContractChanged) {
 				h.ended = append(h.ended, b)

@@ -167,10 +167,10 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 				return err
 			}
 		}
-		now = p.now()
-		if err := c.crashError(); err != nil {
+		if err := c.crashError(ctx); err != nil {
 			return c.fail(ctx, err)
 		}
+		now = p.now()
 		if ended := c.ended(ctx); ended != nil {
 			return c.fail(ctx, join(ended, c.last))
 		}
@@ -255,7 +255,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 	}
 	c.note(r, start, err)
 	before := c.effects
-	c.record(r, c.sent, result.outcome, err)
+	c.record(p, r, c.sent, result.outcome, err)
 	if told, ok := pushedBack(err); ok {
 		c.noteBusy(busyMember{r, told, queuedBefore})
 		c.search.continues, c.last = true, err
@@ -319,7 +319,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		return true, c.fail(ctx, join(c.ended(ctx), err))
 	}
 	p.refetch(p.now())
-	if isDisconnect(err) && p.opts.mayRiskMember(len(c.crashed)) {
+	if isDisconnect(err) && c.crashError(ctx) == nil {
 		c.disconnects++
 		if c.disconnects >= freeDisconnects {
 			c.wait(ctx, backoffMax<<min(c.disconnects-freeDisconnects+1, 7))

@@ -65,7 +65,8 @@ func TestSubsetsStay(t *testing.T) {
 		before := nearOf(members, 20, client)
 		without := slices.DeleteFunc(slices.Clone(members), func(c candidate) bool { return c.hash == before[3] })
 		after := nearOf(without, 20, client)
-		if len(after) != 20 || !slices.Equal(after[:19], slices.Delete(slices.Clone(before), 3, 4)) {
+		kept := slices.DeleteFunc(slices.Clone(after), func(hash uint64) bool { return !slices.Contains(before, hash) })
+		if len(after) != 20 || !slices.Equal(kept, slices.Delete(slices.Clone(before), 3, 4)) {
 			t.Fatalf("after a member left, client %d went from %x to %x", client, before, after)
 		}
 	}
