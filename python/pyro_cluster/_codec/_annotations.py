@@ -10,6 +10,7 @@ BLOB = "BLBI"  # the arguments stay serialized, and this names the object and th
 
 # In the handshake.
 ABILITIES = "PCAB"  # the client belongs to this project, and so understands the annotations below
+TAKES_DRAIN_NOTICES = 8  # a flag in the first byte of ABILITIES: the client skips messages with DRAINING
 SERVER_TOKEN = "PCTK"  # identifies the client to a server that enforces the ACL
 CONTRACTS = "PCCT"  # the contracts and the time limits of the object's methods
 MAX_BYTES = "PCMX"  # the largest request that the server takes
@@ -24,6 +25,7 @@ IDEMPOTENCY_KEY = "PCSQ"  # the session and the number by which a call runs once
 REPLY_CACHE_ID = "PCID"  # the number under which a Go server caches its reply; Go's AnnotationCallID
 PUSHBACK = "PCHB"  # asks for pushback if no worker is free; in a reply, the probable wait; also an offer
 NOT_EXECUTED = "PCNX"  # the method did not run, so the call may be sent again, to any server
+DRAINING = "PCDR"  # this is no reply but a drain notice: the server is stopping, and still works on the call
 TRACE_PARENT = "PCTP"  # the header traceparent of W3C Trace Context
 TRACE_STATE = "PCTS"  # the header tracestate, which means nothing without its traceparent
 END_TO_END = (TRACE_PARENT, TRACE_STATE)  # This project's other annotations are hop-by-hop.
