@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import inspect
+import itertools
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -19,7 +20,8 @@ class Invocation:
 
     An interceptor is a function that takes an `Invocation` and returns a context manager, which surrounds the call.
     `connect`, `serve` and their asyncio twins take a list of them. An interceptor can refuse a call by raising, and can
-    replace an exception. It cannot suppress an exception, or change the arguments or the result.
+    replace an exception. It cannot suppress an exception, or replace the result. It should only read the arguments, since
+    a change to them may reach the method: see `docs/python-reference.md#interceptors`.
 
     Attributes:
         name: The name of the object.
@@ -106,6 +108,8 @@ class Interception:
         except BaseException:
             self.__exit__(*sys.exc_info())  # The outer interceptors get the new exception.
             raise
+        finally:
+            del error, traceback  # If an interceptor has raised it again, a cycle would keep the method's locals alive.
 
 
 def arguments(method: str, args: Sequence[Any]) -> Sequence[Any]:
@@ -131,10 +135,13 @@ def run_intercepted(interceptors: Sequence[Interceptor], invocation: Invocation,
 
 
 def _within(interception: Interception, items: Iterator[Any]) -> Iterator[Any]:
-    with interception, contextlib.suppress(GeneratorExit):
+    with interception:
         try:
-            yield  # a generator that has not started would not clean up
-            for item in items:  # noqa: UP028 (yield from would close an iterator that others may share)
-                yield item
+            # The first item is for run_intercepted, since a generator that has not started would not clean up.
+            for item in itertools.chain([None], items):
+                try:
+                    yield item
+                except GeneratorExit:  # The reader has stopped, which is no failure.
+                    return
         finally:
             del items  # Drop the iterator here, so that its cleanup runs within the interceptors.

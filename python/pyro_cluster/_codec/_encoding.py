@@ -16,7 +16,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from Pyro5 import errors
-from Pyro5.callcontext import current_context
 
 from . import _annotations, _msgpack, _packed, _serpent, _values
 from ._notes import Notes, take_annotations
@@ -144,16 +143,25 @@ def _open_envelope(payload: bytes) -> tuple[str, str]:
 
 
 class ServerCodec:
-    """Reads one request and writes its result, with the methods of a Pyro5 serializer.
+    """Reads one request and writes its result.
 
     ``packs`` is false unless the peer has asked in the handshake or is the leader in primary mode. Active mode, which
     logs calls and compares replies, therefore keeps serpent.
     """
 
-    __slots__ = ("_arguments", "_fingerprints", "_offsets", "_packs", "_reply_packed", "_serializer", "_typed", "notes")
+    __slots__ = (
+        "_arguments",
+        "_fingerprints",
+        "_offsets",
+        "_packs",
+        "_reply_packed",
+        "is_typed",
+        "notes",
+        "serializer",
+    )
 
     def __init__(self, serializer: Serializer, annotations: dict[str, bytes], packs: bool, typed: bool) -> None:
-        self._serializer, self._typed = serializer, typed
+        self.serializer, self.is_typed = serializer, typed
         self._packs = packs and serializer.serializer_id == SERPENT
         self._reply_packed = False
         self._arguments = annotations.pop(_annotations.PACKED, None)
@@ -182,8 +190,8 @@ class ServerCodec:
                 # Take the object and the method from the envelope, which is what the node has checked.
                 return *_open_envelope(bytes(payload)), tuple(args), kwargs
             self._reply_packed = mark == _WANTS_PACKED
-        serializer, kind = self._serializer, self._serializer.serializer_id
-        if self._typed:
+        serializer, kind = self.serializer, self.serializer.serializer_id
+        if self.is_typed:
             self.notes = self.notes or Notes()
             call = _values.load_plain(kind, payload, self._offsets or b"", self.notes)
             return (call["object"], call["method"], call["params"], call["kwargs"]) if kind == JSON else call
@@ -195,20 +203,24 @@ class ServerCodec:
         return serializer.loadsCall(payload)
 
     def _unpack(self, message: bytes) -> Any:
-        if self._typed and self._fingerprints:
+        if self.is_typed and self._fingerprints:
             return _packed.unpack_typed_call(message, bytes(self._fingerprints))
         return _packed.unpack(message)
 
-    def dumps(self, result: object) -> bytes:
+    def dumps(self, result: object, annotations: dict[str, bytes]) -> bytes:
+        """Return the payload of a result, and add the annotations that its reader needs."""
         if type(result) is Packed:
             if self._reply_packed:
-                current_context.response_annotations[_annotations.FINGERPRINTS] = result.fingerprint
+                annotations[_annotations.FINGERPRINTS] = result.fingerprint
                 return _RESULT + result.data
             result = _packed.expand(result)
         if self._reply_packed:
             message = [result]
-            if packed := _packed.pack(message, message, self._typed):
+            if packed := _packed.pack(message, message, self.is_typed):
                 return packed
-        if self._offsets is not None and self._serializer.serializer_id == MSGPACK:
-            return _msgpack.dump(result, current_context.response_annotations)
-        return _values.dump(self._serializer, result)
+        return self.dump_unpacked(result, annotations)
+
+    def dump_unpacked(self, result: object, annotations: dict[str, bytes]) -> bytes:
+        if self._offsets is not None and self.serializer.serializer_id == MSGPACK:
+            return _msgpack.dump(result, annotations)
+        return _values.dump(self.serializer, result)

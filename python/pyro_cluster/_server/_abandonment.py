@@ -56,13 +56,14 @@ class Watch:
         return time.monotonic() >= self._call._deadline or self._caller.is_lost()
 
     def wait(self, awaitable: Awaitable[Any], start: Callable[[Awaitable[Any]], Future[Any]]) -> Any:
-        """Return the result of a method, or cancel it and raise TimeoutError. ``start`` runs it on the event loop."""
-        started: Future[asyncio.Task[Any]] = Future()
+        """Return the result of a method, or cancel it and raise TimeoutError.
+
+        ``start`` runs it on the event loop, in a task that calls ``adopt_task`` first.
+        """
+        started: Future[None] = Future()
 
         async def run() -> Any:
-            task = asyncio.current_task()
-            assert task is not None
-            started.set_result(task)
+            started.set_result(None)
             return await awaitable
 
         woken = threading.Event()
@@ -77,13 +78,18 @@ class Watch:
 
         # Cancelling the future would end this wait at once. But the call must keep its worker, and hold up a
         # graceful shutdown, until the method has cleaned up.
-        started.add_done_callback(_cancel)
+        started.add_done_callback(lambda _: self._cancel())
         while not outcome.done():
             woken.wait()
             woken.clear()
         if outcome.cancelled():
             raise TimeoutError("the method was cancelled, because its caller no longer waits")
         return outcome.result()
+
+    def _cancel(self) -> None:
+        task = self._task() if self._task else None
+        if task is not None and not task.done():
+            task.get_loop().call_soon_threadsafe(task.cancel)
 
 
 WATCH = contextvars.ContextVar[Watch | None]("pyro_cluster.watch", default=None)
@@ -94,9 +100,3 @@ def _current_task() -> asyncio.Task[Any] | None:
         return asyncio.current_task()
     except RuntimeError:  # no event loop runs in this thread
         return None
-
-
-def _cancel(started: Future[asyncio.Task[Any]]) -> None:
-    task = started.result()
-    if not task.done():
-        task.get_loop().call_soon_threadsafe(task.cancel)

@@ -8,13 +8,16 @@ import math
 import os
 import time
 from collections.abc import Callable, Coroutine, Generator
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from Pyro5.callcontext import current_context
 
 from .._codec._notes import Notes
 from ._outbox import CallEvents
 from ._stats import UNKNOWN
+
+if TYPE_CHECKING:
+    from ._encoder import Encoder
 
 
 class Identity(NamedTuple):
@@ -41,6 +44,7 @@ class CallInfo:
         "__weakref__",
         "_began",
         "_deadline",
+        "_encoder",
         "_events",
         "_has_ended",
         "_id",
@@ -62,6 +66,7 @@ class CallInfo:
         self._began, self._deadline, self._id, self._suffix = began, deadline, id, suffix
         self._member: str | None = UNKNOWN  # the method name in the statistics; None if the call is not counted
         self._permitted = self._reads = self._may_push_back = self._has_ended = False
+        self._encoder: Encoder | None = None  # None if the call gets no reply
         self._events: CallEvents | None = None  # set when a replicated object runs the call
         self._notes: Notes | None = None  # metadata that the request carries beside its plain arguments
 
@@ -216,7 +221,10 @@ class _InPyroContext(Coroutine[Any, Any, Any], Generator[Any, Any, Any]):
         return self._step(self._coroutine.send, value)
 
     def throw(self, *error: Any) -> Any:
-        return self._step(self._coroutine.throw, *error)
+        try:
+            return self._step(self._coroutine.throw, *error)
+        finally:
+            del error  # A cycle through its traceback would keep the locals of the method alive.
 
     def close(self) -> None:
         self._step(self._coroutine.close)
@@ -227,5 +235,6 @@ class _InPyroContext(Coroutine[Any, Any, Any], Generator[Any, Any, Any]):
         try:
             return resume(*args)
         finally:
+            del args  # This may be an exception, as in throw().
             self._values.update(current_context.to_global())
             current_context.from_global(ambient)

@@ -17,7 +17,7 @@ from Pyro5 import client, config, core, errors, protocol
 from Pyro5.callcontext import current_context
 
 from .._client._call import IN_SERVED_CALL
-from .._codec import _annotations, _packed, _remote_exceptions
+from .._codec import _annotations, _packed
 from .._codec._encoding import ServerCodec
 from .._contract import Contract, contract_of
 from .._interceptor import Interceptor, Invocation, arguments, run_intercepted
@@ -26,13 +26,14 @@ from ._abandonment import Watch
 from ._caller import ONEWAY_CALLER, Caller
 from ._capacity import Capacity, Overloaded, Pushback
 from ._connection import Connection, reply_to
+from ._containment import contain
 from ._context import CURRENT, CallInfo
-from ._expose import Interface, Operation, Surround
-from ._failures import failure, from_the_method, not_admitted, push_back, refusal, serializer_of, with_traceback
+from ._encoder import BatchEncoder, Encoded, Encoder, copy_response_annotations
+from ._expose import Binder, Interface, Operation, Surround
+from ._failures import exception_reply, failure, from_the_method, not_admitted, push_back, refusal, serializer_of
 from ._guard import Guard
 from ._iterators import Iterators
 from ._request import enter
-from ._runner import contain
 from ._stats import EXCEPTION, NOT_EXECUTED, OK, SLOW, STATS, Totals
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -148,6 +149,9 @@ class Dispatcher:
     ) -> tuple[str, bytes]:
         flags = request.flags
         serializer = ServerCodec(serializer_of(request), request.annotations, connection.packs, self.is_typed)
+        oneway, batch = flags & protocol.FLAGS_ONEWAY, flags & protocol.FLAGS_BATCH
+        encoder = self.encoder(serializer, connection)
+        call._encoder = None if oneway else encoder
         CURRENT.set(call)
         try:
             if flags & protocol.FLAGS_KEEPSERIALIZED:
@@ -161,28 +165,31 @@ class Dispatcher:
                 call._notes = serializer.notes
             if target not in self._builtins:
                 raise errors.DaemonError("unknown object")  # clients know it by its traceback of one frame
-            oneway, batch = flags & protocol.FLAGS_ONEWAY, flags & protocol.FLAGS_BATCH
             caller = ONEWAY_CALLER if oneway else connection
             if batch:
                 call._member = None  # its calls are counted one by one
-                result = self._batch(call, target, args, caller, request, None if oneway else serializer)
+                parts = None if oneway else BatchEncoder(serializer, connection, bool(self._interceptors))
+                result = self._batch(call, target, args, caller, request, parts)
             elif oneway and method in self._interface.methods:
                 call._member = None
-                self._spawn(lambda: self._subcall(call, "", request.size, target, method, args, kwargs, caller))
+                self._spawn(lambda: self._subcall(call, None, "", request.size, target, method, args, kwargs, caller))
             else:
-                result = self._call(call, target, method, args, kwargs, caller, None if oneway else serializer)
+                result = self._call(call, target, method, args, kwargs, caller)
             if oneway:
                 return OK, b""
-            return OK, self.reply(connection, request, context, serializer, call._member or method, result)
+            return OK, self.reply(connection, request, context, encoder, call._member or method, result)
         except Exception as error:  # noqa: BLE001 - the caller gets it
-            return self.reply_to_error(connection, request, call, error)
+            return self.reply_to_error(request, encoder, call, error)
+
+    def encoder(self, codec: ServerCodec, connection: Connection) -> Encoder:
+        return Encoder(codec, connection, bool(self._interceptors))
 
     def reply(
         self,
         connection: Connection,
         request: Any,
         context: contextvars.Context,
-        serializer: ServerCodec,
+        encoder: Encoder,
         member: str,
         result: Any,
     ) -> bytes:
@@ -194,15 +201,16 @@ class Dispatcher:
             notice = errors.ProtocolError("result of call is an iterator")
             return failure(request, notice, stream, protocol.FLAGS_ITEMSTREAMRESULT)
         try:
-            batch = request.flags & protocol.FLAGS_BATCH
-            return reply_to(request, serializer.dumps(result), current_context.response_annotations, batch)
+            encoded = encoder.result(result).checked()
+            annotations = encoded.annotations
+            if own := current_context.response_annotations:
+                annotations = {**own, **annotations}
+            return reply_to(request, encoded.payload, annotations, request.flags & protocol.FLAGS_BATCH)
         except Exception as error:
             self._log(member, error)
             raise
 
-    def reply_to_error(
-        self, connection: Connection, request: Any, call: CallInfo, error: Exception
-    ) -> tuple[str, bytes]:
+    def reply_to_error(self, request: Any, encoder: Encoder, call: CallInfo, error: Exception) -> tuple[str, bytes]:
         """Return the outcome and the reply for the exception that is being handled."""
         if isinstance(error, Pushback):
             call._member = None  # Pushback is not a refusal. The call is counted by the member where it ends.
@@ -212,19 +220,10 @@ class Dispatcher:
         # A client that is late in noticing its own timeout must not take this for the method's answer.
         is_cut_off = self.cancels_abandoned and time.monotonic() >= call._deadline
         annotations = {_annotations.DEADLINE: b""} if is_cut_off else None
-        server = connection.hidden_address()
-        return EXCEPTION, failure(request, with_traceback(error), annotations, server=server, typed=self.is_typed)
+        return EXCEPTION, exception_reply(request, encoder.take_exception(error).payload, annotations)
 
     def _call(
-        self,
-        call: CallInfo,
-        target: str,
-        method: str,
-        args: Any,
-        kwargs: Any,
-        caller: Caller,
-        reply_codec: ServerCodec | None = None,
-        mid_batch: bool = False,
+        self, call: CallInfo, target: str, method: str, args: Any, kwargs: Any, caller: Caller, mid_batch: bool = False
     ) -> Any:
         kwargs = kwargs or {}
         if builtin := self._builtins[target].get(method):
@@ -244,29 +243,37 @@ class Dispatcher:
         IN_SERVED_CALL.set(True)
         if self.cancels_abandoned:
             self._watch_caller(call, caller)
+        is_atomic = (method, member) in self._interface.atomic
+        args = arguments(method, args)
+        return self.execute(call, member, lambda *_: operation, args, kwargs, caller, mid_batch, is_atomic)
+
+    def execute(
+        self,
+        call: CallInfo,
+        member: str,
+        bind: Binder,
+        args: Any,
+        kwargs: Any,
+        caller: Caller,
+        mid_batch: bool = False,
+        is_atomic: bool = False,
+    ) -> Any:
+        """Run a call that the ACL allows. Its worker is freed only when the next call cannot change its outcome."""
         self.capacity.acquire(call, caller, mid_batch)
         try:
-            if self._run_atomic and (method, member) in self._interface.atomic:
-                surround = functools.partial(self._surround, member, arguments(method, args), kwargs, reply_codec)
-                return self._run_atomic(operation, surround)
-            if self._interceptors:
-                return self._intercept(member, arguments(method, args), kwargs, lambda: self._run(operation))
-            return self._run(operation)
+            if is_atomic and self._run_atomic:
+                surround = functools.partial(self._surround, member, args, kwargs, call._encoder)
+                result = self._run_atomic(bind(args, kwargs), surround)
+            elif self._interceptors:
+                result = self._intercept(member, args, kwargs, lambda: self._run(bind(args, kwargs)))
+            else:
+                result = self._run(bind(args, kwargs))
+            if current_context.response_annotations:
+                copy_response_annotations()
+            return result
         except Exception as error:
-            self._log(member, error)
-            raise
-        finally:
-            self.capacity.release(call)
-
-    def call_fast(self, call: CallInfo, member: str, args: Any, kwargs: Any, caller: Caller) -> Any:
-        """Run one of ``fast_methods``. The ACL must have been checked already."""
-        bind = self.fast_methods[member]
-        self.capacity.acquire(call, caller)
-        try:
-            if self._interceptors:
-                return self._intercept(member, args, kwargs, lambda: self._run(bind(args, kwargs)))
-            return self._run(bind(args, kwargs))
-        except Exception as error:
+            if call._encoder is not None:
+                call._encoder.keep_exception(error)
             self._log(member, error)
             raise
         finally:
@@ -283,27 +290,24 @@ class Dispatcher:
             raise Overloaded("its caller no longer waits")
         watch.install()
 
-    def _surround(
-        self, member: str, args: Any, kwargs: Any, reply_codec: ServerCodec | None, run: Callable[[], Any]
-    ) -> Any:
+    def _surround(self, member: str, args: Any, kwargs: Any, encoder: Encoder | None, run: Callable[[], Any]) -> Any:
         """Run an atomic method with its interceptors and the encoding of its result, so that their errors undo it."""
         result = self._intercept(member, args, kwargs, run) if self._interceptors else run()
-        if reply_codec is not None and result is not None:
-            reply_codec.dumps(result)
-        return result
+        return result if encoder is None else encoder.result(result).checked()
 
     def _intercept(self, member: str, args: Any, kwargs: Any, run: Callable[[], Any]) -> Any:
         received = current_context.annotations
         annotations = {key: bytes(value) for key, value in received.items()} if received else {}
         if self.is_typed:  # Only typed arguments can still be packed.
             args, kwargs = _packed.expand_arguments(args, kwargs)
+        # An empty dict is not copied, because interceptors may rely on adding keyword arguments to it.
         invocation = Invocation(self.name, member, tuple(args), kwargs and {**kwargs}, annotations)
         return contain(lambda each: run_intercepted(each, invocation, run), self._interceptors)
 
-    def _subcall(self, parent: CallInfo, suffix: str, size: int, *request: Any) -> Any:
+    def _subcall(self, parent: CallInfo, encoder: Encoder | None, suffix: str, size: int, *request: Any) -> Any:
         """Run and count a call that has no reply of its own."""
         call = CallInfo(parent._identity, time.monotonic(), parent._deadline, parent._id, suffix)
-        call._notes = parent._notes
+        call._notes, call._encoder = parent._notes, encoder
         context, outcome = contextvars.Context(), OK
         context.run(CURRENT.set, call)
         try:
@@ -333,23 +337,21 @@ class Dispatcher:
         calls: Any,
         caller: Caller,
         request: Any,
-        reply_codec: ServerCodec | None,
-    ) -> list[Any]:
+        encoder: BatchEncoder | None,
+    ) -> Encoded | None:
         results: list[Any] = []
         try:
             for i, (method, args, kwargs) in enumerate(calls):
                 share = request.size // len(calls)
-                call = target, method, args, kwargs, caller, reply_codec, i > 0
-                results.append(_packed.expand(self._subcall(batch, f"-{i}", share, *call)))
+                call = target, method, args, kwargs, caller, i > 0
+                results.append(self._subcall(batch, encoder, f"-{i}", share, *call))
         except Exception as error:
-            if isinstance(error, Overloaded) and not results:
+            is_refused = isinstance(error, Overloaded)
+            if encoder is None or (is_refused and not results):
                 raise
             # Earlier calls have run, so a refusal must not have the code that says "not executed".
-            reported = TimeoutError(str(error)) if isinstance(error, Overloaded) else error
-            encoded = _remote_exceptions.describe_for_batch(serializer_of(request), with_traceback(reported))
-            del reported  # a cycle through the traceback would keep the method's locals alive
-            results.append({"__class__": "Pyro5.core._ExceptionWrapper", "exception": encoded})
-        return results
+            results.append(encoder.take_exception(TimeoutError(str(error)) if is_refused else error))
+        return None if encoder is None else encoder.join(results)
 
     def _spawn(self, call: Callable[[], object]) -> None:
         """Run a one-way call in a thread, so that it does not hold up its connection."""

@@ -59,20 +59,25 @@ def with_traceback(error: Exception) -> Exception:
     return error
 
 
-def failure(
-    request: Any,
-    error: Exception,
-    annotations: Mapping[str, bytes] | None = None,
-    flags: int = 0,
-    server: str | None = None,
-    typed: bool = False,
-) -> bytes:
-    serializer = serializer_of(request)
+def failure(request: Any, error: Exception, annotations: Mapping[str, bytes] | None = None, flags: int = 0) -> bytes:
+    return exception_reply(request, dump_exception(serializer_of(request), error), annotations, flags)
+
+
+def exception_reply(request: Any, payload: bytes, annotations: Mapping[str, bytes] | None, flags: int = 0) -> bytes:
+    flags |= protocol.FLAGS_EXCEPTION
     try:
-        payload = _remote_exceptions.dump(serializer, error, server, typed)
+        return reply_to(request, payload, annotations, flags)
+    except errors.ProtocolError as reason:
+        # Without a reply, the client would take this server for dead, and might run the call again.
+        stand_in = errors.ProtocolError(f"the call raised an exception that cannot be sent: {reason}")
+        return reply_to(request, serializer_of(request).dumps(stand_in), annotations, flags)
+
+
+def dump_exception(serializer: Any, error: Exception, server: str | None = None, typed: bool = False) -> bytes:
+    try:
+        return _remote_exceptions.dump(serializer, error, server, typed)
     except Exception as reason:  # noqa: BLE001 - serializers raise all kinds
-        payload = serializer.dumps(_stand_in_for(error, reason))
-    return reply_to(request, payload, annotations, flags=flags | protocol.FLAGS_EXCEPTION)
+        return bytes(serializer.dumps(_stand_in_for(error, reason)))
 
 
 def _stand_in_for(error: Exception, reason: Exception) -> Exception:

@@ -10,9 +10,9 @@ from __future__ import annotations
 import contextvars
 import time
 import uuid
-from typing import Any
 
 from Pyro5.protocol import FLAGS_CORR_ID
+from Pyro5.serializers import serializers_by_id
 
 from .._client._call import IN_SERVED_CALL
 from .._codec import _fast_messages
@@ -23,7 +23,6 @@ from .._io._ids import as_uuid, fresh_uuid
 from ._connection import FIRST_READ, Connection
 from ._context import CURRENT, CallInfo
 from ._dispatch import Dispatcher
-from ._failures import serializer_of
 from ._request import describe
 from ._stats import OK, SLOW, STATS
 
@@ -41,6 +40,8 @@ class FastPath:
     def __init__(self, dispatcher: Dispatcher, connection: Connection) -> None:
         self._dispatcher = dispatcher
         self._connection = connection
+        codec = ServerCodec.for_packed_call(serializers_by_id[SERPENT], dispatcher.is_typed)
+        self._encoder = dispatcher.encoder(codec, connection)
         self._served_context = contextvars.Context()
         self._served_context.run(IN_SERVED_CALL.set, True)
 
@@ -51,6 +52,7 @@ class FastPath:
             # The client is still busy with the last reply, so these preparations do not delay it.
             own_id, own_uuid = fresh_uuid()
             call = CallInfo(connection.identity, 0.0, 0.0, own_id)
+            call._encoder = self._encoder
             context = self._served_context.copy()
             context.run(CURRENT.set, call)
 
@@ -66,7 +68,8 @@ class FastPath:
             return False
         sequence, correlation, milliseconds, call_id, may_push_back, annotations, requested = request
         target, member, args, kwargs = requested
-        if member not in dispatcher.fast_methods or target != dispatcher.name:
+        bind = dispatcher.fast_methods.get(member)
+        if bind is None or target != dispatcher.name:
             return False
         if dispatcher.guard and not dispatcher.guard.allows(connection.identity, member):
             return False
@@ -87,13 +90,15 @@ class FastPath:
         try:
             outcome = OK
             try:
-                result = context.run(dispatcher.call_fast, call, member, args, kwargs, connection)
+                result = context.run(dispatcher.execute, call, member, bind, args, kwargs, connection)
                 has_changed_context = values["response_annotations"] or values["correlation_id"] is not correlation_id
                 reply = None if has_changed_context else _fast_messages.write_reply(sequence, correlation, result)
                 if reply is None:
-                    reply = context.run(self._reply, received, context, member, result)
+                    reply = context.run(
+                        dispatcher.reply, connection, Message(received), context, self._encoder, member, result
+                    )
             except Exception as error:  # noqa: BLE001 - the caller gets it
-                outcome, reply = context.run(dispatcher.reply_to_error, connection, Message(received), call, error)
+                outcome, reply = context.run(dispatcher.reply_to_error, Message(received), self._encoder, call, error)
 
             ended = time.monotonic()
             if outcome is OK and ended - began <= SLOW and ended <= deadline:
@@ -107,8 +112,3 @@ class FastPath:
         finally:
             connection.idle_since = dispatcher.activity.end()
         return True
-
-    def _reply(self, received: bytes, context: contextvars.Context, member: str, result: Any) -> bytes:
-        dispatcher, request = self._dispatcher, Message(received)
-        codec = ServerCodec.for_packed_call(serializer_of(request), dispatcher.is_typed)
-        return dispatcher.reply(self._connection, request, context, codec, member, result)

@@ -15,10 +15,11 @@ from Pyro5 import config, errors
 from Pyro5.callcontext import current_context
 
 from ._connection import Connection
+from ._containment import contain
 from ._context import CURRENT, CallInfo
 from ._guard import Guard
 from ._reactor import REACTOR
-from ._runner import ReaderGone, contain
+from ._runner import ReaderGone
 
 _EXPIRY_INTERVAL = 1.0
 
@@ -70,7 +71,7 @@ class Iterators:
         if self._guard and step.caller != call.caller:
             raise PermissionError("the iterator belongs to another caller")
         entry.reader, entry.lingers_until = current_context.client, math.inf
-        call._deadline = step._deadline
+        call._deadline, call._encoder = step._deadline, step._encoder
         try:
             if self._guard:
                 self._guard.check(step._identity, str(call._member))

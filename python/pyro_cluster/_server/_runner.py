@@ -3,64 +3,35 @@
 from __future__ import annotations
 
 import asyncio
-import builtins
 import contextlib
 import inspect
+import logging
 import math
-import operator
 import queue
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+import time
+from collections.abc import AsyncIterator, Awaitable, Iterator
 from concurrent.futures import Future
 from typing import Any
 
 from Pyro5.callcontext import current_context
 
-from .._codec._packed import Packed
-from .._errors import CommunicationError, NamingError, NoRoom, PyroError, is_nested_refusal
 from ._abandonment import WATCH
-from ._context import task_factory, with_pyro_context
+from ._containment import Raised, contain, raise_replacement
+from ._context import CURRENT, task_factory, with_pyro_context
+from ._encoder import IMMUTABLE, Encoder, copy_response_annotations
 from ._expose import Operation
 
-_DATA = frozenset({type(None), bool, int, float, str, bytes, list, tuple, dict, Packed})
-_GROUP: Any = getattr(builtins, "ExceptionGroup", ())  # from Python 3.11
+log = logging.getLogger("pyro_cluster.serve")
+
+_CONTAINERS = frozenset({list, tuple, dict})
+_RETRY = 0.1  # seconds before an event loop that has failed runs again
 # Seconds to wait for the cleanup of an abandoned async generator. It then continues in the background.
 _CLEANUP_WAIT = 5.0
 
 
 class ReaderGone(Exception):
     """The reader of an iterator has hung up. This does not count as an error of the method."""
-
-
-def contain(function: Callable[[Any], Any], argument: object) -> Any:
-    """Call the application's code, and replace the exceptions that would fail more than this call."""
-    try:
-        return function(argument)
-    except Exception as error:
-        replacement = _without_false_outcome(error)
-        if replacement is error:
-            raise
-        raise replacement from error
-    except (SystemExit, KeyboardInterrupt, GeneratorExit, asyncio.CancelledError) as error:
-        raise _as_exception(error) from error
-
-
-def _without_false_outcome(error: Exception) -> Exception:
-    """Replace the error of a nested call, which the caller would take for the outcome of its own call.
-
-    A NamingError is replaced only if it has a remote traceback. Otherwise the method has raised it itself.
-    """
-    if isinstance(error, _GROUP):  # as from a TaskGroup, whose members the caller catches with except*
-        members = [_without_false_outcome(each) for each in error.exceptions]
-        is_unchanged = all(map(operator.is_, members, error.exceptions))
-        group: Exception = error if is_unchanged else error.derive(members)
-        return group
-    if isinstance(error, NoRoom):
-        return ValueError(*error.args)
-    is_nested_naming = isinstance(error, NamingError) and "_pyroTraceback" in vars(error)
-    if is_nested_naming or isinstance(error, CommunicationError):
-        return PyroError(f"{type(error).__name__} in the remote method: {error}")
-    return TypeError(*error.args) if is_nested_refusal(error) else error
 
 
 class _Steps:
@@ -75,12 +46,51 @@ class _Steps:
         self.woken.set()
 
 
+class _OwnLoop:
+    """An event loop in a thread of its own, which nothing but ``close`` ends."""
+
+    def __init__(self) -> None:
+        self._is_closing = False
+        self.loop = asyncio.new_event_loop()
+        self.loop.set_task_factory(task_factory)
+        try:
+            threading.Thread(target=self._run, name="pyro-cluster methods", daemon=True).start()
+        except RuntimeError:
+            self.loop.close()
+            raise
+
+    def close(self) -> None:
+        self.loop.call_soon_threadsafe(self._stop)
+
+    def _stop(self) -> None:
+        self._is_closing = True
+        self.loop.stop()
+
+    def _run(self) -> None:
+        loop = self.loop
+        while not self._is_closing:
+            try:
+                loop.run_forever()
+            except (SystemExit, KeyboardInterrupt):
+                pass  # A task that a method has started may raise these.
+            except Exception:
+                log.exception("the event loop of the async methods failed, and goes on")
+                time.sleep(_RETRY)
+        tasks = asyncio.all_tasks(loop)
+        for task in tasks:
+            task.cancel()
+        if tasks:
+            loop.run_until_complete(asyncio.wait(tasks))
+        loop.run_until_complete(loop.shutdown_asyncgens())
+        loop.close()
+
+
 class Runner:
     """Runs operations in the calling thread, and their coroutines on one event loop that starts on demand."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._loop: asyncio.AbstractEventLoop | None = None
+        self._own: _OwnLoop | None = None
         self._borrowed: asyncio.AbstractEventLoop | None = None
         self._pending: set[Future[Any]] = set()
 
@@ -89,18 +99,20 @@ class Runner:
         self._borrowed = loop
 
     def run(self, operation: Operation, obj: object) -> Any:
+        """Return the result. If the current call has an encoder, a result or an item that could change is Encoded."""
         result = contain(operation, obj)
-        if type(result) in _DATA:
+        if type(result) in IMMUTABLE:
             return result
-        if inspect.isawaitable(result):
-            result = contain(self._wait, result)
+        if type(result) in _CONTAINERS:
+            return _frozen(result)
+        result = self._wait(result) if inspect.isawaitable(result) else _frozen(result)
         return self._iterate(result) if isinstance(result, AsyncIterator) else result
 
     def close(self) -> None:
         with self._lock:
-            loop, self._loop = self._loop, None
-        if loop is not None:
-            loop.call_soon_threadsafe(loop.stop)
+            own, self._own = self._own, None
+        if own is not None:
+            own.close()
         elif self._borrowed is not None and not self._borrowed.is_closed():
             for future in self._pending.copy():
                 future.cancel()
@@ -111,31 +123,36 @@ class Runner:
             result = watch.wait(awaitable, lambda watched: self._start(watched, values))
         else:
             result = self._start(awaitable, values).result()
+        if isinstance(result, Raised):
+            raise result.take()
         current_context.from_global(values)
         return result
 
     def _start(self, awaitable: Awaitable[Any], values: dict[str, Any]) -> Future[Any]:
-        async def wait() -> Any:
-            try:
-                return await awaitable
-            except (SystemExit, KeyboardInterrupt) as error:
-                raise _as_exception(error) from error
+        """Run the awaitable on the loop. If it raises, the result of the future is a Raised."""
 
         async def in_context() -> Any:
             if watch := WATCH.get():
                 watch.adopt_task()
-            return await with_pyro_context(wait(), values)
+            return await with_pyro_context(_outcome(awaitable), values)
 
         with self._lock:
-            loop = self._borrowed or self._loop
-            if loop is None:
-                loop = self._loop = asyncio.new_event_loop()
-                loop.set_task_factory(task_factory)
-                threading.Thread(target=_run_loop, args=[self._loop], name="pyro-cluster methods", daemon=True).start()
+            try:
+                loop = self._loop()
+            except (OSError, RuntimeError):  # The process is out of files or threads, and the next call tries again.
+                if inspect.iscoroutine(awaitable):
+                    awaitable.close()
+                raise
             future = asyncio.run_coroutine_threadsafe(in_context(), loop)
             self._pending.add(future)
         future.add_done_callback(self._pending.discard)
         return future
+
+    def _loop(self) -> asyncio.AbstractEventLoop:
+        if self._borrowed is not None:
+            return self._borrowed
+        self._own = self._own or _OwnLoop()
+        return self._own.loop
 
     def _iterate(self, items: AsyncIterator[Any]) -> Iterator[Any]:
         """Run all steps and the cleanup in one task, to which context variables, timeouts and locks belong."""
@@ -154,7 +171,48 @@ class Runner:
                 raise
             values.update(current_context.to_global())
             resume(True)
-        task.result()
+        if raised := task.result():
+            raise raised.take()
+
+
+def _encoder() -> Encoder | None:
+    """Return the encoder of the current call. A one-way call and a health check have none."""
+    call = CURRENT.get(None)
+    return None if call is None else call._encoder
+
+
+def _frozen(result: object) -> Any:
+    """Return a result in a form that other calls cannot change. An iterator stays as it is."""
+    if type(result) in IMMUTABLE:
+        return result
+    is_stream = type(result) not in _CONTAINERS and isinstance(result, Iterator | AsyncIterator)
+    encoder = _encoder()
+    return result if is_stream or encoder is None else encoder.result(result)
+
+
+def _hand_over(result: object) -> Any:
+    """Prepare a result to leave the event loop. Nothing may be awaited between its ``return`` or ``yield`` and this."""
+    copy_response_annotations()
+    return _frozen(result)
+
+
+async def _outcome(awaitable: Awaitable[Any]) -> Any:
+    try:
+        return _hand_over(await _contained(awaitable))
+    except Exception as error:  # noqa: BLE001 - the thread of the call raises it
+        if encoder := _encoder():
+            encoder.keep_async_exception(error)
+        return Raised(error)
+
+
+async def _contained(awaitable: Awaitable[Any]) -> Any:
+    try:
+        return await awaitable
+    except asyncio.CancelledError:
+        raise
+    except BaseException as error:
+        raise_replacement(error)
+        raise
 
 
 def _next_step(steps: _Steps, task: Future[Any]) -> Any:
@@ -178,42 +236,24 @@ async def _pump(items: Any, steps: _Steps) -> None:
         loop.call_soon_threadsafe(wanted.put_nowait, more)
 
     try:
-        item = await anext(items)
+        item = _hand_over(await anext(items))
         while True:
-            steps.put((item, resume))
+            # The reader takes Pyro's context with the item, and that is saved only when this task suspends.
+            loop.call_soon(steps.put, (item, resume))
             try:
                 more = await wanted.get()
             except asyncio.CancelledError as error:  # The generator's own timeout may have caused this.
                 if not is_generator:
                     raise
-                item = await items.athrow(error)
+                item = _hand_over(await items.athrow(error))
                 if not await wanted.get():
                     return
                 continue
             if not more:
                 return
-            item = await anext(items)
+            item = _hand_over(await anext(items))
     except StopAsyncIteration:
         pass
     finally:
         if is_generator:
             await items.aclose()
-
-
-def _as_exception(error: BaseException) -> Exception:
-    """Return what the caller gets for an exception that would end the connection's thread, or the event loop."""
-    return RuntimeError(f"the remote method raised {error!r}")
-
-
-def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
-    while True:
-        with contextlib.suppress(SystemExit, KeyboardInterrupt):  # A task that a method has started may raise these.
-            loop.run_forever()
-            break
-    tasks = asyncio.all_tasks(loop)
-    for task in tasks:
-        task.cancel()
-    if tasks:
-        loop.run_until_complete(asyncio.wait(tasks))
-    loop.run_until_complete(loop.shutdown_asyncgens())
-    loop.close()

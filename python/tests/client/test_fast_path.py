@@ -19,6 +19,7 @@ from fast_paths import without_fast_path
 from Pyro5.api import current_context
 from pyro_cluster._client._member import PROBE_AFTER
 from pyro_cluster._client._slow_path import SlowPath
+from pyro_cluster._server import _fast_path as server_fast_path
 from pyro_cluster._server._dispatch import Dispatcher
 from pyro_cluster._server._stats import STATS
 from pyro_cluster._settings._config import find_program
@@ -353,7 +354,7 @@ def test_interceptors_cannot_tell_the_ways_apart(shared_cluster, monkeypatch, cl
 
     def observe(*slow_ends):
         nonlocal middle
-        events, fast_calls, call_fast = [], [], Dispatcher.call_fast
+        events, fast_calls, describe = [], [], server_fast_path.describe
         interceptors = [recorder(events, "outer"), intercept_with_middle, recorder(events, "inner")]
         with (
             monkeypatch.context() as patch,
@@ -361,7 +362,7 @@ def test_interceptors_cannot_tell_the_ways_apart(shared_cluster, monkeypatch, cl
             pc.connect(shared_cluster.address, interceptors=[annotate]) as cluster,
         ):
             without_fast_path(patch, *slow_ends)
-            patch.setattr(Dispatcher, "call_fast", lambda *args: fast_calls.append(None) or call_fast(*args))
+            patch.setattr(server_fast_path, "describe", lambda *args: fast_calls.append(None) or describe(*args))
             proxy = cluster.proxy(name, cls, timeout=BOUND)
             for middle, call in itertools.product(INTERCEPTORS, INTERCEPTED_CALLS):
                 events.append((middle, outcome(call, proxy, name)))
@@ -450,8 +451,10 @@ def test_compression_and_the_limit_on_messages_hold(shared_cluster, monkeypatch)
 
 
 def test_a_server_that_drains_takes_no_call_on_the_fast_path(shared_cluster, monkeypatch):
-    dispatchers, call_fast = [], Dispatcher.call_fast
-    monkeypatch.setattr(Dispatcher, "call_fast", lambda *args: dispatchers.append(args[0]) or call_fast(*args))
+    dispatchers, answer = [], server_fast_path.FastPath._answer
+    monkeypatch.setattr(
+        server_fast_path.FastPath, "_answer", lambda *args: dispatchers.append(args[0]._dispatcher) or answer(*args)
+    )
     with served(shared_cluster.address, Shop) as (name, _), pc.connect(shared_cluster.address) as cluster:
         proxy = cluster.proxy(name, timeout=BOUND)
         wait_until(lambda: proxy.add(1) and dispatchers)

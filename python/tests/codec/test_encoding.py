@@ -81,7 +81,7 @@ def assert_like_serpent(value):
     stock = outcome(lambda: _serpent.restore_bytes(SERPENT.loads(SERPENT.dumps(value))))
     if not isinstance(stock, str) and isinstance(outcome(lambda: SERPENT.dumps(value)), str):
         stock = pc.SerializeError  # whatever Pyro5 raises for a result that it cannot read
-    got = outcome(lambda: client.load_result(SimpleNamespace(data=server.dumps(value), annotations={}), False))
+    got = outcome(lambda: client.load_result(SimpleNamespace(data=server.dumps(value, {}), annotations={}), False))
     assert got == stock, value
 
 
