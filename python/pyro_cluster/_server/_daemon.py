@@ -82,7 +82,7 @@ class Daemon:
         self._connections: set[Connection] = set()
         self._draining_since = 0.0
         self._highest_fd = 0
-        self._backlog = Backlog(_HANDSHAKE_TIMEOUT)
+        self._backlog = Backlog()
         self._accept_fails = False
         reset_after_fork(self)
 
@@ -156,10 +156,11 @@ class Daemon:
         with contextlib.suppress(BlockingIOError):
             while len(self._backlog) < _MAX_BACKLOG:
                 if self._backlog and self._is_short_of_files():
-                    return
+                    break
                 sock, peer = self._listener.accept()
                 self._highest_fd = max(self._highest_fd, sock.fileno())
                 self._backlog.add(sock, peer)
+            self._backlog.make_room()  # This is skipped if all new connections have found room.
 
     def _make_room(self, error: OSError | RuntimeError) -> None:
         """Deal with a lack of files or threads."""

@@ -4,12 +4,15 @@ import contextlib
 import socket
 import sys
 import threading
+from unittest import mock
 
 import pytest
 from Pyro5 import client, protocol
+from pyro_cluster._server import _backlog, _daemon
 from pyro_cluster._server._daemon import Daemon
 from pyro_cluster._server._dispatch import Dispatcher
 from pyro_cluster._server._expose import Interface
+from waiting import wait_until
 
 
 @contextlib.contextmanager
@@ -42,6 +45,28 @@ def test_the_newest_client_goes_first_and_those_that_have_left_are_skipped(monke
 
         assert all_started.wait(60)
         assert started == [waiting.getsockname() for waiting in reversed(clients[1::2])]
+
+
+@pytest.mark.parametrize("is_full", [False, True])
+@pytest.mark.parametrize("sees_hang_ups", [False, True] if sys.platform == "linux" else [False])
+def test_age_counts_only_in_a_full_backlog_that_cannot_see_hang_ups(monkeypatch, sees_hang_ups, is_full):
+    monkeypatch.setattr(_daemon, "_MAX_BACKLOG", 1 if is_full else 2)
+    if not sees_hang_ups:
+        monkeypatch.delattr("select.POLLRDHUP", raising=False)
+    with (
+        new_daemon() as daemon,
+        socket.create_connection(("127.0.0.1", daemon.port)),
+        mock.patch.object(_backlog, "time") as clock,
+    ):
+        daemon._listener.setblocking(False)
+        clock.monotonic.return_value = 0
+        wait_until(lambda: daemon._fill_backlog() or daemon._backlog)
+        clock.monotonic.return_value = 3600
+        daemon._fill_backlog()
+        arrival = daemon._backlog.take()
+        assert (arrival is None) == (is_full and not sees_hang_ups)
+        if arrival:
+            arrival.sock.close()
 
 
 @contextlib.contextmanager
