@@ -13,6 +13,7 @@ from typing import Any
 from Pyro5 import config, errors, protocol, socketutil
 from Pyro5.callcontext import current_context
 
+from .._codec import _annotations
 from .._codec._wire import HEADER_SIZE, PREFIX, Message, encode, encode_annotations
 from .._io._runtime import poller
 from ._caller import wait_until
@@ -24,6 +25,7 @@ _CHUNK = 1 << 20
 _MAX_READ_AHEAD = 1 << 20
 # Seconds that a wait lasts before its socket is watched, so that a short call does not pay for the watcher.
 _UNWATCHED = 0.05
+_NOTICE_SEQUENCE = 0xFFFF
 
 
 class Connection(socketutil.SocketConnection):  # type: ignore[misc]
@@ -39,6 +41,12 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         self.packs = False  # whether the handshake has allowed packed messages
         self.idle_since: float | None = time.monotonic()  # None during a request
         self.drain_pauses = 0.0  # total idle seconds between one-way calls since the drain began
+        self.owes_reply = False  # True from the reading of a request until send_reply
+        self._drain_notice = b""  # empty unless the client has asked for notices
+        self._unsent_notice = b""  # the rest of a notice, which must precede any other message
+        # While a reply is owed, the thread of a drain uses the socket too, and TLS allows only one user at a time.
+        # Nobody blocks while holding this lock.
+        self._sharing = threading.Lock()
         subject = (self.getpeercert() or {}).get("subject", ())
         self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
@@ -82,6 +90,37 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
             raise errors.ConnectionClosedError("the client has closed the connection")
         return data
 
+    def send_reply(self, reply: bytes) -> None:
+        """Send the reply to the current request. No drain notice interrupts or follows it."""
+        with self._sharing:
+            self.owes_reply = False
+        if self._unsent_notice:
+            self.sock.sendall(self._unsent_notice)
+            self._unsent_notice = b""
+        sent = self.sock.send(reply)  # With TLS, sendall() is a slow loop in Python.
+        if sent < len(reply):
+            self.sock.sendall(memoryview(reply)[sent:])
+
+    def allow_drain_notices(self, serializer_id: int) -> None:
+        chunks = encode_annotations({_annotations.DRAINING: b""})
+        self._drain_notice = encode(protocol.MSG_RESULT, 0, _NOTICE_SEQUENCE, serializer_id, b"", chunks)
+
+    def end_drain_notices(self) -> None:
+        """Call this before the socket is closed, since another one may then get its descriptor."""
+        with self._sharing:
+            self._drain_notice = b""
+
+    def send_drain_notice(self) -> None:
+        """Tell a client that waits for a reply that this server drains. Any thread may call this, and it never blocks."""
+        with self._sharing:
+            if not (self.owes_reply and self._drain_notice):
+                return
+            # After a write that would have blocked, TLS requires the next one to have the same bytes.
+            self._unsent_notice = self._unsent_notice or self._drain_notice
+            with contextlib.suppress(OSError, ValueError), self._without_blocking():
+                sent = self.sock.send(self._unsent_notice)
+                self._unsent_notice = self._unsent_notice[sent:]
+
     def is_lost(self) -> bool:
         """Report whether the client is known to have hung up. Only the connection's own thread may ask."""
         try:
@@ -112,12 +151,18 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
 
         Peeking at the socket would miss an end that is behind other bytes: further requests, or TLS's close_notify.
         """
+        with self._sharing, self._without_blocking():
+            while len(self.unread) < _MAX_READ_AHEAD:
+                self.unread += self.receive(FIRST_READ)
+
+    @contextlib.contextmanager
+    def _without_blocking(self) -> Iterator[None]:
+        """End the block at the first use of the socket that would have to wait."""
         timeout = self.sock.gettimeout()
         self.sock.settimeout(0)
         try:
             with contextlib.suppress(BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
-                while len(self.unread) < _MAX_READ_AHEAD:
-                    self.unread += self.receive(FIRST_READ)
+                yield
         finally:
             self.sock.settimeout(timeout)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import logging
+import math
 import os
 import socket
 import ssl
@@ -42,6 +43,7 @@ _SPARE_FILES = 12
 _HEALTH_CHECK_ROOM = 16  # A health check may keep its connection only while this many connections are free.
 _MIN_IDLE = 1.0  # Seconds before an idle connection may be closed. Any sooner, a request may be in flight.
 _POLL_INTERVAL = 0.05  # seconds between checks during a drain
+_NOTICE_INTERVAL = 0.2  # seconds between two drain notices
 _QUIET = 0.3  # After this many seconds without a request, a drain assumes that none is in flight.
 _GRACE = 1.0  # the longest that clients get to notice that the server has left
 
@@ -81,6 +83,7 @@ class Daemon:
         self._validate = validate
         self._connections: set[Connection] = set()
         self._draining_since = 0.0
+        self._next_notice = math.inf  # when the next drain notices are due
         self._highest_fd = 0
         self._backlog = Backlog()
         self._accept_fails = False
@@ -110,18 +113,28 @@ class Daemon:
             time.sleep(_QUIET)  # Give the refusals time to be sent.
         self._iterators.close_all()  # first, so that generators clean up in this thread, before the process exits
         for connection in self._connections.copy():
+            connection.send_drain_notice()
             connection.hang_up()
 
     def _stop_accepting(self) -> None:
         self._draining_since = time.monotonic()
         self._activity.is_draining = True
+        self._send_drain_notices()
         REACTOR.unwatch(self._listener)
+
+    def _send_drain_notices(self) -> None:
+        """Show the waiting clients that this server lives. Their probes are refused, so they would hedge otherwise."""
+        self._next_notice = time.monotonic() + _NOTICE_INTERVAL
+        for connection in self._connections.copy():
+            connection.send_drain_notice()
 
     def _wait_until_quiet(self, deadline: float) -> bool:
         began = time.monotonic()
         while self._iterators.readers() or self._activity.quiet_for(began) < _QUIET:
             if time.monotonic() >= deadline:
                 return False
+            if time.monotonic() >= self._next_notice:
+                self._send_drain_notices()
             time.sleep(_POLL_INTERVAL)
         return True
 
@@ -224,6 +237,7 @@ class Daemon:
                         connection.settimeout(None)
                         self._answer_all(connection)
                 finally:
+                    connection.end_drain_notices()
                     self._connections.discard(connection)
                     self._iterators.detach(connection)
         except ssl.SSLError as error:
@@ -275,6 +289,9 @@ class Daemon:
             connection.packs = "packed" in hello["handshake"]  # the leader, in primary mode
         connection.is_ours = _annotations.ABILITIES in request.annotations
         if connection.is_ours:
+            abilities = request.annotations[_annotations.ABILITIES]
+            if abilities and abilities[0] & _annotations.TAKES_DRAIN_NOTICES:
+                connection.allow_drain_notices(request.serializer_id)
             annotations[_annotations.CALL_ID] = b""
             if self._deadlines:
                 annotations[_annotations.DEADLINE] = b""
@@ -306,6 +323,9 @@ class Daemon:
         self._activity.begin()
         try:
             connection.read_body(request, self._max_request_bytes if connection.credentials is None else None)
+        except errors.MessageTooLargeError as error:
+            self._refuse(connection, request, error)
+        else:
             if oneway:
                 self._dispatcher.dispatch(connection, request)
             elif self._activity.is_draining and connection not in self._iterators.readers():
@@ -313,9 +333,8 @@ class Daemon:
                 self._refuse(connection, request, reason)
                 return False
             else:
-                connection.sock.sendall(self._dispatcher.dispatch(connection, request))
-        except errors.MessageTooLargeError as error:
-            self._refuse(connection, request, error)
+                connection.owes_reply = True
+                connection.send_reply(self._dispatcher.dispatch(connection, request))
         finally:
             connection.idle_since = self._activity.end()
         return True

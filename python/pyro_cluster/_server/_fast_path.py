@@ -85,7 +85,7 @@ class FastPath:
         if call_id:
             call._id = call_id
 
-        connection.idle_since = None
+        connection.idle_since, connection.owes_reply = None, True
         dispatcher.activity.begin()
         try:
             outcome = OK
@@ -106,9 +106,7 @@ class FastPath:
                 STATS.count_later(dispatcher.totals, target, member, ended - began, len(received), len(reply))
             else:
                 dispatcher.count(call, outcome, len(received), len(reply), connection)
-            sent = connection.sock.send(reply)  # With TLS, sendall() is a slow loop in Python.
-            if sent < len(reply):
-                connection.sock.sendall(memoryview(reply)[sent:])
+            connection.send_reply(reply)
         finally:
             connection.idle_since = dispatcher.activity.end()
         return True
