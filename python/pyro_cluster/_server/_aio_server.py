@@ -92,8 +92,6 @@ class Server:
         self._server = _serve.Server(name, obj, **options_among(locals()))
         self.ready = self._server.ready
         self._stack = contextlib.ExitStack()
-        # A single thread runs the start and then the stop, so the server stops even if its start was cancelled.
-        self._thread = ThreadPoolExecutor(1, "pyro-cluster server")
         self._starting: Future[None] | None = None
 
     @property
@@ -118,6 +116,9 @@ class Server:
         if self._starting is not None:
             raise RuntimeError("a server can be started only once")
         self._server._runner.borrow(asyncio.get_running_loop())
+        # A single thread runs the start and then the stop, so the server stops even if its start was cancelled.
+        # The executor is new, because one whose thread could not start would still have that start in its queue.
+        self._thread = ThreadPoolExecutor(1, "pyro-cluster server")
         self._starting = self._thread.submit(self._start)
         try:
             await asyncio.wrap_future(self._starting)

@@ -108,10 +108,15 @@ class Daemon:
         return self._wait_until_quiet(deadline)
 
     def close(self) -> None:
-        self._stop_accepting()
-        if self._dispatcher.capacity.close():
-            time.sleep(_QUIET)  # Give the refusals time to be sent.
-        self._iterators.close_all()  # first, so that generators clean up in this thread, before the process exits
+        try:
+            self._stop_accepting()
+            if self._dispatcher.capacity.close():
+                time.sleep(_QUIET)  # Give the refusals time to be sent.
+            self._iterators.close_all()  # first, so that generators clean up in this thread, before the process exits
+        finally:
+            self._hang_up()
+
+    def _hang_up(self) -> None:
         for connection in self._connections.copy():
             connection.send_drain_notice()
             connection.hang_up()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import inspect
 import logging
 import math
@@ -24,16 +25,19 @@ _REPORT_TIMEOUT = 3.0
 _MAX_REASON = 200  # characters
 
 
+def check_function(function: Callable[[], object]) -> None:
+    try:
+        inspect.signature(function).bind()
+    except ValueError:
+        pass  # it has no signature
+    except TypeError:
+        raise TypeError(f"health is {function!r}: want a function without arguments") from None
+
+
 class Health:
     """Calls the function at intervals, always in the same thread, so that it can keep a database connection."""
 
     def __init__(self, function: Callable[[], object], runner: Runner) -> None:
-        try:
-            inspect.signature(function).bind()
-        except ValueError:
-            pass  # it has no signature
-        except TypeError:
-            raise TypeError(f"health is {function!r}: want a function without arguments") from None
         self._function, self._runner = function, runner
         self._result = self._overdue = f"the health check has not returned within {_TIMEOUT:g} s"
         self._due = math.inf  # the deadline of the check in progress
@@ -65,7 +69,9 @@ class Health:
             result = self._runner.run(_bounded, self._function)
             return "" if result is None or result else f"the health check returned {result!r}"
         except BaseException as error:  # noqa: BLE001 - that is the result
-            return f"the health check raised {error!r}"
+            with contextlib.suppress(Exception):  # A repr that raises must not end the checks.
+                return f"the health check raised {error!r}"
+            return f"the health check raised {type(error).__name__}"
 
 
 def _bounded(function: Callable[[], object]) -> object:

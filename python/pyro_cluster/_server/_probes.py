@@ -26,11 +26,13 @@ class Probes(socketserver.ThreadingTCPServer):
         self.allow_reuse_address = sys.platform != "win32"  # On Windows, two servers could then share the port.
         self.checks = checks
         super().__init__((host, port), _Handler)
-        REACTOR.watch(self.socket, self._accept)
         reset_after_fork(self)
 
     def after_fork(self) -> None:
         self.socket.close()  # Otherwise the child would hold the port, and a restarted server could not bind it.
+
+    def start(self) -> None:
+        REACTOR.watch(self.socket, self._accept)
 
     def close(self) -> None:
         REACTOR.unwatch(self.socket)

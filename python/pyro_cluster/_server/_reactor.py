@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import logging
 import select
@@ -16,6 +17,7 @@ from .._io._process import reset_after_fork
 log = logging.getLogger("pyro_cluster.serve")
 
 _RETRY = 0.1  # seconds, when the process is out of threads
+_JOB_RETRY = 1.0  # seconds before a job that has raised runs again
 _MAX_WAIT = 60.0
 
 
@@ -50,10 +52,17 @@ class Reactor:
             self._nudge()
 
     def call_later(self, delay: float, job: Callable[[], None]) -> None:
-        """Run the job once, in its own thread, where it may block. A job that is scheduled already keeps its time."""
+        """Run the job once, in its own thread, where it may block. A job that is scheduled already keeps its time.
+
+        A job that raises runs again, because a periodic one has then not scheduled its next round.
+        """
         if job not in self._timers:
             self._timers[job] = time.monotonic() + delay
-            self._wake()
+            try:
+                self._wake()
+            except BaseException:
+                self._timers.pop(job, None)
+                raise
 
     def cancel(self, job: Callable[[], None]) -> None:
         if self._timers.pop(job, None):
@@ -105,16 +114,22 @@ class Reactor:
             elif accept := self._listeners.get(sock):
                 self._unfinished.add(accept)
         for accept in self._unfinished.copy():
-            self._unfinished.discard(accept)
-            has_more = accept()
-            if has_more:
-                self._unfinished.add(accept)
+            has_more = accept()  # If this raises, it is called again, since connections may be left in its backlog.
+            if not has_more:
+                self._unfinished.discard(accept)
         for job, due in self._timers.copy().items():
             if due <= time.monotonic() and self._timers.pop(job, None) is not None:
                 try:
-                    threading.Thread(target=job, name="pyro-cluster timer", daemon=True).start()
+                    threading.Thread(target=self._run_job, args=[job], name="pyro-cluster timer", daemon=True).start()
                 except RuntimeError:
                     self._timers[job] = time.monotonic() + _RETRY
+
+    def _run_job(self, job: Callable[[], None]) -> None:
+        try:
+            job()
+        except (Exception, asyncio.CancelledError):
+            self.call_later(_JOB_RETRY, job)
+            log.exception("a background job of a server failed, and will run again")
 
 
 def _readable(sockets: list[socket.socket], timeout: float) -> list[socket.socket]:

@@ -233,7 +233,7 @@ class Membership:
             self._checking.release()
         try:
             self._role.leave(max(deadline - time.monotonic(), 1))
-        except Pyro5.errors.PyroError as error:
+        except Exception as error:  # noqa: BLE001 - whatever it was, the membership ends with the lease
             log.warning("%s: cannot leave: %s", self._name, error)
 
     def release(self) -> None:
@@ -243,7 +243,7 @@ class Membership:
 
     def _revoke(self, lease: Lease | None) -> None:
         if lease is not None:
-            with contextlib.suppress(Pyro5.errors.PyroError):
+            with contextlib.suppress(Exception):  # The lease is no longer renewed, so it expires anyway.
                 run(lease._close(_SHUTDOWN_WAIT if self._closing.is_set() else None))
 
     def _join(self) -> None:

@@ -255,7 +255,8 @@ class Server:
                 "add replicated=True"
             )
         self._runner = Runner()
-        self._health = None if health is None else _health.Health(health, self._runner)
+        if health is not None:
+            _health.check_function(health)
         self._replica: Replica | None = None
         if replicated:
             self._replica = Replica(name, obj, self._runner, allow, max_table_bytes, has_atomic, state_version)
@@ -268,7 +269,7 @@ class Server:
         """Listen, and join the group or the replicated object.
 
         This returns when the server has joined, which may be before `ready` is set. Only this first join raises an
-        error. If the server loses its membership later, it joins again by itself.
+        error. If the server loses its membership later, it joins again by itself. A start that has failed may be repeated.
 
         Raises:
             RuntimeError: The server was started before, uWSGI is about to fork this process, or `multiprocessing` is
@@ -320,14 +321,16 @@ class Server:
             stack.callback(daemon.close)
             self.uri = f"PYRO:{self.name}@{address.location(daemon.port)}"
             interval = options.ttl / 3
-            if self._health:
+            health = None
+            if options.health is not None:
                 interval = min(interval, _health.INTERVAL)
-                stack.callback(self._health.close)
-                self._health.start()
+                health = _health.Health(options.health, self._runner)
+                stack.callback(health.close)
+                health.start()
             if guard:
                 guard.location = address.location(daemon.port)
             membership = Membership(
-                self.name, self._role(cluster), lambda: cluster.lease(ttl=options.ttl), interval, self.ready
+                self.name, self._role(cluster, health), lambda: cluster.lease(ttl=options.ttl), interval, self.ready
             )
             stack.callback(membership.release)
             if options.http_port is not None:
@@ -335,11 +338,15 @@ class Server:
                     address.listen, options.http_port, {"/livez": lambda: None, "/readyz": lambda: membership.problem}
                 )
                 stack.callback(probes.close)
+                probes.start()
             stack.callback(Reporter(cluster._client, self.uri, dispatcher).close)
             daemon.start()
             membership.start()
             stack.callback(self._drain, membership, daemon)
-            self._shutdown = Shutdown(self.name, stack.pop_all().close, options.drain_timeout + _STOP_MARGIN)
+            running = contextlib.ExitStack()
+            shutdown = Shutdown(self.name, running.close, options.drain_timeout + _STOP_MARGIN)
+            running.push(stack.pop_all())
+            self._shutdown = shutdown
         log.info("%s: serving at %s", self.name, self.uri)
 
     def close(self) -> None:
@@ -389,7 +396,7 @@ class Server:
         _SERVING.set(self)  # _as_own_method would do the same, at the cost of another layer in each call.
         return self._runner.run(operation, self._object)
 
-    def _role(self, cluster: Cluster) -> Role:
+    def _role(self, cluster: Cluster, health: _health.Health | None) -> Role:
         if self._replica is not None:
             role = ReplicaMember(cluster._client, self.name, self.uri, self._replica.new_token)
             self._replica.may_publish = role.may_publish
@@ -399,12 +406,15 @@ class Server:
         }
         zone, weight = self._options.zone or "", self._options.weight
         member = GroupMember(cluster._client, self.name, self.uri, contract, self._new_contract, zone, weight)
-        return _health.CheckedMember(member, self._health) if self._health else member
+        return _health.CheckedMember(member, health) if health else member
 
     def _drain(self, membership: Membership, daemon: Daemon) -> None:
         deadline = time.monotonic() + self._options.drain_timeout
-        membership.close(deadline)
-        if not daemon.drain(deadline):
+        try:
+            membership.close(deadline)
+        finally:
+            has_drained = daemon.drain(deadline)
+        if not has_drained:
             log.warning(
                 "%s: calls or iterators may have been cut off after the drain timeout of %g s",
                 self.name,

@@ -116,7 +116,7 @@ class Watcher:
         while sockets is self._sockets:  # a greenlet survives a fork
             try:
                 self._step(sockets)
-            except (OSError, ValueError) as error:  # select() has met a socket that was removed and closed meanwhile
+            except Exception as error:  # noqa: BLE001 - usually select() has met a socket that was closed meanwhile
                 log.debug("cannot watch the sockets of waiting calls: %s", error)
                 time.sleep(_RETRY)
 

@@ -195,7 +195,7 @@ def test_a_job(shared_cluster, cluster, monkeypatch, function):
     for kind in FAILURES:
         cluster.publish(topic, kind)
     monkeypatch.setattr(_work, "run_until_signal", run_until_freed)
-    pc.work(topic, function, durable="workers", start="earliest", cluster=shared_cluster.address)
+    pc.work(topic, function, durable="workers", start="first", cluster=shared_cluster.address)
 
 
 @pytest.mark.parametrize("raises", [False, True])

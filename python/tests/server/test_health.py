@@ -16,6 +16,15 @@ async def unhealthy():
     return False
 
 
+class Unprintable(Exception):
+    def __repr__(self):
+        raise AttributeError("code")
+
+
+def unprintable():
+    raise Unprintable
+
+
 @pytest.mark.parametrize(
     ("function", "problem"),
     [
@@ -24,6 +33,7 @@ async def unhealthy():
         (lambda: False, "the health check returned False"),
         (unhealthy, "the health check returned False"),
         (lambda: {}["db"], "the health check raised KeyError('db')"),
+        (unprintable, "the health check raised Unprintable"),
         (sys.exit, "the health check raised RuntimeError('the remote method raised SystemExit()')"),
     ],
 )
