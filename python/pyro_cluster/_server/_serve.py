@@ -86,6 +86,9 @@ def serve(
     only what that marks. Start the program several times: servers with the same name form a group, and clients fail
     over between them. With `replicated=True` they are one object, whose state survives them.
 
+    A result is encoded after its method has returned. So a method that guards shared data with a `threading.Lock` must
+    return a copy of that data, which it makes while it holds the lock.
+
     This function blocks, and belongs in the main thread. A program that does other things too uses `Server`.
     `docs/python-server.md` and `docs/state.md` are the guides.
 
@@ -112,7 +115,8 @@ def serve(
         acl: Whether the server enforces the `call:` rules of the cluster's ACL. By default a member of a group serves
             everybody who can connect to it.
         max_concurrency: The number of calls that run at a time. Further calls go to other members or wait, and are
-            refused if they would miss their deadline. By default there is no limit. This excludes `replicated`.
+            refused if they would miss their deadline. It does not cover streams: the body of a generator runs beside
+            other calls, even with a limit of 1. By default there is no limit. This excludes `replicated`.
         max_connections: The number of open connections, beyond which a new one replaces the one that has been idle
             longest. The default is 10,000.
         max_request_bytes: The size in bytes above which a request is refused. The default is Pyro5's
