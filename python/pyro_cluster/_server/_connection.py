@@ -47,6 +47,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
         # While a reply is owed, the thread of a drain uses the socket too, and TLS allows only one user at a time.
         # Nobody blocks while holding this lock.
         self._sharing = threading.Lock()
+        self._is_shared = False  # whether a drain has come to this connection
         subject = (self.getpeercert() or {}).get("subject", ())
         self.identity = Identity(dict(pair for part in subject for pair in part).get("commonName"))
 
@@ -92,14 +93,20 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
 
     def send_reply(self, reply: bytes) -> None:
         """Send the reply to the current request. No drain notice interrupts or follows it."""
-        with self._sharing:
-            self.owes_reply = False
-        if self._unsent_notice:
-            self.sock.sendall(self._unsent_notice)
-            self._unsent_notice = b""
+        # A drain sets _is_shared before it reads owes_reply, and this does the reverse. So one of the two sees the
+        # other, and a call needs no lock unless the server drains.
+        self.owes_reply = False
+        if self._is_shared:
+            self._finish_notice()
         sent = self.sock.send(reply)  # With TLS, sendall() is a slow loop in Python.
         if sent < len(reply):
             self.sock.sendall(memoryview(reply)[sent:])
+
+    def _finish_notice(self) -> None:
+        with self._sharing:
+            rest, self._unsent_notice = self._unsent_notice, b""
+        if rest:
+            self.sock.sendall(rest)
 
     def allow_drain_notices(self, serializer_id: int) -> None:
         chunks = encode_annotations({_annotations.DRAINING: b""})
@@ -112,6 +119,7 @@ class Connection(socketutil.SocketConnection):  # type: ignore[misc]
 
     def send_drain_notice(self) -> None:
         """Tell a client that waits for a reply that this server drains. Any thread may call this, and it never blocks."""
+        self._is_shared = True
         with self._sharing:
             if not (self.owes_reply and self._drain_notice):
                 return

@@ -268,7 +268,7 @@ class Dispatcher:
                 result = self._intercept(member, args, kwargs, lambda: self._run(bind(args, kwargs)))
             else:
                 result = self._run(bind(args, kwargs))
-            if current_context.response_annotations:
+            if self.capacity.limit is not None and current_context.response_annotations:
                 copy_response_annotations()
             return result
         except Exception as error:
