@@ -109,7 +109,11 @@ class Interception:
             self.__exit__(*sys.exc_info())  # The outer interceptors get the new exception.
             raise
         finally:
-            del error, traceback  # If an interceptor has raised it again, a cycle would keep the method's locals alive.
+            # The frames of the interceptors refer to the exception. If its traceback referred to them in turn, that
+            # cycle would keep the locals of the failed method alive.
+            if error is not None:
+                BaseException.with_traceback(error, traceback)
+            del error, traceback
 
 
 def arguments(method: str, args: Sequence[Any]) -> Sequence[Any]:

@@ -126,21 +126,18 @@ class Worker(ABC):
         job.attempt  # noqa: B018 (it raises at nodes that cannot hold a job, where every job would fail)
         self._running.add(job)
 
-    @contextlib.contextmanager
-    def _logging_the_outcome(self, job: BaseEvent[Any]) -> Iterator[None]:
-        """Surround the block of a job, so that whatever it raises fails this job alone."""
-        try:
-            yield
-        except BaseException as error:
-            if os.getpid() != self._pid:
-                raise
-            state = job._job
-            if state is not None and state.owed is not None and error is state.outage:
-                log.warning("%s will be %s when a leader is back: %s", _name_of(job), state.owed.name.lower(), error)
-            else:
-                log.exception("%s: attempt %d has failed", _name_of(job), job.attempt)
-        finally:
-            self._running.discard(job)
+    def _log_failure(self, job: BaseEvent[Any], error: BaseException) -> None:
+        """Log what the block of a job has raised, which fails this job alone.
+
+        This is no ``contextmanager``: from Python 3.12, one that swallows an exception keeps the job's locals in a cycle.
+        """
+        if os.getpid() != self._pid:
+            raise error
+        state = job._job
+        if state is not None and state.owed is not None and error is state.outage:
+            log.warning("%s will be %s when a leader is back: %s", _name_of(job), state.owed.name.lower(), error)
+        else:
+            log.exception("%s: attempt %d has failed", _name_of(job), job.attempt)
 
 
 class ThreadWorker(Worker):
@@ -177,8 +174,13 @@ class ThreadWorker(Worker):
         return job
 
     def _run(self, job: Event[Any]) -> None:
-        with self._logging_the_outcome(job), job:
-            _check_has_run(self._function(job))
+        try:
+            with job:
+                _check_has_run(self._function(job))
+        except BaseException as error:  # noqa: BLE001 - it fails only this job
+            self._log_failure(job, error)
+        finally:
+            self._running.discard(job)
 
 
 class TaskWorker(Worker):
@@ -205,9 +207,13 @@ class TaskWorker(Worker):
         await self._leave()
 
     async def _run(self, job: AsyncEvent[Any]) -> None:
-        with self._logging_the_outcome(job):
+        try:
             async with job:
                 _check_has_run(await self._function(job))
+        except BaseException as error:  # noqa: BLE001 - it fails only this job
+            self._log_failure(job, error)
+        finally:
+            self._running.discard(job)
 
 
 def _check_has_run(result: object) -> None:

@@ -146,6 +146,21 @@ def test_a_call_that_awaits_a_failed_task(cluster):
         await_freed(1)
 
 
+@pytest.mark.parametrize("method", ["plain", "coroutine", "generator"])
+def test_an_exception_that_an_interceptor_replaces(cluster, method):
+    @contextlib.contextmanager
+    def translate(call):
+        try:
+            yield
+        except ValueError as error:
+            raise LookupError from error
+
+    with lone_server(Model(), interceptors=[passing, translate]) as daemon:
+        with pytest.raises(LookupError):
+            list(getattr(cluster.proxy(daemon.uri), method)("usual"))
+        await_freed(1)
+
+
 def test_a_cancelled_call(cluster):
     with lone_server(Model(), cancel_abandoned=True) as daemon:
         while not LOCALS:
