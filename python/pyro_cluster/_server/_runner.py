@@ -93,6 +93,11 @@ class Runner:
         self._own: _OwnLoop | None = None
         self._borrowed: asyncio.AbstractEventLoop | None = None
         self._pending: set[Future[Any]] = set()
+        self._is_closed = False
+
+    def reopen(self) -> None:
+        """Undo the ``close`` of a start that has failed."""
+        self._is_closed = False
 
     def borrow(self, loop: asyncio.AbstractEventLoop) -> None:
         """Use the application's loop."""
@@ -110,6 +115,7 @@ class Runner:
 
     def close(self) -> None:
         with self._lock:
+            self._is_closed = True
             own, self._own = self._own, None
         if own is not None:
             own.close()
@@ -139,7 +145,7 @@ class Runner:
         with self._lock:
             try:
                 loop = self._loop()
-            except (OSError, RuntimeError):  # The process is out of files or threads, and the next call tries again.
+            except (OSError, RuntimeError):  # If the process is out of files or threads, the next call tries again.
                 if inspect.iscoroutine(awaitable):
                     awaitable.close()
                 raise
@@ -151,6 +157,8 @@ class Runner:
     def _loop(self) -> asyncio.AbstractEventLoop:
         if self._borrowed is not None:
             return self._borrowed
+        if self._is_closed:  # Nobody would end a new loop.
+            raise RuntimeError("the server has stopped")
         self._own = self._own or _OwnLoop()
         return self._own.loop
 

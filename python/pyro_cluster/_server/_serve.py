@@ -295,6 +295,7 @@ class Server:
         with contextlib.ExitStack() as stack:
             guard_forks(self, keep_handler=True)  # released programs may rely on their handler in a child
             stack.callback(unguard_forks, self)
+            self._runner.reopen()
             stack.callback(self._runner.close)
             if self._replica is not None:
                 stack.callback(self._replica.close)

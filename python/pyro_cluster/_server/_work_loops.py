@@ -129,7 +129,7 @@ class Worker(ABC):
     def _log_failure(self, job: BaseEvent[Any], error: BaseException) -> None:
         """Log what the block of a job has raised, which fails this job alone.
 
-        This is no ``contextmanager``: from Python 3.12, one that swallows an exception keeps the job's locals in a cycle.
+        This is no ``contextmanager``: in Python 3.13, one that swallows an exception keeps the job's locals in a cycle.
         """
         if os.getpid() != self._pid:
             raise error

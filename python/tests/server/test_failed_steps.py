@@ -6,6 +6,7 @@ A thread cannot be cancelled from outside, so a cancellation is a CancelledError
 import asyncio
 import contextlib
 import errno
+import gc
 import pkgutil
 import queue
 import socket
@@ -22,7 +23,8 @@ from pyro_cluster._server._reactor import Reactor
 from things import BOUND, names
 from waiting import wait_until
 
-pytestmark = pytest.mark.long
+# A health check is never awaited if its loop cannot start, or if its task is cancelled before its first step.
+pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")]
 
 # A step is a function, relative to pyro_cluster._server, or the start of a thread whose name has this word.
 START = [
@@ -97,6 +99,12 @@ INTERVALS = [
 ]
 OF_OWN_LOOP = {"thread methods", "_runner.asyncio.BaseEventLoop.run_forever"}
 SERVER_THREADS = "reactor", "health", "timer", "watcher", "oneway", "methods", "shutdown", "client", "server"
+
+
+@pytest.fixture(autouse=True)
+def collect_garbage():
+    yield
+    gc.collect()  # Otherwise that warning could fail a test of another file.
 
 
 def cases(steps, errors=(OSError, asyncio.CancelledError)):
@@ -271,7 +279,6 @@ def test_start(subject, monkeypatch, step, error):
 
 
 @pytest.mark.parametrize(("kind", "step", "error"), cases(BACKGROUND) + cases(LOOPS, [OSError, MemoryError]))
-@pytest.mark.filterwarnings("ignore:coroutine .*_health.* was never awaited")  # if its loop cannot start
 def test_background(subject, monkeypatch, step, error):
     if step in OF_OWN_LOOP:  # The first health check starts that loop.
         failed = fail_once(monkeypatch, step, error)

@@ -77,3 +77,10 @@ def test_an_async_check_that_hangs_is_cancelled(monkeypatch):
     with contextlib.closing(Runner()) as runner, contextlib.closing(Health(hang, runner)) as health:
         health.start()
         assert runs.acquire(timeout=30) and runs.acquire(timeout=30)
+
+
+def test_a_check_that_comes_after_the_shutdown_starts_no_loop():
+    runner = Runner()
+    runner.close()
+    with pytest.raises(RuntimeError, match="has stopped"):
+        runner.run(lambda _: unhealthy(), None)
