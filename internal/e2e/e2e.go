@@ -3,6 +3,7 @@
 //	interop        stock Pyro5 and Pyro4 programs                   make test-race
 //	simulation     whole clusters in simulated time                 make test-simulation, make simulate
 //	conformance    what every call can rely on                      make test-conformance
+//	stalls         calls while a live server falls behind           make test-stalls
 //	chaos          nodes and servers that are killed and paused     make test-faults, make chaos
 //	agents         mobile agents whose hosts are killed and paused  make test-faults
 //	releases       data that the releases have stored               make test-stored-data
