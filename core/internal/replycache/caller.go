@@ -1,6 +1,9 @@
 package replycache
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // Caller numbers the calls that a client makes on one connection. It belongs to one goroutine at a
 // time.
@@ -11,9 +14,21 @@ type Caller struct {
 	session   Token
 	keeper    string // address of another process that may know the replies, or routed; usually empty
 	calls     uint64
-	slots     uint16   // number of slots ever used
-	abandoned []uint16 // slots whose replies may still be asked for; reused last
+	slots     uint16          // number of slots ever used
+	abandoned []abandonedSlot // oldest first
 }
+
+// keepAbandoned is how long the reply of an abandoned call stays in its slot.  A client has as long
+// to ask after its connection has broken.
+const keepAbandoned = 2 * time.Minute
+
+// abandonedSlot is a slot whose reply may still be asked for.
+type abandonedSlot struct {
+	index uint16
+	since time.Time
+}
+
+func (a abandonedSlot) hasExpired() bool { return time.Since(a.since) >= keepAbandoned }
 
 // NewCaller parses the server's annotation PCKA: a token and a keeper's address, or nothing.
 func NewCaller(data []byte) (c Caller) {
@@ -40,20 +55,28 @@ type Slot struct {
 // Next assigns and returns the id of the next call in p.
 func (c *Caller) Next(p *Slot) uint64 {
 	if p.Abandoned {
-		c.abandoned = append(c.abandoned, p.index)
+		c.abandoned = append(c.abandoned, abandonedSlot{p.index, time.Now()})
 	}
 	if p.Abandoned || !p.taken {
 		p.Abandoned, p.taken = false, true
-		if c.slots < MaxSlots {
-			p.index = c.slots
-			c.slots++
-		} else {
-			p.index, c.abandoned = c.abandoned[0], c.abandoned[1:]
-		}
+		p.index = c.takeSlot()
 	}
 	c.calls++
 	p.Call = CallAt(p.index, c.calls)
 	return p.Call
+}
+
+// takeSlot prefers an expired slot to a new one.  Otherwise each timeout would cost the server
+// memory for as long as the connection lives.
+func (c *Caller) takeSlot() uint16 {
+	hasExpiredSlot := len(c.abandoned) > 0 && c.abandoned[0].hasExpired()
+	if hasExpiredSlot || c.slots == MaxSlots {
+		oldest := c.abandoned[0]
+		c.abandoned = c.abandoned[1:]
+		return oldest.index
+	}
+	c.slots++
+	return c.slots - 1
 }
 
 // Name returns the text of a call's core.CallID, or "" for 0.
