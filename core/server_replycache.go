@@ -18,8 +18,9 @@ type AnswerOptions struct {
 	// if one server is killed or paused, the others tell its clients the outcomes of their calls.
 	// Empty keeps the cache in process memory, which covers broken connections only.
 	Dir string
-	// MaxBytes limits the cache's memory or file.  Zero means 64 MiB. When the cache is full, calls
-	// are rejected before they run.
+	// MaxBytes limits the cache's memory or file.  Zero means 64 MiB.  A full cache evicts its oldest
+	// replies, and a client that still asks for one gets an unknown outcome.  Calls are rejected
+	// before they run only if that makes no room.
 	MaxBytes int
 	// Keeper is the host:port of another process with the same directory, for clients that know no
 	// other member of the group (pyro-cluster keeper).

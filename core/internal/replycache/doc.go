@@ -6,6 +6,12 @@
 // acknowledges the previous reply, so a session needs only as many slots as the client has
 // concurrent calls (like the slots of NFS sessions, RFC 8881, 2.10.6).
 //
+// # Eviction
+//
+// A full table evicts its oldest large replies and ended sessions.  If a call still gets no record,
+// the table evicts the largest session in which no call runs, whose client must then connect again.
+// Whatever was evicted is [Forgotten]: the outcome is unknown, and the call cannot run again.
+//
 // # Files
 //
 // A killed or paused process cannot report its calls.  So a store's table can be a memory-mapped

@@ -187,11 +187,11 @@ func (t *file) look(id ID) Answer {
 	if e.session.Load() != id.session {
 		return Answer{State: Forgotten}
 	}
+	a := Answer{State: NeverRuns}
 	r := t.record(e, slot)
-	if r == nil {
-		return Answer{State: NeverRuns}
+	if r != nil {
+		a = t.read(r, number)
 	}
-	a := t.read(r, number)
 	if a.State == Running && t.isDead() {
 		// Read again, because the owner may have finished the call just before it died.
 		a = t.read(r, number)

@@ -6,10 +6,12 @@ import "math/bits"
 // block is a power of two, in pages.  Page numbers begin at 1.
 type pages struct {
 	free [32]map[uint32]struct{} // free[k] holds the first pages (0-based) of free blocks of 2^k pages
+
+	total, used uint32 // numbers of pages
 }
 
 func newPages(n uint32) *pages {
-	p := new(pages)
+	p := &pages{total: n}
 	for i := range p.free {
 		p.free[i] = make(map[uint32]struct{})
 	}
@@ -21,6 +23,8 @@ func newPages(n uint32) *pages {
 	}
 	return p
 }
+
+func (p *pages) isHalfFree() bool { return p.used <= p.total/2 }
 
 // orderOf returns the logarithm of the size of the smallest block with n pages.
 func orderOf(n uint32) int { return bits.Len32(n - 1) }
@@ -34,6 +38,7 @@ func (p *pages) take(n uint32) (page uint32) {
 			for ; larger > order; larger-- {
 				p.free[larger-1][first+1<<(larger-1)] = struct{}{}
 			}
+			p.used += 1 << order
 			return first + 1
 		}
 	}
@@ -43,6 +48,7 @@ func (p *pages) take(n uint32) (page uint32) {
 // give frees a block of n pages, and merges it with its free buddies.
 func (p *pages) give(page, n uint32) {
 	first, order := page-1, orderOf(n)
+	p.used -= 1 << order
 	for ; order < len(p.free)-1; order++ {
 		buddy := first ^ 1<<order
 		if _, free := p.free[order][buddy]; !free {

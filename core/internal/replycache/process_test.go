@@ -152,6 +152,22 @@ func (o *owner) open() {
 	o.token = token
 }
 
+// TestKilledAfterEviction reads evicted replies from the file of a process that was killed.
+func TestKilledAfterEviction(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	o := startOwner(t, dir)
+	for slot := range uint16(firstSlots) {
+		o.do("begin", CallAt(slot, 1))
+		o.do("large", CallAt(slot, 1))
+	}
+	o.kill()
+
+	store := newStore(t, Options{Dir: dir})
+	wantState(t, store, ID{o.token, CallAt(0, 1)}, Forgotten)
+	wantState(t, store, ID{o.token, CallAt(firstSlots-1, 1)}, Answered)
+}
+
 // TestKilled asks for the calls of a process that was killed.
 func TestKilled(t *testing.T) {
 	t.Parallel()

@@ -2,7 +2,7 @@ package replycache
 
 import (
 	"errors"
-	"runtime"
+	"math"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -17,6 +17,9 @@ var (
 	ErrGivenUp = errors.New("the client has given up the call, or has made it before")
 	// ErrFull says that there is no room for the answer.
 	ErrFull = errors.New("the server's reply cache is full")
+	// errOutgrown says that the session has too many slots for a full cache.  The client needs a new
+	// session, which begins with few.
+	errOutgrown = errors.New("the server's reply cache is full, and has no room for this connection's calls")
 )
 
 // Session has the calls of one connection. Begin may be called by many goroutines at once, as long
@@ -29,7 +32,15 @@ type Session struct {
 	keep   time.Duration
 	until  time.Time                         // end of the retention; zero while the connection is open
 	blocks [maxBlocks]atomic.Pointer[record] // first record of each block; nil until it is allocated
+
+	recordPages uint32 // total size of the blocks of records
+	// users counts the calls that use the records without the store's lock.  They keep the session
+	// from being evicted.  It is negative after an eviction.
+	users atomic.Int64
 }
+
+// evicted is the value of Session.users from which no number of calls gets back to zero.
+const evicted = math.MinInt64 / 2
 
 // Name returns the text of a call's [ID], or "" for 0.
 func (s *Session) Name(call uint64) string {
@@ -41,6 +52,17 @@ func (s *Session) Name(call uint64) string {
 
 // Begin marks a call as running. The call must not run if there is an error.
 func (s *Session) Begin(call uint64) (Call, error) {
+	if s.users.Add(1) < 0 {
+		return Call{}, errOutgrown
+	}
+	c, err := s.markRunning(call)
+	if err != nil {
+		s.users.Add(-1)
+	}
+	return c, err
+}
+
+func (s *Session) markRunning(call uint64) (Call, error) {
 	slot, number := splitCall(call)
 	if slot >= MaxSlots || number == 0 {
 		return Call{}, ErrFull
@@ -49,23 +71,37 @@ func (s *Session) Begin(call uint64) (Call, error) {
 	first := s.blocks[block].Load()
 	if first == nil {
 		first = s.grow(block)
-		if first == nil {
-			return Call{}, ErrFull
-		}
+	}
+	switch {
+	case first == nil && block == 0:
+		return Call{}, ErrFull
+	case first == nil:
+		return Call{}, errOutgrown
 	}
 	r := recordAt(first, i)
-	before := r.word.Load()
-	if before>>stateBits >= number || before&(1<<stateBits-1) == stateRunning || !r.word.CompareAndSwap(before, word(number, stateRunning)) {
+	if !r.claim(number) {
 		return Call{}, ErrGivenUp
 	}
 	// The call is marked as running before the fence is checked.  In the other order, another
 	// process could report the call as never running, and it would run all the same.
 	if s.table.header().fence.Load() != 0 {
 		r.word.Store(word(number, stateRefused))
-		runtime.KeepAlive(s)
 		return Call{}, ErrFenced
 	}
 	return Call{s, r, number}, nil
+}
+
+// claim marks the call with that number as running, unless the slot is busy or has got that far.
+func (r *record) claim(number uint64) bool {
+	for { // an eviction of the previous reply may change the word meanwhile
+		before := r.word.Load()
+		if before>>stateBits >= number || stateOf(before) == stateRunning {
+			return false
+		}
+		if r.word.CompareAndSwap(before, word(number, stateRunning)) {
+			return true
+		}
+	}
 }
 
 // Call is a call that runs.
@@ -91,7 +127,7 @@ func (c Call) Answer(a, b, d []byte) {
 	}
 	// The state is stored last, or a reader could copy a half-written reply.
 	c.r.word.Store(word(c.number, state))
-	runtime.KeepAlive(c.s) // the session keeps the table mapped
+	c.s.users.Add(-1) // this use of the session also keeps the table mapped until here
 }
 
 // grow makes a block of records; nil if there is no room.
@@ -105,11 +141,15 @@ func (s *Session) growLocked(block int) *record {
 	if first := s.blocks[block].Load(); first != nil {
 		return first
 	}
-	n := pagesOf(block)
-	page, b := s.table.takeLocked(n)
+	// The session must not be evicted to make room for itself.
+	s.users.Add(1)
+	defer s.users.Add(-1)
+	t, n := s.table, pagesOf(block)
+	page, b := t.takeEvictingLocked(n, func() bool { return t.evictOldestLocked() || t.evictIdleSessionLocked() })
 	if page == 0 {
 		return nil
 	}
+	s.recordPages += n
 	clear(b)
 	first := (*record)(unsafe.Pointer(&b[0]))
 	s.entry.blocks[block].Store(page)
@@ -122,19 +162,22 @@ const maxKept = 16
 
 // room returns memory for an answer of n bytes; nil if there is none.
 func (s *Session) room(r *record, n int) []byte {
-	need := uint32((n + pageBytes - 1) / pageBytes)
-	if r.page != 0 && need <= r.pages && r.pages <= max(maxKept, 2*need) {
-		return s.table.block(r.page, r.pages)
-	}
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
-	s.table.dropLocked(r)
-	need = 1 << orderOf(need)
-	page, b := s.table.takeLocked(need)
-	if page != 0 {
+	t := s.table
+	need := uint32((n + pageBytes - 1) / pageBytes)
+	isReusable := need <= r.pages && r.pages <= max(maxKept, 2*need)
+	if !isReusable {
+		t.dropLocked(r)
+		need = 1 << orderOf(need)
+		page, _ := t.takeEvictingLocked(need, t.evictOldestLocked)
+		if page == 0 {
+			return nil
+		}
 		r.page, r.pages = page, need
 	}
-	return b
+	t.evictable.touch(r)
+	return t.block(r.page, r.pages)
 }
 
 // Confirm records that the client will query no more replies, so End can evict them at once.
@@ -149,8 +192,14 @@ func (s *Session) End() {
 	s.store.mu.Lock()
 	defer s.store.mu.Unlock()
 	s.until = time.Now().Add(s.keep)
-	if s.keep == 0 && !s.store.closed {
+	isEvicted := s.users.Load() < 0
+	if isEvicted || s.store.closed {
+		return
+	}
+	if s.keep == 0 {
 		s.table.forgetLocked(s)
+	} else {
+		s.table.evictable.touch(s)
 	}
 }
 
@@ -178,7 +227,7 @@ func (s *Session) askLocked(call uint64) Answer {
 		switch {
 		case before>>stateBits >= number:
 			return s.table.read(r, number)
-		case before&(1<<stateBits-1) == stateRunning:
+		case stateOf(before) == stateRunning:
 			return Answer{State: Running} // an earlier call still runs in this slot
 		case r.word.CompareAndSwap(before, word(number, stateRefused)):
 			return Answer{State: NeverRuns}

@@ -60,6 +60,7 @@ type table struct {
 	sessions    map[uint64]*Session
 	freeEntries []uint64 // the last session id of each free entry
 	fresh       uint64   // first entry that was never used
+	evictable   evictionQueue
 }
 
 // Open begins a session.  keep is how long its answers are kept after its end.
@@ -79,11 +80,9 @@ func (s *Store) Open(keep time.Duration) (*Session, error) {
 		s.current, s.tables[t.id] = t, t
 	}
 	t := s.current
-	if len(t.freeEntries) == 0 && t.fresh == maxSessions {
-		s.sweepLocked(true)
-		if len(t.freeEntries) == 0 {
-			return nil, ErrFull
-		}
+	hasFreeEntry := len(t.freeEntries) > 0 || t.fresh < maxSessions
+	if !hasFreeEntry && !t.evictEndedSessionLocked() {
+		return nil, ErrFull
 	}
 	id := t.fresh
 	if n := len(t.freeEntries); n > 0 {
@@ -154,6 +153,7 @@ func (t *table) dropLocked(r *record) {
 	if r.page != 0 {
 		t.pages.give(r.page, r.pages)
 		r.page, r.pages = 0, 0
+		t.evictable.remove(r)
 	}
 }
 
@@ -194,6 +194,7 @@ func (t *table) forgetLocked(s *Session) {
 		}
 		t.pages.give(s.entry.blocks[block].Swap(0), n)
 	}
+	t.evictable.remove(s)
 	delete(t.sessions, s.session)
 	t.freeEntries = append(t.freeEntries, s.session)
 }

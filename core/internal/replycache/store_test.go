@@ -164,7 +164,7 @@ func TestFull(t *testing.T) {
 		if slot >= MaxSlots {
 			t.Fatal("there is room for all slots")
 		}
-		if _, err := s.Begin(CallAt(slot, 1)); err == ErrFull {
+		if _, err := s.Begin(CallAt(slot, 1)); err == errOutgrown {
 			return
 		}
 	}

@@ -68,11 +68,14 @@ const (
 	stateSmall   // the reply is in record.small
 	stateLarge   // the reply is in the block for large replies
 	stateLost    // the call ran, but its reply was too large for the table
+	stateEvicted // the call ran, but its reply has made room for others; releases up to 0.7 read this as stateLost
 
 	stateBits = 8
 )
 
 func word(number uint64, state uint64) uint64 { return number<<stateBits | state }
+
+func stateOf(word uint64) uint64 { return word & (1<<stateBits - 1) }
 
 // memory is a table, of this process or another one. It stays mapped as long as somebody refers to
 // it.
@@ -140,7 +143,7 @@ func (m *memory) read(r *record, number uint64) Answer {
 			return Answer{State: NeverRuns}
 		}
 		var a Answer
-		switch w & (1<<stateBits - 1) {
+		switch stateOf(w) {
 		case stateRunning:
 			return Answer{State: Running}
 		case stateRefused:
@@ -150,6 +153,8 @@ func (m *memory) read(r *record, number uint64) Answer {
 		case stateLarge:
 			b := m.block(r.page, r.pages)
 			a = Answer{Answered, append([]byte(nil), b[:min(int(r.size), len(b))]...)}
+		case stateEvicted:
+			return Answer{State: Forgotten}
 		default:
 			return Answer{State: Lost}
 		}
@@ -172,7 +177,8 @@ const (
 	Interrupted State = "the server died while the method ran"
 	// Suspended is the state of a call whose process hangs while it runs.
 	Suspended State = "the server hangs while the method runs"
-	// Forgotten is the state of a call whose slot was reused, or whose session has expired.
+	// Forgotten is the state of a call whose slot was reused, whose reply was evicted, or whose
+	// session is gone.
 	Forgotten State = "the answer is not kept any more"
 	// Elsewhere says that this store has nothing to do with the call.
 	Elsewhere State = "this server knows nothing of the call"
