@@ -184,6 +184,8 @@ func (o *itemWriter) writeLocked(format string, args ...any) error {
 		o.keepalive.Reset(keepaliveInterval)
 	}
 	o.control.SetWriteDeadline(time.Now().Add(writeTimeout))
+	// With HTTP/2, a deadline that passes between two writes would reset the stream.
+	defer o.control.SetWriteDeadline(time.Time{})
 	if _, err := fmt.Fprintf(o.w, format, args...); err != nil {
 		return err
 	}
@@ -256,4 +258,6 @@ func (o *itemWriter) stop() {
 		o.keepalive.Stop()
 		o.keepalive = nil
 	}
+	// The HTTP server writes the end of the body after the handler has returned.
+	o.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 }
