@@ -292,7 +292,7 @@ func (g *Gateway) authorize(ctx context.Context, c *request, d *description) err
 		return nil
 	}
 	if err != nil {
-		return &refusal{http.StatusForbidden, "403 Forbidden - " + err.Error()}
+		return unauthorized(err)
 	}
 	return nil
 }

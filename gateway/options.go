@@ -27,6 +27,9 @@ type Options struct {
 	// status 403 and the error's text.  ctx is derived from the request's.  The method is
 	// "__getattr__" for an attribute, and [AboutObject] for the object's metadata.  Nil allows
 	// everything.
+	//
+	// A [python.CommunicationError] with the outcome "not executed" says that no decision is possible
+	// yet, and gives status 503.
 	Authorize func(ctx context.Context, object, method string) error
 	// Allowed reports whether Authorize would accept a request, without its side effects, such as an
 	// audit log entry.  The gateway uses it to filter lists, and to refuse a request before it looks

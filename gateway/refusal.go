@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+
+	"github.com/pyro-cluster/pyro-cluster/core"
+	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
 
 // refusal is an HTTP error, with the status and the text of the response.
@@ -19,6 +22,16 @@ var errNotFound = &refusal{http.StatusNotFound, "Error 404: Not Found"}
 
 func badRequest(format string, args ...any) error {
 	return &refusal{http.StatusBadRequest, "Error 400: " + fmt.Sprintf(format, args...)}
+}
+
+// unauthorized returns the refusal for an error of [Options].Authorize.  A node that does not know
+// the ACL yet has denied nothing, so its client should try again.
+func unauthorized(err error) error {
+	isUndecided := core.OutcomeOf(err) == core.CallNotExecuted && errors.Is(err, python.CommunicationError)
+	if isUndecided {
+		return &refusal{http.StatusServiceUnavailable, err.Error()}
+	}
+	return &refusal{http.StatusForbidden, "403 Forbidden - " + err.Error()}
 }
 
 // refuse answers a request that is not served.
