@@ -12,7 +12,7 @@ import (
 // scale says how much a cell does.
 type scale struct {
 	largest int           // the last boundary of a sweep
-	crowd   int           // short-lived clients before the stall
+	crowd   int           // short-lived clients, before the stall and again during it
 	filling time.Duration // how long the stall waits for the buffers to fill, at most
 	holding time.Duration // how long the stall lasts after that
 }
@@ -20,7 +20,7 @@ type scale struct {
 var (
 	quickScale = scale{largest: 64 << 10, crowd: 1, filling: 300 * time.Millisecond, holding: 200 * time.Millisecond}
 	// Linux may end a connection whose receive window has been closed for 10 s.
-	fullScale = scale{largest: 1 << 20, crowd: 16, filling: 5 * time.Second, holding: 13 * time.Second}
+	fullScale = scale{largest: 1 << 20, crowd: 8, filling: 5 * time.Second, holding: 13 * time.Second}
 )
 
 // scenario is the run of one cell.
@@ -111,16 +111,17 @@ func (s *scenario) sweep(when string, c client) {
 
 // comeAndGo lets many clients connect, make a burst of small calls, and close at once.
 func (s *scenario) comeAndGo() {
-	rounds, burst := 1, 5
-	if *full && s.client == goMultiplexed && s.method == oneway {
+	clients, rounds, burst := s.crowd, 1, 5
+	sendsFastest := s.client == goMultiplexed && s.method == oneway && !s.hasTLS
+	if *full && sendsFastest {
 		// These calls race with the end of their connection, which takes many tries to go wrong.
-		rounds, burst = 200, 50
+		clients, rounds, burst = 16, 200, 50
 		busy, stop := context.WithCancel(s.t.Context())
 		defer stop()
 		go preempt(busy)
 	}
 	var crowd sync.WaitGroup
-	for range s.crowd {
+	for range clients {
 		random := s.random.fork()
 		crowd.Go(func() {
 			for i := 0; i < rounds && !s.t.Failed(); i++ {

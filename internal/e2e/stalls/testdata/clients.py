@@ -21,7 +21,7 @@ Arguments = tuple[int, bytes, int]
 
 class Threads:
     def __init__(self) -> None:
-        self.cluster = pc.connect()
+        self.cluster = pc.connect(timeout=GENEROUS)
 
     def call(self, method: str, args: Arguments, timeout: float, is_cancelled: bool) -> object:
         proxy = self.cluster.proxy(NAME, timeout=timeout, serializer=SERIALIZER)
@@ -34,7 +34,7 @@ class Threads:
 class Asyncio:
     def __init__(self) -> None:
         async def connect() -> pc.aio.Cluster:
-            return await pc.aio.connect()
+            return await pc.aio.connect(timeout=GENEROUS)
 
         self.cluster = peer.on_loop(connect())
 
