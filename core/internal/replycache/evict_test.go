@@ -120,7 +120,7 @@ func TestEvictionAmidCalls(t *testing.T) {
 	clients.Wait()
 }
 
-// An outcome table may have deleted the row of a call that is old enough to be evicted.
+// The outcome table of the object decides about a call whose reply was evicted.
 func TestEvictedReplyWithOutcomeTable(t *testing.T) {
 	t.Parallel()
 	s := open(t, smallTable)
@@ -128,7 +128,7 @@ func TestEvictedReplyWithOutcomeTable(t *testing.T) {
 	for slot := range uint16(firstSlots) {
 		answer(t, s, CallAt(slot, 1), 100_000)
 	}
-	for hasRow, want := range map[bool]State{true: Answered, false: Forgotten} {
+	for hasRow, want := range map[bool]State{true: Answered, false: NeverRuns} {
 		outcome := func(context.Context, string) (any, bool, error) { return nil, hasRow, nil }
 		if got, err := s.store.Resolve(t.Context(), s.Name(CallAt(0, 1)), outcome); err != nil || got.State != want {
 			t.Errorf("with a row %t: got %q, %v, want %q", hasRow, got.State, err, want)

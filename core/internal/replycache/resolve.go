@@ -34,9 +34,6 @@ func (s *Store) Resolve(ctx context.Context, name string, noted Outcome) (Answer
 		return a, nil
 	}
 	result, ran, err := noted(ctx, name)
-	if !ran && a.State == Forgotten {
-		return a, err // the object may have deleted its record of so old a call too
-	}
 	if err != nil || !ran {
 		return Answer{State: NeverRuns}, err
 	}
