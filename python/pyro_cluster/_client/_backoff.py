@@ -23,17 +23,17 @@ _LEAST_SILENCE = 0.25  # A dial that times out in fewer seconds than this does n
 
 @dataclass(eq=False)
 class Dial:
-    """One attempt to connect."""
+    """One attempt at a stage of connecting."""
 
     started: float
     ended: Event
     is_accepted: bool = False
-    """Whether the handshake has begun. From then on, the dial costs the server work."""
+    """Whether the server has accepted the connection. From then on, the dial costs the server work."""
     error: OSError | None = None
 
 
-class Backoff:
-    """What a client knows of connecting to one address. Threads use it without a lock: a race costs one more dial.
+class Stage:
+    """What a client knows of one stage of connecting. Threads use it without a lock: a race costs one more dial.
 
     While the last dial has succeeded, every caller dials at once. After a failure one caller dials, and the others
     share its outcome.
@@ -43,7 +43,7 @@ class Backoff:
 
     def __init__(self, runtime: Runtime) -> None:
         self.timeout = 0.0
-        """Seconds that a connection may take, judging by the latest handshakes."""
+        """Seconds that the stage may take, judging by the latest dials."""
         self._runtime = runtime
         self._error: OSError | None = None
         self._failing_since = self._dialled_at = self._pause = 0.0
@@ -83,7 +83,7 @@ class Backoff:
         return dial
 
     def note_answer(self, dial: Dial) -> None:
-        """The server has answered the handshake, if only with a refusal."""
+        """The server has answered, if only with a refusal."""
         self._error = None
         self.timeout = min(2 * (time.monotonic() - dial.started), MAX_CONNECT_TIMEOUT)
 
@@ -106,12 +106,42 @@ class Backoff:
         dial.ended.set()
 
 
+@dataclass(frozen=True)
+class Backoff:
+    """The two stages of connecting to an object.
+
+    They fail apart, because a node holds the handshakes for an object that has no server, and still answers all others.
+    """
+
+    transport: Stage
+    """DNS, TCP and TLS, which all objects at the address share."""
+    handshake: Stage
+    """Pyro's handshake with this object."""
+
+    @property
+    def is_failing(self) -> bool:
+        return self.transport.is_failing or self.handshake.is_failing
+
+    @property
+    def timeout(self) -> float:
+        return min(self.transport.timeout + self.handshake.timeout, MAX_CONNECT_TIMEOUT)
+
+    async def wait_for_turn(self, deadline: float, max_pause: float = math.inf) -> None:
+        """Like ``Stage.wait_for_turn``, for the first stage that fails."""
+        await self.transport.wait_for_turn(deadline, max_pause)
+        if not self.transport.is_failing:
+            await self.handshake.wait_for_turn(deadline, max_pause)
+
+
 class Backoffs:
-    """The backoff of each address, for as long as some group has a member there."""
+    """The stages of each address and object, for as long as some group has a member there."""
 
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
-        self._by_location = weakref.WeakValueDictionary[str, Backoff]()
+        self._transports = weakref.WeakValueDictionary[str, Stage]()
+        self._handshakes = weakref.WeakValueDictionary[tuple[str, str], Stage]()
 
-    def of(self, location: str) -> Backoff:
-        return self._by_location.setdefault(location, Backoff(self._runtime))
+    def of(self, location: str, object_id: str) -> Backoff:
+        transport = self._transports.setdefault(location, Stage(self._runtime))
+        handshake = self._handshakes.setdefault((location, object_id), Stage(self._runtime))
+        return Backoff(transport, handshake)

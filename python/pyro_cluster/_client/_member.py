@@ -7,7 +7,7 @@ import math
 import ssl
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from Pyro5 import protocol
@@ -20,7 +20,7 @@ from .._io._endpoint import Endpoint, join_location
 from .._io._process import PerProcess
 from .._io._runtime import Runtime, is_deadline, log
 from .._settings._token import server_token
-from ._backoff import MAX_CONNECT_TIMEOUT, Backoffs, Dial
+from ._backoff import MAX_CONNECT_TIMEOUT, Backoffs, Dial, Stage
 from ._connection import Connection, Metadata, Refused
 from ._outlier import FailureRate
 from ._pool import Pool
@@ -61,6 +61,25 @@ def is_denial(error: BaseException) -> bool:
     return isinstance(error, ssl.SSLError) and error.errno == ssl.SSL_ERROR_SSL and "EOF" not in str(error)
 
 
+@contextlib.contextmanager
+def _dialling(stage: Stage) -> Iterator[Dial]:
+    """Record how a stage of connecting ends."""
+    dial = stage.begin()
+    try:
+        yield dial
+    except TRANSPORT_ERRORS as error:
+        # A refusal may be about these credentials, so it must not keep other proxies away.
+        if isinstance(error, Refused) or is_denial(error):
+            stage.note_answer(dial)
+        elif isinstance(error, OSError):
+            stage.note_failure(dial, error)
+        raise
+    else:
+        stage.note_answer(dial)
+    finally:
+        stage.end(dial)
+
+
 class Member:
     """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
 
@@ -72,7 +91,7 @@ class Member:
         self.object_id: str = uri.object
         self.endpoint = None if uri.sockname else Endpoint(uri.host, uri.port, ip)
         self.location: str = join_location(ip, uri.port) if ip else uri.location
-        self.backoff = dialer.backoffs.of(self.location)
+        self.backoff = dialer.backoffs.of(self.location, self.object_id)
         self.weight = 1
         self.in_other_zone = False  # the client has a zone, and the server is not in it
         self.fallback = False  # the name server suspects it, or it is a node that was not configured
@@ -130,28 +149,24 @@ class Member:
         """Open a connection, and record the outcome in the backoff. Call ``backoff.wait_for_turn`` first."""
         self._pool.expiry.start()
         self._pool.trim()
-        dial = self.backoff.begin()
-        try:
+        started = time.monotonic()
+        with _dialling(self.backoff.transport) as dial:
             connection = await self._open(dial, deadline)
-        except TRANSPORT_ERRORS as error:
-            # A refusal may be about this object or these credentials, so it must not keep other proxies away.
-            if isinstance(error, Refused) or is_denial(error):
-                self.backoff.note_answer(dial)
-            elif isinstance(error, OSError):
-                self.backoff.note_failure(dial, error)
+        try:
+            with _dialling(self.backoff.handshake) as dial:
+                dial.is_accepted = True
+                await self._handshake(connection, deadline)
+        except BaseException:
+            connection.close()
             raise
-        else:
-            self.backoff.note_answer(dial)
-            return connection
-        finally:
-            self.backoff.end(dial)
+        self.connect_allowance = min(2 * (time.monotonic() - started), MAX_CONNECT_TIMEOUT)
+        return connection
 
     async def _open(self, dial: Dial, deadline: float) -> Connection:
         dialer = self._dialer
         ips: list[str] = []
         if self.endpoint is None:
             stream = await dialer.runtime.open(self.uri.sockname, deadline)
-            dial.is_accepted = True
         else:
             ips = await self.endpoint.resolve(dialer.runtime, deadline)
             tls = dialer.tls()
@@ -159,17 +174,16 @@ class Member:
             dial.is_accepted = True
             stream = await self.endpoint.secure(stream, tls, deadline)
         connection = Connection(stream, dialer.serializer, self._ref)
-        try:
-            token = server_token(dialer.secret(), str(self.uri))
-            await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token)
-        except BaseException:
-            connection.close()
-            raise
-        connection.is_expendable = connection.metadata.sessionless and not dialer.is_node(self.uri.location)
-        self._ips = connection.ips = ips
-        self._has_fast_path = connection.has_fast_path
-        self.connect_allowance = min(2 * (time.monotonic() - dial.started), MAX_CONNECT_TIMEOUT)
+        connection.ips = ips
         return connection
+
+    async def _handshake(self, connection: Connection, deadline: float) -> None:
+        dialer = self._dialer
+        token = server_token(dialer.secret(), str(self.uri))
+        await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token)
+        connection.is_expendable = connection.metadata.sessionless and not dialer.is_node(self.uri.location)
+        self._ips = connection.ips
+        self._has_fast_path = connection.has_fast_path
 
     async def ping(self, connection: Connection, deadline: float, if_alive: float) -> None:
         """Check a connection, and close it if that fails. A server that passes its probes has until ``if_alive``."""
