@@ -11,6 +11,7 @@ from ._connection import Connection
 from ._member import PROBE_AFTER, TRANSPORT_ERRORS, Member
 
 _TURN = 0.01  # seconds for which each of several open attempts is read
+_TRUST_NOTICE = 1.0  # seconds for which a drain notice shows that its server lives; it sends five in that time
 
 
 class Attempt:
@@ -34,6 +35,9 @@ class Attempt:
             self.error = error
 
     def is_suspect(self) -> bool:
+        """Report whether the reply may never come. A draining server fails its probes, but sends notices."""
+        if time.monotonic() - self.connection.drain_notice_at < _TRUST_NOTICE:
+            return False
         return self.member.ejected or self.member.has_moved(self.connection)
 
 

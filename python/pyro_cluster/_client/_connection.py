@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 import uuid
 from collections.abc import Callable, Mapping
@@ -20,6 +21,7 @@ from .._io._runtime import RemoteStopIteration, Stream
 _TRUST_IDLE = 30.0
 _TRUST_ONEWAY = 1.0
 
+_ABILITIES = bytes([_annotations.TAKES_DRAIN_NOTICES])
 _NOT_A_RESULT = protocol.FLAGS_EXCEPTION | protocol.FLAGS_ITEMSTREAMRESULT
 
 
@@ -73,6 +75,8 @@ class Connection:
         self.idle_since = 0.0
         self.backlog_until = 0.0
         """The time until which a backlog of one-way calls can explain a late reply."""
+        self.drain_notice_at = -math.inf
+        """When the server last said that it is stopping, and still works on the request."""
         self._sequence = 0
         self._is_sent = True  # whether the last request has been sent completely
         self._chunks: list[bytes] = []  # the pieces of an incomplete reply; the first has the header
@@ -80,7 +84,7 @@ class Connection:
     async def handshake(self, object_id: str, value: object, deadline: float, token: bytes = b"") -> None:
         payload = self.serializer.dumps({"handshake": value, "object": object_id})
         # ABILITIES asks for the annotations of core/DESIGN.md, on a plain connection.
-        annotations = {_annotations.ABILITIES: b"\0", _annotations.NO_SESSION: b"", _annotations.PACKED: b""}
+        annotations = {_annotations.ABILITIES: _ABILITIES, _annotations.NO_SESSION: b"", _annotations.PACKED: b""}
         if token:
             annotations[_annotations.SERVER_TOKEN] = token
         try:
@@ -161,7 +165,7 @@ class Connection:
         return is_sent
 
     async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
-        """Return the reply to the last request."""
+        """Return the reply to the last request, and skip the drain notices that precede it."""
         if not self._is_sent:
             await self.stream.send(b"", deadline)
             self._is_sent = True
@@ -172,6 +176,9 @@ class Connection:
         else:
             if received:
                 self._chunks.append(received)
+            reply = await self._read(deadline)
+        while _annotations.DRAINING in reply.annotations:
+            self.drain_notice_at = time.monotonic()
             reply = await self._read(deadline)
         self.trusted_until = time.monotonic() + _TRUST_IDLE
 
@@ -209,11 +216,13 @@ class Connection:
             while missing > 0:
                 chunks.append(await self.stream.receive(deadline))
                 missing -= len(chunks[-1])
-            if missing:
-                raise errors.ProtocolError("the server has sent more than the reply")
             received = b"".join(chunks)
         chunks.clear()
         message.complete(received)
+        if len(received) > message.size:
+            if _annotations.DRAINING not in message.annotations:
+                raise errors.ProtocolError("the server has sent more than the reply")
+            chunks.append(received[message.size :])
         return message
 
     def decode(self, reply: Message, typed: bool = False) -> Any:
