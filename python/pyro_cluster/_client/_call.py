@@ -89,7 +89,8 @@ class Call:
 
     has_raised = has_returned = False
     """Whether the method has raised, or has returned a result that cannot be read. Only a failure sets them."""
-    maybe_ran = False
+    lost_attempts = 0
+    """How many attempts have ended without showing whether the method ran."""
     rounds = 0
     """How often all members have failed."""
     errors: Mapping[str, BaseException] = _EMPTY
@@ -123,6 +124,11 @@ class Call:
         return self.method.name
 
     @property
+    def maybe_ran(self) -> bool:
+        """Whether an attempt is lost or still open. Nothing else decides between NotExecuted and OutcomeUnknown."""
+        return bool(self.lost_attempts or self.attempts)
+
+    @property
     def timeout_factor(self) -> int:
         """The multiplier for the timeouts of attempts. It doubles after each round in which all members have failed."""
         return 1 << min(self.rounds, 5)
@@ -148,6 +154,7 @@ class Call:
         It needs a new idempotency key, because the nodes would answer the old key with the member's cached refusal.
         """
         self.close_attempts()
+        self.lost_attempts += len(self.attempts)
         self.attempts.clear()
         if self.key is not None:
             self.key.finish()

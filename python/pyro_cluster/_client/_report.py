@@ -6,7 +6,7 @@ import json
 import math
 import time
 
-from .._errors import Closed, NotExecuted
+from .._errors import Closed, NotExecuted, OutcomeUnknown
 from .._tally import Tally, class_name
 from ._call import Call
 
@@ -29,7 +29,7 @@ class Failures:
         if isinstance(error, Exception):
             name = class_name(error)
         elif call.errors:  # a cancellation after a failed attempt is probably the caller's own timeout
-            name = NotExecuted.__name__
+            name = OutcomeUnknown.__name__ if call.maybe_ran else NotExecuted.__name__
         elif time.monotonic() - call.started >= _LATE_AFTER:
             # A late cancellation is probably the caller's timeout too, and perhaps no server has seen the call.
             name = TimeoutError.__name__

@@ -46,7 +46,6 @@ class Retries:
         self._tried: list[Member] = []  # the members that have failed in this round
         self._failed_at = 0.0
         self._resets = 0
-        self._lost = 0  # attempts that have failed, and may have run
         self._paid = 0  # repeats that a budget has allowed
         self._is_retry_paid = False
 
@@ -64,8 +63,7 @@ class Retries:
         if not failed.may_have_run:
             return
 
-        call.maybe_ran = True
-        self._lost += 1
+        call.lost_attempts += 1
         if not failed.repeatable:
             if self._failed_at >= call.deadline or is_deadline(error):
                 raise call.timed_out(group.name)
@@ -105,8 +103,9 @@ class Retries:
             else:
                 await self._pause(_MAX_PAUSE)
 
-        call.maybe_ran |= bool(call.attempts)
-        if call.maybe_ran and call.method.declared is not Contract.READ_ONLY:
+        # Watches and renewals end at Closed, and their reads run no method of the application.
+        is_own_read = group.policy.calls_nodes and call.method.declared is Contract.READ_ONLY
+        if call.maybe_ran and not is_own_read:
             raise call.failure(group.name, str(Closed()))
         raise Closed
 
@@ -158,7 +157,7 @@ class Retries:
     def _pay(self, is_hedge: bool) -> bool:
         """Report whether the budget allows another attempt. Take a token if the call could then run once more."""
         group, call = self._group, self._call
-        if self._adds_no_load() or self._paid >= self._lost + len(call.attempts):
+        if self._adds_no_load() or self._paid >= call.lost_attempts + len(call.attempts):
             return True
         budget = group.hedge_budget if is_hedge else group.retry_budget
         # When a member dies or freezes, all calls that were in flight there need a token at once.
@@ -221,7 +220,6 @@ class Retries:
         another = self._pick([*self._tried, *silent, *sluggish, *(attempt.member for attempt in call.attempts)])
         if another is None or not self._pay(is_hedge=may_be_busy):
             return None
-        call.maybe_ran = True
         return another
 
     def _is_hardly_quicker(self, member: Member, now: float) -> bool:

@@ -309,7 +309,7 @@ class SlowPath:
             case Outcome.UNKNOWN:
                 raise Failed(error, may_have_run=True, repeatable=attempt.repeatable)
             case Outcome.KEY_EXPIRED:
-                self._call.maybe_ran = True
+                self._call.lost_attempts += 1
         self._reject(attempt.member, error)
 
     def _reject(self, member: Member, error: Exception) -> NoReturn:
