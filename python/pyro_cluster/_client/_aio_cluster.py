@@ -21,6 +21,7 @@ from .._services._stream import AsyncStream
 from .._services._subscribe import AsyncEvent, Start, subscription
 from .._settings import _config
 from ._core import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
+from ._crashes import DEFAULT_MAX_CRASHES
 from ._proxy import AsyncProxy, stub
 
 if TYPE_CHECKING:
@@ -178,6 +179,7 @@ class Cluster:
         timeout: float | None = None,
         serializer: str | None = None,
         handshake: object = None,
+        max_crashes: int | None = DEFAULT_MAX_CRASHES,
     ) -> AsyncProxy: ...
 
     @overload
@@ -189,6 +191,7 @@ class Cluster:
         timeout: float | None = None,
         serializer: str | None = None,
         handshake: object = None,
+        max_crashes: int | None = DEFAULT_MAX_CRASHES,
     ) -> AsyncProxy[T]: ...
 
     def proxy(
@@ -199,6 +202,7 @@ class Cluster:
         timeout: float | None = None,
         serializer: str | None = None,
         handshake: object = None,
+        max_crashes: int | None = DEFAULT_MAX_CRASHES,
     ) -> AsyncProxy:
         """Make a proxy whose calls are awaited. It connects when it is first used.
 
@@ -209,6 +213,8 @@ class Cluster:
             timeout: Seconds for each call, retries included. The default is the connection's timeout.
             serializer: The name of a serializer of Pyro5. The default is Pyro5's setting.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
+            max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
+                The default is 3, and None means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
 
         Returns:
             The proxy. Type checkers check its calls in the form `await proxy[Class.method](...)`.
@@ -216,8 +222,8 @@ class Cluster:
         Raises:
             TypeError: `name` is neither a string nor a URI, `cls` is no class, or a typed class has an unsupported
                 hint.
-            ValueError: `timeout` is not positive, the serializer is unknown, or `name` is neither a name in this
-                cluster nor a PYRO URI.
+            ValueError: `timeout` or `max_crashes` is not positive, the serializer is unknown, or `name` is neither a
+                name in this cluster nor a PYRO URI.
             PyroError: `name` begins like a URI, but is malformed.
 
         Example:
@@ -226,7 +232,7 @@ class Cluster:
             await bank.deposit("joe", 10)
             ```
         """
-        return AsyncProxy(self._client, name, cls, timeout, serializer, handshake)
+        return AsyncProxy(self._client, name, cls, timeout, serializer, handshake, max_crashes)
 
     def stub(
         self,
@@ -236,6 +242,7 @@ class Cluster:
         timeout: float | None = None,
         serializer: str | None = None,
         handshake: object = None,
+        max_crashes: int | None = DEFAULT_MAX_CRASHES,
     ) -> T:
         """Make a proxy that type checkers see as an instance of a class with `async` methods.
 
@@ -247,6 +254,8 @@ class Cluster:
             timeout: Seconds for each call, retries included. The default is the connection's timeout.
             serializer: The name of a serializer of Pyro5. The default is Pyro5's setting.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
+            max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
+                The default is 3, and None means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
 
         Returns:
             An `AsyncProxy`, which type checkers see as an instance of `cls`.
@@ -254,8 +263,8 @@ class Cluster:
         Raises:
             TypeError: `name` is neither a string nor a URI, or `cls` is no class, has a method that is not `async`, or
                 has an unsupported hint.
-            ValueError: `timeout` is not positive, the serializer is unknown, or `name` is neither a name in this
-                cluster nor a PYRO URI.
+            ValueError: `timeout` or `max_crashes` is not positive, the serializer is unknown, or `name` is neither a
+                name in this cluster nor a PYRO URI.
             PyroError: `name` begins like a URI, but is malformed.
 
         Example:
@@ -267,7 +276,7 @@ class Cluster:
             balance = await bank.deposit("joe", 10)
             ```
         """
-        return cast(T, stub(AsyncProxy(self._client, name, cls, timeout, serializer, handshake), cls))
+        return cast(T, stub(AsyncProxy(self._client, name, cls, timeout, serializer, handshake, max_crashes), cls))
 
     async def lookup(self, name: str) -> str:
         """Look up the URI of a name.

@@ -107,12 +107,14 @@ class Call:
         kwargs: Mapping[str, Any],
         timeout: float,
         session: Session | None = None,
+        max_crashes: float = math.inf,
     ) -> None:
         self.method = method
         self.args = args
         self.kwargs = kwargs
         self.timeout = timeout
         self.session = session
+        self.max_crashes = max_crashes
         self.attempts: list[Attempt] = []  # the attempts that wait for a reply
         # Read the thread-local dict once, since each attribute access would look it up again.
         context = current_context.__dict__

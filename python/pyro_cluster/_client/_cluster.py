@@ -18,6 +18,7 @@ from .._services._stream import Stream
 from .._services._subscribe import Event, Start, subscription
 from .._settings import _config
 from ._core import DEFAULT_MAX_CONNECTIONS, DEFAULT_TIMEOUT, Client
+from ._crashes import DEFAULT_MAX_CRASHES
 from ._proxy import Proxy
 
 if TYPE_CHECKING:
@@ -131,6 +132,7 @@ class Cluster:
         timeout: float | None = None,
         serializer: str | None = None,
         handshake: object = None,
+        max_crashes: int | None = DEFAULT_MAX_CRASHES,
     ) -> Proxy: ...
 
     @overload
@@ -142,6 +144,7 @@ class Cluster:
         timeout: float | None = None,
         serializer: str | None = None,
         handshake: object = None,
+        max_crashes: int | None = DEFAULT_MAX_CRASHES,
     ) -> T: ...
 
     def proxy(
@@ -152,6 +155,7 @@ class Cluster:
         timeout: float | None = None,
         serializer: str | None = None,
         handshake: object = None,
+        max_crashes: int | None = DEFAULT_MAX_CRASHES,
     ) -> Any:
         """Make a proxy that calls a remote object, and fails over between its servers.
 
@@ -168,6 +172,8 @@ class Cluster:
             serializer: The name of a serializer of Pyro5, such as `"msgpack"`. The default is Pyro5's setting, which is
                 `"serpent"` unless you change it.
             handshake: A value for the server's handshake validator. By default the proxy sends none of its own.
+            max_crashes: A call raises `OutcomeUnknown` once this many members have died while they had its request.
+                The default is 3, and None means no limit. See `docs/failover.md#a-request-that-ends-its-server`.
 
         Returns:
             A `Proxy`. With `cls`, type checkers see it as an instance of that class.
@@ -175,8 +181,8 @@ class Cluster:
         Raises:
             TypeError: `name` is neither a string nor a URI, `cls` is no class, or a typed class has an unsupported
                 hint.
-            ValueError: `timeout` is not positive, the serializer is unknown, or `name` is neither a name in this
-                cluster nor a PYRO URI.
+            ValueError: `timeout` or `max_crashes` is not positive, the serializer is unknown, or `name` is neither a
+                name in this cluster nor a PYRO URI.
             PyroError: `name` begins like a URI, but is malformed.
 
         Example:
@@ -185,7 +191,7 @@ class Cluster:
             bank.deposit("joe", 10)
             ```
         """
-        return Proxy(self._client, name, cls, timeout, serializer, handshake)
+        return Proxy(self._client, name, cls, timeout, serializer, handshake, max_crashes)
 
     def lookup(self, name: str) -> str:
         """Look up the URI of a name.

@@ -47,6 +47,8 @@ class Metadata:
         self.is_own_server = self.sessionless
         """Whether it is a server of this project, or a replicated object. A router may lead to a stock server."""
         self.is_package = self.sessionless and not self.max_request
+        self.is_replicated = "pc_set_state" in self.methods and self.max_request > 0
+        """Whether a node answers for a replicated object."""
         self.may_be_release_03 = _annotations.CONTRACTS in annotations and not self.sessionless and not self.max_request
         self.derived: dict[Any, Any] = {}
         """A cache of values derived from this metadata, such as the route of each method."""
@@ -77,8 +79,9 @@ class Connection:
         """The time until which a backlog of one-way calls can explain a late reply."""
         self.drain_notice_at = -math.inf
         """When the server last said that it is stopping, and still works on the request."""
+        self.is_sent = True
+        """Whether the last request has been sent completely."""
         self._sequence = 0
-        self._is_sent = True  # whether the last request has been sent completely
         self._chunks: list[bytes] = []  # the pieces of an incomplete reply; the first has the header
 
     async def handshake(self, object_id: str, value: object, deadline: float, token: bytes = b"") -> None:
@@ -102,7 +105,7 @@ class Connection:
             if reply.type == protocol.MSG_CONNECTOK:
                 self.trusted_until = time.monotonic() + _TRUST_IDLE
                 self.metadata = Metadata(answer["meta"], reply.annotations)
-                replicated = "pc_set_state" in self.metadata.methods and self.metadata.max_request > 0
+                replicated = self.metadata.is_replicated
                 self.codec = ClientCodec(self.serializer, _annotations.PACKED in reply.annotations, replicated)
                 return
         except Exception as error:
@@ -161,14 +164,15 @@ class Connection:
 
     def begin(self, request: bytes) -> bool:
         """Send as much of a request as needs no waiting, and report whether that was all. receive() sends the rest."""
-        is_sent = self._is_sent = self.stream.begin(request)
+        self.is_sent = False  # The stream may raise.
+        is_sent = self.is_sent = self.stream.begin(request)
         return is_sent
 
     async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
         """Return the reply to the last request, and skip the drain notices that precede it."""
-        if not self._is_sent:
+        if not self.is_sent:
             await self.stream.send(b"", deadline)
-            self._is_sent = True
+            self.is_sent = True
 
         received = b"" if self._chunks else await self.stream.receive(deadline)
         if len(received) >= HEADER_SIZE and (reply := Message(received)).size == len(received):

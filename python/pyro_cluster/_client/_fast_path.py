@@ -65,6 +65,7 @@ async def first_attempt(group: Group, call: Call, member: Member, now: float) ->
         _leave_open(call, member, connection, route, now)
         return None
 
+    member.answered_at = ended
     member.calls.discard(call)
     member.release(connection)
     group.policy.note_result(member, now)

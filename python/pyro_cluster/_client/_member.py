@@ -95,6 +95,8 @@ class Member:
         self.weight = 1
         self.in_other_zone = False  # the client has a zone, and the server is not in it
         self.fallback = False  # the name server suspects it, or it is a node that was not configured
+        self.is_drained = False  # an operator has drained it
+        self.answered_at = -math.inf  # the time of its latest answer to a handshake, a ping or a request
         self.ejected = False  # it does not answer this client
         self.silent_since = math.inf  # the time since which probes have got no answer, not even a refusal
         self.failures = FailureRate()
@@ -116,6 +118,15 @@ class Member:
     @property
     def is_healthy(self) -> bool:
         return not (self.ejected or self.fallback or self.failures.outlier)
+
+    @property
+    def is_node(self) -> bool:
+        return self._dialer.is_node(self.uri.location)
+
+    @property
+    def is_leaving(self) -> bool:
+        """Whether it has left the group or is drained, and so may stop at any time."""
+        return self._retired or self.is_drained
 
     def is_as_near_as(self, other: Member) -> bool:
         return other.in_other_zone or not self.in_other_zone
@@ -159,7 +170,8 @@ class Member:
         except BaseException:
             connection.close()
             raise
-        self.connect_allowance = min(2 * (time.monotonic() - started), MAX_CONNECT_TIMEOUT)
+        self.answered_at = time.monotonic()
+        self.connect_allowance = min(2 * (self.answered_at - started), MAX_CONNECT_TIMEOUT)
         return connection
 
     async def _open(self, dial: Dial, deadline: float) -> Connection:
@@ -181,7 +193,7 @@ class Member:
         dialer = self._dialer
         token = server_token(dialer.secret(), str(self.uri))
         await connection.handshake(self.object_id, dialer.handshake(self.uri), deadline, token)
-        connection.is_expendable = connection.metadata.sessionless and not dialer.is_node(self.uri.location)
+        connection.is_expendable = connection.metadata.sessionless and not self.is_node
         self._ips = connection.ips
         self._has_fast_path = connection.has_fast_path
 
@@ -193,6 +205,7 @@ class Member:
             while True:
                 try:
                     await connection.receive(min(time.monotonic() + PROBE_AFTER, last), protocol.MSG_PING)
+                    self.answered_at = time.monotonic()
                     return
                 except TimeoutError as error:
                     if not is_deadline(error) or time.monotonic() >= (deadline if self.ejected else last):

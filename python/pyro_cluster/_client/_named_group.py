@@ -218,6 +218,7 @@ class NamedGroup(Group):
                     member = known.pop((normal_form, ip), None) or Member(uri, self.dialer, ip)
                     member.weight = max(entry["weight"], 1)
                     member.fallback = not entry["alive"]
+                    member.is_drained = (entry.get("reason") or "").startswith("drained")
                     member.in_other_zone = bool(zone) and entry.get("zone") != zone
                     members.append(member)
             self.members = members

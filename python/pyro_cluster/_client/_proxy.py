@@ -23,6 +23,7 @@ from ._blocks import Blocks
 from ._call import DESCRIBE, GET_ATTRIBUTE, SET_ATTRIBUTE, Call, Method
 from ._calling import make_call
 from ._core import Client, check_timeout
+from ._crashes import DEFAULT_MAX_CRASHES, check_max_crashes
 from ._group import Group
 from ._iterator import AsyncRemoteIterator, RemoteIterator
 
@@ -71,6 +72,7 @@ class _Base:
     _group: Group
     _blocks: Blocks
     _timeout: float
+    _max_crashes: float
     _methods: dict[str, Contract]  # the contracts of the class's methods, if the caller gave a class
     _signatures: dict[tuple[str, str], Signature]  # the signatures of the class, if it is typed
 
@@ -82,6 +84,7 @@ class _Base:
         timeout: float | None = None,
         serializer: str | None = None,
         handshake: object = None,
+        max_crashes: int | None = DEFAULT_MAX_CRASHES,
     ) -> None:
         """Internal: use `Cluster.proxy` to get a proxy."""
         if cls is not None and not inspect.isclass(cls):
@@ -90,6 +93,7 @@ class _Base:
             _group=client.group(name, serializer, handshake),
             _blocks=Blocks(),
             _timeout=client.timeout if timeout is None else check_timeout(timeout),
+            _max_crashes=check_max_crashes(max_crashes),
             _methods={} if cls is None else _declared(cls),
             _signatures={} if cls is None else _signatures(cast(Hashable, cls)),
         )
@@ -104,6 +108,7 @@ class _Base:
             _group=self._group,
             _blocks=blocks,
             _timeout=self._timeout,
+            _max_crashes=self._max_crashes,
             _methods=self._methods,
             _signatures=self._signatures,
         )
@@ -128,7 +133,8 @@ class _Base:
 
     def _call(self, method: str, /, *args: Any, **kwargs: Any) -> Coroutine[Any, Any, Any]:
         declared = self._methods.get(method, Contract.PLAIN)
-        call = Call(Method.of(method, args, declared), args, kwargs, self._timeout, self._blocks.session())
+        session = self._blocks.session()
+        call = Call(Method.of(method, args, declared), args, kwargs, self._timeout, session, self._max_crashes)
         if self._signatures and (signature := self._signatures.get((method, call.name))):
             return _call_typed(self._group, call, signature)
         return make_call(self._group, call)
@@ -139,11 +145,12 @@ class _Base:
         The proxy caches the function, so the function must not refer to the proxy: that would be a reference cycle.
         """
         group, timeout, session = self._group, self._timeout, self._blocks.session
+        max_crashes = self._max_crashes
         method = Method(name, name, self._methods.get(name, Contract.PLAIN))
         signature = self._signatures.get((name, name))
 
         def begin(args: tuple[Any, ...], kwargs: dict[str, Any]) -> Coroutine[Any, Any, Any]:
-            call = Call(method, args, kwargs, timeout, session())
+            call = Call(method, args, kwargs, timeout, session(), max_crashes)
             return _call_typed(group, call, signature) if signature else make_call(group, call)
 
         return begin

@@ -173,7 +173,7 @@ class SlowPath:
         """Report whether a server announces all its contracts. A node may only forward the calls to a stock server."""
         if self._group.policy.calls_nodes:
             return False
-        is_go_server = metadata.max_request > 0 and not self._group.dialer.is_node(member.uri.location)
+        is_go_server = metadata.max_request > 0 and not member.is_node
         return metadata.sessionless or is_go_server
 
     def _others_may_offer(self, lacking: Member) -> bool:
@@ -240,6 +240,7 @@ class SlowPath:
             group.slots.observe_failure(call.name, time.monotonic() - attempt.sent)
             raise Failed(attempt.error, may_have_run=True, repeatable=attempt.repeatable)
 
+        member.answered_at = time.monotonic()
         reply = attempt.reply
         keeps_connection = False
         try:

@@ -151,6 +151,11 @@ def is_deadline(error: BaseException) -> bool:
     return isinstance(error, TimeoutError) and not error.errno
 
 
+def is_eof(error: BaseException) -> bool:
+    """Report whether a stream has ended cleanly. With an errno, TCP has reset the connection."""
+    return isinstance(error, ConnectionResetError) and not error.errno
+
+
 def poller(fd: int) -> Callable[[float | None], object]:
     """Return a function that waits some milliseconds for a socket, and returns a true value if it is readable."""
     if sys.platform == "win32" or not hasattr(select, "poll"):  # eventlet removes poll()
