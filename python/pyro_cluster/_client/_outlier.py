@@ -9,6 +9,7 @@ _GAIN = 0.05
 _MARGIN = 0.4  # An outlier's failure rate exceeds a peer's by this much. Ten failures in a row reach it.
 _PEER_FACTOR = 4
 _MIN_SAMPLES = 10
+_HUNG_AFTER = 3  # calls without an answer, of which each was sent after the one before had ended
 _MIN_PENALTY, _MAX_PENALTY = 1.0, 30.0  # seconds between trial calls
 
 
@@ -22,16 +23,30 @@ class FailureRate:
         self._penalty = 0.0
         self._next_trial = 0.0
         self._ejected_at = self._failed_at = self._succeeded_at = 0.0
+        self._unanswered = 0
+        self._unanswered_at = 0.0
 
     def succeed(self, sent: float) -> None:
         self._samples += 1
+        self._unanswered = 0
         self._rate *= 1 - _GAIN
         self._succeeded_at = time.monotonic()
         if self.outlier and sent > self._ejected_at:
             self.outlier = False
             self._rate /= 2
 
-    def fail(self, sent: float, group: Iterable[FailureRate]) -> None:
+    def note_exception(self) -> None:
+        """An exception is a failure, but it shows that the member does not hang."""
+        self._unanswered = 0
+
+    def note_no_answer(self, sent: float) -> None:
+        """Calls that were in flight together count once, since a program may have cancelled all for its own reasons."""
+        if sent >= self._unanswered_at:
+            self._unanswered += 1
+            self._unanswered_at = time.monotonic()
+
+    def fail(self, sent: float, group: Iterable[FailureRate], has_spare_zone: bool = False) -> None:
+        """Count a failure. A spare zone gets no calls to compare with, so a hung member gives way to it without any."""
         self._samples += 1
         self._rate += _GAIN * (1 - self._rate)
         now = time.monotonic()
@@ -39,7 +54,9 @@ class FailureRate:
         if sent <= self._ejected_at:  # A call that was sent before the ejection is not a trial call.
             return
         relapse = self.outlier or now < self._next_trial + _MAX_PENALTY
-        self.outlier = any(peer._succeeded_at > previous and self._is_worse_than(peer) for peer in group)
+        has_better_peer = any(peer._succeeded_at > previous and self._is_worse_than(peer) for peer in group)
+        is_hung = self._unanswered >= _HUNG_AFTER
+        self.outlier = has_better_peer or (is_hung and has_spare_zone)
         if self.outlier:
             self._penalty = min(max(2 * self._penalty, _MIN_PENALTY), _MAX_PENALTY) if relapse else _MIN_PENALTY
             self._ejected_at, self._next_trial = now, now + self._penalty

@@ -54,12 +54,19 @@ class Balanced(Policy):
         member.failures.succeed(sent)
 
     def note_exception(self, attempt: Attempt, members: list[Member]) -> None:
-        self.note_failure(attempt, members)
+        attempt.member.failures.note_exception()
+        self._count_failure(attempt, members)
 
     def note_failure(self, attempt: Attempt, members: list[Member]) -> None:
+        attempt.member.failures.note_no_answer(attempt.sent)
+        self._count_failure(attempt, members)
+
+    def _count_failure(self, attempt: Attempt, members: list[Member]) -> None:
         failures = attempt.member.failures
         was_outlier = failures.outlier
-        failures.fail(attempt.sent, (member.failures for member in members))
+        spares = (member for member in members if member.in_other_zone and member.is_healthy)
+        has_spare_zone = not attempt.member.in_other_zone and any(spares)
+        failures.fail(attempt.sent, (member.failures for member in members), has_spare_zone)
         if failures.outlier and not was_outlier:
             log.warning("%s fails far more often than the other members, and gets few calls", attempt.member.uri)
 
