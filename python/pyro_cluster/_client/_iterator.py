@@ -10,7 +10,7 @@ from Pyro5 import protocol
 from Pyro5.core import DAEMON_NAME
 
 from .._codec._remote_exceptions import with_remote_traceback
-from .._codec._wire import encode_annotations
+from .._codec._wire import Message, encode_annotations
 from .._errors import NotExecuted, OutcomeUnknown
 from .._io._process import notice_fork
 from .._io._runtime import RemoteStopIteration, run
@@ -25,7 +25,7 @@ class AsyncRemoteIterator:
 
     It fetches one item at a time, and waits up to the proxy's timeout for each. It keeps its connection, or shares that
     of its `async with` block, and cannot fail over. So a step raises `OutcomeUnknown` if the server dies or the timeout
-    passes, and later steps raise `NotExecuted`.
+    passes, and later steps raise `NotExecuted`. An item that cannot be sent or read raises, and ends the iteration.
     """
 
     def __init__(
@@ -45,6 +45,7 @@ class AsyncRemoteIterator:
         self._id = stream_id
         self._free = [connection]  # popping it takes the connection atomically, also in __del__
         self._ended = False
+        member.calls.add(self._ticket)
         if self._session:
             self._session.join(self._ticket)
 
@@ -84,30 +85,45 @@ class AsyncRemoteIterator:
             reply = await connection.receive(deadline)
         except BaseException as error:
             connection.close()
-            if self._session:
-                self._release()
+            self._release()
             if not isinstance(error, TRANSPORT_ERRORS):
                 raise
             if self._ended:
                 raise StopAsyncIteration from None
             raise OutcomeUnknown(f"the iterator of {self._member.uri} broke off: {error}") from error
-        if not reply.flags & protocol.FLAGS_EXCEPTION:
-            self._free.append(connection)
-            return self.convert(connection.decode(reply, typed=True)) if self.convert else connection.decode(reply)
-        self._ended = True
+        self._member.answered_at = time.monotonic()
         try:
-            exception = connection.decode(reply)
-        finally:
+            item = self._item_in(reply)
+        except StopAsyncIteration:
+            self._ended = True
             self._release()
+            raise
+        except BaseException:
+            # If only this item could not be sent or read, the generator is still open, and may hold a lock.
+            self._free.append(connection)
+            self.close()
+            raise
+        self._free.append(connection)
+        return item
+
+    def _item_in(self, reply: Message) -> Any:
+        connection = self._connection
+        if not reply.flags & protocol.FLAGS_EXCEPTION:
+            return self.convert(connection.decode(reply, typed=True)) if self.convert else connection.decode(reply)
+        exception = connection.decode(reply)
         if isinstance(exception, RemoteStopIteration):
             raise StopAsyncIteration
-        raise with_remote_traceback(exception, self._member.location)
+        try:
+            raise with_remote_traceback(exception, self._member.location)
+        finally:
+            del exception  # Its traceback has this frame, and that cycle would keep the caller's locals.
 
     def _closing(self) -> bytes:
         payload: bytes = self._connection.serializer.dumpsCall(DAEMON_NAME, "close_stream", (self._id,), {})
         return payload
 
     def _release(self) -> None:
+        self._member.calls.discard(self._ticket)
         if self._session:
             self._session.leave(self._ticket)
         else:
@@ -127,10 +143,7 @@ class AsyncRemoteIterator:
                 connection.stream.send_nowait(connection.request(self._closing(), oneway=True))
         except (IndexError, OSError):
             self._connection.close()
-            if self._session:
-                self._release()
-        else:
-            self._release()
+        self._release()
 
     async def aclose(self) -> None:
         """End the iteration as `close` does, in the form that `contextlib.aclosing` needs."""
@@ -145,7 +158,7 @@ class RemoteIterator:
 
     It fetches one item at a time, and waits up to the proxy's timeout for each. It keeps its connection, or shares that
     of its `with` block, and cannot fail over. So a step raises `OutcomeUnknown` if the server dies or the timeout
-    passes, and later steps raise `NotExecuted`.
+    passes, and later steps raise `NotExecuted`. An item that cannot be sent or read raises, and ends the iteration.
     """
 
     def __init__(self, items: AsyncRemoteIterator) -> None:

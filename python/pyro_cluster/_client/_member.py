@@ -83,7 +83,7 @@ def _dialling(stage: Stage) -> Iterator[Dial]:
 class Member:
     """A server. Threads share it without a lock: each step is one atomic operation on a list or a set."""
 
-    calls = PerProcess[set[object]](lambda _: set())  # the calls in flight
+    calls = PerProcess[set[object]](lambda _: set())  # the calls in flight, and the open iterators
     _next_probe = PerProcess(lambda _: 0.0)
 
     def __init__(self, uri: URI, dialer: Dialer, ip: str | None = None) -> None:
