@@ -109,7 +109,7 @@ class NamedGroup(Group):
             directory.polling.add(self)
             self.is_stale = False
         try:
-            self.runtime.spawn(self._follow(), f"members of {self.name}")
+            self.runtime.spawn(self._follow(), f"members of {self.name}", self._unfollow)
         except RuntimeError:  # no thread can start, as in an atexit handler
             self._unfollow()
 
@@ -155,17 +155,14 @@ class NamedGroup(Group):
             await self.runtime.sleep(_LOST_NAME_PAUSE)
 
     async def _follow(self) -> None:
-        try:
-            while time.monotonic() - self.used < _FOLLOW_FOR or any(member.calls for member in self.members):
-                try:
-                    self._accept(await self._resolve(self.name, self._version, None, self.failures.take_report()))
-                except errors.PyroError as error:
-                    log.debug("the members of %s were not renewed: %s", self.name, error)
-                    await self.runtime.sleep(0.2)
-                await self._expand(_REFRESH_TIMEOUT)
-                await self.runtime.sleep(0.05)  # bounds the rate of polls for a group that changes all the time
-        finally:
-            self._unfollow()
+        while time.monotonic() - self.used < _FOLLOW_FOR or any(member.calls for member in self.members):
+            try:
+                self._accept(await self._resolve(self.name, self._version, None, self.failures.take_report()))
+            except errors.PyroError as error:
+                log.debug("the members of %s were not renewed: %s", self.name, error)
+                await self.runtime.sleep(0.2)
+            await self._expand(_REFRESH_TIMEOUT)
+            await self.runtime.sleep(0.05)  # bounds the rate of polls for a group that changes all the time
 
     def _callable(self, entries: list[dict[str, Any]]) -> _Listed:
         """Return the members that can be called. Only the URIs of new members are parsed."""

@@ -17,7 +17,7 @@ from .._errors import Closed
 from ._dns import HostResolver, Lookup
 from ._keepalive import keep_alive
 from ._process import notice_fork, reset_after_fork
-from ._runtime import NO_UNIX_SOCKETS, Address, T, poller, report
+from ._runtime import NO_UNIX_SOCKETS, Address, OnEnd, T, poller, report
 
 _TIMER_SLACK = 0.005  # seconds by which a timeout may be late, so that many share one scan
 
@@ -100,6 +100,8 @@ class AsyncioRuntime:
         try:
             if not await done.wait(deadline - time.monotonic()):
                 raise TimeoutError("timed out")
+            if task.cancelled():  # The program has cancelled its other tasks, and not the caller.
+                raise ConnectionAbortedError("the attempt to connect was cancelled")
             return task.result()
         finally:
             task.cancel()
@@ -110,11 +112,13 @@ class AsyncioRuntime:
     def event(self) -> _Event:
         return _Event(self)
 
-    def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
+    def spawn(self, work: Coroutine[Any, Any, object], name: str, on_end: OnEnd = None) -> None:
         def finished(task: asyncio.Task[object]) -> None:
             self._tasks.discard(task)
             if not task.cancelled() and (error := task.exception()):
                 report(self, name, error)
+            if on_end:
+                on_end()
 
         try:
             task = self.loop().create_task(work, name=f"pyro_cluster: {name}")

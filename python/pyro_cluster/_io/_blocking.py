@@ -15,7 +15,7 @@ from ._dns import HostResolver, Lookup
 from ._hosts import check_thread_may_start, is_uwsgi_parent
 from ._keepalive import keep_alive
 from ._process import PerProcess, notice_fork, reset_after_fork
-from ._runtime import NO_UNIX_SOCKETS, Address, log, poller, report, run, time_left
+from ._runtime import NO_UNIX_SOCKETS, Address, OnEnd, log, poller, report, run, time_left
 
 _JOIN_TIMEOUT = 0.25  # The wait is short, because a thread that is connecting cannot be woken.
 _LEASE_JOIN_TIMEOUT = 10.0  # This outlasts a renewal that gets no answer.
@@ -60,16 +60,16 @@ class BlockingRuntime:
     def event(self) -> _Event:
         return _Event(self)
 
-    def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
+    def spawn(self, work: Coroutine[Any, Any, object], name: str, on_end: OnEnd = None) -> None:
         try:
             check_thread_may_start(name)
         except RuntimeError:
             work.close()
             raise
-        self._start_thread(work, name)
+        self._start_thread(work, name, on_end)
 
-    def spawn_for_leases(self, work: Coroutine[Any, Any, object], name: str) -> None:
-        thread = self._start_thread(work, name)
+    def spawn_for_leases(self, work: Coroutine[Any, Any, object], name: str, on_end: OnEnd = None) -> None:
+        thread = self._start_thread(work, name, on_end)
         if not is_uwsgi_parent():
             return
         if not self._to_join_before_fork:
@@ -85,7 +85,7 @@ class BlockingRuntime:
         for thread in threads:
             thread.join(_LEASE_JOIN_TIMEOUT)
 
-    def _start_thread(self, work: Coroutine[Any, Any, object], name: str) -> threading.Thread:
+    def _start_thread(self, work: Coroutine[Any, Any, object], name: str, on_end: OnEnd) -> threading.Thread:
         def main() -> None:
             self._threads.add(thread)
             try:
@@ -94,6 +94,8 @@ class BlockingRuntime:
                 report(self, name, error)
             finally:
                 self._threads.discard(thread)
+                if on_end:
+                    on_end()
 
         thread = threading.Thread(target=main, name=f"pyro_cluster: {name}", daemon=True)
         try:

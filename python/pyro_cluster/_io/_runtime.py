@@ -25,6 +25,8 @@ T = TypeVar("T")
 Address = tuple[str, int] | str
 """IP address and port, or the path of a Unix socket."""
 
+OnEnd = Callable[[], None] | None
+
 NO_UNIX_SOCKETS = "Python has no Unix sockets on Windows"
 
 log = logging.getLogger("pyro_cluster")
@@ -81,13 +83,16 @@ class Runtime(Protocol):
 
     def event(self) -> Event: ...
 
-    def spawn(self, work: Coroutine[Any, Any, object], name: str) -> None:
+    def spawn(self, work: Coroutine[Any, Any, object], name: str, on_end: OnEnd = None) -> None:
         """Run work in the background. It keeps no program from exiting, and does not run in a forked child.
+
+        Once this has returned, ``on_end`` is called however the work ends. A finally clause in the work is no
+        substitute, since a task can be cancelled before its first step.
 
         Raises RuntimeError if no thread can start, as in an atexit handler or in the master process of uWSGI.
         """
 
-    def spawn_for_leases(self, work: Coroutine[Any, Any, object], name: str) -> None:
+    def spawn_for_leases(self, work: Coroutine[Any, Any, object], name: str, on_end: OnEnd = None) -> None:
         """Like ``spawn``, for work that ends with the last lease. In the master process of uWSGI it only warns."""
 
     def after_last_lease(self) -> None:

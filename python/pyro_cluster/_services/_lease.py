@@ -18,6 +18,7 @@ from .._client._core import Client
 from .._errors import Closed
 from .._io._process import PerProcess, notice_fork, reset_after_fork
 from .._io._runtime import Event, check_seconds, log, run, time_left
+from .._io._single_task import SingleTask
 
 E = TypeVar("E", threading.Event, asyncio.Event)
 
@@ -58,36 +59,27 @@ class Renewer:
     """Renews all leases of a client with one call.
 
     A second task reports the losses, because a renewal can block beyond its deadline, as in a DNS
-    lookup. Both run only while there are leases.
+    lookup. Both run only while there are leases. If either fails or is cancelled, all leases are lost.
     """
 
-    _mutex = PerProcess(lambda _: threading.RLock())  # guards the next two; never held across an await
     _grants = PerProcess[dict[str, Grant]](lambda _: {})
-    _running = PerProcess[set[str]](lambda _: set())
     _revoking = PerProcess[set[Event]](lambda _: set())
     _replan_renewal = PerProcess[Event](lambda self: self.client.runtime.event())
     _replan_expiry = PerProcess[Event](lambda self: self.client.runtime.event())
 
     def __init__(self, client: Client) -> None:
         self.client = client
+        self._renewal = SingleTask(client.runtime.spawn_for_leases, "lease renewal")
+        self._expiry = SingleTask(client.runtime.spawn_for_leases, "lease expiry")
 
     def __contains__(self, grant: Grant) -> bool:
         notice_fork()
         return grant.id in self._grants
 
     def add(self, grant: Grant) -> None:
-        for name, task in (("lease renewal", self._renew), ("lease expiry", self._expire)):
-            with self._mutex:
-                self._grants[grant.id] = grant
-                if name in self._running:
-                    continue
-                self._running.add(name)
-            try:
-                # Under gevent this yields, so the mutex must be free.
-                self.client.runtime.spawn_for_leases(task(name), name)
-            except BaseException:
-                self._running.discard(name)
-                raise
+        self._grants[grant.id] = grant
+        self._renewal.start(self._renew, on_abort=self.close)
+        self._expiry.start(self._expire, on_abort=self.close)
         self._replan()
 
     async def revoke(self, grant: Grant, timeout: float) -> bool:
@@ -100,19 +92,20 @@ class Renewer:
 
     def revoke_later(self, grant: Grant) -> None:
         """Revoke a lease in the background, where the caller's timeout and cancellation do not reach."""
+        runtime = self.client.runtime
+        if runtime.closed:
+            return
+        done = runtime.event()
 
-        async def revoke() -> None:
-            try:
-                await self.revoke(grant, grant.ttl)
-            finally:
-                self._revoking.discard(done)
-                done.set()
+        def end() -> None:
+            self._revoking.discard(done)
+            done.set()
 
-        if not self.client.runtime.closed:
-            done = self.client.runtime.event()
-            self._revoking.add(done)
-            with contextlib.suppress(RuntimeError):  # the program is ending, and the lease will expire
-                self.client.runtime.spawn(revoke(), "lease revocation")
+        self._revoking.add(done)
+        try:
+            runtime.spawn(self.revoke(grant, grant.ttl), "lease revocation", end)
+        except RuntimeError:  # the program is ending, and the lease will expire
+            end()
 
     async def flush(self) -> None:
         """Give the revocations in the background a moment to finish."""
@@ -123,7 +116,7 @@ class Renewer:
 
     def remove(self, grant: Grant) -> bool:
         """Stop renewing a lease, and report whether it was being renewed."""
-        found = self._grants.pop(grant.id, None) is not None  # no mutex: signal handlers may get here
+        found = self._grants.pop(grant.id, None) is not None
         self._replan()
         return found
 
@@ -134,7 +127,7 @@ class Renewer:
     def close(self) -> None:
         """Give up all leases. They are not revoked, since other threads may still rely on them."""
         for grant in self._grants.copy().values():
-            self._lose(grant, "the client was closed")
+            self._lose(grant, "the client was closed, or its background work was stopped")
 
     def _replan(self) -> None:
         self._replan_renewal.set()
@@ -146,34 +139,22 @@ class Renewer:
             if not self.client.runtime.closed:
                 log.warning("lease %s is lost: %s", grant.id, reason)
 
-    def _work_for(self, task: str) -> list[Grant]:
-        """Return the leases. If there are none, the task must end."""
-        with self._mutex:
-            grants = list(self._grants.copy().values())
+    async def _expire(self) -> None:
+        while True:
+            self._replan_expiry.clear()
+            grants = self._grants.copy().values()
             if not grants:
-                self._running.discard(task)
-            return grants
+                return
+            for grant in grants:
+                if grant.is_overdue():
+                    self._lose(grant, "it was not renewed in time")
+            times_left = [grant.time_left() for grant in grants if not grant.outlasts_outage]
+            await self._replan_expiry.wait(min([_WAKE_CHECK, *times_left]))
 
-    async def _expire(self, name: str) -> None:
-        try:
-            while True:
-                self._replan_expiry.clear()
-                grants = self._work_for(name)
-                if not grants:
-                    return
-                for grant in grants:
-                    if grant.is_overdue():
-                        self._lose(grant, "it was not renewed in time")
-                times_left = [grant.time_left() for grant in grants if not grant.outlasts_outage]
-                await self._replan_expiry.wait(min([_WAKE_CHECK, *times_left]))
-        except BaseException:  # the client or its event loop is closing
-            self.close()
-            raise
-
-    async def _renew(self, name: str) -> None:
+    async def _renew(self) -> None:
         while True:
             self._replan_renewal.clear()
-            grants = self._work_for(name)
+            grants = self._grants.copy().values()
             if not grants:
                 return
             sent = _now()

@@ -238,7 +238,8 @@ class AsyncStream(Generic[T]):
             return
         if self._filling is task:
             self._filling = None
-        task.result()
+        if not task.cancelled():  # The cancellation of the poll is not that of its reader, who polls again.
+            task.result()
 
     async def _open(self) -> AsyncStream[T]:
         while not self._source.opened:

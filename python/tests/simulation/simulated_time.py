@@ -238,8 +238,15 @@ class Runtime:
     def event(self):
         return _RuntimeEvent(self._scheduler, self)
 
-    def spawn(self, work, name):
-        self._scheduler.spawn(lambda: run(work))
+    def spawn(self, work, name, on_end=None):
+        def main():
+            try:
+                run(work)
+            finally:
+                if on_end:
+                    on_end()
+
+        self._scheduler.spawn(main)
 
 
 class _RuntimeEvent(Event):
