@@ -6,7 +6,9 @@ slow path goes on from wherever that has stopped, and makes all other attempts.
 
 from __future__ import annotations
 
+import contextlib
 import time
+import traceback
 from collections.abc import Coroutine
 from typing import Any
 
@@ -102,3 +104,16 @@ def _abandon(group: Group, call: Call, error: BaseException) -> None:
     for attempt in call.attempts:
         group.policy.note_failure(attempt, group.members)
         group.note_cancellation(call, attempt.member)
+    _clear_own_frames(error)
+
+
+def _clear_own_frames(error: BaseException) -> None:
+    """Drop the locals of the client's frames that an error has left.
+
+    Several of them refer to the error. That cycle would keep the whole traceback, and so the caller's locals, until
+    the garbage collector runs.
+    """
+    for frame, _ in traceback.walk_tb(error.__traceback__):
+        if frame.f_globals.get("__name__", "").startswith("pyro_cluster._client."):
+            with contextlib.suppress(RuntimeError):  # the frame is still running
+                frame.clear()

@@ -51,11 +51,14 @@ class Link:
         outcome = classify(reply.flags, reply.annotations, value)
         if outcome is Outcome.RETURNED:
             return value
-        if outcome in (Outcome.UNAVAILABLE, Outcome.UNKNOWN):
-            self.close()
-            failure = NotExecuted if outcome is Outcome.UNAVAILABLE else OutcomeUnknown
-            raise failure(f"{method} of {uri} failed: {value}") from value
-        raise value
+        try:
+            if outcome in (Outcome.UNAVAILABLE, Outcome.UNKNOWN):
+                self.close()
+                failure = OutcomeUnknown if outcome is Outcome.UNKNOWN else NotExecuted
+                raise failure(f"{method} of {uri} failed: {value}") from value
+            raise value
+        finally:
+            del value  # Its traceback has this frame, and that cycle would keep the caller's locals.
 
     async def _receive(self, deadline: float, give_up: GiveUp | None) -> Message:
         while give_up is not None and (limit := time.monotonic() + PROBE_AFTER) < deadline:

@@ -65,6 +65,8 @@ class Failed(Exception):
     """An attempt has failed, and another member may do better."""
 
     def __init__(self, error: BaseException, *, may_have_run: bool = False, repeatable: bool = True) -> None:
+        # The call keeps the error. Its traceback leads back to the call, and that cycle would keep the arguments.
+        error.__traceback__ = error.__context__ = None
         self.error, self.may_have_run, self.repeatable = error, may_have_run, repeatable
 
 

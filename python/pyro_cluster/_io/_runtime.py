@@ -118,7 +118,10 @@ def run(operation: Coroutine[Any, Any, T]) -> T:
         result: T = finished.value
         return result
     except RemoteStopIteration as carrier:
-        raise carrier.stop from None
+        try:
+            raise carrier.stop from None
+        finally:
+            del carrier.stop  # The carrier is its context, and that cycle would keep the caller's locals.
     operation.close()
     raise RuntimeError("a blocking operation awaited something other than its runtime")
 
