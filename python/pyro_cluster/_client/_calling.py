@@ -55,11 +55,12 @@ async def _call(group: Group, call: Call) -> Any:
             await group.wait_for_slot(call)
             now = time.monotonic()
 
-        member = None
         if group.is_stale:
-            # The refresh may use up the timeout. So the slow path picks the member, after it has checked the deadline.
             await group.refresh(call)
-        elif call.session is None and not group.runtime.closed:
+            now = time.monotonic()
+
+        member = None
+        if call.session is None and now <= call.deadline and not group.runtime.closed:
             members = group.members
             member = members[0] if len(members) == 1 else (group.subset.pick() or group.policy.pick(members))
 
