@@ -53,7 +53,7 @@ def check_timeout(timeout: float) -> float:
     check_seconds("timeout", timeout)
     if not timeout > 0:
         raise ValueError(f"timeout must be positive (math.inf for none), got {timeout!r}")
-    return math.inf if timeout > 1e9 else timeout  # locks and sockets overflow on larger ones
+    return math.inf if timeout > 1e9 else float(timeout)  # locks and sockets overflow on larger ones
 
 
 def _codec(serializer: str) -> Serializer:

@@ -146,7 +146,7 @@ def deadline_after(timeout: float | None) -> float:
     check_seconds("timeout", timeout)
     if not timeout >= 0:
         raise ValueError(f"timeout must not be negative (None for no limit), got {timeout!r}")
-    return time.monotonic() + timeout
+    return time.monotonic() + float(timeout)
 
 
 def time_left(deadline: float) -> float | None:

@@ -188,10 +188,10 @@ class BaseLease(Generic[E]):
         """Internal: use `Cluster.lease` to get a lease."""
         check_seconds("ttl", ttl)
         self.id = prefix + secrets.token_hex(16)
-        self.ttl = ttl
+        self.ttl = float(ttl)
         self.lost = new_event()
         self._new_event: Callable[[], E] = new_event
-        self._grant = Grant(renewer, self.id, ttl, self.lost.set)
+        self._grant = Grant(renewer, self.id, self.ttl, self.lost.set)
         self._owned = False  # whether this process has to revoke it
         reset_after_fork(self)
 
