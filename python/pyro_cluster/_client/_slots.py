@@ -22,7 +22,7 @@ _LARGE_STEP, _SMALL_STEP = 16, 2
 _QUICK_TURNOVER = 4  # Turnover is quick if this many calls have got a freed slot since the last step.
 _KEEP_TURNOVER = 1.0  # seconds after which the turnover count is stale
 
-_grown = weakref.WeakSet["Slots"]()
+_grown: set[weakref.ref[Slots]] = set()  # The copy of a WeakSet would raise if another thread added to it meanwhile.
 
 
 class Slots(Semaphore):
@@ -97,7 +97,7 @@ class Slots(Semaphore):
         step = min(missing, _SMALL_STEP if is_turning_over else _LARGE_STEP, _spare_files())
         self._turnover = -step  # The calls that get the new slots do not count as turnover.
         self._next_step_at, self._needed_at = now + _GROWTH_INTERVAL, now
-        _grown.add(self)
+        _grown.add(weakref.ref(self, _grown.discard))
         return step
 
     def _extra(self, now: float) -> int:
@@ -111,5 +111,6 @@ class Slots(Semaphore):
 
 def _spare_files() -> int:
     now = time.monotonic()
-    taken = sum(slots._extra(now) for slots in _grown.copy())
+    grown = [reference() for reference in _grown.copy()]
+    taken = sum(slots._extra(now) for slots in grown if slots is not None)
     return max(int(max_open_files() * _SHARE_OF_FILES) - taken, 0)
