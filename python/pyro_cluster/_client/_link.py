@@ -52,7 +52,7 @@ class Link:
         if outcome is Outcome.RETURNED:
             return value
         try:
-            if outcome in (Outcome.UNAVAILABLE, Outcome.UNKNOWN):
+            if outcome in (Outcome.BUSY, Outcome.UNAVAILABLE, Outcome.UNKNOWN):
                 self.close()
                 failure = OutcomeUnknown if outcome is Outcome.UNKNOWN else NotExecuted
                 raise failure(f"{method} of {uri} failed: {value}") from value
