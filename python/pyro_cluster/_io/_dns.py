@@ -23,6 +23,14 @@ def _addresses_of(found: Iterable[tuple[Any, ...]]) -> list[str]:
     return [f"{ip}%{rest[2]}" if any(rest[2:]) and "%" not in ip else ip for *_, (ip, *rest) in found]
 
 
+def _check_name(host: str) -> None:
+    """Raise OSError for a name such as "a..b". The UnicodeError of getaddrinfo() would cause no failover."""
+    try:
+        host.encode("idna")
+    except UnicodeError as error:
+        raise socket.gaierror(socket.EAI_NONAME, f"{host!r} is no valid host name: {error}") from None
+
+
 class Lookup(threading.Thread):
     def __init__(self, host: str) -> None:
         super().__init__(name=f"pyro_cluster: lookup of {host}", daemon=True)
@@ -53,8 +61,10 @@ class HostResolver:
         """Return the IP addresses of a host, or raise OSError."""
         with contextlib.suppress(ValueError):
             return [str(ipaddress.ip_address(host))]
+        _check_name(host)
+        self._drop_expired()
         lookup = self._late.get(host)
-        if lookup is None or lookup.expires < time.monotonic():
+        if lookup is None:
             lookup = Lookup(host)
             try:
                 check_thread_may_start(lookup.name)
@@ -69,3 +79,9 @@ class HostResolver:
         if isinstance(lookup.answer, Exception):
             raise lookup.answer
         return lookup.answer
+
+    def _drop_expired(self) -> None:
+        now = time.monotonic()
+        for host, lookup in self._late.copy().items():
+            if lookup.expires < now:
+                self._late.pop(host, None)
