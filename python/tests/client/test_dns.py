@@ -5,6 +5,7 @@ import time
 from typing import Any
 
 import pytest
+from pyro_cluster._io import _dns
 from pyro_cluster._io._blocking import BlockingRuntime
 from pyro_cluster._io._endpoint import Endpoint
 from pyro_cluster._io._runtime import run
@@ -33,3 +34,15 @@ def test_a_slow_lookup_ends_at_the_deadline_and_serves_the_retry(monkeypatch: py
             ips = run(address.resolve(runtime, time.monotonic() + 60))
             run(address.open(runtime, ips, time.monotonic() + 60)).close()
             assert len(lookups) == want
+
+
+def test_a_late_answer_is_dropped_although_nobody_asks_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    answer, runtime = threading.Event(), BlockingRuntime()
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: answer.wait(60) and [])
+    monkeypatch.setattr(_dns, "_KEEP_LATE_ANSWER", -1)
+    with pytest.raises(TimeoutError):
+        run(runtime.resolve("gone.test", 0))
+    answer.set()
+    runtime._resolver._late["gone.test"].join()
+    run(runtime.resolve("other.test", time.monotonic() + 60))
+    assert not runtime._resolver._late

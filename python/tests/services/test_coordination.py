@@ -4,6 +4,7 @@ import os
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
 
 import pyro_cluster as pc
 import pytest
@@ -213,3 +214,10 @@ def test_publish_gives_up_on_a_node_that_hangs(local_cluster, monkeypatch):
         cluster.publish("jobs", "last")
         jobs = cluster.subscribe("jobs", durable="workers")
         assert [jobs.get(LONG).data for _ in range(3)] == ["first", "second", "last"]
+
+
+def test_seconds_may_be_decimals(cluster, shared_cluster):
+    minute = Decimal(60)
+    cluster.proxy(f"PYRO:Pyro.NameServer@{shared_cluster.addresses[0]}", timeout=minute).ping()
+    with cluster.lock("decimal", ttl=minute, timeout=minute) as lock:
+        assert lock.held

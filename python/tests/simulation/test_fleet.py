@@ -1,12 +1,17 @@
 """Large groups, zones and outages for the real client, in simulated time."""
 
+import asyncio
 import collections
+import contextlib
 import random
 
+import pyro_cluster as pc
 import pytest
+from pyro_cluster._client import _calling
 from pyro_cluster._io._runtime import run
-from simulated_service import Call, World
-from simulated_time import Runtime
+from scripted import NOTICE
+from simulated_service import Call, Service, World
+from simulated_time import ClientStream, Runtime
 
 
 class Fleet(World):
@@ -221,3 +226,83 @@ def test_a_call_starts_with_the_connect_timeout_that_earlier_calls_have_reached(
     *_, last = it.run([Call(0, at=0, seconds=0.001, timeout=8), Call(0, at=10, seconds=0.001, timeout=12)])
     assert last.is_answered
     assert sum(at >= 10 for at in it.dials) == 1
+
+
+def test_an_object_whose_handshakes_hang_keeps_no_call_from_another(fleet, monkeypatch):
+    def call_the_dead():
+        with pytest.raises(pc.NotExecuted):
+            pc.Proxy(it.client(0), "PYRO:the-dead@host0.test:1", Service, 1).plain(0)
+
+    it, write = fleet(1), ClientStream.write
+    monkeypatch.setattr(ClientStream, "write", lambda stream, data: b"the-dead" in data or write(stream, data))
+    for number in range(50):
+        it.scheduler.spawn(call_the_dead, after=number / 10)
+    (call,) = it.run([Call(0, at=2, seconds=0.001, timeout=3)])
+    assert call.is_answered and call.ended - call.began < 0.01
+
+
+@pytest.mark.parametrize(("notices", "runs"), [(25, 1), (10, 2)])
+def test_a_draining_member_causes_a_hedge_only_if_it_falls_silent(fleet, notices, runs):
+    def drain():
+        member = call.runs[0].member
+        it._dead.add(member)  # It refuses new connections.
+        for _ in range(notices):
+            it._sockets[member][0].write(NOTICE)
+            it.scheduler.sleep(0.2)
+
+    it, call = fleet(2), Call(0, at=0, seconds=6, timeout=10, method="idempotent")
+    it.scheduler.spawn(drain, after=1)
+    it.run([call])
+    assert call.is_answered and len(call.runs) == runs
+    assert all(hedge.began - it.start > 3.8 for hedge in call.runs[1:])
+
+
+def test_after_a_crash_no_hedge_could_exceed_the_limit(fleet):
+    it, call = fleet(6), Call(0, at=0, seconds=30, timeout=25, method="idempotent")
+    it.at(1, lambda: it.kill(call.runs[0].member, at=1))
+    for second in range(2, 25):
+        it.at(second, lambda: it.interpreters[call.runs[-1].member].freeze(60))
+    it.run([call])
+    assert len(call.runs) == 3
+
+
+@pytest.mark.parametrize("size", [3, 40])
+@pytest.mark.parametrize("patience", [0.1, 1])
+def test_a_client_that_cancels_leaves_a_hung_zone_and_returns(fleet, monkeypatch, size, patience):
+    def work(service, number):
+        served[number] = service._member
+        if service._member == 0 and number < 100:
+            it.scheduler.sleep(5)
+
+    async def receive(stream, deadline):
+        limit = vars(stream).setdefault("limit", it.scheduler.now + patience)
+        try:
+            data = await real_receive(stream, min(deadline, limit))
+        except TimeoutError:
+            if limit <= deadline:
+                raise asyncio.CancelledError from None
+            raise
+        del stream.limit
+        return data
+
+    def call(number):
+        with contextlib.suppress(asyncio.CancelledError):
+            pc.Proxy(it.client(0), "it", Service).plain(number)
+
+    it, served, real_receive = fleet(size, zone="east"), {}, ClientStream.receive
+    it.put_in_zone("east", [0])
+    monkeypatch.setattr(Service, "_work", work)
+    monkeypatch.setattr(ClientStream, "receive", receive)
+    for number in range(300):
+        it.scheduler.spawn(lambda number=number: call(number), after=number / 5)
+    it.scheduler.run_until(it.start + 61)
+    assert sum(served[number] == 0 for number in range(50, 100)) <= 3
+    assert {served[number] for number in range(280, 300)} == {0}
+
+
+def test_a_group_without_a_long_poll_tries_the_fast_path(fleet, monkeypatch):
+    tried, first_attempt = [], _calling.first_attempt
+    monkeypatch.setattr("pyro_cluster._client._named_group._MAX_POLLS", 0)
+    monkeypatch.setattr(_calling, "first_attempt", lambda *args: tried.append(args) or first_attempt(*args))
+    fleet(1).serve(5)
+    assert len(tried) == 5
