@@ -49,6 +49,7 @@ class Metadata:
         self.is_package = self.sessionless and not self.max_request
         self.is_replicated = "pc_set_state" in self.methods and self.max_request > 0
         """Whether a node answers for a replicated object."""
+        self.is_forwarded = self.is_replicated or _annotations.FORWARDED in annotations
         self.may_be_release_03 = _annotations.CONTRACTS in annotations and not self.sessionless and not self.max_request
         self.derived: dict[Any, Any] = {}
         """A cache of values derived from this metadata, such as the route of each method."""

@@ -14,7 +14,7 @@ from ._attempt import Attempt
 from ._balancer import nearest
 from ._call import Call
 from ._connection import Refused
-from ._crashes import has_crashed_member
+from ._crashes import Crashes
 from ._group import Group
 from ._member import CONNECT_TIMEOUT, PROBE_AFTER, Member, is_denial
 from ._outcome import Failed
@@ -47,7 +47,7 @@ class Retries:
         self._tried: list[Member] = []  # the members that have failed in this round
         self._failed_at = 0.0
         self._resets = 0
-        self._crashed: set[str] = set()  # the locations of the members that the request has probably ended
+        self._crashes = Crashes(group.runtime)
         self._paid = 0  # repeats that a budget has allowed
         self._is_retry_paid = False
 
@@ -70,18 +70,18 @@ class Retries:
             if self._failed_at >= call.deadline or is_deadline(error):
                 raise call.timed_out(group.name)
             raise call.failure(group.name, "its reply was lost, and it is not known to be safe to repeat")
-        if attempt and not group.runtime.closed and has_crashed_member(attempt):
-            self._count_crash(member)
+        if attempt:
+            await self._limit_crashes(attempt)
         if isinstance(error, ConnectionError):
             self._resets += 1
             if self._resets >= _FREE_RESETS:
                 await self._pause(_MAX_PAUSE * 2 ** min(self._resets - _FREE_RESETS + 1, 7))
 
-    def _count_crash(self, member: Member) -> None:
+    async def _limit_crashes(self, attempt: Attempt) -> None:
         call = self._call
-        self._crashed.add(member.location)
-        if len(self._crashed) >= call.max_crashes:
-            members = ", ".join(sorted(self._crashed))
+        self._crashes.note_failure(attempt)
+        if await self._crashes.have_reached(call.max_crashes, call.deadline):
+            members = ", ".join(sorted(self._crashes.locations))
             reason = f"it seems to have crashed {members}, so it is not sent again (max_crashes={call.max_crashes})"
             raise call.failure(self._group.name, reason)
 
@@ -223,8 +223,9 @@ class Retries:
                 pinned.deadline = 0.0  # it times out, and the call fails over
             return None
 
-        could_crash_too_many = len(self._crashed) + len(call.attempts) >= call.max_crashes
-        if self._crashed and could_crash_too_many:
+        crashes = len(self._crashes.locations)
+        could_crash_too_many = crashes + len(call.attempts) >= call.max_crashes
+        if crashes and could_crash_too_many:
             return None
         may_be_busy = any(_may_be_only_busy(attempt, now) for attempt in call.attempts)
         if may_be_busy and not self._is_overdue(now):

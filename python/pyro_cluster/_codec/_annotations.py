@@ -13,6 +13,7 @@ ABILITIES = "PCAB"  # the client belongs to this project, and so understands the
 TAKES_DRAIN_NOTICES = 8  # a flag in the first byte of ABILITIES: the client skips messages with DRAINING
 SERVER_TOKEN = "PCTK"  # identifies the client to a server that enforces the ACL
 CONTRACTS = "PCCT"  # the contracts and the time limits of the object's methods
+FORWARDED = "PCFW"  # the server forwards the calls to another one
 MAX_BYTES = "PCMX"  # the largest request that the server takes
 NO_SESSION = "PCNS"  # the object has no instance per connection, so callers may share one connection
 CANCEL = "PCCN"  # an offer: the server cancels calls that nobody waits for

@@ -56,8 +56,13 @@ def test_drain_notices_are_skipped_however_they_are_cut(cluster, scripted, offer
 @pytest.mark.parametrize("ending", [hang_up, reset])
 @pytest.mark.parametrize(("options", "limit"), [({}, 3), ({"max_crashes": 1}, 1)])
 def test_a_request_ends_only_some_members(cluster, scripted, ending, options, limit):
-    script = in_turn(*[ending] * 4)
-    servers = [scripted(script) for _ in range(5)]
+    def die(sock, request):
+        for server in servers:
+            if server.requests:
+                server.stop_listening()
+        ending(sock, request)
+
+    servers = [scripted(die) for _ in range(5)]
     list_members(cluster, [server.uri for server in servers])
     with pytest.raises(pc.OutcomeUnknown, match=f"max_crashes={limit}") as caught:
         cluster.proxy("it", **options).work()
@@ -66,23 +71,28 @@ def test_a_request_ends_only_some_members(cluster, scripted, ending, options, li
     assert ", ".join(ended) in str(caught.value)
 
 
-@pytest.mark.parametrize("excuse", ["no limit", "same member", "node", "notice", "left", "drained", "dead before"])
+@pytest.mark.parametrize("excuse", ["no limit", "alive", "node", "router", "notice", "left", "drained", "dead before"])
 def test_a_broken_connection_need_not_be_a_crash(cluster, scripted, monkeypatch, excuse):
     def end(sock, request):
         if excuse == "notice":
             sock.sendall(NOTICE)
         elif excuse in ("left", "drained"):
             (member,) = proxy._group.members
-            entries[0].update({"uri": scripted().uri} if excuse == "left" else {"reason": "drained by an operator"})
+            entries[0].update({"uri": other.uri} if excuse == "left" else {"reason": "drained by an operator"})
             wait_until(lambda: member.is_leaving)
+        if excuse != "alive":
+            server.stop_listening()
+            entries.append({"uri": other.uri, "weight": 1, "alive": True})
         (reset if excuse == "dead before" else hang_up)(sock, request)
 
-    server = scripted(in_turn(end, end))
+    offers = {"PCFW": b""} if excuse == "router" else {}
+    server, other = scripted(in_turn(end), **offers), scripted()
     entries = list_members(cluster, [server.uri])
     if excuse == "node":
         monkeypatch.setattr(type(cluster._client.nodes), "__contains__", lambda *_: True)
     monkeypatch.setattr(_crashes, "_RECENTLY", -BOUND)  # No answer is recent.
-    proxy = cluster.proxy("it", max_crashes={"no limit": None, "same member": 2}.get(excuse, 1))
+    monkeypatch.setattr(_crashes, "CONNECT_TIMEOUT", BOUND)
+    proxy = cluster.proxy("it", max_crashes=None if excuse == "no limit" else 1)
     assert proxy.work() == "done"
 
 
