@@ -230,7 +230,7 @@ class Connection:
             chunks.append(received[message.size :])
         return message
 
-    def decode(self, reply: Message, typed: bool = False) -> Any:
+    def decode(self, reply: Message, typed: bool = False, is_item: bool = False) -> Any:
         """Return the value or the exception in a reply."""
         if reply.serializer_id != self._serializer_id:
             raise errors.SerializeError(f"invalid serializer in response: {reply.serializer_id}")
@@ -240,7 +240,10 @@ class Connection:
             return None  # its exception is only a notice for clients that know no iterators
         exception = _remote_exceptions.load(self.serializer, bytes(reply.data))
         self.codec.check_unpacked(exception)
-        if isinstance(exception, (errors.CommunicationError, errors.SecurityError)):
+        # A server of this project goes on after an item that it cannot send, and must be told to close the stream.
+        is_ours = self.metadata.is_own_server or self.metadata.max_request > 0
+        is_unsent_item = is_item and is_ours and isinstance(exception, errors.SerializeError)
+        if isinstance(exception, (errors.CommunicationError, errors.SecurityError)) and not is_unsent_item:
             self.close()  # the server closes its end after these
         if isinstance(exception, StopIteration):
             return RemoteStopIteration(exception)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NoReturn
 
 from Pyro5 import protocol
 from Pyro5.core import DAEMON_NAME
@@ -25,7 +25,7 @@ class AsyncRemoteIterator:
 
     It fetches one item at a time, and waits up to the proxy's timeout for each. It keeps its connection, or shares that
     of its `async with` block, and cannot fail over. So a step raises `OutcomeUnknown` if the server dies or the timeout
-    passes, and later steps raise `NotExecuted`. An item that cannot be sent or read raises, and ends the iteration.
+    passes, and later steps raise `NotExecuted`. An item that the server cannot send raises, and ends the iteration.
     """
 
     def __init__(
@@ -92,25 +92,23 @@ class AsyncRemoteIterator:
                 raise StopAsyncIteration from None
             raise OutcomeUnknown(f"the iterator of {self._member.uri} broke off: {error}") from error
         self._member.answered_at = time.monotonic()
+        if not reply.flags & protocol.FLAGS_EXCEPTION:
+            self._free.append(connection)
+            return self.convert(connection.decode(reply, typed=True)) if self.convert else connection.decode(reply)
         try:
-            item = self._item_in(reply)
+            self._raise_exception_in(reply)
         except StopAsyncIteration:
             self._ended = True
             self._release()
             raise
         except BaseException:
-            # If only this item could not be sent or read, the generator is still open, and may hold a lock.
+            # If the server could not send this item, the generator is still open, and may hold a lock.
             self._free.append(connection)
             self.close()
             raise
-        self._free.append(connection)
-        return item
 
-    def _item_in(self, reply: Message) -> Any:
-        connection = self._connection
-        if not reply.flags & protocol.FLAGS_EXCEPTION:
-            return self.convert(connection.decode(reply, typed=True)) if self.convert else connection.decode(reply)
-        exception = connection.decode(reply)
+    def _raise_exception_in(self, reply: Message) -> NoReturn:
+        exception = self._connection.decode(reply, is_item=True)
         if isinstance(exception, RemoteStopIteration):
             raise StopAsyncIteration
         try:
@@ -158,7 +156,7 @@ class RemoteIterator:
 
     It fetches one item at a time, and waits up to the proxy's timeout for each. It keeps its connection, or shares that
     of its `with` block, and cannot fail over. So a step raises `OutcomeUnknown` if the server dies or the timeout
-    passes, and later steps raise `NotExecuted`. An item that cannot be sent or read raises, and ends the iteration.
+    passes, and later steps raise `NotExecuted`. An item that the server cannot send raises, and ends the iteration.
     """
 
     def __init__(self, items: AsyncRemoteIterator) -> None:

@@ -131,3 +131,17 @@ def test_a_call_fails_over_from_an_invalid_host_name(cluster, scripted):
     entries = list_members(cluster, ["PYRO:it@empty..test:1", scripted().uri])
     entries[1]["alive"] = False
     assert cluster.proxy("it").work() == "done"
+
+
+def test_a_go_server_is_told_to_close_a_stream_after_an_unsendable_item(cluster, scripted):
+    def open_stream(sock, request):
+        flags = protocol.FLAGS_EXCEPTION | protocol.FLAGS_ITEMSTREAMRESULT
+        sock.sendall(reply(request, None, flags=flags, STRM=b"id"))
+
+    def fail_item(sock, request):
+        sock.sendall(reply(request, Pyro5.errors.SerializeError("unsendable"), flags=protocol.FLAGS_EXCEPTION))
+
+    server = scripted(in_turn(open_stream, fail_item, hang_up), PCMX=b"\4\0\0\0")
+    with pytest.raises(Pyro5.errors.SerializeError):
+        next(cluster.proxy(server.uri).work())
+    wait_until(lambda: b"close_stream" in bytes(server.requests[-1].data))

@@ -29,6 +29,7 @@ class Rows(Thing):
                 Pyro5.api.current_context.client.sock.shutdown(socket.SHUT_RDWR)
             if trouble != "end":
                 yield {"unsendable": object(), "unreadable": Point(1)}[trouble]
+                yield 3
         finally:
             self.closed.set()
 
@@ -44,8 +45,7 @@ class Rows(Thing):
 
 
 @pytest.mark.parametrize("in_block", [False, True])
-@pytest.mark.parametrize("trouble", ["unsendable", "unreadable"])
-def test_a_bad_item_closes_its_generator(cluster, shared_cluster, trouble, in_block):
+def test_an_unsendable_item_closes_its_generator(cluster, shared_cluster, in_block):
     rows = Rows()
     with contextlib.ExitStack() as stack:
         if in_block:
@@ -53,11 +53,20 @@ def test_a_bad_item_closes_its_generator(cluster, shared_cluster, trouble, in_bl
         else:
             server = pc.Server(uuid.uuid4().hex, rows, cluster=shared_cluster.address, drain_timeout=0)
             proxy = cluster.proxy(stack.enter_context(server).uri)
-        items = proxy.rows(trouble)
+        items = proxy.rows("unsendable")
         with pytest.raises((TypeError, Pyro5.errors.SerializeError)):
             list(items)
         assert rows.closed.wait(BOUND)
         assert proxy.echo(1) == 1
+
+
+def test_a_reader_may_skip_an_item_that_it_cannot_decode(cluster):
+    with daemon_of(Rows()) as uri:
+        items = cluster.proxy(uri).rows("unreadable")
+        assert next(items) == 1
+        with pytest.raises(Pyro5.errors.SerializeError):
+            next(items)
+        assert list(items) == [3]
 
 
 @pytest.mark.parametrize("ending", ["end", "raises", "broken", "close", "garbage"])
