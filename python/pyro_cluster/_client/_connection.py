@@ -159,6 +159,7 @@ class Connection:
             flags = protocol.FLAGS_ONEWAY
             self.trusted_until = min(self.trusted_until, now + _TRUST_ONEWAY)
             self.backlog_until = now + _TRUST_IDLE
+            self.stream.linger_on_close()
         sequence = self.next_sequence()
         correlation = correlation_id.bytes if correlation_id else b""
         return encode(protocol.MSG_INVOKE, flags, sequence, self._serializer_id, payload, annotations, correlation)

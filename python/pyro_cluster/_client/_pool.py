@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import time
 
+from .._io._lingering import LINGERING
 from .._io._open_files import max_open_files
 from .._io._periodic import Periodic
 from .._io._process import PerProcess
@@ -138,4 +139,5 @@ class Pool:
                 del self.servers[location]
                 idle.close(idle[:])
         self.trim(idle_before=expired)
+        LINGERING.sweep()
         return True

@@ -16,6 +16,7 @@ from typing import Any, cast
 from .._errors import Closed
 from ._dns import HostResolver, Lookup
 from ._keepalive import keep_alive
+from ._lingering import LINGERING
 from ._process import notice_fork, reset_after_fork
 from ._runtime import NO_UNIX_SOCKETS, Address, OnEnd, T, poller, report
 
@@ -193,6 +194,7 @@ class _Stream(asyncio.BufferedProtocol):
         self._buffer: memoryview
         self._received: list[bytes] = []
         self._writable = True
+        self._lingers = False
         self._waiter: asyncio.Future[bool] | None = None
         self._error: Exception | None = None
         self._poll: Callable[[float | None], object]
@@ -288,9 +290,14 @@ class _Stream(asyncio.BufferedProtocol):
         with contextlib.suppress(OSError), socket.socket() as unconnected:  # the child may be out of files
             os.dup2(unconnected.fileno(), descriptor, inheritable=False)
 
+    def linger_on_close(self) -> None:
+        self._lingers = True
+
     def close(self) -> None:
         notice_fork()
         if self.transport is not None:
+            if self._lingers and not self.transport.is_closing():
+                LINGERING.keep(self.transport.get_extra_info("socket").fileno())
             with contextlib.suppress(RuntimeError):  # the loop is closed
                 self.transport.abort()
 

@@ -14,6 +14,7 @@ from .._errors import Closed
 from ._dns import HostResolver, Lookup
 from ._hosts import check_thread_may_start, is_uwsgi_parent
 from ._keepalive import keep_alive
+from ._lingering import LINGERING
 from ._process import PerProcess, notice_fork, reset_after_fork
 from ._runtime import NO_UNIX_SOCKETS, Address, OnEnd, log, poller, report, run, time_left
 
@@ -142,6 +143,7 @@ class _Stream:
         self._poll = poller(sock.fileno())
         self._waiting = False
         self._closed = False
+        self._lingers = False
         self._unsent: bytes | memoryview = b""
         self._registry = registry
         registry.add(self)
@@ -197,8 +199,13 @@ class _Stream:
     def is_quiet(self) -> bool:
         return not self._closed and self.socket.fileno() >= 0 and not self._poll(0)
 
+    def linger_on_close(self) -> None:
+        self._lingers = True
+
     def close(self) -> None:
         notice_fork()  # a shutdown would end the parent's connection, too
+        if self._lingers and not self._closed:
+            LINGERING.keep(self.socket.fileno())
         self._closed = True
         with contextlib.suppress(OSError):
             self.socket.shutdown(socket.SHUT_RDWR)

@@ -50,6 +50,9 @@ class Stream(Protocol):
     def is_quiet(self) -> bool:
         """Report whether the stream is open and there is nothing to read."""
 
+    def linger_on_close(self) -> None:
+        """Let the bytes that were sent wait for a slow peer even after ``close``."""
+
     def close(self) -> None:
         """Close the stream, and wake a caller that waits for it."""
 

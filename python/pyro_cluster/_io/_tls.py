@@ -77,5 +77,8 @@ class TLSStream:
     def is_quiet(self) -> bool:
         return not self._incoming.pending and self._stream.is_quiet()
 
+    def linger_on_close(self) -> None:
+        self._stream.linger_on_close()
+
     def close(self) -> None:
         self._stream.close()

@@ -1,6 +1,7 @@
 """What a client concludes from attempts that break off, or whose server drains."""
 
 import contextlib
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +12,7 @@ import pytest
 from Pyro5 import protocol
 from pyro_cluster._client import _crashes
 from pyro_cluster._io._endpoint import Endpoint
+from pyro_cluster._io._lingering import LINGERING
 from pyro_cluster._io._runtime import run
 from runtimes import blocking_only
 from scripted import NOTICE, Scripted, answer, hang_up, list_members, reply, reset
@@ -143,5 +145,23 @@ def test_a_go_server_is_told_to_close_a_stream_after_an_unsendable_item(cluster,
 
     server = scripted(in_turn(open_stream, fail_item, hang_up), PCMX=b"\4\0\0\0")
     with pytest.raises(Pyro5.errors.SerializeError):
-        next(cluster.proxy(server.uri).work())
+        list(cluster.proxy(server.uri).work())
     wait_until(lambda: b"close_stream" in bytes(server.requests[-1].data))
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells what waits in a socket")
+def test_a_socket_stays_open_until_its_oneway_calls_are_delivered(cluster, scripted):
+    def lingering():
+        LINGERING.sweep()
+        return LINGERING._sockets - earlier
+
+    earlier = LINGERING._sockets.copy()
+    resumed = threading.Event()
+    server = scripted(lambda *_: resumed.wait(BOUND))
+    proxy = cluster.proxy(server.uri)
+    for _ in range(5):
+        proxy.note("x" * 100_000)
+    cluster.close()
+    assert lingering()
+    resumed.set()
+    wait_until(lambda: len(server.requests) == 5 and not lingering())

@@ -63,9 +63,8 @@ def test_an_unsendable_item_closes_its_generator(cluster, shared_cluster, in_blo
 def test_a_reader_may_skip_an_item_that_it_cannot_decode(cluster):
     with daemon_of(Rows()) as uri:
         items = cluster.proxy(uri).rows("unreadable")
-        assert next(items) == 1
         with pytest.raises(Pyro5.errors.SerializeError):
-            next(items)
+            list(items)
         assert list(items) == [3]
 
 

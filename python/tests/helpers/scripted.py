@@ -31,7 +31,7 @@ def reset(sock, request):
 
 
 class Scripted:
-    """Offers the read-only method ``work``, and passes each request to ``script``. ``offers`` go into handshakes."""
+    """Has a read-only ``work`` and a one-way ``note``. Requests go to ``script``, and ``offers`` into handshakes."""
 
     def __init__(self, script=answer, **offers):
         self.script, self.requests, self.handshakes = script, [], []
@@ -59,7 +59,7 @@ class Scripted:
                 message.complete(header + sock.recv(message.size - len(header), socket.MSG_WAITALL))
                 if message.type == protocol.MSG_CONNECT:
                     self.handshakes.append(message)
-                    meta = {"methods": ["work"], "oneway": [], "attrs": []}
+                    meta = {"methods": ["work", "note"], "oneway": ["note"], "attrs": []}
                     sock.sendall(reply(message, {"meta": meta}, protocol.MSG_CONNECTOK, **self._offers))
                 elif message.type == protocol.MSG_PING:
                     sock.sendall(reply(message, "pong", protocol.MSG_PING, **self._offers))

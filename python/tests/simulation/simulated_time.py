@@ -172,6 +172,9 @@ class ClientStream(End):
             return data
         raise ConnectionResetError("the connection was closed")
 
+    def linger_on_close(self):
+        pass
+
     def is_quiet(self):
         return not self.has_input()
 
