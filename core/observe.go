@@ -99,7 +99,7 @@ func OutcomeOf(err error) CallOutcome {
 		return e.CallOutcome()
 	}
 	if e, ok := errors.AsType[*python.Exception](err); ok {
-		if errcode.Of(e) == errcode.KeyExpired {
+		if errcode.Of(e).IsGivenUp() {
 			return CallUnknown
 		}
 		return eitherOr(e.NotExecuted, CallNotExecuted, CallException)

@@ -11,7 +11,8 @@ import (
 // backup is a further attempt of a [race].
 type backup struct {
 	by      *replica
-	isHedge bool // the earlier attempts are merely slow; false if their members are unresponsive
+	isHedge bool     // the earlier attempts are merely slow; false if their members are unresponsive
+	witness *witness // nil for a hedge
 	start   int64
 	req     request          // the call's request, with a result of its own
 	reply   core.Annotations // annotations of the reply, if the caller wants them
@@ -29,14 +30,14 @@ func (h *race) mayOverlap() bool {
 	return h.req.out == nil || (out.Kind() == reflect.Pointer && !out.IsNil())
 }
 
-// mayRiskMember reports whether b stays within [Options].MaxCrashes.  Once the request has ended a
-// member, a hedge assumes that it will also end those that still run it.
+// mayRiskMember reports whether b stays within [Options].MaxCrashes.  A hedge is never needed, so it
+// assumes that the request ends every member that it has reached.
 func (h *race) mayRiskMember(b *backup) bool {
 	crashes := h.effects.countCrashes()
-	if b.isHedge && crashes > 0 {
-		crashes += len(h.open)
+	if b.isHedge && h.addsLoad() {
+		crashes = len(h.effects.reached(h.open))
 	}
-	return h.p.opts.mayRiskMember(crashes)
+	return h.p.opts.mayRiskMember(crashes) && !h.effects.hasSilencedTooMany(h.p, h.open)
 }
 
 // outcome returns the outcome of a backup that has ended.
@@ -55,6 +56,9 @@ func (h *race) launch(b *backup) {
 	}
 	if b.isHedge && h.addsLoad() {
 		p.hedges.charge(now)
+	}
+	if !b.isHedge {
+		b.witness = h.effects.addWitness(p, r, h.contract)
 	}
 	b.start, b.req = now, h.req
 	if h.req.kind == invoke {
@@ -92,6 +96,7 @@ func (h *race) send(b *backup) (err error) {
 		b.start = h.p.now()
 		b.by.connected.Store(b.start)
 	}
+	b.witness.ping(h.ctx)
 	c := h.p.contract(&b.req, pin)
 	differs := c.Repeat() != h.contract.Repeat() || (h.contract.MayHedge() && !c.MayHedge())
 	if differs {

@@ -24,6 +24,8 @@ const (
 	knownAliveFor = time.Second
 )
 
+var errCrashes = errors.New("the request may have ended its servers")
+
 // crash is a member that has dropped the connection while it had the request.
 type crash struct {
 	member   *replica
@@ -83,8 +85,8 @@ func (c *call) crashError(ctx context.Context) error {
 	for i, crash := range c.crashes {
 		members[i] = address(crash.member.uri)
 	}
-	return fmt.Errorf("the request may have ended %s, so no other member gets it (MaxCrashes is %d): %w",
-		strings.Join(members, ", "), c.p.opts.MaxCrashes, join(c.ended(ctx), c.last))
+	return fmt.Errorf("%w (%s), so no other member gets it (MaxCrashes is %d): %w",
+		errCrashes, strings.Join(members, ", "), c.p.opts.MaxCrashes, join(c.ended(ctx), c.last))
 }
 
 // countCrashes forgets the members that have survived, and counts the others.

@@ -14,6 +14,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/testutil/simnet"
 )
 
 var readOnlyPredict = map[string]expose.Contract{"predict": expose.ReadOnly}
@@ -40,7 +41,7 @@ func TestRequestEndsOnlyMaxCrashesMembers(t *testing.T) {
 	for _, tt := range []struct {
 		limit, want int
 		dying       time.Duration // A slow death lets hedges begin.
-	}{{0, 3, 0}, {1, 1, 0}, {2, 2, 0}, {-1, 6, 0}, {0, 3, 2 * time.Second}, {2, 2, 2 * time.Second}} {
+	}{{0, 3, 0}, {1, 1, 0}, {2, 2, 0}, {-1, 6, 0}, {0, 3, 2 * time.Second}, {2, 2, 2 * time.Second}, {1, 1, 2 * time.Second}} {
 		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				g := newFakeGroup("a", "b", "c", "d", "e", "f")
@@ -141,5 +142,70 @@ func TestWhichEndOfServerIsCrash(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestClientHeedsCrashLimitOfRouter(t *testing.T) {
+	t.Parallel()
+	var deaths atomic.Int32
+	members := make([]python.URI, 6)
+	for i := range members {
+		_, members[i] = servePredict(t, "model", core.DaemonOptions{}, func(d *core.Daemon) {
+			deaths.Add(1)
+			d.Close()
+		})
+	}
+	opts := Options{Contracts: readOnlyPredict, Proxy: core.ProxyOptions{Plain: true}, SilenceTimeout: time.Minute}
+	node, _ := servePredict(t, "unused", core.DaemonOptions{Forward: NewRouter(Static(members...), opts).Forward}, nil)
+	p := New("model", Static(node.URI("model")), opts)
+	defer p.Close()
+	if err := p.Call(t.Context(), "predict", nil); core.OutcomeOf(err) != core.CallUnknown || deaths.Load() != 3 {
+		t.Errorf("got %v after %d deaths", err, deaths.Load())
+	}
+}
+
+func TestOnlySilenceAfterRequestCounts(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ plain, wereSilentBefore bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		t.Run(fmt.Sprintf("%+v", tt), func(t *testing.T) {
+			simulate(t, func(t *testing.T, g *simGroup) {
+				const size = 6
+				silence := func(i int) { g.Cut(simnet.Path{From: fmt.Sprint("10.0.0.", i+1), To: "10.0.1.1"}) }
+				var isPoisonous atomic.Bool
+				var silenced [size]atomic.Bool
+				for i := range size {
+					predict := expose.Method{Name: "predict", Contract: expose.ReadOnly, Func: func(context.Context, []any) (any, error) {
+						if isPoisonous.Load() {
+							silenced[i].Store(true)
+							silence(i)
+						}
+						return nil, nil
+					}}
+					g.join(fmt.Sprint("10.0.0.", i+1), &expose.Servant{Class: "Model", Methods: []expose.Method{predict}}, core.DaemonOptions{})
+				}
+				p := g.proxy(tt.plain)
+				for range 100 {
+					g.must(p.Call(t.Context(), "predict", nil))
+				}
+				if tt.wereSilentBefore {
+					for i := range size - 1 {
+						silence(i)
+					}
+					g.must(p.Call(t.Context(), "predict", nil))
+					return
+				}
+				isPoisonous.Store(true)
+				err := p.Call(t.Context(), "predict", nil)
+				reached := 0
+				for i := range silenced {
+					if silenced[i].Load() {
+						reached++
+					}
+				}
+				if reached != defaultMaxCrashes || core.OutcomeOf(err) != core.CallUnknown {
+					t.Errorf("got %v after %d members fell silent", err, reached)
+				}
+			})
+		})
 	}
 }

@@ -9,8 +9,9 @@ import (
 // effects is what the failed attempts of a call may have done.  Every attempt is recorded here, and
 // the outcome of a failed call comes from here alone.
 type effects struct {
-	unknown []*replica // members at which the method may have run
-	crashes []*crash   // members that died while they had the request
+	unknown   []*replica // members at which the method may have run
+	crashes   []*crash   // members that died while they had the request
+	witnesses []*witness
 }
 
 // record adds an attempt that was sent to r at the given time, and has ended with that outcome and
@@ -23,7 +24,7 @@ func (e *effects) record(p *Proxy, r *replica, sent int64, outcome core.CallOutc
 		e.unknown = append(e.unknown, r)
 	}
 	isCounted := slices.ContainsFunc(e.crashes, func(c *crash) bool { return c.member == r && !c.survived.Load() })
-	if !isCounted && r.mayHaveCrashed(sent, err) {
+	if p.opts.MaxCrashes > 0 && !isCounted && r.mayHaveCrashed(sent, err) {
 		e.crashes = append(e.crashes, p.probeCrash(r))
 	}
 }

@@ -33,8 +33,8 @@ const (
 )
 
 // resolveOutcome queries the outcome of a call that r has not answered.  If that ends the call,
-// done is true and err is its result.  before has the effects of the earlier attempts.
-func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID, before effects) (done bool, err error) {
+// done is true and err is its result.  unknownBefore is c.unknown without this attempt.
+func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID, unknownBefore []*replica) (done bool, err error) {
 	lost := c.last
 	if !c.deadline.IsZero() {
 		var cancel context.CancelFunc
@@ -56,7 +56,7 @@ func (c *call) resolveOutcome(ctx context.Context, r *replica, id core.CallID, b
 			if err := c.crashError(ctx); err != nil {
 				return true, c.fail(ctx, err)
 			}
-			c.unknown = before.unknown
+			c.unknown = unknownBefore
 			c.tried = append(c.tried, r)
 			c.p.refetch(c.p.now())
 			return false, nil

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -358,11 +359,12 @@ type cutConn struct {
 	ran <-chan struct{}
 }
 
-func (c cutConn) Write(b []byte) (int, error) {
-	n, err := c.Conn.Write(b)
-	if c.cut.CompareAndSwap(true, false) {
+func (c cutConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if len(c.ran) > 0 && c.cut.CompareAndSwap(true, false) {
 		<-c.ran
-		c.Conn.Close()
+		c.Close()
+		return 0, io.ErrUnexpectedEOF
 	}
 	return n, err
 }

@@ -141,8 +141,7 @@ func classifyRemote(e *python.Exception) class {
 	// the connection is intact.
 	lost := e.Is(python.CommunicationError) && !e.Is(python.ProtocolError)
 	switch {
-	case errcode.Of(e) == errcode.KeyExpired:
-		// An earlier attempt may have run, and no member has its reply any more.
+	case errcode.Of(e).IsGivenUp():
 		return class{outcome: core.CallUnknown, answered: true}
 	case e.NotExecuted && errcode.Of(e) == errcode.Overloaded:
 		return class{outcome: core.CallNotExecuted, retryable: true, overloaded: true}

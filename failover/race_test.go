@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -95,13 +96,17 @@ func TestFrozenMembers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const frozen = 3
-				var attempts atomic.Int32
-				g := groupOf(5, expose.Idempotent, func(ctx context.Context, method string) error {
-					if method == "work" && attempts.Add(1) > frozen {
+				var reached atomic.Int32
+				g := groupOf(5, expose.Idempotent, answer)
+				for _, r := range g.replicas {
+					isFrozen := sync.OnceValue(func() bool { return reached.Add(1) <= frozen })
+					r.set(func(ctx context.Context, method string) error {
+						if isFrozen() {
+							return hang(ctx, method)
+						}
 						return nil
-					}
-					return hang(ctx, method)
-				})
+					})
+				}
 				start := time.Now()
 				if err := call(t.Context(), g.proxy(t, Options{})); err != nil || time.Since(start) != frozen*backupAfter {
 					t.Errorf("got %v after %v, want a reply after %v", err, time.Since(start), frozen*backupAfter)

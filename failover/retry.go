@@ -156,6 +156,8 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 			c.tried, c.unauthorized, c.slowMayOffer = c.tried[:0], 0, false
 			c.search.busy = nil // the members' wait estimates are out of date
 			c.sleep(ctx)
+		case !slices.Contains(c.unknown, r) && c.hasSilencedTooMany(p, nil):
+			c.tried = append(c.tried, r)
 		case c.isRetry() && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
 			if c.shed != nil && !c.mayHaveRun() {
@@ -254,7 +256,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		r, start, c.other = c.other, c.sent, nil
 	}
 	c.note(r, start, err)
-	before := c.effects
+	unknownBefore := c.unknown
 	c.record(p, r, c.sent, result.outcome, err)
 	if told, ok := pushedBack(err); ok {
 		c.noteBusy(busyMember{r, told, queuedBefore})
@@ -265,7 +267,7 @@ func (c *call) attempt(ctx context.Context, r *replica, start int64) (done bool,
 		if id := core.CallIDOf(err); id != "" {
 			c.last = err
 			c.eject(ctx, r, start, true)
-			return c.resolveOutcome(ctx, r, id, before)
+			return c.resolveOutcome(ctx, r, id, unknownBefore)
 		}
 	}
 	if err == nil || result.answered {
@@ -412,6 +414,10 @@ func (c *call) sendPinned(ctx context.Context, r *replica) (class, expose.Contra
 		r.connected.Store(c.sent)
 	}
 	contract := c.p.contract(&c.req, pin)
+	followsSilence := errors.Is(c.last, core.ErrSilent) && c.req.kind != doAttempt
+	if followsSilence && c.bound(pingAfter) == pingAfter { // The PING must not outlast the call.
+		c.addWitness(c.p, r, contract).ping(ctx)
+	}
 	c.oneway = c.isOneway(pin)
 	c.req.mayPushBack = c.asksForPushback(r)
 	c.within(contract.Deadline())
@@ -588,9 +594,10 @@ func (c *call) fail(ctx context.Context, err error) error {
 func (c *call) mayBeCycle(ctx context.Context, err error) bool {
 	ranOutOfTime := errors.Is(err, context.DeadlineExceeded) || classify(err).overloaded
 	isNested := ctx.Value(callid.ContextKey{}) != nil && c.req.kind != forward
-	callsNodes := strings.HasPrefix(c.p.group, "Pyro.") // the nodes' services never call back
-	return ranOutOfTime && isNested && !callsNodes
+	return ranOutOfTime && isNested && !c.p.callsNodes() // the nodes' services never call back
 }
+
+func (p *Proxy) callsNodes() bool { return strings.HasPrefix(p.group, "Pyro.") }
 
 // expiredTimeout returns the call's timeout if err says that it is over, and otherwise 0.
 func (c *call) expiredTimeout(err error) time.Duration {

@@ -11,6 +11,7 @@ import (
 	"github.com/pyro-cluster/pyro-cluster/core"
 	"github.com/pyro-cluster/pyro-cluster/core/expose"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
+	"github.com/pyro-cluster/pyro-cluster/internal/protocol/errcode"
 	"github.com/pyro-cluster/pyro-cluster/internal/sys/sockerr"
 )
 
@@ -200,6 +201,9 @@ func (s *session) ask(ctx context.Context, r *core.Forwarded) (unreachable error
 // clientError returns what the client gets for the error of a call: nil if a member has replied,
 // and otherwise what it would see if a server died.
 func clientError(err error) error {
+	if errors.Is(err, errCrashes) {
+		return errcode.TooManyCrashes.New("%v", err)
+	}
 	last := err
 	if call, ok := outermost(err).(*CallError); ok && call.Attempts == 1 {
 		last = call.Err // after several attempts, an earlier one may have run

@@ -31,6 +31,7 @@ const (
 	UpgradeRequired   Code = "upgrade_required"
 	KeyExpired        Code = "idempotency_key_expired"
 	Overloaded        Code = "overloaded"
+	TooManyCrashes    Code = "too_many_crashes"
 )
 
 var exceptions = map[Code]struct {
@@ -47,6 +48,7 @@ var exceptions = map[Code]struct {
 	UpgradeRequired:   {python.NamingError, "a node of the cluster runs an earlier version, which does not know this: "},
 	KeyExpired:        {python.PyroError, "the idempotency key of the call has expired: "},
 	Overloaded:        {"builtins.TimeoutError", "the object is overloaded: "},
+	TooManyCrashes:    {python.ConnectionClosedError, "the router has given the call up: "},
 }
 
 // ErrKeyExpired answers a retry whose reply is no longer cached.  It is not a CommunicationError,
@@ -68,6 +70,9 @@ func (c Code) New(format string, args ...any) *python.Exception {
 	e.Attributes = map[string]any{Attribute: string(c)}
 	return e
 }
+
+// IsGivenUp reports whether the code says that a call may have run, and must not be retried.
+func (c Code) IsGivenUp() bool { return c == KeyExpired || c == TooManyCrashes }
 
 // IsDenial reports whether an exception is the ACL's refusal of a call.
 func IsDenial(e *python.Exception) bool {

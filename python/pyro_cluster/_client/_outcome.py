@@ -24,7 +24,7 @@ class Outcome(enum.Enum):
     REJECTED = "it did not run, and no other member would take it either"
 
     UNKNOWN = "it may have run"
-    KEY_EXPIRED = "it may have run, and the servers have forgotten its result"
+    GIVEN_UP = "it may have run, and must not be retried: its result is forgotten, or it ends its servers"
 
 
 # Every call uses these aliases, because a member of an enum is slow to look up.
@@ -39,8 +39,8 @@ def classify(flags: int, annotations: Container[str], value: object) -> Outcome:
         return RETURNED
     assert isinstance(value, BaseException)
 
-    if code_of(value) == Code.KEY_EXPIRED:
-        return Outcome.KEY_EXPIRED
+    if code_of(value) in (Code.KEY_EXPIRED, Code.TOO_MANY_CRASHES):
+        return Outcome.GIVEN_UP
     # By Pyro's convention, a CommunicationError is about the server. DEADLINE says that time has run out there.
     is_cut_off = is_unavailable(value) or _annotations.DEADLINE in annotations
     did_not_run = _annotations.NOT_EXECUTED in annotations or _is_unknown_object(value)

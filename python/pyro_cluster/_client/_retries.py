@@ -223,9 +223,7 @@ class Retries:
                 pinned.deadline = 0.0  # it times out, and the call fails over
             return None
 
-        crashes = len(self._crashes.locations)
-        could_crash_too_many = crashes + len(call.attempts) >= call.max_crashes
-        if crashes and could_crash_too_many:
+        if self._could_crash_too_many():
             return None
         may_be_busy = any(_may_be_only_busy(attempt, now) for attempt in call.attempts)
         if may_be_busy and not self._is_overdue(now):
@@ -237,6 +235,16 @@ class Retries:
         if another is None or not self._pay(is_hedge=may_be_busy):
             return None
         return another
+
+    def _could_crash_too_many(self) -> bool:
+        """Report whether one more attempt could exceed max_crashes, while all open ones are silent.
+
+        A server that runs out of memory often falls silent before it dies. A single silent member proves nothing,
+        since it may have been dead before. But the member of a hedge has answered just before it got the request.
+        """
+        crashes, silent = len(self._crashes.locations), len(self._call.attempts)
+        is_request_suspect = crashes > 0 or (silent > 1 and not self._adds_no_load())
+        return is_request_suspect and crashes + silent >= self._call.max_crashes
 
     def _is_hardly_quicker(self, member: Member, now: float) -> bool:
         """Report whether a member's handshakes are so slow that it would hardly answer sooner than the open attempt.

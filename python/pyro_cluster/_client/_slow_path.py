@@ -85,6 +85,8 @@ class SlowPath:
             member.calls.add(call)
             route = None
             if call.session is None and (connection := member.take(now)):
+                if call.attempts and not group.policy.calls_nodes:
+                    connection.trusted_until = 0.0  # A hedge pings first, so that its silence counts for max_crashes.
                 needs_check = member.ejected or now > connection.trusted_until
                 route = None if needs_check else connection.metadata.derived.get(call.method)
             if route is None:
@@ -309,7 +311,7 @@ class SlowPath:
                 raise Failed(error)
             case Outcome.UNKNOWN:
                 raise Failed(error, may_have_run=True, repeatable=attempt.repeatable)
-            case Outcome.KEY_EXPIRED:
+            case Outcome.GIVEN_UP:
                 self._call.lost_attempts += 1
         self._reject(attempt.member, error)
 

@@ -17,6 +17,7 @@ class Code(str, enum.Enum):
     CONTRACT_MISMATCH = "contract_mismatch"
     KEY_EXPIRED = "idempotency_key_expired"
     OVERLOADED = "overloaded"
+    TOO_MANY_CRASHES = "too_many_crashes"
     ACCESS_DENIED = "access_denied"
     TLS_REQUIRED = "tls_required"
 

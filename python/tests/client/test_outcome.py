@@ -46,7 +46,8 @@ def unknown_object(frames):
         (RAISED, ["PCNX"], errors.MessageTooLargeError(), Outcome.REJECTED),
         (RAISED, [], errors.ConnectionClosedError(), Outcome.UNKNOWN),
         (RAISED, ["PCDL"], TimeoutError(), Outcome.UNKNOWN),
-        (RAISED, ["PCNX"], having(errors.PyroError(), _pyroErrorCode="idempotency_key_expired"), Outcome.KEY_EXPIRED),
+        (RAISED, ["PCNX"], having(errors.PyroError(), _pyroErrorCode="idempotency_key_expired"), Outcome.GIVEN_UP),
+        (RAISED, [], having(errors.ConnectionClosedError(), _pyroErrorCode="too_many_crashes"), Outcome.GIVEN_UP),
     ],
 )
 def test_classify(flags, annotations, value, outcome):

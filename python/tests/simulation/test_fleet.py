@@ -257,6 +257,23 @@ def test_a_draining_member_causes_a_hedge_only_if_it_falls_silent(fleet, notices
     assert all(hedge.began - it.start > 3.8 for hedge in call.runs[1:])
 
 
+def test_a_request_that_silences_its_servers_reaches_only_three(fleet):
+    it, call = fleet(6), Call(0, at=0, seconds=30, timeout=25, method="idempotent")
+    for second in range(1, 25):
+        it.at(second, lambda: it.interpreters[call.runs[-1].member].freeze(60))
+    it.run([call])
+    assert len(call.runs) == 3
+
+
+def test_members_that_were_silent_before_do_not_keep_a_call_from_the_last(fleet):
+    it = fleet(6)
+    it.listed[5]["alive"] = False  # It is tried last.
+    it.serve(100)
+    for interpreter in it.interpreters[:5]:
+        interpreter.freeze(60)
+    assert set(it.serve(1, timeout=25, method="idempotent")) == {5}
+
+
 def test_after_a_crash_no_hedge_could_exceed_the_limit(fleet):
     it, call = fleet(6), Call(0, at=0, seconds=30, timeout=25, method="idempotent")
     it.at(1, lambda: it.kill(call.runs[0].member, at=1))
