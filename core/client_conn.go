@@ -332,7 +332,7 @@ func (c *clientConn) invoke(ctx context.Context, v *Invocation, flags uint16) er
 		return v.unsent(err)
 	}
 	c.sent, c.received, c.called = 0, 0, true
-	m, err := c.exchange(ctx, flags&wire.FlagOneway == 0)
+	m, err := c.exchangeCall(ctx, flags, v.kind == ofDaemon)
 	v.sent, v.received = v.sent+c.sent, v.received+c.received
 	switch {
 	case err != nil:
@@ -438,7 +438,6 @@ func (c *clientConn) exchange(ctx context.Context, expectReply bool) (wire.Messa
 		return wire.Message{}, c.fault(opSend, n > 0 || !c.exact, c.cause(ctx, err))
 	}
 	if !expectReply {
-		c.idle.sentOneway()
 		return wire.Message{}, nil
 	}
 	m, err := c.ReadMessage()
@@ -514,7 +513,7 @@ func (c *clientConn) fault(op string, written bool, err error) error {
 // faultOf is like fault, but takes the call's id in the reply cache, or 0 if it has none.
 func (c *clientConn) faultOf(call uint64, op string, written bool, err error) error {
 	e := &TransportError{Endpoint: c.endpoint, Op: op, Written: written, Err: err}
-	e.isNoCrash = c.isNode || c.drainNotice.Load() != nil || c.quiet == nil
+	e.isNoCrash = c.isNode || c.hasDrainNotice() || c.quiet == nil
 	if written {
 		e.CallID = CallID(c.cache.Name(call))
 	}
@@ -585,9 +584,10 @@ func (c *clientConn) exception(m wire.Message, s python.Serializer) error {
 	if err != nil {
 		return unreadable(err)
 	}
-	// A server of this project goes on after an item that it cannot send, and needs close_stream.
-	isUnsentItem := c.native && c.streaming.Load() && e.Is(python.SerializeError)
-	if !isUnsentItem && (e.Is(python.CommunicationError) || e.Is(python.SecurityError)) {
+	switch {
+	case c.streaming.Load() && e.Is(python.SerializeError):
+		c.singleUse = true // Only a stock server closes the connection now, and any other needs close_stream.
+	case e.Is(python.CommunicationError) || e.Is(python.SecurityError):
 		c.broken = true // the server is about to close the connection
 	}
 	return markPushback(e, m)

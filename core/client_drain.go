@@ -2,7 +2,7 @@ package core
 
 import "time"
 
-// drainNoticeLifetime is how long a notice on a plain connection shows that its server is alive.
+// drainNoticeLifetime is how long a notice shows that its server is alive.
 const drainNoticeLifetime = 5 * drainNoticeInterval
 
 // IsDraining reports whether the server has said that it shuts down, and still shows signs of life to
@@ -20,10 +20,23 @@ func (p *Proxy) IsDraining() bool {
 
 func (c *clientConn) noteDrain() { c.drainNotice.Store(new(time.Now())) }
 
+func (c *clientConn) hasDrainNotice() bool { return c.drainNotice.Load() != nil }
+
 func (c *clientConn) isDraining() bool {
 	noticed := c.drainNotice.Load()
 	return noticed != nil && time.Since(*noticed) < drainNoticeLifetime
 }
 
-// A multiplexed connection gets one notice.  Its keepalive closes it if the server then falls silent.
-func (m *muxConn) isDraining() bool { return m.c.drainNotice.Load() != nil && !m.lost.Load() }
+func (m *muxConn) isDraining() bool { return m.c.isDraining() }
+
+// noteDrain handles the only notice that a multiplexed connection gets.  From then on the keepalive
+// does not rest, and whatever it hears counts as another notice.
+func (m *muxConn) noteDrain() {
+	m.c.noteDrain()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if k := &m.keepalive; k.timer != nil && m.err == nil {
+		k.next = k.every
+		k.timer.Reset(k.next)
+	}
+}

@@ -186,6 +186,9 @@ func (k *keepalive) checkLocked() (ended, recovered bool) {
 	case heard != k.heard:
 		k.heard, k.alive, k.quiet, k.unanswered = heard, time.Now(), 0, false
 		recovered, k.silent = k.silent, false
+		if m.c.hasDrainNotice() {
+			m.c.noteDrain()
+		}
 	case k.unanswered:
 		taken, left := wire.Sending(dial.BeneathTLS(m.c.Socket))
 		if taken != k.acked && left >= uploadBytes { // the PING is queued behind an upload that makes progress
@@ -203,7 +206,7 @@ func (k *keepalive) checkLocked() (ended, recovered bool) {
 	case !waits:
 		k.awake = false // the next request restarts the checks
 		return false, false
-	case k.pingedAt != m.queued || !k.awake || limit < (minChecks+1)*k.every:
+	case k.pingedAt != m.queued || !k.awake || limit < (minChecks+1)*k.every || m.c.hasDrainNotice():
 		k.unanswered, k.awake = m.pingLocked(slotAbandoned) != nil, true
 	default: // methods are slow, but the PING was answered
 		k.awake = false

@@ -58,7 +58,7 @@ func (r *replyReader) Answered(seq uint16) {
 }
 
 func (r *replyReader) Draining() {
-	r.m.c.noteDrain()
+	r.m.noteDrain()
 	r.m.retire()
 }
 

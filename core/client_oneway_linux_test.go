@@ -1,6 +1,7 @@
 package core
 
 import (
+	"context"
 	"errors"
 	"net"
 	"strings"
@@ -66,5 +67,42 @@ func TestCloseReportsLostPlainOnewayCalls(t *testing.T) {
 	awaitHangUp(t, p)
 	if err := p.Close(); !errors.Is(err, errUnconfirmed) {
 		t.Errorf("got %v, want the loss", err)
+	}
+}
+
+func TestOrderlyCloseLosesNoOnewayCalls(t *testing.T) {
+	t.Parallel()
+	o, d, uri := serveTill(t, DaemonOptions{})
+	p := proxyFor(t, uri, ProxyOptions{Plain: true})
+	if err := p.CallOneway(t.Context(), "pay"); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() bool { return o.ran.Load() == 1 })
+	d.Close()
+	awaitHangUp(t, p)
+	if err := p.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestTimedOutOnewayCallsLeaveFewSockets(t *testing.T) {
+	t.Parallel()
+	const attempts = 3 * maxDelivering
+	uri := fakeServer(t, func(c *rawClient) {
+		c.welcome()
+		<-t.Context().Done()
+	})
+	p := proxyFor(t, uri, ProxyOptions{})
+	text := strings.Repeat("x", 500_000)
+	for range attempts {
+		must(p.Metadata(t.Context()))
+		for err := error(nil); err == nil; {
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			err = p.Call(ctx, "ow", nil, text)
+			cancel()
+		}
+	}
+	if n := p.delivering.Load(); n == 0 || n > maxDelivering {
+		t.Errorf("%d sockets wait for the server", n)
 	}
 }

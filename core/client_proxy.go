@@ -57,6 +57,7 @@ type Proxy struct {
 	mux          atomic.Pointer[muxConn]                 // the multiplexed connection for new calls, or nil
 	silent       atomic.Int32                            // unresponsive connections that were replaced
 	lostOneway   atomic.Bool                             // a connection has failed with unconfirmed oneway calls
+	delivering   atomic.Int32                            // discarded plain connections that still deliver oneway calls
 	plainStreams atomic.Int32                            // open item streams on plain connections
 	plain        atomic.Bool                             // calls are not multiplexed
 	connectLock  chan struct{}                           // lets one caller connect and negotiate while the others wait

@@ -33,7 +33,8 @@ func (c *clientConn) readCacheSession(m wire.Message) {
 func (c *clientConn) confirmReplies() {
 	confirmation := noCallMeta.with(wire.AnnotationReplyCache, nil)
 	empty := func(dst []byte) ([]byte, error) { return dst, nil }
-	if c.cache.Kept && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, time.Time{}, empty) == nil {
+	// A write to a server that has closed its end would cause a reset, which looks like lost calls.
+	if c.cache.Kept && c.isQuiet() && c.encode(wire.Header{Type: wire.MsgPing}, confirmation, time.Time{}, empty) == nil {
 		c.Socket.SetWriteDeadline(time.Now().Add(closeTimeout))
 		c.Write(c.Out) // if this fails, the server only retains the replies for longer
 	}
@@ -69,7 +70,8 @@ func (m *muxConn) confirmReplies() {
 		return
 	}
 	m.retireLocked()
-	header := wire.Header{Type: wire.MsgPing, Serializer: wire.PingSerializer, Seq: wire.NoticeSeq}
+	// Without the oneway flag, a router would wait for the answer, and suspect the server.
+	header := wire.Header{Type: wire.MsgPing, Serializer: wire.PingSerializer, Flags: wire.FlagOneway, Seq: wire.NoticeSeq}
 	if message, err := wire.AppendMessage(nil, header, Annotations{wire.AnnotationReplyCache: nil}, nil); err == nil {
 		m.postLocked(message)
 	}

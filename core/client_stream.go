@@ -105,11 +105,7 @@ func (s *Stream) All(ctx context.Context) iter.Seq2[any, error] {
 // yieldItems yields the items of s until the stream ends, an item fails or yield returns false.  It
 // then closes s.
 func yieldItems[T any](ctx context.Context, s *Stream, yield func(T, error) bool) {
-	defer func() { // ctx may have ended already
-		late, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
-		defer cancel()
-		s.Close(late)
-	}()
+	defer s.Close(ctx)
 	for {
 		var item T
 		err := s.Next(ctx, &item)
@@ -159,11 +155,7 @@ func (s *Stream) Close(ctx context.Context) error {
 }
 
 // drop closes a stream that no caller has received.
-func (s *Stream) drop() {
-	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
-	defer cancel()
-	s.Close(ctx)
-}
+func (s *Stream) drop() { s.Close(context.Background()) }
 
 func (s *Stream) finish(err error) {
 	c := s.c
@@ -171,12 +163,23 @@ func (s *Stream) finish(err error) {
 	c.endStream()
 }
 
-// sendClose tells the server to close the stream.  On a multiplexed connection that does not wait
-// for the server, so it is sent even if ctx has ended.
+// sendClose tells the server to close the stream.  That does not wait for the server, so it is sent
+// even if ctx has ended.
 func (s *Stream) sendClose(ctx context.Context) error {
-	if _, shared := s.c.(*muxConn); shared {
-		ctx = context.WithoutCancel(ctx)
+	ctx = context.WithoutCancel(ctx)
+	if m, shared := s.c.(*muxConn); shared && m.lost.Load() {
+		// The request needs a new connection, for which the caller must not wait.
+		m.streams.Add(1)
+		twin := &Stream{c: m, id: s.id}
+		go func() { twin.finish(twin.callClose(ctx)) }()
+		return nil
 	}
+	return s.callClose(ctx)
+}
+
+func (s *Stream) callClose(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+	defer cancel()
 	return s.callDaemon(ctx, closeStreamMethod, wire.FlagOneway, nil)
 }
 

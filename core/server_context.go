@@ -41,6 +41,7 @@ type servedCall struct {
 	async       bool               // the call runs while the connection reads on
 	oneway      bool               // the call has no reply, so it runs even while the daemon drains
 	mayPushBack bool               // the client prefers pushback to queueing
+	isStream    atomic.Bool        // keepForStream has made timed the context of a stream
 	abandoned   atomic.Bool        // watchCaller has seen the caller give up
 	cancel      context.CancelFunc // cancels Context; set by watchCaller or beginStream, otherwise nil
 	deadline    time.Time          // the caller's deadline, or zero
@@ -56,6 +57,9 @@ type servedCall struct {
 
 // Deadline returns the earlier of the caller's deadline and the connection's.
 func (c *servedCall) Deadline() (time.Time, bool) {
+	if c.isStream.Load() {
+		return c.withDeadline().Deadline()
+	}
 	d, ok := c.Context.Deadline()
 	if !c.deadline.IsZero() && (!ok || c.deadline.Before(d)) {
 		return c.deadline, true
@@ -66,7 +70,7 @@ func (c *servedCall) Deadline() (time.Time, bool) {
 // Done returns a channel that is closed when the connection's context ends or the caller's deadline
 // passes.
 func (c *servedCall) Done() <-chan struct{} {
-	if c.deadline.IsZero() {
+	if c.deadline.IsZero() && !c.isStream.Load() {
 		return c.Context.Done()
 	}
 	return c.withDeadline().Done()
@@ -74,7 +78,7 @@ func (c *servedCall) Done() <-chan struct{} {
 
 // Err says why Done is closed.
 func (c *servedCall) Err() error {
-	if c.deadline.IsZero() {
+	if c.deadline.IsZero() && !c.isStream.Load() {
 		return c.Context.Err()
 	}
 	return c.withDeadline().Err()
@@ -126,6 +130,7 @@ func (c *servedCall) keepForStream() (cancel func()) {
 	if c.timed == nil {
 		c.timed, c.stop = context.WithCancel(c.Context)
 	}
+	c.isStream.Store(true)
 	stop := c.stop
 	c.stop = nil
 	return func() {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -138,7 +139,11 @@ func (c *serverConn) join(v *Visitor) {
 	p := &relay.Pipe{Client: c.Conn, Server: v.shared.Conn, Object: v.Object, Known: v.shared.object}
 	v.pipe.Store(p)
 	c.sendNotice.Store(new(p.Tell))
-	p.Run(c.wait)
+	defer context.AfterFunc(c.ctx, func() { v.shared.Close() })() // The pipe may be blocked in a write.
+	if err := p.Run(c.wait); err != nil {
+		c.daemon.opts.Logger.LogAttrs(c.ctx, slog.LevelWarn, "calls were not forwarded",
+			slog.String("object", v.Object), slog.String("server", v.shared.endpoint), slog.Any("peer", c.peer), slog.Any("error", err))
+	}
 	if c.daemon.losses.isCutOff.Load() {
 		c.daemon.losses.calls.Add(p.Pending())
 	}
@@ -302,7 +307,7 @@ func (c *clientConn) forward(ctx context.Context, r *Forwarded) error {
 	if err != nil {
 		return &LocalError{Err: err}
 	}
-	m, err := c.exchange(ctx, !r.IsOneway())
+	m, err := c.exchangeCall(ctx, request.Flags, r.IsBound())
 	if err != nil || r.IsOneway() {
 		return err
 	}

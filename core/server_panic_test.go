@@ -81,6 +81,8 @@ func TestGoexitIsAnswered(t *testing.T) {
 		{Name: "on_first_leader", Func: exit},
 		{Name: "on_later_leader", Func: exit},
 		{Name: "on_worker", Func: exit, Waits: true},
+		{Name: "once", Func: exit, Contract: expose.Once},
+		{Name: "once_in_same_slot", Func: exit, Contract: expose.Once},
 	}}
 	p := proxyFor(t, must(serve(t, DaemonOptions{}).Register("quitter", quitter, expose.Options{})), ProxyOptions{})
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

@@ -58,7 +58,14 @@ func (dp *dispatcher) answerCached(ctx context.Context, r *incoming) (goesOn boo
 		return dp.refuseCached(ctx, r, err)
 	}
 	start := len(dp.out)
+	returned := false
+	defer func() {
+		if !returned { // After runtime.Goexit, the slot must not count as running for good.
+			kept.Answer(nil, nil, nil)
+		}
+	}()
 	goesOn = dp.answer(ctx, r)
+	returned = true
 	if value, ok := dp.pack.Last(dp.out, start); ok {
 		head := wire.ResultHeader(len(value))
 		kept.Answer(head[:], value, nil)

@@ -41,7 +41,7 @@ type streamSource struct {
 	iterator any             // see package iterator
 	serial   *serialLock     // the object's serial lock, or nil
 	cancel   func()          // ends call
-	onStop   func()          // called once, when the iterator has stopped
+	onStop   func()          // releases the instance; only its first call has an effect
 }
 
 // servedStream is an item stream.  Its iterator runs only while an item is asked for.
@@ -51,11 +51,10 @@ type servedStream struct {
 	id       string
 	lifetime *time.Timer // nil without a limit
 
-	running   sync.Mutex // held while the iterator runs; taken before serial
-	next      func() (any, error, bool)
-	stop      func()
-	isStopped bool // guarded by running
-	closed    atomic.Bool
+	running sync.Mutex // held while the iterator runs; taken before serial
+	next    func() (any, error, bool)
+	stop    func()
+	closed  atomic.Bool
 
 	// Guarded by streamTable.mu:
 	client *streamOwner // nil while the stream lingers
@@ -68,6 +67,7 @@ func (s *streamTable) open(c *streamOwner, source streamSource) (id string, err 
 	next, stop := iter.Pull2(func(yield func(any, error) bool) { // a coroutine has its own stack, which needs the mark
 		s.runMarked(func() { iterator.Of(source.iterator)(yield) })
 	})
+	source.onStop = sync.OnceFunc(source.onStop)
 	stream := &servedStream{streamSource: source, streams: s, id: newStreamID(), next: next, stop: stop, client: c}
 	if err := s.add(stream); err != nil {
 		stream.closed.Store(true)
@@ -172,16 +172,17 @@ func (stream *servedStream) release() {
 	}
 }
 
+// stopGrace is how long an instance stays open for an iterator that runs on after its stream has ended.
+const stopGrace = time.Second
+
 // stopIfFree stops the iterator unless it is running, in which case release stops it later.
 func (stream *servedStream) stopIfFree() {
 	if !stream.running.TryLock() {
+		// The iterator may ignore its context, and wait until its instance is closed.
+		time.AfterFunc(stopGrace, func() { stream.streams.runMarked(stream.onStop) })
 		return
 	}
 	defer stream.running.Unlock()
-	if stream.isStopped {
-		return
-	}
-	stream.isStopped = true
 	defer stream.onStop()
 	defer func() {
 		if p := recover(); p != nil { // an iterator that yields after yield has returned false

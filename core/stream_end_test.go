@@ -12,7 +12,10 @@ import (
 )
 
 // cursor reports when its iterator stops, and when it is closed.
-type cursor struct{ events chan string }
+type cursor struct {
+	events chan string
+	closed chan struct{}
+}
 
 func (c *cursor) Unsendable() iter.Seq[any] {
 	return func(yield func(any) bool) {
@@ -23,18 +26,30 @@ func (c *cursor) Unsendable() iter.Seq[any] {
 
 func (c *cursor) Undeclared(ctx context.Context) any {
 	return iter.Seq[int](func(yield func(int) bool) {
-		for i := 0; i < 5 && ctx.Err() == nil && yield(i); i++ {
+		_, hasDeadline := ctx.Deadline()
+		for i := 0; i < 5 && !hasDeadline && ctx.Err() == nil && yield(i); i++ {
 		}
+	})
+}
+
+// Await waits until its context has ended, and then until it is closed.
+func (c *cursor) Await(ctx context.Context) any {
+	return iter.Seq[int](func(func(int) bool) {
+		c.events <- "waiting"
+		<-ctx.Done()
+		<-c.closed
+		c.events <- "stopped"
 	})
 }
 
 func (c *cursor) Close() error {
 	c.events <- "closed"
+	close(c.closed)
 	return nil
 }
 
 func serveCursor(t *testing.T, server DaemonOptions, client ProxyOptions) (*Proxy, <-chan string) {
-	c := &cursor{make(chan string, 2)}
+	c := &cursor{make(chan string, 3), make(chan struct{})}
 	factory := &expose.Factory{Like: c, Mode: expose.InstancePerCall, New: factoryOf(c)}
 	server.StreamLinger = time.Hour
 	return proxyFor(t, must(serve(t, server).Register("cursor", factory, expose.Options{})), client), c.events
@@ -67,4 +82,39 @@ func TestUndeclaredIteratorKeepsItsContext(t *testing.T) {
 			t.Errorf("got %v and %v, want 5 items", items, err)
 		}
 	})
+}
+
+func TestCloseWithEndedContextEndsStream(t *testing.T) {
+	overEachConnection(t, func(t *testing.T, server DaemonOptions, client ProxyOptions) {
+		p, events := serveCursor(t, server, client)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := rawStream(t, p, "undeclared").Close(ended); err != nil {
+			t.Fatal(err)
+		}
+		within(t, events)
+	})
+}
+
+func TestWaitingIteratorEndsWithItsReader(t *testing.T) {
+	t.Parallel()
+	p, events := serveCursor(t, DaemonOptions{}, ProxyOptions{})
+	s := rawStream(t, p, "await")
+	go s.Next(t.Context(), nil)
+	within(t, events)
+	p.Close()
+	for _, want := range []string{"closed", "stopped"} {
+		if got := within(t, events); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestConnectionIsNotReusedAfterUnsendableItem(t *testing.T) {
+	t.Parallel()
+	p, _ := serveCursor(t, DaemonOptions{}, ProxyOptions{Plain: true})
+	read(t, rawStream(t, p, "unsendable"))
+	if p.IsConnected() {
+		t.Error("the proxy keeps a connection that a stock server would close")
+	}
 }

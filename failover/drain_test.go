@@ -20,10 +20,11 @@ func TestCallLeavesDrainingMemberOnlyIfSilent(t *testing.T) {
 				other := new(simWorker)
 				g.join("10.0.0.2", other, core.DaemonOptions{})
 				p := New("workers", g, Options{
-					Pick:        PickInOrder,
-					Contracts:   map[string]expose.Contract{"work": expose.Idempotent},
-					CallTimeout: 15 * time.Second,
-					Proxy:       core.ProxyOptions{Dial: g.Start("10.0.1.1").Dial, Plain: tt.plain},
+					Pick:           PickInOrder,
+					Contracts:      map[string]expose.Contract{"work": expose.Idempotent},
+					CallTimeout:    15 * time.Second,
+					SilenceTimeout: time.Minute,
+					Proxy:          core.ProxyOptions{Dial: g.Start("10.0.1.1").Dial, Plain: tt.plain},
 				})
 				defer p.Close()
 				time.AfterFunc(time.Second, func() { draining.Shutdown(t.Context()) })

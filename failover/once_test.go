@@ -352,7 +352,7 @@ func callWhileMembersDie(t *testing.T, contract expose.Contract, tells string, b
 		calls.Load(), len(interrupted), told, len(entries)-told-len(ran))
 }
 
-// cutConn is cut when a request was written, as soon as its method has run.
+// cutConn is cut when the reply arrives of a method that has run.
 type cutConn struct {
 	net.Conn
 	cut *atomic.Bool

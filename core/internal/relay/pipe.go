@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pyro-cluster/pyro-cluster/core/internal/bufpool"
+	"github.com/pyro-cluster/pyro-cluster/core/internal/dial"
 	"github.com/pyro-cluster/pyro-cluster/core/internal/wire"
 	"github.com/pyro-cluster/pyro-cluster/core/python"
 )
@@ -24,6 +25,7 @@ type Pipe struct {
 	Object         string // the id by which the client knows the object
 	Known          string // the id by which the server knows the object
 
+	stall   stallWatch
 	pending atomic.Int64 // calls without an answer
 	writing sync.Mutex   // held while a message is written to the client
 }
@@ -32,19 +34,23 @@ type Pipe struct {
 func (p *Pipe) Pending() int64 { return p.pending.Load() }
 
 // Run copies messages until a connection ends. wait blocks until the client has sent something; its
-// timeout ends the pipe unless calls are in flight.
-func (p *Pipe) Run(wait func() error) {
+// timeout ends the pipe unless calls are in flight.  The error says why the client's last requests
+// could not be passed on.
+func (p *Pipe) Run(wait func() error) error {
+	stopWatching := p.stall.start(dial.BeneathTLS(p.Server.Socket))
+	defer stopWatching()
 	var replies sync.WaitGroup
 	replies.Go(func() {
 		p.passReplies()
 		p.Client.Socket.Close()
 	})
-	p.passRequests(wait)
+	err := p.passRequests(wait)
 	p.Server.Socket.Close()
 	replies.Wait()
+	return err
 }
 
-func (p *Pipe) passRequests(wait func() error) {
+func (p *Pipe) passRequests(wait func() error) error {
 	var out []byte
 	for {
 		if p.Client.In.Buffered() == 0 {
@@ -52,7 +58,7 @@ func (p *Pipe) passRequests(wait func() error) {
 				if late, ok := errors.AsType[net.Error](err); ok && late.Timeout() && p.Pending() > 0 {
 					continue
 				}
-				return
+				return nil
 			}
 		}
 		m, err := p.Client.ReadStarted()
@@ -63,13 +69,17 @@ func (p *Pipe) passRequests(wait func() error) {
 			out, err = p.appendRequest(out, m)
 		}
 		if err != nil {
-			return
+			return nil
 		}
 		if p.Client.HasRequest() && len(out) < wire.FlushBytes {
 			continue
 		}
-		if _, err := p.Server.Write(out); err != nil {
-			return
+		p.stall.isWriting.Store(true)
+		_, err = p.Server.Write(out)
+		p.stall.isWriting.Store(false)
+		p.stall.progress.Add(1)
+		if err != nil {
+			return err
 		}
 		out = bufpool.KeepLarge(out)
 		p.Client.Trim()
@@ -90,6 +100,7 @@ func (p *Pipe) passReplies() {
 		if p.Server.HasRequest() && len(out) < wire.FlushBytes {
 			continue
 		}
+		p.stall.progress.Add(1)
 		if p.Tell(out) != nil {
 			return
 		}
