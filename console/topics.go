@@ -259,6 +259,8 @@ type stream struct {
 
 func (s *stream) send(format string, args ...any) error {
 	s.control.SetWriteDeadline(time.Now().Add(writeWait)) // tests have writers without deadlines
+	// With HTTP/2, a deadline that passes between two writes would reset the stream.
+	defer s.control.SetWriteDeadline(time.Time{})
 	if _, err := fmt.Fprintf(s.w, format, args...); err != nil {
 		return err
 	}
