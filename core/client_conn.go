@@ -585,7 +585,7 @@ func (c *clientConn) exception(m wire.Message, s python.Serializer) error {
 		return unreadable(err)
 	}
 	switch {
-	case c.streaming.Load() && e.Is(python.SerializeError):
+	case c.streaming.Load() && e.Is(python.ProtocolError):
 		c.singleUse = true // Only a stock server closes the connection now, and any other needs close_stream.
 	case e.Is(python.CommunicationError) || e.Is(python.SecurityError):
 		c.broken = true // the server is about to close the connection

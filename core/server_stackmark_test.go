@@ -167,7 +167,8 @@ func TestShutdownFromInsideCutsOff(t *testing.T) {
 		if err := p.Call(t.Context(), "stop", nil); err != nil {
 			t.Error(err)
 		}
-		if err := <-served; err != nil || time.Since(began) != 5*time.Second {
+		// After a last PING of the waiting client, the watchdog takes a few milliseconds to stop.
+		if err := <-served; err != nil || time.Since(began).Truncate(2*calmInterval) != 5*time.Second {
 			t.Errorf("serve: got %v after %v, want nil after 5s", err, time.Since(began))
 		}
 		if err := <-blocked; err == nil {

@@ -52,7 +52,7 @@ func (p *Proxy) probeCrash(r *replica) *crash {
 // mayHaveCrashed reports whether err shows that r was alive when a request was sent, and then dropped
 // the connection without notice.
 func (r *replica) mayHaveCrashed(sent int64, err error) bool {
-	if !isDisconnect(err) || errors.Is(err, errcode.ErrNoCrash) || r.retired.Load() {
+	if !isDisconnect(err) || errors.Is(err, errcode.ErrNoCrash) || r.stopping.Load() {
 		return false
 	}
 	// An orderly end means that the process has read the request, since unread bytes cause a reset.
@@ -68,6 +68,9 @@ func (o *Options) mayRiskMember(crashes int) bool { return o.MaxCrashes < 0 || c
 
 // crashError returns why the call must be given up, or nil if it may go on.
 func (c *call) crashError(ctx context.Context) error {
+	if c.ended(ctx) != nil && c.hasSilencedTooMany(c.p, nil) {
+		return c.blameRequest(ctx, c.unknown)
+	}
 	if c.p.opts.mayRiskMember(c.countCrashes()) {
 		return nil
 	}
@@ -81,9 +84,17 @@ func (c *call) crashError(ctx context.Context) error {
 	if c.p.opts.mayRiskMember(c.countCrashes()) {
 		return nil
 	}
-	members := make([]string, len(c.crashes))
-	for i, crash := range c.crashes {
-		members[i] = address(crash.member.uri)
+	var ended []*replica
+	for _, crash := range c.crashes {
+		ended = append(ended, crash.member)
+	}
+	return c.blameRequest(ctx, ended)
+}
+
+func (c *call) blameRequest(ctx context.Context, ended []*replica) error {
+	members := make([]string, len(ended))
+	for i, r := range ended {
+		members[i] = address(r.uri)
 	}
 	return fmt.Errorf("%w (%s), so no other member gets it (MaxCrashes is %d): %w",
 		errCrashes, strings.Join(members, ", "), c.p.opts.MaxCrashes, join(c.ended(ctx), c.last))

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -202,10 +203,32 @@ func TestOnlySilenceAfterRequestCounts(t *testing.T) {
 						reached++
 					}
 				}
-				if reached != defaultMaxCrashes || core.OutcomeOf(err) != core.CallUnknown {
+				if reached != defaultMaxCrashes || !errors.Is(err, errCrashes) || core.OutcomeOf(err) != core.CallUnknown {
 					t.Errorf("got %v after %d members fell silent", err, reached)
 				}
 			})
 		})
 	}
+}
+
+func TestMemberThatLeftCountsOnlyIfItWasSilent(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for _, isSilent := range []bool{false, true} {
+			g := newFakeGroup("a", "b")
+			die := diesAfter(8*time.Second, new(atomic.Int32))
+			g.replica("a").set(func(ctx context.Context, method string) error {
+				if isSilent && method == "ping" {
+					return hang(ctx, method)
+				}
+				return die(ctx, method)
+			})
+			g.replica("b").set(refuse)
+			time.AfterFunc(3*time.Second, func() { g.remove("a") })
+			p := g.proxy(t, Options{MaxCrashes: 1, Contracts: readOnlyPredict, Pick: PickInOrder})
+			if err := p.Call(t.Context(), "predict", nil); errors.Is(err, errCrashes) != isSilent {
+				t.Errorf("silent=%v: got %v", isSilent, err)
+			}
+		}
+	})
 }

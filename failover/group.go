@@ -291,6 +291,8 @@ func (p *Proxy) installLocked(g Group) {
 
 // retireLocked takes a replica out of service.  If it has calls in flight, the last one closes it.
 func (p *Proxy) retireLocked(r *replica) {
+	isEjected := r.ejected.Load() > untilPinged
+	r.stopping.Store(!isEjected)
 	// The flag is set before inflight is read, and leave does the reverse.  So at least one of the
 	// two sees that r is both retired and idle.
 	r.retired.Store(true)

@@ -114,6 +114,7 @@ type replica struct {
 	inflight  atomic.Int64           // calls in flight
 	queued    atomic.Int64           // total calls queued at this member because all members were busy
 	retired   atomic.Bool            // the member has left the group
+	stopping  atomic.Bool            // it has left while it still answered, and not because its lease ran out
 	probing   atomic.Bool            // a probe is in progress
 	ejected   atomic.Int64           // end of the ejection; 0 if not ejected; untilPinged if only suspected
 	outlier   atomic.Int64           // time of the next trial call; 0 unless ejected as an outlier

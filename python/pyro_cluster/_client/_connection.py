@@ -80,9 +80,10 @@ class Connection:
         """The time until which a backlog of one-way calls can explain a late reply."""
         self.drain_notice_at = -math.inf
         """When the server last said that it is stopping, and still works on the request."""
-        self.is_sent = True
-        """Whether the last request has been sent completely."""
+        self.was_broken_before = False
+        """Whether the connection has failed at the first bytes of a request."""
         self._sequence = 0
+        self._is_sent = True  # whether the last request has been sent completely
         self._chunks: list[bytes] = []  # the pieces of an incomplete reply; the first has the header
 
     async def handshake(self, object_id: str, value: object, deadline: float, token: bytes = b"") -> None:
@@ -166,15 +167,18 @@ class Connection:
 
     def begin(self, request: bytes) -> bool:
         """Send as much of a request as needs no waiting, and report whether that was all. receive() sends the rest."""
-        self.is_sent = False  # The stream may raise.
-        is_sent = self.is_sent = self.stream.begin(request)
+        try:
+            is_sent = self._is_sent = self.stream.begin(request)
+        except OSError:
+            self.was_broken_before = True
+            raise
         return is_sent
 
     async def receive(self, deadline: float, kind: int = protocol.MSG_RESULT) -> Message:
         """Return the reply to the last request, and skip the drain notices that precede it."""
-        if not self.is_sent:
+        if not self._is_sent:
             await self.stream.send(b"", deadline)
-            self.is_sent = True
+            self._is_sent = True
 
         received = b"" if self._chunks else await self.stream.receive(deadline)
         if len(received) >= HEADER_SIZE and (reply := Message(received)).size == len(received):
@@ -243,7 +247,7 @@ class Connection:
         self.codec.check_unpacked(exception)
         # A server of this project goes on after an item that it cannot send, and must be told to close the stream.
         is_ours = self.metadata.is_own_server or self.metadata.max_request > 0
-        is_unsent_item = is_item and is_ours and isinstance(exception, errors.SerializeError)
+        is_unsent_item = is_item and is_ours and isinstance(exception, errors.ProtocolError)
         if isinstance(exception, (errors.CommunicationError, errors.SecurityError)) and not is_unsent_item:
             self.close()  # the server closes its end after these
         if isinstance(exception, StopIteration):

@@ -62,9 +62,9 @@ class Crashes:
 
 
 def _may_have_crashed(attempt: Attempt) -> bool:
-    """Report whether a server that was alive, and was not stopping, broke the connection after it got the request."""
+    """Report whether a server that was alive, and was not stopping, broke the connection while it had the request."""
     member, connection, error = attempt.member, attempt.connection, attempt.error
-    if not isinstance(error, ConnectionError) or not connection.is_sent:
+    if not isinstance(error, ConnectionError) or connection.was_broken_before:
         return False
     is_node = member.is_node or connection.metadata.is_forwarded
     was_stopping = member.is_leaving or connection.drain_notice_at > -math.inf

@@ -107,7 +107,7 @@ class Member:
         self._dialer = dialer
         self._pool = dialer.pool
         self._ref = weakref.ref(self)
-        self._retired = False
+        self._retired = self._has_left_alive = False
 
     @classmethod
     def at(cls, object_id: str, endpoint: Endpoint, dialer: Dialer) -> Member:
@@ -125,8 +125,8 @@ class Member:
 
     @property
     def is_leaving(self) -> bool:
-        """Whether it has left the group or is drained, and so may stop at any time."""
-        return self._retired or self.is_drained
+        """Whether it has left the group on purpose or is drained, and so may stop at any time."""
+        return self._has_left_alive or self.is_drained
 
     def is_as_near_as(self, other: Member) -> bool:
         return other.in_other_zone or not self.in_other_zone
@@ -224,6 +224,7 @@ class Member:
     def retire(self) -> None:
         """Close idle connections now, and the others when their calls end."""
         self._retired = True
+        self._has_left_alive = self.silent_since == math.inf  # A silent member leaves because its lease runs out.
         self.close_idle()
 
     def eject(self, error: BaseException) -> None:

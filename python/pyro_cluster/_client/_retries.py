@@ -71,16 +71,17 @@ class Retries:
                 raise call.timed_out(group.name)
             raise call.failure(group.name, "its reply was lost, and it is not known to be safe to repeat")
         if attempt:
-            await self._limit_crashes(attempt)
+            self._crashes.note_failure(attempt)
+        await self._limit_crashes()
         if isinstance(error, ConnectionError):
             self._resets += 1
             if self._resets >= _FREE_RESETS:
                 await self._pause(_MAX_PAUSE * 2 ** min(self._resets - _FREE_RESETS + 1, 7))
 
-    async def _limit_crashes(self, attempt: Attempt) -> None:
+    async def _limit_crashes(self) -> None:
+        """Raise if the request has ended too many members, unless an open attempt may still succeed."""
         call = self._call
-        self._crashes.note_failure(attempt)
-        if await self._crashes.have_reached(call.max_crashes, call.deadline):
+        if not call.attempts and await self._crashes.have_reached(call.max_crashes, call.deadline):
             members = ", ".join(sorted(self._crashes.locations))
             reason = f"it seems to have crashed {members}, so it is not sent again (max_crashes={call.max_crashes})"
             raise call.failure(self._group.name, reason)
@@ -105,6 +106,7 @@ class Retries:
         while not group.runtime.closed:
             if call.attempts:
                 return self._member_for_hedge()
+            await self._limit_crashes()
             if time.monotonic() >= call.deadline:
                 raise call.timed_out(group.name)
             member = self._pick(self._tried)

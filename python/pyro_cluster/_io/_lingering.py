@@ -46,7 +46,13 @@ class Lingering:
     def __init__(self) -> None:
         self._sockets: set[socket.socket] = set()
         reset_after_fork(self)
-        atexit.register(self._close_all)
+        atexit.register(self._at_exit)
+
+    def _at_exit(self) -> None:
+        self.sweep()
+        if self._sockets:
+            log.warning("one-way calls still wait for a slow server, and are lost if it reads nothing for some minutes")
+        self._close_all()
 
     def after_fork(self) -> None:
         self._close_all()

@@ -28,12 +28,13 @@ from ._capacity import Capacity, Overloaded, Pushback
 from ._connection import Connection, reply_to
 from ._containment import contain
 from ._context import CURRENT, CallInfo
-from ._encoder import BatchEncoder, Encoded, Encoder, copy_response_annotations
+from ._encoder import IMMUTABLE, BatchEncoder, Encoded, Encoder, copy_response_annotations
 from ._expose import Binder, Interface, Operation, Surround
 from ._failures import exception_reply, failure, from_the_method, not_admitted, push_back, refusal, serializer_of
 from ._guard import Guard
 from ._iterators import Iterators
 from ._request import enter
+from ._runner import frozen
 from ._stats import EXCEPTION, NOT_EXECUTED, OK, SLOW, STATS, Totals
 
 log = logging.getLogger("pyro_cluster.serve")
@@ -270,7 +271,7 @@ class Dispatcher:
                 result = self._run(bind(args, kwargs))
             if self.capacity.limit is not None and current_context.response_annotations:
                 copy_response_annotations()
-            return result
+            return result if type(result) in IMMUTABLE else frozen(result)
         except Exception as error:
             if call._encoder is not None:
                 call._encoder.keep_exception(error)

@@ -71,8 +71,9 @@ class Encoder:
         """Like ``keep_exception``, for one that has yet to pass the interceptors, which may add to it."""
         if self._is_intercepted:
             _copy_plain_parts(error)
-        else:
-            self.keep_exception(error)
+            return
+        self.keep_exception(error)
+        vars(error).pop("_pyroTraceback", None)  # With that, it would pass for the error of a nested call.
 
     def take_exception(self, error: Exception) -> Encoded:
         """Return the exception that is being handled, as it was when it was first kept."""
@@ -95,10 +96,12 @@ class BatchEncoder(Encoder):
     __slots__ = ()
 
     def join(self, outcomes: Sequence[object]) -> Encoded:
-        if not outcomes:
-            return Encoded(self._codec.dump_unpacked([], {}))
-        parts = [self.result(outcome) for outcome in outcomes]
         joined = Encoded()
+        if all(type(outcome) in IMMUTABLE for outcome in outcomes):
+            with contextlib.suppress(Exception):  # The code below meets the same error, and reports it.
+                joined.payload = self._codec.dump_unpacked(list(map(_packed.expand, outcomes)), joined.annotations)
+                return joined
+        parts = [self.result(outcome) for outcome in outcomes]
         for part in parts:
             if part.failure is not None:
                 return part
@@ -129,13 +132,21 @@ def _join_lists(serializer: Serializer, lists: Sequence[bytes]) -> bytes:
     return bytes(serializer.dumps([serializer.loads(each)[0] for each in lists]))
 
 
-def copy_response_annotations() -> None:
-    """Replace the annotations of the reply by a copy, since the application may use its dict for other calls too."""
-    if annotations := current_context.response_annotations:
-        current_context.response_annotations = {
-            key: bytes(value) if isinstance(value, bytearray | memoryview) else value
-            for key, value in annotations.items()
-        }
+def copy_response_annotations(own: object = None) -> None:
+    """Replace the annotations of the reply by a copy, since the application may use its dict for other calls too.
+
+    ``own`` is the dict with which the call began. It stays in place, because an interceptor may still add to it.
+    """
+    annotations = current_context.response_annotations
+    if not annotations:
+        return
+    copied = {
+        key: bytes(value) if isinstance(value, bytearray | memoryview) else value for key, value in annotations.items()
+    }
+    if annotations is own:
+        annotations.update(copied)
+    else:
+        current_context.response_annotations = copied
 
 
 def _copy_plain_parts(error: Exception) -> None:

@@ -76,6 +76,8 @@ class Options:
         check_seconds("drain_timeout", self.drain_timeout)
         if not (self.ttl >= 1 and self.drain_timeout >= 0):
             raise ValueError(f"ttl is {self.ttl} and drain_timeout {self.drain_timeout}: want at least 1 and 0 seconds")
+        object.__setattr__(self, "ttl", float(self.ttl))  # A Decimal cannot be added to a time.
+        object.__setattr__(self, "drain_timeout", float(self.drain_timeout))
         _check_limit("max_connections", self.max_connections)
         _check_limit("max_handshake_bytes", self.max_handshake_bytes, least=1024)  # A node's handshake must fit.
         _check_limit("max_table_bytes", self.max_table_bytes)

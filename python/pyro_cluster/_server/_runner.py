@@ -25,6 +25,7 @@ from ._expose import Operation
 log = logging.getLogger("pyro_cluster.serve")
 
 _CONTAINERS = frozenset({list, tuple, dict})
+_DATA = IMMUTABLE | _CONTAINERS
 _RETRY = 0.1  # seconds before an event loop that has failed runs again
 # Seconds to wait for the cleanup of an abandoned async generator. It then continues in the background.
 _CLEANUP_WAIT = 5.0
@@ -104,13 +105,12 @@ class Runner:
         self._borrowed = loop
 
     def run(self, operation: Operation, obj: object) -> Any:
-        """Return the result. If the current call has an encoder, a result or an item that could change is Encoded."""
+        """Return the result. If the current call has an encoder, a result or an item of async code may be Encoded."""
         result = contain(operation, obj)
-        if type(result) in IMMUTABLE:
+        if type(result) in _DATA:
             return result
-        if type(result) in _CONTAINERS:
-            return _frozen(result)
-        result = self._wait(result) if inspect.isawaitable(result) else _frozen(result)
+        if inspect.isawaitable(result):
+            result = self._wait(result)
         return self._iterate(result) if isinstance(result, AsyncIterator) else result
 
     def close(self) -> None:
@@ -189,7 +189,7 @@ def _encoder() -> Encoder | None:
     return None if call is None else call._encoder
 
 
-def _frozen(result: object) -> Any:
+def frozen(result: object) -> Any:
     """Return a result in a form that other calls cannot change. An iterator stays as it is."""
     if type(result) in IMMUTABLE:
         return result
@@ -198,15 +198,16 @@ def _frozen(result: object) -> Any:
     return result if is_stream or encoder is None else encoder.result(result)
 
 
-def _hand_over(result: object) -> Any:
+def _hand_over(result: object, own_annotations: object = None) -> Any:
     """Prepare a result to leave the event loop. Nothing may be awaited between its ``return`` or ``yield`` and this."""
-    copy_response_annotations()
-    return _frozen(result)
+    copy_response_annotations(own_annotations)
+    return frozen(result)
 
 
 async def _outcome(awaitable: Awaitable[Any]) -> Any:
+    own_annotations = current_context.response_annotations
     try:
-        return _hand_over(await _contained(awaitable))
+        return _hand_over(await _contained(awaitable), own_annotations)
     except Exception as error:  # noqa: BLE001 - the thread of the call raises it
         if encoder := _encoder():
             encoder.keep_async_exception(error)

@@ -135,16 +135,17 @@ def test_a_call_fails_over_from_an_invalid_host_name(cluster, scripted):
     assert cluster.proxy("it").work() == "done"
 
 
-def test_a_go_server_is_told_to_close_a_stream_after_an_unsendable_item(cluster, scripted):
+@pytest.mark.parametrize("error", [Pyro5.errors.SerializeError, Pyro5.errors.ProtocolError])
+def test_a_server_is_told_to_close_a_stream_after_an_unsendable_item(cluster, scripted, error):
     def open_stream(sock, request):
         flags = protocol.FLAGS_EXCEPTION | protocol.FLAGS_ITEMSTREAMRESULT
         sock.sendall(reply(request, None, flags=flags, STRM=b"id"))
 
     def fail_item(sock, request):
-        sock.sendall(reply(request, Pyro5.errors.SerializeError("unsendable"), flags=protocol.FLAGS_EXCEPTION))
+        sock.sendall(reply(request, error("unsendable"), flags=protocol.FLAGS_EXCEPTION))
 
     server = scripted(in_turn(open_stream, fail_item, hang_up), PCMX=b"\4\0\0\0")
-    with pytest.raises(Pyro5.errors.SerializeError):
+    with pytest.raises(error):
         list(cluster.proxy(server.uri).work())
     wait_until(lambda: b"close_stream" in bytes(server.requests[-1].data))
 
@@ -165,3 +166,17 @@ def test_a_socket_stays_open_until_its_oneway_calls_are_delivered(cluster, scrip
     assert lingering()
     resumed.set()
     wait_until(lambda: len(server.requests) == 5 and not lingering())
+
+
+def test_a_server_that_dies_during_an_upload_has_crashed(cluster, scripted, monkeypatch):
+    def die_after_the_header(server, sock, message):
+        if message.type == protocol.MSG_INVOKE:
+            server.stop_listening()
+            reset(sock, message)
+        return read_body(server, sock, message)
+
+    read_body = Scripted.read_body
+    monkeypatch.setattr(Scripted, "read_body", die_after_the_header)
+    monkeypatch.setattr(_crashes, "_RECENTLY", BOUND)
+    with pytest.raises(pc.OutcomeUnknown, match="max_crashes=1"):
+        cluster.proxy(scripted().uri, max_crashes=1).work("x" * 10_000_000)

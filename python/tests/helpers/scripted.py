@@ -52,11 +52,14 @@ class Scripted:
                 sock, _ = self._listener.accept()
                 threading.Thread(target=self._serve, args=[sock], daemon=True).start()
 
+    def read_body(self, sock, message):
+        return sock.recv(message.size - _wire.HEADER_SIZE, socket.MSG_WAITALL)
+
     def _serve(self, sock):
         with sock, contextlib.suppress(OSError):
             while header := sock.recv(_wire.HEADER_SIZE, socket.MSG_WAITALL):
                 message = _wire.Message(header)
-                message.complete(header + sock.recv(message.size - len(header), socket.MSG_WAITALL))
+                message.complete(header + self.read_body(sock, message))
                 if message.type == protocol.MSG_CONNECT:
                     self.handshakes.append(message)
                     meta = {"methods": ["work", "note"], "oneway": ["note"], "attrs": []}

@@ -50,6 +50,13 @@ class Line:
         self.names[:] = [object()]
         return self.names
 
+    async def nothing(self):
+        pass
+
+    async def unknown_users(self):
+        yield 1
+        raise pc.NamingError("no such user")
+
     def keywords(self, **keywords):
         return keywords
 
@@ -148,7 +155,6 @@ def test_an_interceptor_adds_to_annotations_and_exceptions(line, dial, method):
             error.names.append("signed")
             raise
         current_context.response_annotations = {"SIGN": b"signed"}
-        line.spoil()  # as the next call does if the interceptor releases a lock
 
     with lone_server(line, interceptors=[sign]) as daemon:
         join = getattr(dial(daemon.uri), method)
@@ -169,3 +175,25 @@ def test_an_interceptor_adds_keywords_only_to_a_call_that_has_none(line, dial):
         for _ in range(2):
             assert proxy.keywords() == {"user": "ann"}
             assert proxy.keywords(user="bob") == {"user": "bob"}
+
+
+def test_an_interceptor_completes_a_plain_result_and_its_own_annotations(dial):
+    @contextlib.contextmanager
+    def commit(call):
+        annotations = current_context.response_annotations
+        annotations["BEGN"] = b"1"
+        yield
+        annotations["DONE"] = b"2"
+        line.names.append("committed")
+
+    line = Line()
+    with lone_server(line, interceptors=[commit]) as daemon:
+        proxy = dial(daemon.uri)
+        assert proxy.join("ann") == ["ann", "committed"]
+        proxy.nothing()
+        assert current_context.response_annotations["DONE"] == b"2"
+
+
+def test_an_async_generator_keeps_its_own_naming_error(uri, dial):
+    with contextlib.closing(dial(uri).unknown_users()) as items, pytest.raises(pc.NamingError):
+        list(items)

@@ -3,6 +3,7 @@
 import asyncio
 import collections
 import contextlib
+import functools
 import random
 
 import pyro_cluster as pc
@@ -272,6 +273,22 @@ def test_members_that_were_silent_before_do_not_keep_a_call_from_the_last(fleet)
     for interpreter in it.interpreters[:5]:
         interpreter.freeze(60)
     assert set(it.serve(1, timeout=25, method="idempotent")) == {5}
+
+
+def test_members_count_although_their_leases_run_out_before_they_die(fleet):
+    def thrash():
+        for member in {each.member for each in call.runs} - reached:
+            reached.add(member)
+            it.interpreters[member].freeze(60)
+            it.scheduler.spawn(functools.partial(it.listed.remove, entries[member]), after=10)
+            it.kill(member, at=it.scheduler.now - it.start + 14)
+
+    it, call = fleet(6), Call(0, at=0, seconds=100, timeout=60, method="idempotent")
+    entries, reached = list(it.listed), set()
+    for second in range(1, 50):
+        it.at(second, thrash)
+    it.run([call])
+    assert len(call.runs) == 3 and "max_crashes" in str(call.error)
 
 
 def test_after_a_crash_no_hedge_could_exceed_the_limit(fleet):
