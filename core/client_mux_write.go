@@ -158,6 +158,9 @@ func (m *muxConn) flush() {
 // that much.
 const maxInlineWrite = 16 << 10
 
+// maxInlineWrites limits how often such a caller goes on to write what others have appended meanwhile.
+const maxInlineWrites = 8
+
 // flushLocked starts to write the buffer, unless a write is in progress.  It waits for the server
 // only if ctx cannot end.  others says that more calls are likely to follow.
 func (m *muxConn) flushLocked(ctx context.Context, others bool) {
@@ -177,9 +180,14 @@ func (m *muxConn) flushLocked(ctx context.Context, others bool) {
 	}
 	if mayBlock {
 		m.writeLocked()
-	} else {
-		m.pushLocked()
+		return
 	}
+	for range maxInlineWrites {
+		if !m.writeAtOnceLocked() {
+			break
+		}
+	}
+	m.leaveRestLocked()
 }
 
 // push writes as much as the socket accepts without blocking, and leaves the rest to another
@@ -187,26 +195,34 @@ func (m *muxConn) flushLocked(ctx context.Context, others bool) {
 func (m *muxConn) push() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.pushLocked()
-}
-
-func (m *muxConn) pushLocked() {
-	switch {
-	case len(m.out) == 0 || m.err != nil:
-	case m.pushes:
-		out := m.takeLocked()
-		m.mu.Unlock()
-		n := m.c.Push(out)
-		m.mu.Lock()
-		m.written += uint64(n)
-		if n < len(out) {
-			m.putBackLocked(out[n:])
-		}
-		m.wroteLocked(out, nil)
-	case m.socketHasRoomLocked():
-		m.writeOnceLocked()
+	if m.pushes {
+		m.writeAtOnceLocked()
 	}
 	m.leaveRestLocked()
+}
+
+// writeAtOnceLocked writes what needs no waiting, and reports whether the socket may take more.
+func (m *muxConn) writeAtOnceLocked() bool {
+	if len(m.out) == 0 || m.err != nil {
+		return false
+	}
+	if !m.pushes {
+		hasRoom := m.socketHasRoomLocked()
+		if hasRoom {
+			m.writeOnceLocked()
+		}
+		return hasRoom
+	}
+	out := m.takeLocked()
+	m.mu.Unlock()
+	n := m.c.Push(out)
+	m.mu.Lock()
+	m.written += uint64(n)
+	if n < len(out) {
+		m.putBackLocked(out[n:])
+	}
+	m.wroteLocked(out, nil)
+	return n == len(out)
 }
 
 // socketHasRoomLocked reports whether an ordinary write of the buffer will not block, because the
