@@ -30,6 +30,7 @@ _PREFIXES = {
     "cannot join group: the contract differs from that of ": Code.CONTRACT_MISMATCH,
     "the idempotency key of the call has expired: ": Code.KEY_EXPIRED,
     "this call was answered before, and the answer is forgotten": Code.KEY_EXPIRED,
+    "the router has given the call up: ": Code.TOO_MANY_CRASHES,
     "access denied": Code.ACCESS_DENIED,
     "this server requires TLS": Code.TLS_REQUIRED,
 }

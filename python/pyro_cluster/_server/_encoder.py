@@ -132,7 +132,7 @@ def _join_lists(serializer: Serializer, lists: Sequence[bytes]) -> bytes:
     return bytes(serializer.dumps([serializer.loads(each)[0] for each in lists]))
 
 
-def copy_response_annotations(own: object = None) -> None:
+def copy_response_annotations(own: dict[str, bytes] | None = None) -> None:
     """Replace the annotations of the reply by a copy, since the application may use its dict for other calls too.
 
     ``own`` is the dict with which the call began. It stays in place, because an interceptor may still add to it.
@@ -143,7 +143,7 @@ def copy_response_annotations(own: object = None) -> None:
     copied = {
         key: bytes(value) if isinstance(value, bytearray | memoryview) else value for key, value in annotations.items()
     }
-    if annotations is own:
+    if own is not None and annotations is own:
         annotations.update(copied)
     else:
         current_context.response_annotations = copied

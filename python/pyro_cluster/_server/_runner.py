@@ -198,7 +198,7 @@ def frozen(result: object) -> Any:
     return result if is_stream or encoder is None else encoder.result(result)
 
 
-def _hand_over(result: object, own_annotations: object = None) -> Any:
+def _hand_over(result: object, own_annotations: dict[str, bytes] | None = None) -> Any:
     """Prepare a result to leave the event loop. Nothing may be awaited between its ``return`` or ``yield`` and this."""
     copy_response_annotations(own_annotations)
     return frozen(result)
