@@ -112,6 +112,10 @@ func (n *nodes) client(t *testing.T) *naming.Client {
 func (n *nodes) signalAll(t *testing.T, s syscall.Signal) {
 	for i := range n.Size() {
 		must(t, n.Signal(i, s))
+		if s == spawn.Pause { // On a busy machine, some threads of a node run on for a while.
+			_, err := syscall.Wait4(n.PID(i), nil, syscall.WUNTRACED, nil)
+			must(t, err)
+		}
 	}
 }
 
