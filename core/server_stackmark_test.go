@@ -157,7 +157,8 @@ func TestShutdownFromInsideCutsOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		served := start(func() error { return d.Serve(t.Context()) })
-		busy := NewProxy(d.URI("account"), ProxyOptions{Dial: ln.dial})
+		// With this timeout, no PING wakes the watchdog just at the deadline.
+		busy := NewProxy(d.URI("account"), ProxyOptions{Dial: ln.dial, SilenceTimeout: 1400 * time.Millisecond})
 		defer busy.Close()
 		blocked := start(func() error { return busy.Call(t.Context(), "block", nil, "x") })
 		<-a.entered
@@ -167,8 +168,7 @@ func TestShutdownFromInsideCutsOff(t *testing.T) {
 		if err := p.Call(t.Context(), "stop", nil); err != nil {
 			t.Error(err)
 		}
-		// After a last PING of the waiting client, the watchdog takes a few milliseconds to stop.
-		if err := <-served; err != nil || time.Since(began).Truncate(2*calmInterval) != 5*time.Second {
+		if err := <-served; err != nil || time.Since(began) != 5*time.Second {
 			t.Errorf("serve: got %v after %v, want nil after 5s", err, time.Since(began))
 		}
 		if err := <-blocked; err == nil {
