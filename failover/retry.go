@@ -157,7 +157,7 @@ func (p *Proxy) try(ctx context.Context, req request) (err error) {
 			c.search.busy = nil // the members' wait estimates are out of date
 			c.sleep(ctx)
 		case !slices.Contains(c.unknown, r) && c.hasSilencedTooMany(p, nil):
-			c.tried = append(c.tried, r)
+			c.tried = append(c.tried, r) // Only members that already got the request may get it again.
 		case c.isRetry() && !p.budget.withdraw(now):
 			p.observe(EventBudgetEmpty)
 			if c.shed != nil && !c.mayHaveRun() {
