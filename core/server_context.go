@@ -78,8 +78,11 @@ func (c *servedCall) Done() <-chan struct{} {
 
 // Err says why Done is closed.
 func (c *servedCall) Err() error {
-	if c.deadline.IsZero() && !c.isStream.Load() {
-		return c.Context.Err()
+	if c.deadline.IsZero() {
+		// A stream's method may hold the Done channel of Context, which closes before that of timed.
+		if err := c.Context.Err(); err != nil || !c.isStream.Load() {
+			return err
+		}
 	}
 	return c.withDeadline().Err()
 }
